@@ -7,7 +7,7 @@ use recoup_model::{
 pub use recoup_node::WORKLOAD_PORT as PORT;
 use recoup_node::{INGRESS_FOLDER, WORKLOAD_PROGRAM};
 use serde_json::{Value, json};
-use tokio::time::Instant;
+use tokio::time::{Duration, Instant};
 
 use super::{
     api::{PATIENCE, Server},
@@ -67,11 +67,21 @@ impl Manifest {
     /// # Errors
     /// As [`Waiting::pause_after`].
     pub async fn apply(&self, lb: &Server, deadline: Instant) -> Result<(), ClusterError> {
+        self.apply_with_limit(lb, PATIENCE, deadline).await
+    }
+
+    /// The same with another time limit for each request.
+    pub async fn apply_with_limit(
+        &self,
+        lb: &Server,
+        limit: Duration,
+        deadline: Instant,
+    ) -> Result<(), ClusterError> {
         let path = format!("{}?fieldManager=recoup&force=true", self.path);
         let mut waiting = Waiting::on(lb, format!("{} to be applied", self.path), deadline);
         loop {
             let call = Call::patch(&path, APPLY, self.object.to_string()).accept(METADATA_ONLY);
-            let Err(failure) = lb.call(Conn::Reused, call, PATIENCE).await else { return Ok(()) };
+            let Err(failure) = lb.call(Conn::Reused, call, limit).await else { return Ok(()) };
             waiting.pause_after(failure, &format!("apply {}", self.path)).await?;
         }
     }

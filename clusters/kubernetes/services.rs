@@ -41,8 +41,11 @@ use super::{
 };
 use crate::{ClusterError, LOAD_PREPARED, ServiceTarget, cluster::LOAD_NAMESPACE};
 
-/// Services that are being created or deleted at a time.
-const AT_ONCE: usize = 32;
+/// Services that are being created or deleted at a time through each API server.
+const AT_ONCE: usize = 8;
+/// Time limit of these requests: the API server's own (`--request-timeout`). It keeps working on a request that recoup has
+/// given up, so an earlier retry only makes a slow server slower.
+const CHANGE_LIMIT: Duration = Duration::from_secs(60);
 /// The annotation from which kube-proxy counts the time until its rules contain a change.
 const TRIGGERED: &str = "endpoints.kubernetes.io/last-change-trigger-time";
 /// Before each change that is measured. kube-proxy changes its rules every second at most, and has then dealt with the one
@@ -62,9 +65,14 @@ fn host_name(number: u32) -> String {
     format!("service-{number}.recoup.local")
 }
 
+/// How many of the API servers create Services. Up to Kubernetes 1.33, the addresses of all Services are in a single object
+/// (feature gate `DisableAllocatorDualWrite`), and servers that change it at the same time make each other start again.
+fn usable_servers(kubernetes: &str, servers: usize) -> usize {
+    if parse_minor(kubernetes) <= 33 { 1 } else { servers.max(1) }
+}
+
 pub struct ApiServices {
-    /// With kept connections of their own. Only one up to Kubernetes 1.32: the addresses of all Services are then in a
-    /// single object, and API servers that change it at the same time repeat each other's changes.
+    /// With kept connections of their own.
     servers: Vec<Server>,
     prober: NodeProber,
     nodes: Vec<Node>,
@@ -81,8 +89,7 @@ impl ApiServices {
     pub fn new(cluster: &KubernetesCluster) -> Option<ApiServices> {
         let placed = cluster.placed()?;
         let pods: Vec<SocketAddr> = placed.pods.values().map(|(_, pod)| *pod).collect();
-        let is_single = parse_minor(&cluster.fingerprint.kubernetes) < 33;
-        let count = if is_single { 1 } else { cluster.api.servers.len().max(1) };
+        let count = usable_servers(&cluster.fingerprint.kubernetes, cluster.api.servers.len());
         let servers = (0..count as u64).map(|turn| {
             let server = cluster.api.in_turn(turn);
             Server { endpoint: server.endpoint.clone(), requests: server.requests.apart(), ..*server }
@@ -150,8 +157,9 @@ impl ApiServices {
 
     /// Creates Services with that number of endpoints; without one, deletes them.
     async fn change(&self, numbers: Range<u32>, endpoints: Option<u32>) -> Result<(), ClusterError> {
-        let tasks = (0..AT_ONCE).map(|first| {
-            let numbers = numbers.clone().skip(first).step_by(AT_ONCE);
+        let at_once = AT_ONCE * self.servers.len();
+        let tasks = (0..at_once).map(|first| {
+            let numbers = numbers.clone().skip(first).step_by(at_once);
             let server = &self.servers[first % self.servers.len()];
             async move {
                 for number in numbers {
@@ -160,9 +168,9 @@ impl ApiServices {
                     let manifests = self.manifests(number, endpoints.unwrap_or(1));
                     for manifest in manifests.into_iter().chain(ingress) {
                         if endpoints.is_some() {
-                            manifest.apply(server, deadline).await?;
+                            manifest.apply_with_limit(server, CHANGE_LIMIT, deadline).await?;
                         } else {
-                            let deleted = server.delete(manifest.path, PATIENCE).await;
+                            let deleted = server.delete(manifest.path, CHANGE_LIMIT).await;
                             deleted.map_err(while_doing("delete Services"))?;
                         }
                     }
@@ -324,6 +332,11 @@ mod tests {
             // An EndpointSlice and a Service each.
             assert_eq!(["PATCH", "DELETE"].map(count), [40, 40]);
         }
+    }
+
+    #[test]
+    fn api_servers_of_1_33_do_not_compete_for_the_addresses_of_services() {
+        assert_eq!(["v1.20.2", "v1.33.4", "v1.34.0"].map(|version| usable_servers(version, 3)), [1, 1, 3]);
     }
 
     #[tokio::test]
