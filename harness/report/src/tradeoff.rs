@@ -38,18 +38,22 @@ pub(crate) struct Tradeoff<'a> {
 }
 
 /// A variant's name and its trials, at least one.
-type Variant<'a> = (&'a str, Vec<&'a ExperimentResult>);
+pub(crate) type Variant<'a> = (&'a str, Vec<&'a ExperimentResult>);
 
-/// The experiments of a run that have variants with different flags.
-pub(crate) fn tradeoffs(run: &RunResult) -> Vec<Tradeoff<'_>> {
+/// The variants of each experiment, with the trials that can be compared.
+pub(crate) fn variants(run: &RunResult) -> Vec<(&str, Vec<Variant<'_>>)> {
     let variants = by_id(&run.experiments).into_iter().filter_map(|(id, trials)| {
         let (experiment, variant) = id.rsplit_once('/')?;
         let mut trials = of_one_cluster(&trials);
         trials.retain(|trial| counts(trial));
         (!trials.is_empty() && experiment.contains('/')).then_some((experiment, (variant, trials)))
     });
-    let experiments = group(variants);
-    experiments.iter().filter_map(|(experiment, variants)| compare(experiment, variants)).collect()
+    group(variants)
+}
+
+/// The experiments of a run that have variants with different flags.
+pub(crate) fn tradeoffs(run: &RunResult) -> Vec<Tradeoff<'_>> {
+    variants(run).iter().filter_map(|(experiment, variants)| compare(experiment, variants)).collect()
 }
 
 fn compare<'a>(experiment: &'a str, variants: &[Variant<'a>]) -> Option<Tradeoff<'a>> {

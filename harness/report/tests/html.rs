@@ -196,8 +196,7 @@ fn a_certificate_that_expires_soon_is_marked() {
     assert!(!html(&run).contains("<summary class=\"warning\">"));
 }
 
-#[test]
-fn services_are_drawn_as_a_curve_for_every_node() {
+fn with_services() -> recoup_model::result::ExperimentResult {
     let stage = |services, old: Vec<Percentile>| ServiceStage {
         services,
         new: median(100 + u64::from(services)),
@@ -227,11 +226,27 @@ fn services_are_drawn_as_a_curve_for_every_node() {
     };
     let mut experiment = fixtures::kubelet_down();
     experiment.services = vec![node("a", vec![median(2)]), node("b", Vec::new())];
-    let page = html(&fixtures::run(vec![experiment]));
-    assert!(page.contains(
-        "<li>a, new Service (growth per 1000: 1 s (900 ms to 1.1 s)): 100 ms with 0, 2.1 s with 2000</li>"
-    ));
+    experiment
+}
+
+#[test]
+fn services_are_drawn_as_a_curve_for_every_node() {
+    let page = html(&fixtures::run(vec![with_services()]));
+    assert!(page.contains("<td>a</td><td>nftables</td><td>1 s (900 ms to 1.1 s)</td>"));
     assert_eq!(page.matches("<path class=\"curve").count(), 3, "b does not request the old one");
-    assert!(page.contains("<li>b, kube-proxy in nftables mode: with 0 Services"));
-    assert!(page.contains("with 2000 Services 50 ms per sync, 35 % of a processor, 10100 rules</li>"));
+    assert!(page.contains("<td>b</td><td>2000</td><td>2.1 s"));
+    assert!(page.contains("<td>50 ms</td><td>–</td><td>35 %</td><td>10100</td>"));
+    assert!(!page.contains("variants side by side"));
+}
+
+#[test]
+fn variants_with_services_are_compared_by_their_slowest_nodes() {
+    let (mut first, mut second) = (with_services(), with_services());
+    (first.id, second.id) = ("mine/services/first".into(), "mine/services/second".into());
+    first.services[0].stages[1].new = median(3000);
+    second.services[1].stages[1].new = median(4000);
+    let page = html(&fixtures::run(vec![first, second]));
+    assert!(page.contains("mine/services: variants side by side"));
+    assert!(page.contains("<td>first</td><td>2000</td><td>3 s"));
+    assert!(page.contains("<td>second</td><td>2000</td><td>4 s"));
 }

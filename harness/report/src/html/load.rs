@@ -10,7 +10,7 @@ use recoup_model::{
 };
 
 use super::{
-    svg::{Axis, line, n, text, text_width},
+    svg::{Axis, fit, line, n, text, text_width},
     tables::table,
 };
 use crate::load::{COLUMNS, NOTE, capacity, measured, rate, row, state};
@@ -74,6 +74,15 @@ pub(super) fn curve(class: &str, points: &[(f64, f64)], title: &str) -> Markup {
     html! { path class=(format!("curve {class}")) d=(path) { title { (title) } } }
 }
 
+/// The names of curves, as close to the heights of their ends as possible without overlapping.
+pub(super) fn curve_names(mut names: Vec<(f64, String)>) -> Markup {
+    names.sort_by(|a, b| a.0.total_cmp(&b.0));
+    for index in 1..names.len() {
+        names[index].0 = names[index].0.max(names[index - 1].0 + APART);
+    }
+    html! { @for (y, name) in &names { (text("curvename", RIGHT + 8.0, y + 4.0, &fit(name, WIDTH - RIGHT - 8.0))) } }
+}
+
 fn verbs(load: &LoadResult) -> BTreeSet<LoadVerb> {
     load.stages.iter().flat_map(|stage| stage.verbs.keys().copied()).collect()
 }
@@ -90,15 +99,9 @@ fn times(
     let at = |points: &[(f64, VerbTimes)], of: fn(&VerbTimes) -> Span| -> Vec<(f64, f64)> {
         points.iter().map(|(x, times)| (*x, up.at(seconds(of(times))))).collect()
     };
-    // Names must not overlap.
-    let mut names: Vec<(f64, LoadVerb)> = curves
+    let names = curves
         .iter()
-        .filter_map(|(verb, points)| Some((up.at(seconds(points.last()?.1.p99)), *verb)))
-        .collect();
-    names.sort_by(|a, b| a.0.total_cmp(&b.0));
-    for index in 1..names.len() {
-        names[index].0 = names[index].0.max(names[index - 1].0 + APART);
-    }
+        .filter_map(|(verb, points)| Some((up.at(seconds(points.last()?.1.p99)), verb.to_string())));
     html! {
         @for (verb, points) in &curves {
             (curve(&format!("thin {verb}"), &at(points, |t| t.p50), &format!("p50 of {verb}")))
@@ -109,7 +112,7 @@ fn times(
                 }
             }
         }
-        @for (y, verb) in &names { (text("curvename", RIGHT + 8.0, y + 4.0, &verb.to_string())) }
+        (curve_names(names.collect()))
     }
 }
 

@@ -13,7 +13,7 @@ use super::{
     mesh::mesh,
     repetition::{DETAILED, trials},
     scale::Scale,
-    services::services,
+    services::{compared_services, services},
     state_rows::Names,
     tables::{bystanders, changes, chip, class, conditions, evidence, metrics, predictions, streams, table},
     timeline::timeline,
@@ -58,6 +58,7 @@ pub(super) fn page(run: &RunResult, answers: &[Answered<'_>]) -> Markup {
                     (head(run, &names))
                     @if !answers.is_empty() { (answers_html(answers)) }
                     (compared(run))
+                    (compared_services(run))
                     @for group in &Group::all(run) {
                         div.experiment {
                             @if let Some(repetition) = group.repetition { (trials(run, group, repetition)) }

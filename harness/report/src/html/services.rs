@@ -1,81 +1,149 @@
-//! How long Services took to answer each node, by their number.
+//! How long Services took to answer, by their number: for each node, and for each variant of an experiment.
+
+use std::{cmp::Reverse, collections::BTreeSet, slice};
 
 use maud::{Markup, html};
-use recoup_model::result::{ExperimentResult, Length, Percentile, ServiceStage};
-
-use super::{
-    load::{LEFT, RIGHT, WIDTH, curve, grid, seconds},
-    state_rows::Names,
-    svg::{Axis, text},
+use recoup_model::{
+    result::{ExperimentResult, Percentile, RunResult, ServiceGrowth, ServiceStage},
+    time::Span,
 };
 
+use super::{
+    load::{LEFT, RIGHT, WIDTH, curve, curve_names, grid, seconds},
+    state_rows::Names,
+    svg::{Axis, text},
+    tables::table,
+};
+use crate::{percentile::percentile, tradeoff::variants};
+
 const BOTTOM: f64 = 200.0;
-/// Nodes have the colours of kinds of requests.
+/// Curves have the colours of kinds of requests.
 const COLOURS: [&str; 5] = ["get", "list", "create", "delete", "update"];
+/// The highest number of labels on the horizontal axis.
+const TICKS: usize = 12;
+const HEADING: &str = "median time until a new Service answers, and response time of an existing one (thin), by the number of Services";
 
-/// Its class, its name, and medians by the number of Services.
-type Curve = (String, String, Vec<(u32, Length)>);
+/// The name of a node or of a variant, and its measurements.
+type Series<'a> = (String, &'a ServiceGrowth);
 
+/// The nodes of one experiment.
 pub(super) fn services(experiment: &ExperimentResult, names: &Names) -> Markup {
-    let mut curves: Vec<Curve> = Vec::new();
-    for (node, colour) in experiment.services.iter().zip(COLOURS.iter().cycle()) {
-        let points = |of: fn(&ServiceStage) -> Option<&Percentile>| {
-            node.stages.iter().filter_map(|stage| Some((stage.services, of(stage)?.estimate))).collect()
-        };
-        let name = names.shorten(&node.node);
-        let growth = node.describe().unwrap_or_else(|| "unknown".to_owned());
-        let new = format!("{name}, new Service (growth per 1000: {growth})");
-        curves.push(((*colour).to_owned(), new, points(|stage| Some(&stage.new))));
-        curves.push((
-            format!("thin {colour}"),
-            format!("{name}, existing Service"),
-            points(|stage| stage.old.first()),
-        ));
-    }
-    // Control planes do not request the existing one.
-    curves.retain(|(.., points)| !points.is_empty());
-    let points = || curves.iter().flat_map(|(.., points)| points);
-    let most = points().map(|(services, _)| *services).max().unwrap_or(1);
-    let across = Axis::new((0.0, most.into()), (LEFT, RIGHT));
-    let up = Axis::decades(points().map(|(_, time)| seconds(time.span())), (BOTTOM, 24.0));
-    let place =
-        |(services, time): &(u32, Length)| (across.at((*services).into()), up.at(seconds(time.span())));
-    let figure = |(services, time): &(u32, Length)| format!("{time} with {services}");
+    let nodes: Vec<Series> = experiment.services.iter().map(|one| (names.shorten(&one.node), one)).collect();
     html! {
-        @if !curves.is_empty() {
+        @if !nodes.is_empty() {
             h3 { "Services" }
-            div.drawing {
-                svg viewBox=(format!("0 0 {WIDTH} 230")) role="img" aria-label="Response times by the number of Services: the list below has the figures" {
-                    (text("heading", LEFT, 14.0, "median time until a new Service answers, and response time of an existing one (thin), by the number of Services"))
-                    (grid(&up))
-                    @for (class, name, points) in &curves {
-                        (curve(class, &points.iter().map(place).collect::<Vec<_>>(), name))
+            (plot(&nodes))
+            (growths("node", &nodes))
+            details { summary { "Figures by node and number of Services" } (stages("node", &nodes)) }
+        }
+    }
+}
+
+/// A section for each experiment in which several variants created Services, for example in two modes of kube-proxy.
+pub(super) fn compared_services(run: &RunResult) -> Markup {
+    html! {
+        @for (experiment, variants) in variants(run) {
+            @let slowest = variants.iter().filter_map(|(name, trials)| Some(((*name).to_owned(), slowest_node(trials)?)));
+            @let slowest = slowest.collect::<Vec<Series>>();
+            @if slowest.len() > 1 {
+                section {
+                    h2 {
+                        (experiment) ": variants side by side"
+                        @if variants[0].1[0].simulated { " " span.chip.sim { "SIMULATED" } }
                     }
-                    @for (services, _) in &curves[0].2 {
-                        (text("tick", across.at((*services).into()), BOTTOM + 18.0, &services.to_string()))
-                    }
-                }
-            }
-            ul {
-                @for (_, name, points) in &curves { li { (name) ": " (points.iter().map(figure).collect::<Vec<_>>().join(", ")) } }
-                @for node in experiment.services.iter().filter(|node| node.stages.iter().any(|stage| stage.proxy.is_some())) {
-                    li { (names.shorten(&node.node)) ", " (node.proxy()) ": " (node.stages.iter().filter_map(describe_proxy).collect::<Vec<_>>().join("; ")) }
+                    p.quiet { "For each variant, the node on which new Services took longest at the end." }
+                    (plot(&slowest))
+                    (growths("variant", &slowest))
+                    (stages("variant", &slowest))
                 }
             }
         }
     }
 }
 
-/// As in `with 1000 Services 1.2 s per sync, 30 % of a processor, 13000 rules`.
-fn describe_proxy(stage: &ServiceStage) -> Option<String> {
-    let proxy = stage.proxy?;
-    let share = 100.0 * proxy.cpu.0.as_secs_f64() / proxy.during.0.as_secs_f64().max(1e-3);
-    let parts = [
-        proxy.sync.map(|time| format!("{time} per sync")),
-        proxy.programming.map(|time| format!("{time} until the rules contain a change")),
-        Some(format!("{share:.0} % of a processor")),
-        proxy.rules.map(|rules| format!("{rules} rules")),
-    ];
-    let parts: Vec<String> = parts.into_iter().flatten().collect();
-    Some(format!("with {} Services {}", stage.services, parts.join(", ")))
+fn slowest_node<'a>(trials: &[&'a ExperimentResult]) -> Option<&'a ServiceGrowth> {
+    trials.iter().flat_map(|trial| &trial.services).max_by_key(|node| last_time(node))
+}
+
+fn last_time(node: &ServiceGrowth) -> Option<Span> {
+    node.stages.last().map(|stage| stage.new.estimate.span())
+}
+
+/// Draws the slowest series, as many as there are colours.
+fn plot(all: &[Series]) -> Markup {
+    let mut drawn: Vec<&Series> = all.iter().collect();
+    drawn.sort_by_key(|(_, one)| Reverse(last_time(one)));
+    drawn.truncate(COLOURS.len());
+    let stages = || drawn.iter().flat_map(|(_, one)| &one.stages);
+    let counts: BTreeSet<u32> = stages().map(|stage| stage.services).collect();
+    let across = Axis::new((0.0, counts.last().map_or(1, |most| 1.max(*most)).into()), (LEFT, RIGHT - 20.0));
+    let medians = stages().flat_map(|stage| [Some(&stage.new), stage.old.first()]).flatten();
+    let up = Axis::decades(medians.map(|median| seconds(median.estimate.span())), (BOTTOM, 24.0));
+    let points = |one: &ServiceGrowth, of: fn(&ServiceStage) -> Option<&Percentile>| -> Vec<(f64, f64)> {
+        let place = |stage: &ServiceStage| {
+            Some((across.at(stage.services.into()), up.at(seconds(of(stage)?.estimate.span()))))
+        };
+        one.stages.iter().filter_map(place).collect()
+    };
+    let names = drawn.iter().filter_map(|(name, one)| Some((up.at(seconds(last_time(one)?)), name.clone())));
+    html! {
+        div.drawing {
+            svg viewBox=(format!("0 0 {WIDTH} 260")) role="img" aria-label="Response times by the number of Services: the tables below have the figures" {
+                (text("heading", LEFT, 14.0, HEADING))
+                (grid(&up))
+                @for ((name, one), colour) in drawn.iter().zip(COLOURS) {
+                    (curve(colour, &points(one, |stage| Some(&stage.new)), &format!("{name}, new Service")))
+                    @let old = points(one, |stage| stage.old.first());
+                    // Control planes do not request the existing one.
+                    @if !old.is_empty() { (curve(&format!("thin {colour}"), &old, &format!("{name}, existing Service"))) }
+                }
+                (curve_names(names.collect()))
+                @for count in counts.iter().step_by(counts.len().div_ceil(TICKS).max(1)) {
+                    (text("tick", across.at((*count).into()), BOTTOM + 18.0, &count.to_string()))
+                }
+            }
+        }
+        @if drawn.len() < all.len() { p.note { "The drawing shows the slowest " (drawn.len()) " of " (all.len()) "." } }
+    }
+}
+
+/// A row for each series; `kind` says what their names are.
+fn growths(kind: &str, all: &[Series]) -> Markup {
+    let rows = html! {
+        @for (name, one) in all { tr { td { (name) } (cell(one.mode.as_ref())) (cell(one.describe())) } }
+    };
+    table("", &[kind, "mode of kube-proxy", "growth per 1,000 Services (95 % confidence interval)"], &rows)
+}
+
+/// A row for each series and number of Services.
+fn stages(kind: &str, all: &[Series]) -> Markup {
+    let rows = html! {
+        @for (name, one) in all {
+            @for ServiceStage { services, new, old, proxy } in &one.stages {
+                tr {
+                    td { (name) }
+                    td { (services) }
+                    td { (percentile(slice::from_ref(new), 50)) }
+                    (cell(old.first().map(|median| median.estimate)))
+                    (cell(proxy.and_then(|proxy| proxy.sync)))
+                    (cell(proxy.and_then(|proxy| proxy.programming)))
+                    (cell(proxy.map(|proxy| format!("{:.0} %", 100.0 * seconds(proxy.cpu) / seconds(proxy.during).max(1e-3)))))
+                    (cell(proxy.and_then(|proxy| proxy.rules)))
+                }
+            }
+        }
+    };
+    let columns =
+        [kind, "Services", "new Service", "existing Service", "sync", "programming", "CPU", "rules"];
+    html! {
+        (table("figures", &columns, &rows))
+        p.note {
+            "The last four columns are about kube-proxy: its mean time for a sync of its rules, its mean time from a change "
+            "of endpoints until the rules contain it, its share of one processor, and the number of its rules."
+        }
+    }
+}
+
+fn cell(value: Option<impl ToString>) -> Markup {
+    html! { td { (value.map_or_else(|| "–".to_owned(), |value| value.to_string())) } }
 }
