@@ -44,8 +44,13 @@ pub(super) async fn run(context: &Context, number: u32, wanted: ServicesStep) ->
         if let Some(services) = target.services() {
             // The namespace's own removal, which deletes the rest, deletes one after the other.
             let all = wanted.count + MEASUREMENTS * (wanted.parts + 1);
-            let removed = timeout_at(limit, services.remove(0..all)).await;
-            tracing::debug!(?removed, "deleting the Services");
+            let (recorder, deleting) = (&step.context.recorder, Instant::now());
+            recorder.progress("deleting the Services".to_owned());
+            recorder.progress(match timeout_at(limit, services.remove(0..all)).await {
+                Ok(Ok(())) => format!("deleting the Services took {}", Span(deleting.elapsed())),
+                Ok(Err(error)) => format!("the other Services are deleted with their namespace: {error}"),
+                Err(_) => "the time is over: the other Services are deleted with their namespace".to_owned(),
+            });
         }
         load::remove(&step, pending, ended, None).await;
         if let Some(services) = target.services() {
@@ -65,7 +70,7 @@ async fn create(
     let no_pod = || ExperimentError::NoTarget("there is no pod of the workload for new Services".to_owned());
     let target = target.services().ok_or_else(no_pod)?;
     let (mut count, mut took, mut silent) = (0, Span::default(), BTreeSet::new());
-    let mut measured = Vec::new();
+    let (recorder, mut measured) = (&step.context.recorder, Vec::new());
     read_proxies(step, 0).await;
     for part in 0..=wanted.parts {
         let services = wanted.count / wanted.parts * part;
@@ -73,7 +78,15 @@ async fn create(
         // Those that have been measured are among them.
         target.create(count..services, wanted.endpoints).await?;
         took.0 += creating.elapsed();
+        if services > count {
+            let (created, took) = (services - count, Span(creating.elapsed()));
+            recorder.progress(format!(
+                "{services} of {} Services exist: creating {created} took {took}",
+                wanted.count
+            ));
+        }
         count = count.max(services);
+        recorder.progress(format!("measuring {MEASUREMENTS} new Services next to {services} others"));
         target.prepare(count..count + MEASUREMENTS).await?;
         let mut stuck = false;
         for _ in 0..MEASUREMENTS {
@@ -84,7 +97,7 @@ async fn create(
             let unanswered: BTreeSet<String> = unanswered.map(|(node, _)| node.clone()).collect();
             stuck = !silent.is_disjoint(&unanswered);
             silent = unanswered;
-            step.context.recorder.record(Event::ServiceTimed { step: step.step, services, routes });
+            recorder.record(Event::ServiceTimed { step: step.step, services, routes });
             if stuck {
                 break;
             }
