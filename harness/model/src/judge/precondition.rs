@@ -228,7 +228,9 @@ fn effect(timeline: &Timeline, reasons: &mut Vec<String>) {
         };
         for (node, check, effective, seen) in &trace.evidence {
             if !effective {
-                reasons.push(format!("step {n} ({key}) had no effect on {node}: {check}: {seen}"));
+                reasons.push(format!(
+                    "step {n} ({key}) had no effect on {node}; expected: {check}; found: {seen}"
+                ));
             }
         }
         let shown = |node: &&String| trace.evidence.iter().any(|(other, ..)| other == *node);
