@@ -135,6 +135,24 @@ jobs:
         with: {persist-credentials: false}
       - run: cargo build --locked
 
+  # The ways to install recoup of docs/where-it-runs.md that need a build.
+  install:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        # cargo cannot fetch from a shallow clone.
+        with: {persist-credentials: false, fetch-depth: 0}
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
+      - run: sudo apt-get update && sudo apt-get install --yes protobuf-compiler libprotobuf-dev
+      - name: cargo install, outside of the checkout
+        working-directory: ${{ runner.temp }}
+        run: |
+          cargo install --locked --debug --git "file://$GITHUB_WORKSPACE" recoup
+          recoup run --cluster sim
+      - name: the container image
+        run: recoup run --in-container --cluster sim
+
   deny:
     runs-on: ubuntu-24.04
     timeout-minutes: 20
