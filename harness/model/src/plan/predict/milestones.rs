@@ -126,7 +126,7 @@ fn detection(plan: &Plan, milestone: &Milestone) -> (Duration, String) {
     };
     let probes = plan.probes.all();
     let known = probes.into_iter().find(|(key, ..)| *key == probe);
-    debug_assert!(known.is_some(), "there is no probe {probe:?}");
+    assert!(known.is_some(), "there is no probe {probe:?}");
     let rate = known.and_then(|(.., rate)| rate).unwrap_or_default();
     // The formulas for slow operations already include their duration.
     let operation = matches!(probe, "convergence" | "scheduling");
