@@ -15,7 +15,7 @@ spec:
     - leaderMoves: any
   variants:
     # About 30 s with each of 0, 250, 500, 750 and 1,000 Services. On a machine with two cores, 6 to 13 Services were
-    # created per second: 5,000 need `for: 20m`.
+    # created per second. suites/scale/services.yaml has 5,000.
     - name: one-endpoint
       assertions:
         # No setting determines this time. In iptables mode, kube-proxy before Kubernetes 1.27 writes the rules of all

@@ -93,14 +93,22 @@ mod tests {
     }
 
     #[test]
+    fn the_suite_with_5000_services_loads() {
+        let text = include_str!("../../../../suites/scale/services.yaml");
+        load("suites/scale/services.yaml", text).unwrap_or_else(|e| panic!("{e}"));
+    }
+
+    #[test]
     fn every_suite_file_is_listed_and_named_as_its_path() {
         let root = std::path::Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../suites"));
         let mut found = Vec::new();
         files(root, &mut found);
         let prefix = format!("{}/", root.display());
         let found = found.iter().filter_map(|path| path.strip_prefix(&prefix));
-        // Controls are tests of the harness, and acceptance files have suites of their own.
-        let others = |name: &&str| name.starts_with("controls/") || name.starts_with("acceptance/");
+        // Controls are tests of the harness, and acceptance files have suites of their own. Those in `scale` take too
+        // long for `--all`.
+        let others =
+            |name: &&str| ["controls/", "acceptance/", "scale/"].iter().any(|dir| name.starts_with(dir));
         let found: BTreeSet<&str> = found.filter(|name| !others(name)).collect();
         assert_eq!(found, SUITES.iter().map(|(name, _)| *name).collect());
         for (name, text) in SUITES {
