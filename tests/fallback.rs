@@ -1,6 +1,6 @@
-//! The experiments as tests, where no cluster can be had: in a CI they fail, and for a person they say SIMULATED.
+//! Without a cluster, the experiment tests fail in CI. Elsewhere they use the simulation and print SIMULATED.
 //!
-//! This program starts itself again with an environment of its own: variables are the process's.
+//! Each test runs in a child process, because environment variables are process-wide.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 use std::{env, process::Command};
@@ -8,8 +8,8 @@ use std::{env, process::Command};
 use recoup_model::plan::builtin::builtin;
 use recoup_tests::live::{Ended, Live};
 
-/// What the program says that is started again as that test, without Docker and with these variables alone.
-fn say(test: &str, variables: &[(&str, &str)]) -> String {
+/// Runs `test` in a child process, without Docker and with only these variables. Returns its stderr.
+fn run_without_docker(test: &str, variables: &[(&str, &str)]) -> String {
     let runs = tempfile::tempdir().unwrap();
     let output = Command::new(env::current_exe().unwrap())
         .args(["--exact", test, "--ignored", "--nocapture"])
@@ -42,18 +42,18 @@ const TEST: &str = "one_experiment_of_the_suites";
 
 #[test]
 fn in_a_ci_the_suites_fail_where_there_is_no_cluster() {
-    let said = say(TEST, &[("CI", "true")]);
-    assert!(said.contains("failed: there is no cluster to run on"), "{said}");
-    assert!(said.contains("docker does not answer") && said.contains("does not simulate"), "{said}");
-    let asked = say(TEST, &[("CI", "true"), ("RECOUP_CLUSTER", "sim")]);
+    let stderr = run_without_docker(TEST, &[("CI", "true")]);
+    assert!(stderr.contains("failed: there is no cluster to run on"), "{stderr}");
+    assert!(stderr.contains("docker does not answer") && stderr.contains("does not simulate"), "{stderr}");
+    let asked = run_without_docker(TEST, &[("CI", "true"), ("RECOUP_CLUSTER", "sim")]);
     assert!(asked.contains("ended: Passed"), "{asked}");
 }
 
 #[test]
 fn elsewhere_they_are_simulated_and_say_so() {
-    let said = say(TEST, &[]);
+    let stderr = run_without_docker(TEST, &[]);
     assert!(
-        said.contains("ended: Passed") && said.contains("SIMULATED, because kind is not usable"),
-        "{said}"
+        stderr.contains("ended: Passed") && stderr.contains("SIMULATED, because kind is not usable"),
+        "{stderr}"
     );
 }

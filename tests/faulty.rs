@@ -1,5 +1,4 @@
-//! A cluster with something between it and the harness that misbehaves on purpose: what the harness makes
-//! of it is what is tested.
+//! Wraps a cluster in an interceptor that misbehaves on purpose, to test how the harness reacts.
 
 use std::{sync::Arc, time::Duration};
 
@@ -23,14 +22,13 @@ use recoup_model::{
     time::Span,
 };
 
-/// What stands between the harness and a cluster. Each method hands on what it is given, unless it is
-/// implemented otherwise.
+/// Intercepts calls from the harness to a cluster. By default, each method forwards the call unchanged.
 #[async_trait]
-pub trait Between: Send + Sync {
-    /// The harness has got this cluster.
+pub trait Interceptor: Send + Sync {
+    /// Called when the harness obtains a cluster.
     fn obtained(&self, _cluster: &Arc<dyn Cluster>) {}
 
-    /// The harness has taken this lock, and gets what is returned.
+    /// Called when the harness acquires a lock. The harness uses the returned lock instead.
     fn locked(&self, lock: Arc<dyn ClusterLock>) -> Arc<dyn ClusterLock> {
         lock
     }
@@ -38,7 +36,7 @@ pub trait Between: Send + Sync {
     /// See [`Nodes::act`].
     ///
     /// # Errors
-    /// As there, or on purpose.
+    /// The wrapped call's error, or an injected one.
     async fn act(
         &self,
         nodes: &Arc<dyn Nodes>,
@@ -51,7 +49,7 @@ pub trait Between: Send + Sync {
     /// See [`Cluster::fixture`].
     ///
     /// # Errors
-    /// As there, or on purpose.
+    /// The wrapped call's error, or an injected one.
     async fn fixture(
         &self,
         cluster: &Arc<dyn Cluster>,
@@ -63,7 +61,7 @@ pub trait Between: Send + Sync {
     /// See [`Observer::observe`].
     ///
     /// # Errors
-    /// As there, or on purpose.
+    /// The wrapped call's error, or an injected one.
     async fn observe(
         &self,
         cluster: &Arc<dyn Cluster>,
@@ -76,7 +74,7 @@ pub trait Between: Send + Sync {
     /// See [`Cluster::read_back_api`].
     ///
     /// # Errors
-    /// As there, or on purpose.
+    /// The wrapped call's error, or an injected one.
     async fn read_back_api(
         &self,
         cluster: &Arc<dyn Cluster>,
@@ -88,7 +86,7 @@ pub trait Between: Send + Sync {
     /// See [`Cluster::read_back_etcd`].
     ///
     /// # Errors
-    /// As there, or on purpose.
+    /// The wrapped call's error, or an injected one.
     async fn read_back_etcd(&self, cluster: &Arc<dyn Cluster>, member: &str) -> Result<ReadBack, Failure> {
         cluster.read_back_etcd(member).await
     }
@@ -96,21 +94,21 @@ pub trait Between: Send + Sync {
     /// See [`Cluster::watch`].
     ///
     /// # Errors
-    /// As there, or on purpose.
+    /// The wrapped call's error, or an injected one.
     async fn watch(
         &self,
         cluster: &Arc<dyn Cluster>,
         through: &Endpoint,
         after: Option<u64>,
-        tell: ReportNews<'_>,
+        notify: ReportNews<'_>,
     ) -> Result<(), Failure> {
-        cluster.watch(through, after, tell).await
+        cluster.watch(through, after, notify).await
     }
 
     /// See [`Cluster::component_writes`].
     ///
     /// # Errors
-    /// As there, or on purpose.
+    /// The wrapped call's error, or an injected one.
     async fn component_writes(
         &self,
         cluster: &Arc<dyn Cluster>,
@@ -122,7 +120,7 @@ pub trait Between: Send + Sync {
     /// See [`Cluster::load`].
     ///
     /// # Errors
-    /// As there, or on purpose.
+    /// The wrapped call's error, or an injected one.
     async fn load(
         &self,
         cluster: &Arc<dyn Cluster>,
@@ -134,7 +132,7 @@ pub trait Between: Send + Sync {
     /// See [`Cluster::processors`].
     ///
     /// # Errors
-    /// As there, or on purpose.
+    /// The wrapped call's error, or an injected one.
     async fn processors(&self, cluster: &Arc<dyn Cluster>) -> Result<Option<Processors>, ClusterError> {
         cluster.processors().await
     }
@@ -150,12 +148,12 @@ pub trait Between: Send + Sync {
     }
 }
 
-/// What becomes of an action: carried out, swallowed, or worse.
+/// How an intercepted action is handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Meddling {
     /// It is carried out.
     None,
-    /// It is said to be done, and is not.
+    /// It is skipped but reported as successful.
     Swallow,
     /// The call panics.
     Panic,
@@ -167,7 +165,7 @@ pub enum Meddling {
 struct Meddler<F>(F);
 
 #[async_trait]
-impl<F: Fn(&NodeAction) -> Meddling + Send + Sync> Between for Meddler<F> {
+impl<F: Fn(&NodeAction) -> Meddling + Send + Sync> Interceptor for Meddler<F> {
     /// An action that nobody awaits is not carried out.
     async fn act(
         &self,
@@ -184,10 +182,10 @@ impl<F: Fn(&NodeAction) -> Meddling + Send + Sync> Between for Meddler<F> {
     }
 }
 
-/// Gives out another provider's clusters with something between.
+/// Wraps another provider's clusters in an interceptor.
 pub struct FaultyProvider {
     inner: Arc<dyn Provider>,
-    between: Arc<dyn Between>,
+    interceptor: Arc<dyn Interceptor>,
 }
 
 impl FaultyProvider {
@@ -200,8 +198,8 @@ impl FaultyProvider {
     }
 
     /// Wraps any provider.
-    pub fn with(inner: Arc<dyn Provider>, between: Arc<dyn Between>) -> Arc<FaultyProvider> {
-        Arc::new(FaultyProvider { inner, between })
+    pub fn with(inner: Arc<dyn Provider>, interceptor: Arc<dyn Interceptor>) -> Arc<FaultyProvider> {
+        Arc::new(FaultyProvider { inner, interceptor })
     }
 }
 
@@ -230,7 +228,7 @@ impl Provider for FaultyProvider {
     }
 
     async fn lock(&self, cluster: &str, holder: &Holder) -> Result<Arc<dyn ClusterLock>, ClusterError> {
-        self.inner.lock(cluster, holder).await.map(|lock| self.between.locked(lock))
+        self.inner.lock(cluster, holder).await.map(|lock| self.interceptor.locked(lock))
     }
 
     async fn owed(&self, cluster: &str) -> Result<Vec<PendingRollback>, ClusterError> {
@@ -246,9 +244,9 @@ impl Provider for FaultyProvider {
         wanted: &ClusterRequest,
         progress: Progress<'_>,
     ) -> Result<(Arc<dyn Cluster>, bool), ClusterError> {
-        let (inner, made) = self.inner.obtain(wanted, progress).await?;
-        self.between.obtained(&inner);
-        Ok((Arc::new(Faulty { inner, between: Arc::clone(&self.between) }), made))
+        let (inner, created) = self.inner.obtain(wanted, progress).await?;
+        self.interceptor.obtained(&inner);
+        Ok((Arc::new(Faulty { inner, interceptor: Arc::clone(&self.interceptor) }), created))
     }
 
     async fn delete(&self, name: &str, progress: Progress<'_>) -> Result<(), ClusterError> {
@@ -261,32 +259,32 @@ impl Provider for FaultyProvider {
 
     async fn nodes(&self, cluster: &str) -> Result<Arc<dyn Nodes>, ClusterError> {
         let inner = self.inner.nodes(cluster).await?;
-        Ok(Arc::new(FaultyNodes { inner, between: Arc::clone(&self.between) }))
+        Ok(Arc::new(FaultyNodes { inner, interceptor: Arc::clone(&self.interceptor) }))
     }
 }
 
 struct FaultyNodes {
     inner: Arc<dyn Nodes>,
-    between: Arc<dyn Between>,
+    interceptor: Arc<dyn Interceptor>,
 }
 
 #[async_trait]
 impl Nodes for FaultyNodes {
     async fn act(&self, node: &str, action: &NodeAction) -> Result<ActionReport, ClusterError> {
-        self.between.act(&self.inner, node, action).await
+        self.interceptor.act(&self.inner, node, action).await
     }
 }
 
 struct Faulty {
     inner: Arc<dyn Cluster>,
-    between: Arc<dyn Between>,
+    interceptor: Arc<dyn Interceptor>,
 }
 
 #[async_trait]
 impl Nodes for Faulty {
     async fn act(&self, node: &str, action: &NodeAction) -> Result<ActionReport, ClusterError> {
         let nodes: Arc<dyn Nodes> = Arc::<dyn Cluster>::clone(&self.inner);
-        self.between.act(&nodes, node, action).await
+        self.interceptor.act(&nodes, node, action).await
     }
 }
 
@@ -297,7 +295,7 @@ impl Observer for Faulty {
     }
 
     async fn observe(&self, observation: &Observation, attempt: Attempt) -> Result<Observed, Failure> {
-        self.between.observe(&self.inner, observation, attempt).await
+        self.interceptor.observe(&self.inner, observation, attempt).await
     }
 }
 
@@ -308,7 +306,7 @@ impl Cluster for Faulty {
     }
 
     async fn fixture(&self, workload: &WorkloadSpec) -> Result<Fixture, ClusterError> {
-        self.between.fixture(&self.inner, workload).await
+        self.interceptor.fixture(&self.inner, workload).await
     }
 
     async fn pods(&self, of: Option<&PodSelector>, timeout: Duration) -> Result<Vec<PodState>, Failure> {
@@ -330,15 +328,15 @@ impl Cluster for Faulty {
     }
 
     async fn load(&self, wanted: &LoadSettings) -> Result<Arc<dyn LoadTarget>, ClusterError> {
-        self.between.load(&self.inner, wanted).await
+        self.interceptor.load(&self.inner, wanted).await
     }
 
     async fn read_back_api(&self, through: &Endpoint) -> Result<ReadBack, Failure> {
-        self.between.read_back_api(&self.inner, through).await
+        self.interceptor.read_back_api(&self.inner, through).await
     }
 
     async fn read_back_etcd(&self, member: &str) -> Result<ReadBack, Failure> {
-        self.between.read_back_etcd(&self.inner, member).await
+        self.interceptor.read_back_etcd(&self.inner, member).await
     }
 
     fn configuration(&self) -> &Configuration {
@@ -353,17 +351,17 @@ impl Cluster for Faulty {
         &self,
         through: &Endpoint,
         after: Option<u64>,
-        tell: ReportNews<'_>,
+        notify: ReportNews<'_>,
     ) -> Result<(), Failure> {
-        self.between.watch(&self.inner, through, after, tell).await
+        self.interceptor.watch(&self.inner, through, after, notify).await
     }
 
     async fn component_writes(&self, last: Duration) -> Result<Vec<AuditedWrite>, Failure> {
-        self.between.component_writes(&self.inner, last).await
+        self.interceptor.component_writes(&self.inner, last).await
     }
 
     async fn processors(&self) -> Result<Option<Processors>, ClusterError> {
-        self.between.processors(&self.inner).await
+        self.interceptor.processors(&self.inner).await
     }
 
     async fn request_slowly(&self, count: u32, takes: Duration) -> Result<SlowRequests, Failure> {
@@ -379,7 +377,7 @@ impl Cluster for Faulty {
     }
 
     async fn remove_own_objects(&self) -> Vec<String> {
-        self.between.remove_own_objects(&self.inner).await
+        self.interceptor.remove_own_objects(&self.inner).await
     }
 
     async fn etcd_members(&self) -> Result<Vec<ListedMember>, Failure> {
@@ -387,6 +385,6 @@ impl Cluster for Faulty {
     }
 
     async fn health(&self) -> Vec<String> {
-        self.between.health(&self.inner).await
+        self.interceptor.health(&self.inner).await
     }
 }

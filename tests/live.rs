@@ -29,7 +29,7 @@ use recoup_model::{
 use tokio::runtime::Runtime;
 use tokio_util::sync::CancellationToken;
 
-/// What an experiment came to, for a test.
+/// The outcome of an experiment as a test result.
 #[derive(Debug)]
 pub enum Ended {
     /// It passed.
@@ -47,10 +47,10 @@ pub struct Live {
     ignore_busy: bool,
     chosen: Result<SelectedProvider, String>,
     plans: Vec<Plan>,
-    under_way: Option<UnderWay>,
+    active_run: Option<ActiveRun>,
 }
 
-struct UnderWay {
+struct ActiveRun {
     // Dropped before the runtime that its tasks live in.
     session: Session,
     signals: Signals,
@@ -64,7 +64,7 @@ impl Live {
     /// finds out which provider there is. Changes nothing.
     ///
     /// # Errors
-    /// Where a variable makes no sense.
+    /// If a variable has an invalid value.
     pub fn from_env(plans: &[Plan]) -> Result<Live> {
         // `cargo test` runs in a checkout, whose user may have no `recoup` in the PATH.
         remedy::call_as("cargo recoup");
@@ -80,7 +80,9 @@ impl Live {
         let settings = Settings {
             runs: runs.unwrap_or_else(|| here.parent().unwrap_or(here).join("recoup-runs")),
             seed: match read("RECOUP_SEED") {
-                Some(text) => text.parse().with_context(|| format!("RECOUP_SEED: {text:?} is no number"))?,
+                Some(text) => {
+                    text.parse().with_context(|| format!("RECOUP_SEED: {text:?} is not a number"))?
+                }
                 None => {
                     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_secs() % 1_000_000)
                 }
@@ -94,7 +96,7 @@ impl Live {
             tries: match read("RECOUP_RETRIES") {
                 Some(text) => {
                     let retries: u32 =
-                        text.parse().with_context(|| format!("RECOUP_RETRIES: {text:?} is no number"))?;
+                        text.parse().with_context(|| format!("RECOUP_RETRIES: {text:?} is not a number"))?;
                     retries.saturating_add(1)
                 }
                 None => TRIES,
@@ -112,7 +114,7 @@ impl Live {
             Some("ignore") => true,
             Some(other) => anyhow::bail!("RECOUP_BUSY: {other:?} is neither fail nor ignore"),
         };
-        Ok(Live { settings, ignore_busy, chosen, plans: plans.to_vec(), under_way: None })
+        Ok(Live { settings, ignore_busy, chosen, plans: plans.to_vec(), active_run: None })
     }
 
     /// How runs are to be started.
@@ -145,16 +147,16 @@ impl Live {
     }
 
     fn try_run(&mut self, kind: ProviderKind, plan: &Plan) -> Result<Ended> {
-        let under_way = match self.under_way.take() {
-            Some(under_way) => under_way,
+        let active_run = match self.active_run.take() {
+            Some(active_run) => active_run,
             None => self.start(kind)?,
         };
-        let UnderWay { session, runtime, dir, .. } = self.under_way.insert(under_way);
+        let ActiveRun { session, runtime, dir, .. } = self.active_run.insert(active_run);
         let dir = dir.clone();
         runtime.block_on(async {
             let result = match session.run_or_skip(plan).await? {
                 Ok(result) => result,
-                Err(lacks) => return Ok(Ended::Skipped(lacks)),
+                Err(skip_reason) => return Ok(Ended::Skipped(skip_reason)),
             };
             let busy = result.spoiled() && result.machine.is_some_and(|machine| machine.was_crowded());
             Ok(match result.verdict {
@@ -168,28 +170,28 @@ impl Live {
         })
     }
 
-    fn start(&self, kind: ProviderKind) -> Result<UnderWay> {
+    fn start(&self, kind: ProviderKind) -> Result<ActiveRun> {
         let runtime = runtime::of(kind)?;
         let provider = provider(kind);
         let (session, signals) = {
             let _inside = runtime.enter();
-            let signals = signals::listen(self.settings.cancel.clone(), say())?;
+            let signals = signals::listen(self.settings.cancel.clone(), spawn_stderr_writer())?;
             let session =
                 Session::start(self.settings.clone(), Arc::clone(&provider), &self.plans, Arc::new(|_| ()))?;
             signals.watch_undos(session.undoing());
             (session, signals)
         };
         let dir = session.dir().to_owned();
-        Ok(UnderWay { session, signals, provider, dir, runtime })
+        Ok(ActiveRun { session, signals, provider, dir, runtime })
     }
 
     /// Ends the run: reports are written, a cluster that it made is deleted unless it is to be kept.
-    /// Gives the lines to show.
+    /// Returns the lines to show.
     ///
     /// # Errors
-    /// Where reports cannot be written, faults are left, or a cluster cannot be deleted.
+    /// If reports cannot be written, faults are left, or a cluster cannot be deleted.
     pub fn finish(self) -> Result<Vec<String>> {
-        let Some(UnderWay { session, signals, provider, dir, runtime }) = self.under_way else {
+        let Some(ActiveRun { session, signals, provider, dir, runtime }) = self.active_run else {
             return Ok(Vec::new());
         };
         let (finished, teardown) = runtime.block_on(session.finish());
@@ -220,7 +222,7 @@ impl Live {
     }
 }
 
-/// Names the run's directory to the process that is to watch over it: see [`reap`].
+/// The variable that passes the run's directory to its reaper: see [`reap`].
 const REAP: &str = "RECOUP_REAP";
 
 /// How this program starts its reaper.
@@ -230,10 +232,10 @@ fn reaper(run: &Path) -> Command {
     command
 }
 
-/// In a process that was started as a reaper: watches over its run, to be called first of all. None in all others.
+/// Watches the run if this process was started as a reaper; otherwise returns `None`. Call it first in `main`.
 ///
 /// # Errors
-/// Where the run's ledger cannot be read, or something could not be undone.
+/// If the run's ledger cannot be read, or something could not be undone.
 pub fn reap() -> Option<Result<()>> {
     let dir = PathBuf::from(env::var_os(REAP)?);
     let watched = || {
@@ -246,11 +248,11 @@ pub fn reap() -> Option<Result<()>> {
     Some(watched())
 }
 
-/// Has lines written to stderr by a thread of its own: a terminal that does not read keeps nobody waiting.
-fn say() -> impl Fn(&str) + Send + Sync + 'static {
-    let (tell, told) = mpsc::channel::<String>();
-    thread::spawn(move || told.iter().for_each(|line| eprintln!("{line}")));
-    move |line| drop(tell.send(line.to_owned()))
+/// Writes lines to stderr from a separate thread, so that a blocked terminal does not block the caller.
+fn spawn_stderr_writer() -> impl Fn(&str) + Send + Sync + 'static {
+    let (sender, receiver) = mpsc::channel::<String>();
+    thread::spawn(move || receiver.iter().for_each(|line| eprintln!("{line}")));
+    move |line| drop(sender.send(line.to_owned()))
 }
 
 /// Why an experiment did not pass: reasons, then every figure, then where to look.
@@ -261,20 +263,20 @@ pub fn explain(result: &ExperimentResult, dir: &Path) -> String {
         text += "SIMULATED: this says nothing about any real cluster\n";
     }
     for (number, earlier) in (1..).zip(&result.earlier) {
-        text += &format!("try {number} came to no verdict: {}\n", earlier.reasons.join("; "));
-        text.extend(earlier.seen.iter().map(|seen| format!("  seen in it all the same: {seen}\n")));
+        text += &format!("attempt {number} was inconclusive: {}\n", earlier.reasons.join("; "));
+        text.extend(earlier.seen.iter().map(|seen| format!("  observed in that attempt: {seen}\n")));
     }
     for reason in &result.reasons {
         text += &format!("- {reason}\n");
     }
-    for interval in &result.milestones {
+    for outcome in &result.milestones {
         text += &format!(
             "  {} {}: {} ({})\n",
-            interval.verdict, interval.milestone.name, interval.measure, interval.detail
+            outcome.verdict, outcome.milestone.name, outcome.measure, outcome.detail
         );
     }
-    for checked in &result.assertions {
-        text += &format!("  {} {}: {}\n", checked.verdict, checked.name, checked.detail);
+    for assertion in &result.assertions {
+        text += &format!("  {} {}: {}\n", assertion.verdict, assertion.name, assertion.detail);
     }
     text + &format!("report: {}", dir.join("report.html").display())
 }

@@ -27,16 +27,16 @@ pub const CLUSTER: &str = "recoup-ha";
 /// The built-in experiments, which are read once for all tests.
 static BUILTIN: LazyLock<Result<Vec<Plan>, SuiteError>> = LazyLock::new(builtin);
 
-/// How many times as many seeds and moments tests try as they do by default: `RECOUP_THOROUGH=3` takes minutes.
+/// A multiplier for the number of seeds and timings that tests try. `RECOUP_THOROUGH=3` takes minutes.
 #[must_use]
 pub fn thoroughness() -> u32 {
     std::env::var("RECOUP_THOROUGH").ok().and_then(|value| value.parse().ok()).unwrap_or(1).max(1)
 }
 
-/// The built-in experiments whose id begins with one of these, and which simulated clusters can carry.
+/// The built-in experiments whose id begins with one of these, and which simulated clusters can run.
 ///
 /// # Errors
-/// Where a suite file is wrong, or none fits.
+/// If a suite file is wrong, or none fits.
 pub fn plans(prefixes: &[&str]) -> Result<Vec<Plan>> {
     let mut plans = BUILTIN.as_ref()?.clone();
     plans.retain(|plan| prefixes.iter().any(|prefix| plan.id.starts_with(prefix)));
@@ -45,10 +45,10 @@ pub fn plans(prefixes: &[&str]) -> Result<Vec<Plan>> {
     Ok(plans)
 }
 
-/// The built-in experiment of that id, whether or not simulated clusters can carry it.
+/// The built-in experiment of that id, whether or not simulated clusters can run it.
 ///
 /// # Errors
-/// Where there is none.
+/// If there is none.
 pub fn plan(id: &str) -> Result<Plan> {
     let found = BUILTIN.as_ref()?.iter().find(|plan| plan.id == id);
     found.cloned().with_context(|| format!("no experiment {id}"))
@@ -65,9 +65,9 @@ pub struct Lab {
     runs: TempDir,
     /// Where its clusters come from.
     pub sim: Arc<SimProvider>,
-    /// What sessions are started with in place of `sim`, where set.
+    /// If set, sessions use this provider instead of `sim`.
     pub provider: Option<Arc<dyn Provider>>,
-    /// How often its sessions make an experiment that comes to no verdict.
+    /// The maximum number of attempts for an inconclusive experiment.
     pub tries: u32,
     /// Its sessions treat clusters as if recoup had not created them.
     pub adopt: bool,
@@ -77,12 +77,12 @@ pub struct Lab {
 }
 
 /// A run that is over.
-pub struct Ran {
+pub struct FinishedRun {
     /// Its directory.
     pub dir: PathBuf,
     /// Its results.
     pub run: RunResult,
-    /// What each experiment gave.
+    /// The result of each experiment.
     pub experiments: Vec<Result<ExperimentResult, EngineError>>,
 }
 
@@ -90,7 +90,7 @@ impl Lab {
     /// An empty one.
     ///
     /// # Errors
-    /// Where there is no room for it.
+    /// If the temporary directory cannot be created.
     pub fn new() -> Result<Lab> {
         Ok(Lab {
             runs: folder()?,
@@ -106,17 +106,17 @@ impl Lab {
     /// Makes the cluster [`CLUSTER`].
     ///
     /// # Errors
-    /// Where it cannot be made.
+    /// If it cannot be made.
     pub async fn make(&self, making: ClusterCreation) -> Result<()> {
         let wanted = ClusterRequest { seed: 1, making, ..ClusterRequest::new("ha", None)? };
         self.sim.obtain(&wanted, &|_| ()).await?;
         Ok(())
     }
 
-    /// What the nodes of [`CLUSTER`] are like: everything that a fault may leave behind, by node.
+    /// A snapshot of each node of [`CLUSTER`], covering everything that a fault may leave behind.
     ///
     /// # Errors
-    /// Where there is no such cluster, or a node cannot be asked.
+    /// If there is no such cluster, or a node cannot be asked.
     pub async fn surveys(&self) -> Result<Vec<Vec<String>>> {
         let cluster = self.sim.cluster(CLUSTER).context("no cluster")?;
         let mut found = Vec::new();
@@ -126,26 +126,26 @@ impl Lab {
         Ok(found)
     }
 
-    /// Runs an experiment, and kills its run at the first record that `dies` fits; gives the run's directory.
+    /// Runs an experiment and kills it at the first event that matches `should_kill`. Returns the run's directory.
     ///
     /// # Errors
-    /// Where it cannot be started, or ends before.
-    pub async fn killed(&self, plan: &Plan, dies: fn(&Event) -> bool) -> Result<PathBuf> {
-        let (tell, mut told) = tokio::sync::mpsc::unbounded_channel();
-        let telling = move |record: &Record| {
-            if dies(&record.event) {
-                let _ = tell.send(());
+    /// If the run cannot start, or ends before that event.
+    pub async fn killed(&self, plan: &Plan, should_kill: fn(&Event) -> bool) -> Result<PathBuf> {
+        let (sender, mut receiver) = tokio::sync::mpsc::unbounded_channel();
+        let listener = move |record: &Record| {
+            if should_kill(&record.event) {
+                let _ = sender.send(());
             }
         };
-        let mut session = self.session(std::slice::from_ref(plan), 1, telling)?;
+        let mut session = self.session(std::slice::from_ref(plan), 1, listener)?;
         let dir = session.dir().to_owned();
         let plan = plan.clone();
-        let dying = tokio::spawn(async move { session.experiment(&plan).await.map(drop) });
-        told.recv().await.context("it ended before")?;
-        dying.abort();
-        let ended = dying.await.err().is_some_and(|error| error.is_cancelled());
+        let task = tokio::spawn(async move { session.experiment(&plan).await.map(drop) });
+        receiver.recv().await.context("it ended before")?;
+        task.abort();
+        let ended = task.await.err().is_some_and(|error| error.is_cancelled());
         anyhow::ensure!(ended, "it ended by itself");
-        // Every task of its gets a turn to end.
+        // Let the run's tasks finish.
         tokio::time::sleep(std::time::Duration::from_millis(1)).await;
         Ok(dir)
     }
@@ -162,10 +162,10 @@ impl Lab {
         self.records.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// A session that also tells `listener` what it records.
+    /// Starts a session that also passes each record to `listener`.
     ///
     /// # Errors
-    /// Where it cannot be started.
+    /// If it cannot be started.
     pub fn session(
         &self,
         plans: &[Plan],
@@ -195,27 +195,27 @@ impl Lab {
     /// Runs experiments to their end.
     ///
     /// # Errors
-    /// Where the session cannot be started or ended.
-    pub async fn run(&self, plans: &[Plan], seed: u64) -> Result<Ran> {
-        self.run_telling(plans, seed, |_| {}).await
+    /// If the session cannot be started or ended.
+    pub async fn run(&self, plans: &[Plan], seed: u64) -> Result<FinishedRun> {
+        self.run_with_listener(plans, seed, |_| {}).await
     }
 
-    /// As [`Lab::run`], telling every record to `listener`.
+    /// Like [`Lab::run`], but passes each record to `listener`.
     ///
     /// # Errors
-    /// As there.
-    pub async fn run_telling(
+    /// See [`Lab::run`].
+    pub async fn run_with_listener(
         &self,
         plans: &[Plan],
         seed: u64,
         listener: impl Fn(&Record) + Send + Sync + 'static,
-    ) -> Result<Ran> {
+    ) -> Result<FinishedRun> {
         let mut session = self.session(plans, seed, listener)?;
         let dir = session.dir().to_owned();
         let mut experiments = Vec::new();
         for plan in plans {
             experiments.push(session.experiment(plan).await);
         }
-        Ok(Ran { dir, run: session.finish().await.0?, experiments })
+        Ok(FinishedRun { dir, run: session.finish().await.0?, experiments })
     }
 }

@@ -1,7 +1,7 @@
 //! Every built-in experiment as a test: `cargo test -p recoup-tests --test suites -- --include-ignored`.
 //!
 //! The quick set runs by default. `RECOUP_CLUSTER=kind|sim|auto` chooses the cluster (in a CI `auto` is never the
-//! simulation, and the tests fail where no cluster can be had), `RECOUP_NAME` or
+//! simulation, and the tests fail where no cluster is available), `RECOUP_NAME` or
 //! `RECOUP_ADOPT` names it, `RECOUP_KEEP=1` keeps one that was made, `RECOUP_RUNS` is where the record goes,
 //! `RECOUP_RETRIES` how often a spoiled experiment is retried. With
 //! `RECOUP_REAP` this program is the reaper of such a run: it sets that variable itself.

@@ -1,4 +1,4 @@
-//! What a node says of what faults leave behind, what it undoes by itself, and settings that are changed and put back.
+//! Tests node snapshots, automatic rollback at a deadline, and restoring changed settings.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -10,29 +10,29 @@ use recoup_model::{
 };
 use tokio::time::{Instant, sleep};
 
-use crate::{actions::Hand, until};
+use crate::{actions::NodeHandle, until};
 
 const KUBELET: Unit = Unit::Kubelet;
 const SCHEDULER: StaticPod = StaticPod::KubeScheduler;
 
-impl Hand {
+impl NodeHandle {
     async fn survey(&self) -> Vec<String> {
         self.act(NodeAction::Survey).await.survey
     }
 
-    /// Waits for the scheduler. Its kubelet first forgets that it was ended so often.
+    /// Restarts the kubelet to reset its back-off, then waits for the scheduler.
     async fn scheduler_runs(&self) {
         self.act(NodeAction::UnitRestart { unit: KUBELET }).await;
-        self.runs(SCHEDULER.process()).await;
+        self.wait_for_process(SCHEDULER.process()).await;
     }
 
-    async fn as_before(&self, before: &Vec<String>, what: &str) {
+    async fn wait_until_restored(&self, before: &Vec<String>, what: &str) {
         let what = format!("the node to be as before {what}");
         until(&what, || self.survey(), |now| now == before).await;
     }
 }
 
-pub async fn behind(plane: &Hand, worker: &Hand, capabilities: &[Capability]) {
+pub async fn check_cleanup(plane: &NodeHandle, worker: &NodeHandle, capabilities: &[Capability]) {
     overrides(worker).await;
     restarts(worker).await;
     flags(plane).await;
@@ -46,61 +46,61 @@ fn no_restart() -> NodeAction {
     NodeAction::UnitOverride { unit: KUBELET, settings }
 }
 
-async fn overrides(hand: &Hand) {
+async fn overrides(handle: &NodeHandle) {
     let process = KUBELET.process();
     let remove = NodeAction::UnitOverrideRemove { unit: KUBELET };
-    let before = hand.runs(process).await;
-    hand.act(no_restart()).await;
-    assert_eq!(hand.ids(process).await, before, "an override restarts nothing");
-    hand.act(NodeAction::Signal { process, signal: Signal::Kill, only: None }).await;
+    let before = handle.wait_for_process(process).await;
+    handle.act(no_restart()).await;
+    assert_eq!(handle.ids(process).await, before, "an override restarts nothing");
+    handle.act(NodeAction::Signal { process, signal: Signal::Kill, only: None }).await;
     let began = Instant::now();
     while began.elapsed() < Duration::from_secs(6) {
-        assert_eq!(hand.ids(process).await, [], "it was restarted in spite of Restart=no");
+        assert_eq!(handle.ids(process).await, [], "it was restarted in spite of Restart=no");
         sleep(Duration::from_millis(300)).await;
     }
-    assert!(hand.act(remove.clone()).await.changed);
-    hand.runs(process).await;
-    assert!(!hand.act(remove).await.changed, "removed twice");
+    assert!(handle.act(remove.clone()).await.changed);
+    handle.wait_for_process(process).await;
+    assert!(!handle.act(remove).await.changed, "removed twice");
 }
 
-async fn restarts(hand: &Hand) {
-    let before = hand.runs(KUBELET.process()).await;
-    assert!(hand.act(NodeAction::UnitRestart { unit: KUBELET }).await.changed);
-    let after = hand.runs(KUBELET.process()).await;
+async fn restarts(handle: &NodeHandle) {
+    let before = handle.wait_for_process(KUBELET.process()).await;
+    assert!(handle.act(NodeAction::UnitRestart { unit: KUBELET }).await.changed);
+    let after = handle.wait_for_process(KUBELET.process()).await;
     assert!(after.iter().all(|id| !before.contains(id)), "{before:?} {after:?}");
 }
 
-async fn flags(hand: &Hand) {
+async fn flags(handle: &NodeHandle) {
     let process = SCHEDULER.process();
-    hand.scheduler_runs().await;
+    handle.scheduler_runs().await;
     let another = async |before: &Vec<_>| {
         let fits = |ids: &Vec<_>| !ids.is_empty() && ids.iter().all(|id| !before.contains(id));
-        until("a scheduler of the other flags", || hand.ids(process), fits).await
+        until("a scheduler of the other flags", || handle.ids(process), fits).await
     };
-    let (before, survey) = (hand.runs(process).await, hand.survey().await);
+    let (before, survey) = (handle.wait_for_process(process).await, handle.survey().await);
     let args = BTreeMap::from([("leader-elect-lease-duration".to_owned(), "16s".to_owned())]);
     let runs_with = NodeAction::RunsWith { pod: SCHEDULER, args: args.clone() };
-    assert_eq!(hand.act(runs_with.clone()).await.processes, [], "it has not been given these flags yet");
-    assert!(hand.act(NodeAction::ManifestArgs { pod: SCHEDULER, args }).await.changed);
+    assert_eq!(handle.act(runs_with.clone()).await.processes, [], "it has not been given these flags yet");
+    assert!(handle.act(NodeAction::ManifestArgs { pod: SCHEDULER, args }).await.changed);
     let changed = another(&before).await;
-    assert_eq!(hand.act(runs_with).await.processes.len(), 1, "it runs with these flags");
-    assert_ne!(hand.survey().await, survey, "other flags do not show");
+    assert_eq!(handle.act(runs_with).await.processes.len(), 1, "it runs with these flags");
+    assert_ne!(handle.survey().await, survey, "other flags do not show");
     let restore = NodeAction::ManifestRestore { pod: SCHEDULER };
-    assert!(hand.act(restore.clone()).await.changed);
-    assert!(!hand.act(restore).await.changed, "restored twice");
+    assert!(handle.act(restore.clone()).await.changed);
+    assert!(!handle.act(restore).await.changed, "restored twice");
     another(&changed).await;
-    hand.as_before(&survey, "the change of flags").await;
+    handle.wait_until_restored(&survey, "the change of flags").await;
 }
 
-/// Faults with their undo, on a node each; a slow network only where the nodes have that.
+/// Faults with their nodes and rollbacks. Network delay is included only if the nodes support it.
 async fn faults<'a>(
-    plane: &'a Hand,
-    worker: &'a Hand,
+    plane: &'a NodeHandle,
+    worker: &'a NodeHandle,
     delays: bool,
-) -> Vec<(&'a Hand, NodeAction, NodeAction)> {
+) -> Vec<(&'a NodeHandle, NodeAction, NodeAction)> {
     let process = Process::KubeScheduler;
     plane.scheduler_runs().await;
-    let only = plane.runs(process).await.into_iter().next();
+    let only = plane.wait_for_process(process).await.into_iter().next();
     let signal = |signal| NodeAction::Signal { process, signal, only: only.clone() };
     let rule = DropRule {
         tag: "conformance-left".into(),
@@ -143,24 +143,24 @@ async fn faults<'a>(
     faults
 }
 
-async fn surveys(plane: &Hand, worker: &Hand, delays: bool) {
+async fn surveys(plane: &NodeHandle, worker: &NodeHandle, delays: bool) {
     let mut all = faults(plane, worker, delays).await;
     all.push((worker, no_restart(), NodeAction::UnitOverrideRemove { unit: KUBELET }));
-    for (hand, deed, undo) in all {
-        let before = hand.survey().await;
+    for (handle, action, undo) in all {
+        let before = handle.survey().await;
         assert!(!before.is_empty(), "nothing is said of the node");
-        assert_eq!(hand.survey().await, before, "an undisturbed node");
-        hand.act(deed.clone()).await;
-        assert_ne!(hand.survey().await, before, "{} does not show", deed.name());
-        hand.act(undo.clone()).await;
-        hand.as_before(&before, &undo.name()).await;
+        assert_eq!(handle.survey().await, before, "an undisturbed node");
+        handle.act(action.clone()).await;
+        assert_ne!(handle.survey().await, before, "{} does not show", action.name());
+        handle.act(undo.clone()).await;
+        handle.wait_until_restored(&before, &undo.name()).await;
         plane.scheduler_runs().await;
     }
 }
 
 /// Deadlines of 8 s: a kubelet may take seconds to stop, and the start that its deadline asks for would cancel that.
-async fn deadlines(plane: &Hand, worker: &Hand, delays: bool) {
-    for (number, (hand, deed, undo)) in faults(plane, worker, delays).await.into_iter().enumerate() {
+async fn deadlines(plane: &NodeHandle, worker: &NodeHandle, delays: bool) {
+    for (number, (handle, action, undo)) in faults(plane, worker, delays).await.into_iter().enumerate() {
         let id = format!("conformance-{number}");
         let set = |seconds| NodeAction::DeadlineSet {
             id: id.clone(),
@@ -168,24 +168,24 @@ async fn deadlines(plane: &Hand, worker: &Hand, delays: bool) {
             undo: Box::new(undo.clone()),
             step: 1,
         };
-        let before = hand.survey().await;
-        assert!(hand.act(set(8)).await.how.is_some(), "by which means?");
-        hand.act(deed.clone()).await;
-        hand.as_before(&before, &format!("when its deadline is over: {}", undo.name())).await;
+        let before = handle.survey().await;
+        assert!(handle.act(set(8)).await.how.is_some(), "by which means?");
+        handle.act(action.clone()).await;
+        handle.wait_until_restored(&before, &format!("when its deadline is over: {}", undo.name())).await;
         plane.scheduler_runs().await;
 
-        hand.act(set(8)).await;
-        hand.act(deed).await;
-        hand.act(NodeAction::DeadlineClear { id: id.clone() }).await;
+        handle.act(set(8)).await;
+        handle.act(action).await;
+        handle.act(NodeAction::DeadlineClear { id: id.clone() }).await;
         let began = Instant::now();
         while began.elapsed() < Duration::from_secs(10) {
-            assert_ne!(hand.survey().await, before, "{} was done though called off", undo.name());
+            assert_ne!(handle.survey().await, before, "{} was done though called off", undo.name());
             sleep(Duration::from_millis(400)).await;
         }
-        assert!(hand.act(undo.clone()).await.changed);
-        // A node that was paused keeps its note until it can be told.
-        hand.act(NodeAction::DeadlineClear { id: id.clone() }).await;
-        hand.as_before(&before, &undo.name()).await;
+        assert!(handle.act(undo.clone()).await.changed);
+        // A paused node's deadline entry can only be cleared after the node resumes.
+        handle.act(NodeAction::DeadlineClear { id: id.clone() }).await;
+        handle.wait_until_restored(&before, &undo.name()).await;
         plane.scheduler_runs().await;
     }
 }

@@ -1,4 +1,4 @@
-//! Loads: requests of every kind, on schedule, and what is left of them.
+//! Request load: every verb is sent on schedule, and the created objects are cleaned up.
 
 use std::{
     collections::BTreeMap,
@@ -31,7 +31,7 @@ async fn run(cluster: &dyn Cluster, load: &LoadStep) -> (Totals, BTreeMap<LoadVe
     let wanted = LoadSettings { connections: load.connections, size: load.size.0 };
     let target = cluster.load(&wanted).await.unwrap();
     let slices: Arc<Mutex<Vec<Slice>>> = Arc::default();
-    let told = Arc::clone(&slices);
+    let collected = Arc::clone(&slices);
     let generator = Generator {
         target: Arc::clone(&target),
         schedule: Schedule::new(load, 1),
@@ -42,7 +42,8 @@ async fn run(cluster: &dyn Cluster, load: &LoadStep) -> (Totals, BTreeMap<LoadVe
         cancel: CancellationToken::new(),
         end: Arc::new(usize::MAX.into()),
     };
-    let totals = generator.run(Instant::now(), move |slice| told.lock().unwrap().push(slice)).await.unwrap();
+    let totals =
+        generator.run(Instant::now(), move |slice| collected.lock().unwrap().push(slice)).await.unwrap();
     let mut verbs: BTreeMap<LoadVerb, VerbSlice> = BTreeMap::new();
     let slices = slices.lock().unwrap().clone();
     assert_eq!(slices.len(), 5, "a slice per second");
@@ -69,7 +70,7 @@ pub async fn requests_of_every_kind_are_answered_and_leave_nothing(cluster: &dyn
             LoadVerb::Delete
         ]
     );
-    // 32 stand; what was created and not deleted stands beside them.
+    // The 32 initial objects remain, plus those that were created and not deleted.
     let (created, deleted) = (verbs[&LoadVerb::Create].answered, verbs[&LoadVerb::Delete].answered);
     assert!((32 + created - deleted.min(created)..=32 + created).contains(&left), "{left} of {created} made");
     let node = cluster.fingerprint().with_role(NodeRole::ControlPlane).next().unwrap().name.clone();

@@ -1,13 +1,13 @@
-//! What every provider must do, by one body: against the simulation always, and against a real cluster
-//! where `RECOUP_CLUSTER=kind` (`RECOUP_PROFILE`, by default `single`; `RECOUP_ADOPT` or `RECOUP_NAME` names it).
+//! Conformance tests for all providers. They always run against the simulation, and against a real cluster if
+//! `RECOUP_CLUSTER=kind` (`RECOUP_PROFILE` defaults to `single`; `RECOUP_ADOPT` or `RECOUP_NAME` names the cluster).
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod actions;
+mod invariants;
 mod leftovers;
 mod limits;
 mod load;
 mod observations;
-mod oracles;
 mod slow;
 
 use std::{env, sync::Arc, time::Duration};
@@ -21,7 +21,7 @@ use recoup_model::{
 use recoup_tests::faulty::{FaultyProvider, Meddling};
 use tokio::time::{Instant, sleep};
 
-/// Everything that a provider is held to, on a cluster that is healthy before and after.
+/// Runs all conformance checks. The cluster must be healthy before and after.
 async fn conforms(provider: &Arc<dyn Provider>, wanted: &ClusterRequest) {
     provider.usable(wanted).await.unwrap();
     let progress = |message: String| eprintln!("{message}");
@@ -37,16 +37,16 @@ async fn conforms(provider: &Arc<dyn Provider>, wanted: &ClusterRequest) {
     }
     healthy(&*cluster).await;
     let fixture = cluster.fixture(&WorkloadSpec::default()).await.unwrap();
-    observations::answer(&*cluster, &fixture).await;
+    observations::every_probe_is_answered(&*cluster, &fixture).await;
     observations::members_are_listed(&*cluster).await;
     observations::writes_are_read_back(&*cluster).await;
-    observations::strangers_are_the_observers_own_fault(&*cluster).await;
-    oracles::watchers_tell_every_write(&*cluster).await;
-    oracles::node_leases_are_renewed(&*cluster).await;
-    oracles::acts_name_the_holder(&*cluster).await;
+    observations::unknown_nodes_are_observer_errors(&*cluster).await;
+    invariants::watchers_report_every_write(&*cluster).await;
+    invariants::node_leases_are_renewed(&*cluster).await;
+    invariants::audited_writes_name_the_lease_holder(&*cluster).await;
     load::requests_of_every_kind_are_answered_and_leave_nothing(&*cluster).await;
-    oracles::a_watcher_survives_its_server(&*cluster, &*cluster).await;
-    actions::each_and_its_undo(provider, cluster.clone()).await;
+    invariants::a_watcher_survives_its_server(&*cluster, &*cluster).await;
+    actions::check_actions_and_rollbacks(provider, cluster.clone()).await;
     healthy(&*cluster).await;
     assert!(cluster.remove_own_objects().await.is_empty(), "what was put into it can be removed");
     if made && env::var("RECOUP_KEEP").as_deref() != Ok("1") {
@@ -71,20 +71,20 @@ async fn healthy(cluster: &dyn Cluster) {
 
 /// The kubelet waits for up to 5 min before it starts a container again that has ended several times
 /// (`MaxContainerBackOff`), and a busy machine ends schedulers and controller-managers by itself.
-const PATIENCE: Duration = Duration::from_secs(330);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(330);
 
-/// Looks until `seen` is satisfied.
+/// Polls until `seen` returns true.
 async fn until<T, F: Future<Output = T>>(
     what: &str,
-    mut look: impl FnMut() -> F,
+    mut poll: impl FnMut() -> F,
     seen: impl Fn(&T) -> bool,
 ) -> T
 where
     T: std::fmt::Debug,
 {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
-        let found = look().await;
+        let found = poll().await;
         if seen(&found) {
             return found;
         }
@@ -116,7 +116,7 @@ async fn the_simulation_with_three_control_planes() {
 
 type Lie = fn(&NodeAction) -> bool;
 
-/// A body that holds for everybody proves nothing: each deed that is only said to be done must be noticed.
+/// The checks must detect each action that is reported as successful but was skipped.
 #[tokio::test(start_paused = true)]
 async fn a_provider_that_lies_does_not_conform() {
     let lies: [(&str, Lie); 23] = [
@@ -144,7 +144,7 @@ async fn a_provider_that_lies_does_not_conform() {
         ("look at flags", |action| matches!(action, NodeAction::RunsWith { .. })),
         ("removal of a load's objects", |action| matches!(action, NodeAction::LoadClear)),
     ];
-    // Else the body fails for another reason, and the lies seem to be noticed.
+    // An honest provider must pass first, or an unrelated failure would look like a detection.
     let honest: Arc<dyn Provider> =
         FaultyProvider::new(&Arc::new(SimProvider::default()), |_| Meddling::None);
     conforms(&honest, &ClusterRequest { adopt: false, ..wanted("single") }).await;
@@ -160,7 +160,7 @@ async fn a_provider_that_lies_does_not_conform() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_real_cluster_where_one_is_asked_for() {
     if env::var("RECOUP_CLUSTER").as_deref() != Ok("kind") {
-        eprintln!("left out: RECOUP_CLUSTER is not kind");
+        eprintln!("skipped: RECOUP_CLUSTER is not kind");
         return;
     }
     let profile = env::var("RECOUP_PROFILE").unwrap_or_else(|_| "single".into());

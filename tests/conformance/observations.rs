@@ -1,4 +1,4 @@
-//! Every observation is answered, writes are found again, and a stranger is nobody's outage.
+//! Every probe is answered, writes can be read back, and an unknown node does not count as an outage.
 
 use recoup_model::{
     action::{Capability, StaticPod},
@@ -38,7 +38,7 @@ pub async fn members_are_listed(cluster: &dyn Cluster) {
     assert!(found.is_empty(), "{found:?}");
 }
 
-pub async fn answer(cluster: &dyn Cluster, fixture: &Fixture) {
+pub async fn every_probe_is_answered(cluster: &dyn Cluster, fixture: &Fixture) {
     let fingerprint = cluster.fingerprint().clone();
     let open = cluster.capabilities().contains(&Capability::Metrics);
     for stream in streams(&all_probes(), &fingerprint.nodes, &fixture.unrouted) {
@@ -50,8 +50,8 @@ pub async fn answer(cluster: &dyn Cluster, fixture: &Fixture) {
         }
         let seconds = stream.rate.timeout.0.as_secs().max(5);
         let ask = || cluster.observe(&stream.observation, attempt(0, seconds));
-        let told = until(&stream.name, ask, Result::is_ok).await.unwrap();
-        let fits = match (&stream.observation, &told) {
+        let response = until(&stream.name, ask, Result::is_ok).await.unwrap();
+        let fits = match (&stream.observation, &response) {
             (
                 Observation::ApiRead { .. } | Observation::Health { .. } | Observation::Converge,
                 Observed::Answered,
@@ -99,7 +99,7 @@ pub async fn answer(cluster: &dyn Cluster, fixture: &Fixture) {
             }
             _ => false,
         };
-        assert!(fits, "{} was told {told:?}", stream.name);
+        assert!(fits, "{} returned {response:?}", stream.name);
     }
 }
 
@@ -113,10 +113,10 @@ pub async fn writes_are_read_back(cluster: &dyn Cluster) {
     for via in &endpoints {
         let write = Observation::ApiWrite { via: via.clone(), conn: Conn::Reused };
         for number in [1, 2, again] {
-            let told = cluster.observe(&write, attempt(number, 5)).await;
+            let response = cluster.observe(&write, attempt(number, 5)).await;
             assert!(
-                matches!(told, Ok(Observed::Acknowledged { number: n, .. }) if n == number),
-                "{told:?} {}",
+                matches!(response, Ok(Observed::Acknowledged { number: n, .. }) if n == number),
+                "{response:?} {}",
                 write.stream()
             );
         }
@@ -124,10 +124,10 @@ pub async fn writes_are_read_back(cluster: &dyn Cluster) {
     for member in &planes {
         let put = Observation::EtcdPut { member: member.clone() };
         for number in [1, 2, again] {
-            let told = cluster.observe(&put, attempt(number, 5)).await;
+            let response = cluster.observe(&put, attempt(number, 5)).await;
             assert!(
-                matches!(told, Ok(Observed::Acknowledged { number: n, .. }) if n == number),
-                "{told:?} {}",
+                matches!(response, Ok(Observed::Acknowledged { number: n, .. }) if n == number),
+                "{response:?} {}",
                 put.stream()
             );
         }
@@ -156,7 +156,7 @@ pub async fn writes_are_read_back(cluster: &dyn Cluster) {
     }
 }
 
-pub async fn strangers_are_the_observers_own_fault(cluster: &dyn Cluster) {
+pub async fn unknown_nodes_are_observer_errors(cluster: &dyn Cluster) {
     let via = Endpoint::Node("nobody".into());
     for observation in [
         Observation::ApiWrite { via, conn: Conn::Reused },

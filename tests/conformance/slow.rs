@@ -1,4 +1,4 @@
-//! Slow networks: a rule is shown by handshakes, counts what it holds, and goes without a trace.
+//! Network delay: a rule slows handshakes, counts the delayed packets, and leaves nothing behind.
 
 use recoup_clusters::Cluster;
 use recoup_model::{
@@ -8,7 +8,7 @@ use recoup_model::{
     time::Span,
 };
 
-use crate::{actions::Hand, until};
+use crate::{actions::NodeHandle, until};
 
 const DELAY: Span = Span::millis(100);
 /// What a busy machine may add to or take from a median.
@@ -34,7 +34,7 @@ fn remove(tag: &str) -> NodeAction {
     NodeAction::SlowRemove { tag: tag.into() }
 }
 
-impl Hand {
+impl NodeHandle {
     /// The median of some handshakes in milliseconds.
     async fn handshake(&self, to: &str) -> u128 {
         let trips = self.act(NodeAction::RoundTrips { to: to.to_owned(), times: 5 }).await.round_trips;
@@ -43,7 +43,7 @@ impl Hand {
         trips[2].0.as_millis()
     }
 
-    /// The same while a rule of that means is in force, and by which means it was.
+    /// The median handshake time while the mechanism `by` delays packets.
     async fn slowed(&self, to: &str, peer: &str, by: SlowMeans) -> u128 {
         let added = self.act(add(rule("conformance-means", peer, DELAY), Some(by))).await;
         assert_eq!(added.how.as_deref(), Some(by.name()));
@@ -54,51 +54,51 @@ impl Hand {
 }
 
 /// From a worker to the API server of a control plane.
-pub async fn networks(cluster: &dyn Cluster, hand: &Hand, plane: &str) {
+pub async fn networks(cluster: &dyn Cluster, handle: &NodeHandle, plane: &str) {
     if !cluster.capabilities().contains(&Capability::SlowNetwork) {
-        eprintln!("left out: slow networks, for no node can hold packets back");
+        eprintln!("skipped: slow networks, because no node can delay packets");
         return;
     }
     let to = format!("{plane}:6443");
-    let before = hand.act(NodeAction::Survey).await.survey;
-    let quick = hand.handshake(&to).await;
+    let before = handle.act(NodeAction::Survey).await.survey;
+    let quick = handle.handshake(&to).await;
     assert_eq!(
-        hand.act(NodeAction::Survey).await.survey,
+        handle.act(NodeAction::Survey).await.survey,
         before,
         "timing handshakes leaves something behind"
     );
 
-    let count = |tag: &'static str| hand.act(NodeAction::SlowCount { tag: tag.into() });
-    let added = hand.act(add(rule("conformance-1", plane, Span::seconds(2)), None)).await;
+    let count = |tag: &'static str| handle.act(NodeAction::SlowCount { tag: tag.into() });
+    let added = handle.act(add(rule("conformance-1", plane, Span::seconds(2)), None)).await;
     assert!(added.changed && added.how.is_some(), "{added:?}");
-    // In place of the one of the same tag.
-    hand.act(add(rule("conformance-1", plane, DELAY), None)).await;
-    let late = hand.handshake(&to).await;
+    // Replaces the rule with the same tag.
+    handle.act(add(rule("conformance-1", plane, DELAY), None)).await;
+    let late = handle.handshake(&to).await;
     assert!(late.abs_diff(quick + 100) <= SLACK, "{quick} ms before, {late} ms by a rule of 100 ms");
     let held = |report: &ActionReport| report.slowed.is_some_and(|slowed| slowed.packets > 0);
     let counted = until("packets of the rule", || count("conformance-1"), held).await;
     let p50 = counted.slowed.map(|slowed| slowed.p50.0.as_millis()).unwrap_or_default();
     assert!(p50 == 0 || p50.abs_diff(100) <= SLACK, "{counted:?}");
-    assert_ne!(hand.act(NodeAction::Survey).await.survey, before, "a slow rule does not show");
+    assert_ne!(handle.act(NodeAction::Survey).await.survey, before, "a slow rule does not show");
 
     assert_eq!(count("conformance-11").await.slowed, None, "another tag");
-    assert!(!hand.act(remove("conformance-11")).await.changed);
-    let removed = hand.act(remove("conformance-1")).await;
+    assert!(!handle.act(remove("conformance-11")).await.changed);
+    let removed = handle.act(remove("conformance-1")).await;
     assert!(removed.changed && held(&removed), "{removed:?}");
-    assert!(!hand.act(remove("conformance-1")).await.changed, "removed twice");
+    assert!(!handle.act(remove("conformance-1")).await.changed, "removed twice");
     assert_eq!(count("conformance-1").await.slowed, None);
-    let again = hand.handshake(&to).await;
+    let again = handle.handshake(&to).await;
     assert!(again <= quick + SLACK, "{quick} ms before, {again} ms after");
-    assert_eq!(hand.act(NodeAction::Survey).await.survey, before, "a slow rule leaves something behind");
-    means(hand, &to, plane).await;
+    assert_eq!(handle.act(NodeAction::Survey).await.survey, before, "a slow rule leaves something behind");
+    means(handle, &to, plane).await;
 }
 
-/// Where a node has both means, they do the same.
-async fn means(hand: &Hand, to: &str, plane: &str) {
+/// If a node supports both netem and NFQUEUE, they must add the same delay.
+async fn means(handle: &NodeHandle, to: &str, plane: &str) {
     let mut lacking = None;
     for by in [SlowMeans::Netem, SlowMeans::Nfqueue] {
-        let added = hand.try_act(add(rule("conformance-means", plane, DELAY), Some(by))).await;
-        hand.act(remove("conformance-means")).await;
+        let added = handle.try_act(add(rule("conformance-means", plane, DELAY), Some(by))).await;
+        handle.act(remove("conformance-means")).await;
         match added {
             Ok(added) if added.how.as_deref() == Some(by.name()) => {}
             Ok(added) => lacking = Some(format!("{} is {:?} here", by.name(), added.how)),
@@ -107,10 +107,10 @@ async fn means(hand: &Hand, to: &str, plane: &str) {
     }
     if let Some(lacking) = lacking {
         let line = lacking.lines().last().unwrap_or_default();
-        eprintln!("left out: do netem and the program agree? {line}");
+        eprintln!("skipped: do netem and the program agree? {line}");
         return;
     }
-    let netem = hand.slowed(to, plane, SlowMeans::Netem).await;
-    let program = hand.slowed(to, plane, SlowMeans::Nfqueue).await;
+    let netem = handle.slowed(to, plane, SlowMeans::Netem).await;
+    let program = handle.slowed(to, plane, SlowMeans::Nfqueue).await;
     assert!(netem.abs_diff(program) <= SLACK, "netem {netem} ms, the program {program} ms");
 }

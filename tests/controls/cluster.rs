@@ -1,4 +1,4 @@
-//! A defect of the cluster's nodes: put in place when it is due and taken away again, through a ledger.
+//! Applies a defect to the cluster's nodes at its onset and rolls it back through a ledger.
 
 use std::{
     sync::{Arc, Mutex as Lock, PoisonError},
@@ -13,7 +13,7 @@ use recoup_model::{
     action::{ActionReport, NodeAction, Signal},
     suite::WorkloadSpec,
 };
-use recoup_tests::faulty::Between;
+use recoup_tests::faulty::Interceptor;
 use tokio::{
     sync::Mutex,
     task::AbortHandle,
@@ -22,18 +22,18 @@ use tokio::{
 
 use crate::{
     control::{ClusterDefect, Flapping, NodeDefect, Onset},
-    defect_actions::{Deeded, arm, deeds, failed, injects, undo_all, where_done},
+    defect_actions::{DefectAction, affected_nodes, arm, failed, injects, plan_actions, undo_all},
 };
 
-/// Static pods' kubelets look for changed manifests every 20 s; then a lease may have to run out that was
-/// taken for 60 s, and a container may be backed off.
-const SETTLED: Duration = Duration::from_secs(300);
-/// Between two looks.
-const LOOK: Duration = Duration::from_secs(1);
+/// The kubelet checks manifests every 20 s. After that, a 60 s lease may have to expire and a container may be in
+/// back-off.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(300);
+/// The time between polls.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// A killed container runs again within this time, back-off included.
-const BACK: Duration = Duration::from_secs(60);
+const RESTART_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// See the module.
+/// Applies and removes one cluster defect.
 pub struct ClusterControl {
     defect: ClusterDefect,
     ledger: Ledger,
@@ -44,9 +44,9 @@ pub struct ClusterControl {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum State {
-    Away,
-    InPlace,
-    Over,
+    Pending,
+    Applied,
+    Removed,
 }
 
 impl ClusterControl {
@@ -56,7 +56,7 @@ impl ClusterControl {
             defect,
             ledger,
             cluster: Lock::default(),
-            state: Mutex::new(State::Away),
+            state: Mutex::new(State::Pending),
             flapping: Lock::default(),
         }
     }
@@ -66,111 +66,110 @@ impl ClusterControl {
         known.clone().context("the harness has no cluster yet")
     }
 
-    /// Puts the defect in place, once. Each undo is armed before its deed.
-    async fn put(&self, hit: Option<&str>) -> Result<()> {
+    /// Applies the defect once. Each rollback is written to the ledger before its action runs.
+    async fn apply_defect(&self, hit: Option<&str>) -> Result<()> {
         let mut state = self.state.lock().await;
-        if *state != State::Away {
+        if *state != State::Pending {
             return Ok(());
         }
-        *state = State::InPlace;
+        *state = State::Applied;
         let cluster = self.cluster()?;
-        let deeds = deeds(&*cluster, &self.defect, hit).await?;
-        for deed in &deeds {
-            arm(&self.ledger, &*cluster, &deed.node, deed.undo.clone())?;
+        let actions = plan_actions(&*cluster, &self.defect, hit).await?;
+        for planned in &actions {
+            arm(&self.ledger, &*cluster, &planned.node, planned.undo.clone())?;
         }
-        let done = deeds.iter().map(|deed| cluster.act(&deed.node, &deed.deed));
+        let done = actions.iter().map(|planned| cluster.act(&planned.node, &planned.action));
         futures::future::try_join_all(done).await?;
-        self.shown(&*cluster, &deeds).await
+        self.wait_for_pod_exit(&*cluster, &actions).await
     }
 
     /// A static pod that was killed is gone from the process table a moment later.
-    async fn shown(&self, cluster: &dyn Cluster, deeds: &[Deeded]) -> Result<()> {
+    async fn wait_for_pod_exit(&self, cluster: &dyn Cluster, actions: &[DefectAction]) -> Result<()> {
         let NodeDefect::StaticPodDown(pod) = self.defect.what else { return Ok(()) };
-        let look = NodeAction::Inspect { process: pod.process() };
-        for node in where_done(deeds) {
-            let deadline = Instant::now() + BACK;
-            while !cluster.act(&node, &look).await?.processes.is_empty() {
+        let inspect = NodeAction::Inspect { process: pod.process() };
+        for node in affected_nodes(actions) {
+            let deadline = Instant::now() + RESTART_TIMEOUT;
+            while !cluster.act(&node, &inspect).await?.processes.is_empty() {
                 anyhow::ensure!(Instant::now() < deadline, "{} on {node} does not end", pod.process());
-                sleep(LOOK).await;
+                sleep(POLL_INTERVAL).await;
             }
         }
         Ok(())
     }
 
-    /// Before the harness first looks: puts the defect in place and waits until the cluster runs with it and is
-    /// healthy, as a badly configured one is.
+    /// Applies a defect with `from: start`, then waits until the misconfigured cluster is healthy.
     ///
     /// # Errors
-    /// Where it does not get there.
+    /// If the defect cannot be applied or the cluster does not become healthy.
     pub async fn start(&self, cluster: &Arc<dyn Cluster>) -> Result<()> {
         if self.defect.from != Onset::Start {
             return Ok(());
         }
         self.obtained(cluster);
         let before = self.running(&**cluster).await?;
-        self.put(None).await?;
-        self.restarted(&**cluster, &before).await?;
-        settled(&**cluster).await
+        self.apply_defect(None).await?;
+        self.wait_for_restart(&**cluster, &before).await?;
+        wait_until_healthy(&**cluster).await
     }
 
-    /// Takes away whatever is in place, and waits until the cluster is healthy again.
+    /// Removes the defect and waits until the cluster is healthy again.
     ///
     /// # Errors
-    /// Where a node cannot be reached or the cluster stays unhealthy: use it no more.
+    /// If a node is unreachable or the cluster stays unhealthy. The cluster must not be reused.
     pub async fn end(&self) -> Result<()> {
         let Ok(cluster) = self.cluster() else { return Ok(()) };
         let before = self.running(&*cluster).await?;
-        let was = self.take_away().await?;
-        if was {
-            self.restarted(&*cluster, &before).await?;
+        let was_applied = self.remove_defect().await?;
+        if was_applied {
+            self.wait_for_restart(&*cluster, &before).await?;
         }
-        settled(&*cluster).await
+        wait_until_healthy(&*cluster).await
     }
 
-    async fn take_away(&self) -> Result<bool> {
+    async fn remove_defect(&self) -> Result<bool> {
         let mut state = self.state.lock().await;
-        let was = std::mem::replace(&mut *state, State::Over) == State::InPlace;
+        let was_applied = std::mem::replace(&mut *state, State::Removed) == State::Applied;
         if let Some(flapping) = self.flapping.lock().unwrap_or_else(PoisonError::into_inner).take() {
             flapping.abort();
         }
         let cluster = self.cluster()?;
         undo_all(&self.ledger, &*cluster).await?;
-        Ok(was)
+        Ok(was_applied)
     }
 
     /// The processes of a pod whose flags are changed, which restarts it.
     async fn running(&self, cluster: &dyn Cluster) -> Result<Vec<(String, NodeAction, ActionReport)>> {
         let NodeDefect::Flags(flags) = &self.defect.what else { return Ok(Vec::new()) };
-        let look = NodeAction::Inspect { process: flags.pod.process() };
+        let inspect = NodeAction::Inspect { process: flags.pod.process() };
         let mut running = Vec::new();
-        for deed in deeds(cluster, &self.defect, None).await? {
-            let report = cluster.act(&deed.node, &look).await?;
-            running.push((deed.node, look.clone(), report));
+        for planned in plan_actions(cluster, &self.defect, None).await? {
+            let report = cluster.act(&planned.node, &inspect).await?;
+            running.push((planned.node, inspect.clone(), report));
         }
         Ok(running)
     }
 
-    async fn restarted(
+    async fn wait_for_restart(
         &self,
         cluster: &dyn Cluster,
         before: &[(String, NodeAction, ActionReport)],
     ) -> Result<()> {
-        let deadline = Instant::now() + SETTLED;
-        for (node, look, old) in before {
+        let deadline = Instant::now() + SETTLE_TIMEOUT;
+        for (node, inspect, old) in before {
             loop {
-                let now = cluster.act(node, look).await?.processes;
+                let now = cluster.act(node, inspect).await?.processes;
                 let new = !now.is_empty() && now.iter().all(|p| old.processes.iter().all(|o| o.id != p.id));
                 if new {
                     break;
                 }
                 anyhow::ensure!(Instant::now() < deadline, "{node} does not run with the changed flags");
-                sleep(LOOK).await;
+                sleep(POLL_INTERVAL).await;
             }
         }
         Ok(())
     }
 
-    /// Freezes and thaws the workload's process by turns, from when it is back.
+    /// Repeatedly freezes and thaws the workload's process once it has restarted.
     async fn flap(
         &self,
         nodes: &Arc<dyn Nodes>,
@@ -180,10 +179,10 @@ impl ClusterControl {
         old: ActionReport,
     ) {
         let mut state = self.state.lock().await;
-        if *state != State::Away {
+        if *state != State::Pending {
             return;
         }
-        *state = State::InPlace;
+        *state = State::Applied;
         let send = |signal| NodeAction::SignalPod { pod: pod.to_owned(), signal };
         let (stop, thaw) = (send(Signal::Stop), send(Signal::Cont));
         let armed = self.cluster().and_then(|cluster| arm(&self.ledger, &*cluster, node, thaw.clone()));
@@ -192,14 +191,14 @@ impl ClusterControl {
         }
         let (nodes, node) = (Arc::clone(nodes), node.to_owned());
         let task = tokio::spawn(async move {
-            let back = Instant::now() + BACK;
+            let back = Instant::now() + RESTART_TIMEOUT;
             while Instant::now() < back {
-                // A CONT to what runs is a look.
+                // SIGCONT does not affect a running process, so this only lists the processes.
                 let seen = nodes.act(&node, &thaw).await.map(|seen| seen.processes).unwrap_or_default();
                 if seen.iter().any(|process| old.processes.iter().all(|gone| gone.id != process.id)) {
                     break;
                 }
-                sleep(LOOK / 5).await;
+                sleep(POLL_INTERVAL / 5).await;
             }
             let end = Instant::now() + settings.lasts.0;
             while Instant::now() < end {
@@ -215,20 +214,20 @@ impl ClusterControl {
 }
 
 /// Waits for health.
-async fn settled(cluster: &dyn Cluster) -> Result<()> {
-    let deadline = Instant::now() + SETTLED;
+async fn wait_until_healthy(cluster: &dyn Cluster) -> Result<()> {
+    let deadline = Instant::now() + SETTLE_TIMEOUT;
     loop {
         let problems = cluster.health().await;
         if problems.is_empty() {
             return Ok(());
         }
         anyhow::ensure!(Instant::now() < deadline, "the cluster stays unhealthy: {}", problems.join("; "));
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
 #[async_trait]
-impl Between for ClusterControl {
+impl Interceptor for ClusterControl {
     fn obtained(&self, cluster: &Arc<dyn Cluster>) {
         *self.cluster.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::clone(cluster));
     }
@@ -239,7 +238,7 @@ impl Between for ClusterControl {
         workload: &WorkloadSpec,
     ) -> Result<Fixture, ClusterError> {
         if self.defect.from == Onset::Workload {
-            self.put(None).await.map_err(|error| failed(&error))?;
+            self.apply_defect(None).await.map_err(|error| failed(&error))?;
         }
         cluster.fixture(workload).await
     }
@@ -261,18 +260,18 @@ impl Between for ClusterControl {
             }
             (NodeDefect::Flapping(_), _) => nodes.act(node, action).await,
             _ => {
-                self.put(Some(node)).await.map_err(|error| failed(&error))?;
+                self.apply_defect(Some(node)).await.map_err(|error| failed(&error))?;
                 nodes.act(node, action).await
             }
         }
     }
 
-    /// What began with the fault ends with the experiment: the harness would take it for its own residue.
+    /// Removes a defect that began with the fault. Otherwise the harness would report it as a leftover.
     async fn health(&self, cluster: &Arc<dyn Cluster>) -> Vec<String> {
-        let in_place = *self.state.lock().await == State::InPlace;
+        let in_place = *self.state.lock().await == State::Applied;
         if self.defect.from == Onset::Fault
             && in_place
-            && let Err(error) = self.take_away().await
+            && let Err(error) = self.remove_defect().await
         {
             return vec![format!("the defect could not be taken away: {error:#}")];
         }

@@ -28,14 +28,14 @@ pub struct ControlFile {
     pub kind: String,
     /// Its name: `controls/NAME`, as in the file's path.
     pub metadata: Metadata,
-    /// What is broken, and who must notice.
+    /// The defect, and the experiment that must notice it.
     pub spec: ControlSpec,
 }
 
-/// What is broken on purpose, which experiment is run on it, and what that must come to.
+/// A defect, the experiment that runs with it, and the expected verdict.
 ///
-/// The same experiment with the same budgets passes where the defect is left out, or comes to what
-/// `expect.without` says: a test runs both.
+/// Without the defect, the same experiment with the same budgets must pass, or have the verdict in
+/// `expect.without`. A test runs both.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ControlSpec {
@@ -43,8 +43,8 @@ pub struct ControlSpec {
     pub why: String,
     /// The experiment that must notice it, by its id: a built-in one, or one of suites/controls/experiments.
     pub experiment: String,
-    /// Where it can be run: `sim` always; `kind` where the defect is a cluster's, or where real evidence or a real
-    /// load must tell of the harness'.
+    /// The providers that run it. `kind` is for defects of the cluster, and for those that only real evidence or a real
+    /// load shows.
     pub on: Vec<ProviderKind>,
     /// Belongs to the quick set on a real cluster.
     #[serde(default)]
@@ -54,9 +54,9 @@ pub struct ControlSpec {
     /// Budgets in place of the experiment's own, by milestone: a duration, `predicted` or `none`.
     #[serde(default)]
     pub budgets: BTreeMap<String, Within>,
-    /// How long is observed, in place of the experiment's own `observe`.
+    /// Maximum observation, in place of the experiment's own `observe`.
     pub observe: Option<Span>,
-    /// What the experiment must come to.
+    /// The expected result.
     pub expect: Expect,
 }
 
@@ -66,14 +66,14 @@ pub struct ControlSpec {
 pub struct Expect {
     /// `fail` or `inconclusive`; `pass` only for the counter-check of another control.
     pub verdict: Verdict,
-    /// The verdict on a real cluster where it differs: what a real cluster's set-up mends, it may pass after.
+    /// The verdict on a real cluster, if it differs because recoup repairs the defect there.
     pub on_kind: Option<Verdict>,
     /// The verdict on the simulation where the defect is left out: `pass`, unless the defect is what excuses a failure.
     #[serde(default = "pass")]
     pub without: Verdict,
-    /// Stands in one of the verdict's reasons or, for what was noticed and dealt with, in the result's notes.
+    /// A text that a reason of the verdict or a note of the result must contain.
     pub because: Option<String>,
-    /// The same on a real cluster where that finds and says it otherwise.
+    /// The same for a real cluster, if the text differs.
     pub because_on_kind: Option<String>,
 }
 
@@ -82,7 +82,7 @@ fn pass() -> Verdict {
 }
 
 impl Expect {
-    /// The verdict that is due with that provider.
+    /// The expected verdict for this provider.
     #[must_use]
     pub fn with(&self, provider: ProviderKind) -> Verdict {
         match provider {
@@ -91,7 +91,7 @@ impl Expect {
         }
     }
 
-    /// What must be said with that provider; none where anything may be.
+    /// The text expected in the reasons or notes for this provider; `None` accepts any reason.
     #[must_use]
     pub fn reason(&self, provider: ProviderKind) -> Option<&str> {
         let on_kind = self.because_on_kind.as_ref().filter(|_| provider == ProviderKind::Kind);
@@ -105,7 +105,7 @@ impl Expect {
 pub enum Defect {
     /// Something about the cluster's nodes.
     Cluster(ClusterDefect),
-    /// Something about the harness: what it does to nodes, or what it sees, is tampered with on the way.
+    /// An action or an observation of recoup is falsified.
     Harness(HarnessDefect),
 }
 
@@ -113,7 +113,7 @@ pub enum Defect {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ClusterDefect {
-    /// From when it is there.
+    /// When it begins.
     pub from: Onset,
     /// Where.
     pub on: Where,
@@ -121,7 +121,7 @@ pub struct ClusterDefect {
     pub what: NodeDefect,
 }
 
-/// From when a cluster's defect is there.
+/// When a cluster's defect begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Onset {
@@ -177,7 +177,7 @@ pub enum NodeDefect {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Flags {
-    /// Whose.
+    /// The static pod.
     pub pod: StaticPod,
     /// By flag without dashes, as in `leader-elect-lease-duration: 60s`.
     pub args: BTreeMap<String, String>,
@@ -187,7 +187,7 @@ pub struct Flags {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct UnitSettings {
-    /// Whose.
+    /// The unit.
     pub unit: Unit,
     /// As in `Restart: "no"`.
     pub settings: BTreeMap<String, String>,
@@ -201,7 +201,7 @@ pub struct Flapping {
     pub up: Span,
     /// … and is frozen for this long.
     pub down: Span,
-    /// Given up after this long: it then serves for good.
+    /// After this time, it is no longer frozen.
     pub lasts: Span,
 }
 
@@ -226,15 +226,15 @@ pub enum HarnessDefect {
     RetryingProxy,
     /// Limits are set for this component's control group instead.
     OtherCgroup(Process),
-    /// No certificate is replaced, and each is said to be.
+    /// Certificates are reported as replaced, but stay as they are.
     CertificateKept,
-    /// Every fault is undone this long after its injection, behind the harness' back.
+    /// Every fault is secretly undone this long after its injection.
     EndsEarly(Span),
-    /// No undo is carried out, and each is said to be.
+    /// Undos are reported as done, but are not carried out.
     UndoSwallowed,
-    /// Of each stream's attempts only every so manieth is made; the observer loses the others.
+    /// Only every n-th attempt of each stream is made; the others are lost.
     Throttled(u64),
-    /// Of a load's requests only every so manieth leaves: its generator cannot keep its schedule.
+    /// Only every n-th request of a load is sent, as if its generator could not keep its schedule.
     ThrottledLoad(u64),
     /// After the fault, the nodes that it hit are seen with another address.
     OtherAddress,
@@ -268,7 +268,7 @@ pub struct Control {
 /// All controls, by name. `plans` are the experiments that they may name beside those of suites/controls/experiments.
 ///
 /// # Errors
-/// The first file that cannot be read, or names what there is not.
+/// If a file cannot be read, is invalid, or names an unknown experiment or milestone.
 pub fn controls(plans: &[Plan]) -> Result<Vec<Control>> {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../suites/controls");
     let mut known = plans.to_vec();
@@ -307,7 +307,10 @@ fn control(file: &Path, known: &[Plan]) -> Result<Control> {
         *verdict == Verdict::Pass || because.is_some(),
         "a verdict for another reason would count as well"
     );
-    ensure!(*verdict == Verdict::Pass || without != verdict, "its verdict is due without the defect as well");
+    ensure!(
+        *verdict == Verdict::Pass || without != verdict,
+        "its verdict is expected without the defect as well"
+    );
     let simulated =
         matches!(spec.defect, Defect::Harness(HarnessDefect::UndoSwallowed | HarnessDefect::CrowdedMachine));
     ensure!(

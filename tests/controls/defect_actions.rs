@@ -16,13 +16,13 @@ use recoup_model::{
 use crate::control::{ClusterDefect, NodeDefect, Where};
 
 /// An action on a node, with what undoes it.
-pub struct Deeded {
+pub struct DefectAction {
     pub node: String,
-    pub deed: NodeAction,
+    pub action: NodeAction,
     pub undo: NodeAction,
 }
 
-/// An action that breaks something: what a fault begins with. Looks, undos and preparations are none.
+/// Whether the action injects a fault. Inspections, rollbacks and preparations do not.
 pub fn injects(action: &NodeAction) -> bool {
     match action {
         NodeAction::Signal { signal, .. } | NodeAction::SignalPod { signal, .. } => *signal != Signal::Cont,
@@ -36,13 +36,13 @@ pub fn injects(action: &NodeAction) -> bool {
         | NodeAction::LimitSet { .. }
         | NodeAction::CertificateExpire { .. }
         | NodeAction::EtcdFill => true,
-        // The API servers carry out what it undoes.
+        // A load has no node action of its own, so its cleanup deadline marks the injection.
         NodeAction::DeadlineSet { undo, .. } => **undo == NodeAction::LoadClear,
         _ => false,
     }
 }
 
-/// What undoes an injected action; none where nothing does.
+/// The rollback of an injected action, if it has one.
 pub fn undo_of(action: &NodeAction) -> Option<NodeAction> {
     match action {
         NodeAction::Signal { process, signal: Signal::Stop, only } => {
@@ -64,7 +64,7 @@ pub fn undo_of(action: &NodeAction) -> Option<NodeAction> {
     }
 }
 
-/// An action that ends what a fault began. A CONT to a pod is the engine's look at it.
+/// Whether the action rolls back a fault. SIGCONT to a pod does not count: the engine uses it to inspect the pod.
 pub fn undoes(action: &NodeAction) -> bool {
     matches!(
         action,
@@ -117,11 +117,15 @@ async fn nodes(cluster: &dyn Cluster, on: &Where, hit: Option<&str>) -> Result<V
     Ok(nodes)
 }
 
-/// What makes the defect. `flapping` is none of these: it is a process of its own.
-pub async fn deeds(cluster: &dyn Cluster, defect: &ClusterDefect, hit: Option<&str>) -> Result<Vec<Deeded>> {
-    let mut deeds = Vec::new();
+/// The actions that apply the defect. `flapping` has none, because it runs as a separate task.
+pub async fn plan_actions(
+    cluster: &dyn Cluster,
+    defect: &ClusterDefect,
+    hit: Option<&str>,
+) -> Result<Vec<DefectAction>> {
+    let mut actions = Vec::new();
     for node in nodes(cluster, &defect.on, hit).await? {
-        let mut add = |deed, undo| deeds.push(Deeded { node: node.clone(), deed, undo });
+        let mut add = |action, undo| actions.push(DefectAction { node: node.clone(), action, undo });
         match &defect.what {
             NodeDefect::Flags(flags) => add(
                 NodeAction::ManifestArgs { pod: flags.pod, args: flags.args.clone() },
@@ -165,27 +169,27 @@ pub async fn deeds(cluster: &dyn Cluster, defect: &ClusterDefect, hit: Option<&s
             NodeDefect::Flapping(_) => {}
         }
     }
-    Ok(deeds)
+    Ok(actions)
 }
 
-/// Writes an undo into the control's own ledger, before what it undoes is done.
+/// Writes a rollback to the control's own ledger. Call this before running the action.
 pub fn arm(ledger: &Ledger, cluster: &dyn Cluster, node: &str, undo: NodeAction) -> Result<()> {
     let fingerprint = cluster.fingerprint();
     ledger.arm(fingerprint.provider, &fingerprint.cluster, node, 0, undo)?;
     Ok(())
 }
 
-/// Carries out whatever is in the control's own ledger, latest first.
+/// Runs all pending rollbacks in the control's own ledger, latest first.
 pub async fn undo_all(ledger: &Ledger, cluster: &dyn Cluster) -> Result<(), ClusterError> {
     for entry in ledger.pending() {
         cluster.act(&entry.node, &entry.undo).await?;
-        // It can be repeated, so a disk that refuses the note does no harm.
+        // Rollbacks are idempotent, so a failed ledger write is harmless.
         ledger.done(entry.id).ok();
     }
     Ok(())
 }
 
-/// As the harness is told of it.
+/// Converts a failure to apply the defect into an error for the harness.
 pub fn failed(error: &anyhow::Error) -> ClusterError {
     ClusterError::Missing {
         missing: format!("the defect could not be put in place: {error:#}"),
@@ -193,7 +197,7 @@ pub fn failed(error: &anyhow::Error) -> ClusterError {
     }
 }
 
-/// The nodes of some deeds, each once.
-pub fn where_done(deeds: &[Deeded]) -> BTreeSet<String> {
-    deeds.iter().map(|deed| deed.node.clone()).collect()
+/// The distinct nodes that the actions run on.
+pub fn affected_nodes(actions: &[DefectAction]) -> BTreeSet<String> {
+    actions.iter().map(|planned| planned.node.clone()).collect()
 }

@@ -1,4 +1,4 @@
-//! Defects of the harness: what it does or sees is tampered with on the way.
+//! Harness defects: they tamper with the harness's actions and observations.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,7 +25,7 @@ use recoup_model::{
     record::{event::WatchNews, processors::Processors},
     suite::{ProxyMode, Routing, WorkloadSpec},
 };
-use recoup_tests::faulty::Between;
+use recoup_tests::faulty::Interceptor;
 use tokio::time::{Instant, sleep};
 
 use crate::{
@@ -33,18 +33,18 @@ use crate::{
     defect_actions::{arm, failed, holder, injects, undo_all, undo_of, undoes},
 };
 
-/// The old holder writes this long after another was first seen in its place: more than clocks may differ by.
-const LATE: Duration = Duration::from_millis(1500);
-/// By which requests between two nodes are slower.
+/// The old holder writes this long after its successor is first seen. This exceeds the allowed clock skew.
+const LATE_WRITE_DELAY: Duration = Duration::from_millis(1500);
+/// The delay added to requests between two nodes.
 const PAIR_DELAY: Duration = Duration::from_millis(300);
 
-/// See the module.
+/// Applies one harness defect.
 pub struct HarnessControl {
     defect: HarnessDefect,
-    /// What undoes what was done in another's place.
+    /// Rollbacks of actions that were redirected to another target.
     ledger: Ledger,
     cluster: Mutex<Option<Arc<dyn Cluster>>>,
-    made: Instant,
+    created_at: Instant,
     /// Something was injected.
     begun: AtomicBool,
     /// Nodes that were hit.
@@ -52,7 +52,7 @@ pub struct HarnessControl {
     /// The first write of each kind that was acknowledged after the injection: its stream and number.
     written: Mutex<BTreeMap<&'static str, (String, u64)>>,
     /// Watchers that have been lied to.
-    told: Mutex<BTreeSet<String>>,
+    tampered_watchers: Mutex<BTreeSet<String>>,
     /// The lease holder when something was injected, and when another was first seen in its place.
     holder: Mutex<Option<String>>,
     replaced: Mutex<Option<Instant>>,
@@ -68,11 +68,11 @@ impl HarnessControl {
             defect,
             ledger,
             cluster: Mutex::default(),
-            made: Instant::now(),
+            created_at: Instant::now(),
             begun: AtomicBool::new(false),
             hit: Mutex::default(),
             written: Mutex::default(),
-            told: Mutex::default(),
+            tampered_watchers: Mutex::default(),
             holder: Mutex::default(),
             replaced: Mutex::default(),
         }
@@ -91,7 +91,7 @@ impl HarnessControl {
         }
     }
 
-    /// Before something is done in another's place, whose undo the harness knows nothing of.
+    /// Records the rollback of a redirected action, which the harness does not know about.
     fn arm(&self, node: &str, undo: NodeAction) -> Result<(), ClusterError> {
         let cluster = lock(&self.cluster).clone();
         let armed = match cluster {
@@ -105,8 +105,8 @@ impl HarnessControl {
         self.begun.load(Ordering::Relaxed)
     }
 
-    /// The same signal to another component, each of its processes by itself where the one meant was.
-    async fn elsewhere(
+    /// Sends the signal to all processes of another component on the same node.
+    async fn signal_other_process(
         &self,
         nodes: &Arc<dyn Nodes>,
         node: &str,
@@ -128,7 +128,7 @@ impl HarnessControl {
         self.begin(node).await;
         match (&self.defect, action) {
             (HarnessDefect::OtherProcess(other), NodeAction::Signal { signal, .. }) => {
-                self.elsewhere(nodes, node, *other, *signal).await
+                self.signal_other_process(nodes, node, *other, *signal).await
             }
             (HarnessDefect::OtherPort(port), NodeAction::DropAdd { rule }) => {
                 let mut rule = rule.clone();
@@ -169,24 +169,30 @@ impl HarnessControl {
         }
     }
 
-    /// The node's own address, one number further.
-    fn moved(&self, node: &str, lines: &[String]) -> Vec<String> {
+    /// Changes the node's address in `lines` by appending a digit.
+    fn replace_address(&self, node: &str, lines: &[String]) -> Vec<String> {
         let address = lock(&self.cluster).as_ref().and_then(|cluster| address(cluster.fingerprint(), node));
         let Some(address) = address else { return lines.to_vec() };
         lines.iter().map(|line| line.replace(&address, &format!("{address}9"))).collect()
     }
 
-    fn note(&self, kind: &'static str, observation: &Observation, told: &Result<Observed, Failure>) {
-        if let Ok(Observed::Acknowledged { number, .. }) = told
+    fn record_write(
+        &self,
+        kind: &'static str,
+        observation: &Observation,
+        response: &Result<Observed, Failure>,
+    ) {
+        if let Ok(Observed::Acknowledged { number, .. }) = response
             && self.begun()
         {
             lock(&self.written).entry(kind).or_insert_with(|| (observation.stream(), *number));
         }
     }
 
-    fn note_holder(&self, lease: &str, told: &Result<Observed, Failure>) {
+    fn record_holder(&self, lease: &str, response: &Result<Observed, Failure>) {
         let wanted = matches!(&self.defect, HarnessDefect::LateWrite(of) if of == lease);
-        if let (true, Ok(Observed::Lease { holder, .. }), Some(old)) = (wanted, told, &*lock(&self.holder))
+        if let (true, Ok(Observed::Lease { holder, .. }), Some(old)) =
+            (wanted, response, &*lock(&self.holder))
             && !holder.is_empty()
             && holder_node(holder) != old
         {
@@ -194,7 +200,7 @@ impl HarnessControl {
         }
     }
 
-    fn lose(&self, kind: &'static str, slot: impl Fn(u64) -> u64, found: &mut ReadBack) {
+    fn drop_write(&self, kind: &'static str, slot: impl Fn(u64) -> u64, found: &mut ReadBack) {
         if let Some((stream, number)) = lock(&self.written).get(kind)
             && let Some(slots) = found.get_mut(stream)
         {
@@ -207,7 +213,7 @@ fn address(fingerprint: &Fingerprint, node: &str) -> Option<String> {
     fingerprint.nodes.iter().find(|known| known.name == node).map(|node| node.address.to_string())
 }
 
-/// Lets every so manieth request leave.
+/// Sends only every nth request.
 struct ThrottledLoad {
     target: Arc<dyn LoadTarget>,
     every: u64,
@@ -228,7 +234,7 @@ impl LoadTarget for ThrottledLoad {
 }
 
 #[async_trait]
-impl Between for HarnessControl {
+impl Interceptor for HarnessControl {
     fn obtained(&self, cluster: &Arc<dyn Cluster>) {
         *lock(&self.cluster) = Some(Arc::clone(cluster));
     }
@@ -250,7 +256,7 @@ impl Between for HarnessControl {
                 if matches!(action, NodeAction::Survey) && lock(&self.hit).contains(node) =>
             {
                 let mut report = nodes.act(node, action).await?;
-                report.survey = self.moved(node, &report.survey);
+                report.survey = self.replace_address(node, &report.survey);
                 Ok(report)
             }
             _ => nodes.act(node, action).await,
@@ -289,7 +295,7 @@ impl Between for HarnessControl {
         {
             return Err(Failure::new(FailureClass::Refused, "connection refused"));
         }
-        let told = cluster.observe(observation, attempt).await;
+        let response = cluster.observe(observation, attempt).await;
         if let (HarnessDefect::SlowPair, Observation::Mesh { from, to }, true) =
             (&self.defect, observation, self.begun())
             && let [first, second, ..] = &cluster.fingerprint().nodes[..]
@@ -298,12 +304,12 @@ impl Between for HarnessControl {
             sleep(PAIR_DELAY).await;
         }
         match observation {
-            Observation::ApiWrite { .. } => self.note("api", observation, &told),
-            Observation::EtcdPut { .. } => self.note("etcd", observation, &told),
-            Observation::Lease { name } => self.note_holder(name, &told),
+            Observation::ApiWrite { .. } => self.record_write("api", observation, &response),
+            Observation::EtcdPut { .. } => self.record_write("etcd", observation, &response),
+            Observation::Lease { name } => self.record_holder(name, &response),
             _ => {}
         }
-        told
+        response
     }
 
     async fn load(
@@ -327,7 +333,7 @@ impl Between for HarnessControl {
     ) -> Result<ReadBack, Failure> {
         let mut found = cluster.read_back_api(through).await?;
         if self.defect == HarnessDefect::LostApiWrite {
-            self.lose("api", |number| number % SLOTS, &mut found);
+            self.drop_write("api", |number| number % SLOTS, &mut found);
         }
         Ok(found)
     }
@@ -335,7 +341,7 @@ impl Between for HarnessControl {
     async fn read_back_etcd(&self, cluster: &Arc<dyn Cluster>, member: &str) -> Result<ReadBack, Failure> {
         let mut found = cluster.read_back_etcd(member).await?;
         if self.defect == HarnessDefect::LostEtcdWrite {
-            self.lose("etcd", |number| number, &mut found);
+            self.drop_write("etcd", |number| number, &mut found);
         }
         Ok(found)
     }
@@ -345,25 +351,25 @@ impl Between for HarnessControl {
         cluster: &Arc<dyn Cluster>,
         through: &Endpoint,
         after: Option<u64>,
-        tell: ReportNews<'_>,
+        notify: ReportNews<'_>,
     ) -> Result<(), Failure> {
         let lying = matches!(self.defect, HarnessDefect::MissedChange | HarnessDefect::RepeatedChange);
         let name = through.to_string();
-        let tell = move |news| match news {
+        let notify = move |news| match news {
             WatchNews::Changed { mut revisions } if lying && self.begun() && !revisions.is_empty() => {
-                if lock(&self.told).insert(name.clone()) {
+                if lock(&self.tampered_watchers).insert(name.clone()) {
                     let last = revisions.pop().unwrap_or_default();
                     if self.defect == HarnessDefect::RepeatedChange {
                         revisions.extend([last, last]);
                     }
                 }
                 if !revisions.is_empty() {
-                    tell(WatchNews::Changed { revisions });
+                    notify(WatchNews::Changed { revisions });
                 }
             }
-            other => tell(other),
+            other => notify(other),
         };
-        cluster.watch(through, after, &tell).await
+        cluster.watch(through, after, &notify).await
     }
 
     async fn component_writes(
@@ -371,15 +377,15 @@ impl Between for HarnessControl {
         cluster: &Arc<dyn Cluster>,
         last: Duration,
     ) -> Result<Vec<AuditedWrite>, Failure> {
-        let mut acts = cluster.component_writes(last).await?;
+        let mut writes = cluster.component_writes(last).await?;
         let old = lock(&self.holder).clone();
         let replaced = *lock(&self.replaced);
         if let (HarnessDefect::LateWrite(lease), Some(node), Some(replaced)) = (&self.defect, old, replaced) {
-            let ago = replaced.elapsed().saturating_sub(LATE);
+            let ago = replaced.elapsed().saturating_sub(LATE_WRITE_DELAY);
             let (verb, object) = ("patch".into(), "deployments default/late".into());
-            acts.push(AuditedWrite { lease: lease.clone(), node, ago, verb, object });
+            writes.push(AuditedWrite { lease: lease.clone(), node, ago, verb, object });
         }
-        Ok(acts)
+        Ok(writes)
     }
 
     /// Two processors that have been busy with other things for as long as this control runs.
@@ -387,14 +393,14 @@ impl Between for HarnessControl {
         if self.defect != HarnessDefect::CrowdedMachine {
             return cluster.processors().await;
         }
-        let busy_ms = u64::try_from(self.made.elapsed().as_millis()).unwrap_or(u64::MAX / 4) * 2;
+        let busy_ms = u64::try_from(self.created_at.elapsed().as_millis()).unwrap_or(u64::MAX / 4) * 2;
         Ok(Some(Processors { count: 2, busy_ms, cluster_ms: busy_ms / 4, ..Processors::default() }))
     }
 
-    /// What was frozen or limited in another's place is set free when the experiment is over.
+    /// Rolls back redirected freezes and limits when the experiment ends.
     async fn health(&self, cluster: &Arc<dyn Cluster>) -> Vec<String> {
         if let Err(error) = undo_all(&self.ledger, &**cluster).await {
-            return vec![format!("what was hit on purpose is not set free: {error}")];
+            return vec![format!("the redirected fault could not be rolled back: {error}")];
         }
         cluster.health().await
     }

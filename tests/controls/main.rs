@@ -1,12 +1,12 @@
 //! Clusters and harnesses broken on purpose, on which experiments must fail or be inconclusive, each as a test:
 //! `controls::sim::NAME` and `controls::kind::NAME`, from suites/controls.
 //!
-//! On the simulation all run by default, each beside the same experiment without the defect, which must pass.
-//! Those on a real cluster need `RECOUP_CLUSTER=kind` and, but for the quick set, `--include-ignored`. What was
-//! caught is printed at the end as a table and written beside the records: `RECOUP_RUNS`, or recoup-runs for a
-//! real cluster and target/tmp/controls for the simulation. `RECOUP_KEEP=1` keeps a cluster that was made;
-//! A defect that a killed test left behind is undone by its reaper, or by `recoup heal --runs` on the table's folder.
-//! `UPDATE_CONTROLS=1` notes in suites/controls/caught.json what the real cluster said.
+//! All simulated controls run by default, each also without its defect for comparison. Controls on a real cluster
+//! need `RECOUP_CLUSTER=kind` and, outside the quick set, `--include-ignored`. A table of results is printed at the
+//! end and saved with the records: in `RECOUP_RUNS`, or by default in recoup-runs (real cluster) or
+//! target/tmp/controls (simulation). `RECOUP_KEEP=1` keeps a cluster that the tests created. If a test is killed, its
+//! reaper rolls back the defect; so does `recoup heal --runs` on the table's folder. `UPDATE_CONTROLS=1` saves the
+//! real cluster's results in suites/controls/caught.json.
 
 mod cluster;
 mod control;
@@ -29,7 +29,7 @@ use recoup_clusters::select::provider;
 use recoup_engine::Settings;
 use recoup_model::{cluster::topology::ProviderKind, plan::builtin::builtin, result::Verdict};
 use recoup_tests::live::{Live, reap};
-use run::{Ended, Runner};
+use run::{ControlResult, Runner};
 use table::Row;
 
 fn main() -> ExitCode {
@@ -51,7 +51,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// suites/controls/schema.json is made from the types that read the files beside it. `UPDATE_SCHEMA=1` writes it anew.
+/// suites/controls/schema.json is made from the types that read the files beside it. `UPDATE_SCHEMA=1` regenerates it.
 fn schema_is_current() -> Result<()> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../suites/controls/schema.json");
     let mut wanted = schemars::schema_for!(ControlFile).to_value();
@@ -69,15 +69,15 @@ fn schema_is_current() -> Result<()> {
 }
 
 /// How often a control is tried on a busy machine. One attempt takes two minutes.
-const TRIES: u32 = 2;
+const MAX_ATTEMPTS: u32 = 2;
 
 struct Program {
     settings: Settings,
-    /// RECOUP_CLUSTER asks for a real one.
+    /// `Ok` if a real cluster was requested and is available; otherwise the reason to skip.
     real: Result<(), String>,
     /// Where the table goes, with the ledgers of the defects.
     dir: PathBuf,
-    made: Arc<Mutex<Vec<String>>>,
+    created_clusters: Arc<Mutex<Vec<String>>>,
     rows: Mutex<Vec<Row>>,
 }
 
@@ -113,7 +113,7 @@ fn program(kind: bool, plans: &[recoup_model::plan::Plan]) -> Result<Program> {
     let live = Live::from_env(plans)?;
     let real = match live.chosen() {
         Ok(chosen) if kind && chosen.kind == ProviderKind::Kind => Ok(()),
-        Ok(_) => Err("a real cluster's: set RECOUP_CLUSTER=kind".to_owned()),
+        Ok(_) => Err("needs a real cluster: set RECOUP_CLUSTER=kind".to_owned()),
         Err(missing) => Err(missing.clone()),
     };
     let mut settings = live.settings().clone();
@@ -122,7 +122,7 @@ fn program(kind: bool, plans: &[recoup_model::plan::Plan]) -> Result<Program> {
     }
     let stamp = format!("controls-{}", settings.seed);
     let dir = settings.runs.join(stamp);
-    Ok(Program { settings, real, dir, made: Arc::default(), rows: Mutex::default() })
+    Ok(Program { settings, real, dir, created_clusters: Arc::default(), rows: Mutex::default() })
 }
 
 impl Program {
@@ -134,31 +134,31 @@ impl Program {
         }
         let ended = self.try_trial(control, provider);
         let outcome = match &ended {
-            Ok(Ended::Skipped(reason)) => return Ok(Completion::ignored_with(reason)),
-            Ok(Ended::Ran(outcome)) => Some(outcome),
+            Ok(ControlResult::Skipped(reason)) => return Ok(Completion::ignored_with(reason)),
+            Ok(ControlResult::Ran(outcome)) => Some(outcome),
             Err(_) => None,
         };
         let row = Row::new(control, provider, outcome);
         self.rows.lock().unwrap_or_else(PoisonError::into_inner).push(row);
         let outcome = match ended {
-            Ok(Ended::Ran(outcome)) => outcome,
-            Ok(Ended::Skipped(reason)) => return Ok(Completion::ignored_with(reason)),
+            Ok(ControlResult::Ran(outcome)) => outcome,
+            Ok(ControlResult::Skipped(reason)) => return Ok(Completion::ignored_with(reason)),
             Err(error) => return Err(Failed::from(format!("it could not be carried out: {error:#}"))),
         };
         if outcome.caught {
             return Ok(Completion::Completed);
         }
         let expect = &control.spec.expect;
-        let due = expect.with(provider);
+        let expected = expect.with(provider);
         let because = expect.because.as_deref().unwrap_or("anything");
-        Err(Failed::from(format!("{due} because of {because:?} was due, not\n{}", outcome.text)))
+        Err(Failed::from(format!("expected {expected} because of {because:?}, but got\n{}", outcome.text)))
     }
 
-    fn try_trial(&self, control: &Control, provider: ProviderKind) -> Result<Ended> {
+    fn try_trial(&self, control: &Control, provider: ProviderKind) -> Result<ControlResult> {
         let mut settings = self.settings.clone();
-        // The next control is to find the cluster; what was made is deleted at the end of all.
+        // The next control reuses the cluster. Created clusters are deleted after the last control.
         settings.delete = false;
-        // No verdict is what many of them are to come to.
+        // Many controls expect an inconclusive verdict, so retries are off.
         settings.tries = 1;
         if provider == ProviderKind::Sim {
             settings.reaper = None;
@@ -169,31 +169,33 @@ impl Program {
                 settings.seed = 1;
             }
         }
-        // Not among the runs: a session would take the defect for the work of another run on its cluster.
+        // Keep this ledger apart from the runs, or a session would mistake the defect for another run's fault.
         let ledger = self.dir.join(format!("{}-defect", control.name));
-        let runner = Runner { settings, made: Arc::clone(&self.made) };
+        let runner = Runner { settings, created_clusters: Arc::clone(&self.created_clusters) };
         let mut ended = runner.run(control, provider, &ledger)?;
-        // Inconclusive for another reason than the defect has neither caught nor missed it, if the machine was busy.
-        for attempt in 2..=TRIES + 1 {
-            let Ended::Ran(outcome) = &ended else { break };
-            if !outcome.busy || outcome.caught || outcome.got != Verdict::Inconclusive {
+        // Retry if the machine was busy and the result is inconclusive for a reason other than the defect.
+        for attempt in 2..=MAX_ATTEMPTS + 1 {
+            let ControlResult::Ran(outcome) = &ended else { break };
+            if !outcome.busy || outcome.caught || outcome.actual != Verdict::Inconclusive {
                 break;
             }
-            if attempt > TRIES {
-                return Ok(Ended::Skipped(format!("the machine was busy in all {TRIES} attempts")));
+            if attempt > MAX_ATTEMPTS {
+                return Ok(ControlResult::Skipped(format!(
+                    "the machine was busy in all {MAX_ATTEMPTS} attempts"
+                )));
             }
-            eprintln!("{}: once more, the machine was busy:\n{}", control.name, outcome.text);
+            eprintln!("{}: retrying because the machine was busy:\n{}", control.name, outcome.text);
             let ledger = self.dir.join(format!("{}-defect-{attempt}", control.name));
             ended = runner.run(control, provider, &ledger)?;
         }
         if provider == ProviderKind::Sim {
-            let sound = runner.without_defect(control)?;
+            let baseline = runner.without_defect(control)?;
             anyhow::ensure!(
-                sound.verdict == control.spec.expect.without,
+                baseline.verdict == control.spec.expect.without,
                 "without the defect it is {} and not {}, so its verdict says nothing: {:#?}",
-                sound.verdict,
+                baseline.verdict,
                 control.spec.expect.without,
-                sound.reasons
+                baseline.reasons
             );
         }
         Ok(ended)
@@ -212,16 +214,17 @@ impl Program {
         eprintln!("{text}\ntable: {}", file.display());
         if env::var_os("UPDATE_CONTROLS").is_some() {
             let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../suites/controls/caught.json");
-            table::keep(&rows, &root)?;
+            table::save_results(&rows, &root)?;
         }
-        let mut made = std::mem::take(&mut *self.made.lock().unwrap_or_else(PoisonError::into_inner));
-        made.sort();
-        made.dedup();
+        let mut created_clusters =
+            std::mem::take(&mut *self.created_clusters.lock().unwrap_or_else(PoisonError::into_inner));
+        created_clusters.sort();
+        created_clusters.dedup();
         if self.real.is_err() || !self.settings.delete {
             return Ok(());
         }
         let runtime = recoup_engine::runtime::real_time()?;
-        for name in made {
+        for name in created_clusters {
             let deleted = runtime
                 .block_on(provider(ProviderKind::Kind).delete(&name, &|message| eprintln!("{message}")));
             deleted.map_err(|error| anyhow!("cluster {name}: {error}"))?;

@@ -1,4 +1,4 @@
-//! One control: the experiment on what is broken, held against the verdict that is due.
+//! Runs a control's experiment with its defect and compares the verdict with the expected one.
 
 use std::{
     path::{Path, PathBuf},
@@ -15,7 +15,7 @@ use recoup_model::{
     result::{ExperimentResult, Verdict},
 };
 use recoup_tests::{
-    faulty::{Between, FaultyProvider},
+    faulty::{FaultyProvider, Interceptor},
     live::explain,
 };
 
@@ -25,13 +25,13 @@ use crate::{
     harness::HarnessControl,
 };
 
-/// What a control came to.
+/// The outcome of a control.
 pub struct Outcome {
     /// The verdict that the experiment got.
-    pub got: Verdict,
-    /// It is the one that is due, for the reason that is due.
+    pub actual: Verdict,
+    /// Both the verdict and its reason are as expected.
     pub caught: bool,
-    /// The real machine had no processor time to spare for some of it.
+    /// The host had CPU contention during the experiment.
     pub busy: bool,
     /// Reasons and figures.
     pub text: String,
@@ -40,7 +40,7 @@ pub struct Outcome {
 }
 
 /// How a control ended.
-pub enum Ended {
+pub enum ControlResult {
     /// With a verdict.
     Ran(Outcome),
     /// The cluster cannot run it.
@@ -51,16 +51,16 @@ pub enum Ended {
 pub struct Runner {
     /// How runs are started.
     pub settings: Settings,
-    /// Clusters that were made on the way.
-    pub made: Arc<Mutex<Vec<String>>>,
+    /// The clusters created so far.
+    pub created_clusters: Arc<Mutex<Vec<String>>>,
 }
 
 impl Runner {
     /// Runs one control on one provider; `ledger` is the folder for the undo of the defect itself.
     ///
     /// # Errors
-    /// Where it could not be carried out: that is no verdict at all.
-    pub fn run(&self, control: &Control, kind: ProviderKind, ledger: &Path) -> Result<Ended> {
+    /// If the experiment could not run.
+    pub fn run(&self, control: &Control, kind: ProviderKind, ledger: &Path) -> Result<ControlResult> {
         let runtime = if kind.simulated() { runtime::virtual_time()? } else { runtime::real_time()? };
         let base = base(kind);
         let settings = self.settings.clone();
@@ -70,7 +70,7 @@ impl Runner {
             let reaper =
                 settings.reaper.as_ref().map(|command| Reaper::start(command(ledger), ledger)).transpose();
             let reaper = reaper.context("the reaper of the control's own ledger")?;
-            let (between, defect): (Arc<dyn Between>, _) = match &control.spec.defect {
+            let (interceptor, defect): (Arc<dyn Interceptor>, _) = match &control.spec.defect {
                 Defect::Cluster(defect) => {
                     let defect = Arc::new(ClusterControl::new(defect.clone(), armed.clone()));
                     (Arc::<ClusterControl>::clone(&defect), Some(defect))
@@ -84,11 +84,11 @@ impl Runner {
                     let wanted = settings.wanted(&control.plan.profile)?;
                     let (cluster, created) = base.obtain(&wanted, &|message| eprintln!("{message}")).await?;
                     if created && kind == ProviderKind::Kind {
-                        self.note_made(&wanted.name);
+                        self.record_created(&wanted.name);
                     }
                     defect.start(&cluster).await?;
                 }
-                let provider = FaultyProvider::with(Arc::clone(&base), between);
+                let provider = FaultyProvider::with(Arc::clone(&base), interceptor);
                 self.experiment(control, provider).await
             };
             let ran = ran.await;
@@ -96,7 +96,7 @@ impl Runner {
                 && let Err(error) = defect.end().await
             {
                 let name = settings.wanted(&control.plan.profile)?.name;
-                anyhow::ensure!(!settings.adopt, "{error:#}: cluster {name} must be mended by hand");
+                anyhow::ensure!(!settings.adopt, "{error:#}: cluster {name} must be repaired manually");
                 eprintln!("{}: {error:#}: cluster {name} is deleted", control.name);
                 base.delete(&name, &|message| eprintln!("{message}")).await?;
             }
@@ -114,7 +114,7 @@ impl Runner {
     /// The same experiment with the same budgets on a sound simulated cluster. Controls with equal plans share the run.
     ///
     /// # Errors
-    /// Where it could not be carried out.
+    /// If the experiment could not run.
     pub fn without_defect(&self, control: &Control) -> Result<ExperimentResult> {
         static KNOWN: Mutex<Vec<(Plan, ExperimentResult)>> = Mutex::new(Vec::new());
         let known = || KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
@@ -122,52 +122,55 @@ impl Runner {
             return Ok(result.clone());
         }
         let runtime = runtime::virtual_time()?;
-        let ran = runtime.block_on(self.one(control, Arc::new(SimProvider::default())))?;
+        let ran = runtime.block_on(self.run_session(control, Arc::new(SimProvider::default())))?;
         let result = ran.0.map_err(anyhow::Error::msg)?;
         known().push((control.plan.clone(), result.clone()));
         Ok(result)
     }
 
-    async fn experiment(&self, control: &Control, provider: Arc<dyn Provider>) -> Result<Ended> {
+    async fn experiment(&self, control: &Control, provider: Arc<dyn Provider>) -> Result<ControlResult> {
         let kind = provider.kind();
-        let (ran, dir, kubernetes) = self.one(control, provider).await?;
+        let (ran, dir, kubernetes) = self.run_session(control, provider).await?;
         let result = match ran {
             Ok(result) => result,
-            Err(lacks) => return Ok(Ended::Skipped(lacks)),
+            Err(skip_reason) => return Ok(ControlResult::Skipped(skip_reason)),
         };
-        let due = control.spec.expect.with(kind);
-        let said = result.reasons.iter().chain(&result.notes);
+        let expected = control.spec.expect.with(kind);
+        let messages = result.reasons.iter().chain(&result.notes);
         let because = control.spec.expect.reason(kind);
-        let found = because.is_none_or(|text| said.clone().any(|reason| reason.contains(text)));
+        let found = because.is_none_or(|text| messages.clone().any(|reason| reason.contains(text)));
         let mut text = explain(&result, &dir);
-        for oracle in &result.invariants {
-            text += &format!("\n  {} {}: {}", oracle.verdict, oracle.name, oracle.detail);
+        for invariant in &result.invariants {
+            text += &format!("\n  {} {}: {}", invariant.verdict, invariant.name, invariant.detail);
         }
         for note in &result.notes {
             text += &format!("\n  note: {note}");
         }
-        Ok(Ended::Ran(Outcome {
-            got: result.verdict,
-            caught: result.verdict == due && found,
+        Ok(ControlResult::Ran(Outcome {
+            actual: result.verdict,
+            caught: result.verdict == expected && found,
             busy: kind == ProviderKind::Kind && result.machine.is_some_and(|used| used.was_crowded()),
             text,
             kubernetes,
         }))
     }
 
-    /// One session with this one experiment: a badly configured cluster must be connected to anew.
-    async fn one(
+    /// Runs the experiment in its own session, because a reconfigured cluster needs a new connection.
+    async fn run_session(
         &self,
         control: &Control,
         provider: Arc<dyn Provider>,
     ) -> Result<(Result<ExperimentResult, String>, PathBuf, String)> {
         let plan = &control.plan;
-        let made = Arc::clone(&self.made);
+        let created_clusters = Arc::clone(&self.created_clusters);
         let listener = Arc::new(move |record: &Record| {
             if let Event::ClusterReady { fingerprint, created: true, .. } = &record.event
                 && fingerprint.provider == ProviderKind::Kind
             {
-                made.lock().unwrap_or_else(PoisonError::into_inner).push(fingerprint.cluster.clone());
+                created_clusters
+                    .lock()
+                    .unwrap_or_else(PoisonError::into_inner)
+                    .push(fingerprint.cluster.clone());
             }
         });
         let settings = self.settings.clone();
@@ -177,7 +180,7 @@ impl Runner {
         let kubernetes = cluster.fingerprint().kubernetes.clone();
         let ran = session.run_or_skip(plan).await;
         let (finished, teardown) = session.finish().await;
-        // An undo that was swallowed on purpose is pending for nobody: the harness was told that it is done.
+        // A deliberately skipped rollback is not pending: it was reported to the harness as successful.
         if let Err(error @ EngineError::Unhealed { .. }) = finished {
             return Err(error.into());
         }
@@ -186,14 +189,14 @@ impl Runner {
         Ok((ran?, dir, kubernetes))
     }
 
-    fn note_made(&self, name: &str) {
-        self.made.lock().unwrap_or_else(PoisonError::into_inner).push(name.to_owned());
+    fn record_created(&self, name: &str) {
+        self.created_clusters.lock().unwrap_or_else(PoisonError::into_inner).push(name.to_owned());
     }
 }
 
 fn base(kind: ProviderKind) -> Arc<dyn Provider> {
     match kind {
-        // One of its own each time: what one control leaves is no other's matter.
+        // Each control gets a fresh simulation, so that leftovers cannot affect other controls.
         ProviderKind::Sim => Arc::new(SimProvider::default()),
         ProviderKind::Kind | ProviderKind::Existing => provider(kind),
     }

@@ -1,4 +1,4 @@
-//! Clusters that recoup did not make: what a run has put into them, and what others change.
+//! Adopted clusters: cleaning up recoup's objects, and handling changes made by others.
 
 use std::{
     future::pending,
@@ -21,7 +21,7 @@ use recoup_model::{
     result::Verdict,
 };
 use recoup_tests::{
-    faulty::{Between, FaultyProvider},
+    faulty::{FaultyProvider, Interceptor},
     offline::{Lab, plan},
 };
 use serde_json::json;
@@ -32,7 +32,7 @@ use wiremock::{Mock, MockServer, Request, ResponseTemplate, matchers::any};
 struct Withdrawn(AtomicU32);
 
 #[async_trait]
-impl Between for Withdrawn {
+impl Interceptor for Withdrawn {
     async fn remove_own_objects(&self, _: &Arc<dyn Cluster>) -> Vec<String> {
         self.0.fetch_add(1, Ordering::Relaxed);
         vec!["the namespace recoup is still there".into()]
@@ -40,7 +40,7 @@ impl Between for Withdrawn {
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_is_removed_at_the_runs_end_and_what_is_left_is_told() {
+async fn own_objects_are_removed_and_leftovers_are_reported() {
     let mut lab = Lab::new().unwrap();
     let withdrawn = Arc::new(Withdrawn::default());
     lab.provider = Some(FaultyProvider::with(lab.sim.clone(), withdrawn.clone()));
@@ -50,12 +50,12 @@ async fn it_is_removed_at_the_runs_end_and_what_is_left_is_told() {
     assert_eq!(withdrawn.0.load(Ordering::Relaxed), 0, "other experiments may follow");
     let (finished, teardown) = session.finish().await;
     finished.unwrap();
-    let told = Mutex::new(Vec::new());
-    let progress = |message| told.lock().unwrap().push(message);
+    let messages = Mutex::new(Vec::new());
+    let progress = |message| messages.lock().unwrap().push(message);
     teardown.tear_down(&progress, pending()).await.unwrap();
     assert_eq!(withdrawn.0.load(Ordering::Relaxed), 1);
-    let told = told.into_inner().unwrap();
-    assert_eq!(told[0], "cluster recoup-ha: the namespace recoup is still there", "{told:?}");
+    let messages = messages.into_inner().unwrap();
+    assert_eq!(messages[0], "cluster recoup-ha: the namespace recoup is still there", "{messages:?}");
 }
 
 /// Another run takes the cluster, once this is true.
@@ -80,7 +80,7 @@ impl ClusterLock for Taken {
 }
 
 #[async_trait]
-impl Between for Taken {
+impl Interceptor for Taken {
     fn locked(&self, _: Arc<dyn ClusterLock>) -> Arc<dyn ClusterLock> {
         Arc::new(Taken(Arc::clone(&self.0)))
     }
@@ -90,8 +90,8 @@ impl Between for Taken {
     }
 }
 
-/// A notebook slept until its Lease had expired, and a colleague's run began. It went on with its fault, and at its end
-/// removed the workload of both.
+/// Regression: a laptop slept until its Lease expired and another run began. The first run then continued its fault
+/// and removed the workload of both.
 #[tokio::test(start_paused = true)]
 async fn a_cluster_that_another_run_has_taken_is_left_to_it() {
     let mut lab = Lab::new().unwrap();
@@ -200,7 +200,7 @@ struct Growing {
 }
 
 #[async_trait]
-impl Between for Growing {
+impl Interceptor for Growing {
     fn obtained(&self, _: &Arc<dyn Cluster>) {
         self.connections.fetch_add(1, Ordering::Relaxed);
     }

@@ -15,7 +15,7 @@ use crate::{experiments::results, fixtures};
 fn a_report_fits_a_phone_and_paper_and_its_labels_do_not_overlap() {
     let has = |name: &&str| Command::new(name).arg("--version").output().is_ok();
     let Some(browser) = ["chromium", "google-chrome"].into_iter().find(has) else {
-        return eprintln!("left out: no Chromium");
+        return eprintln!("skipped:no Chromium");
     };
     // More than eight, with long labels, and with milestones at the end of the axis.
     let mut run = results(&[

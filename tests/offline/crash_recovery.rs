@@ -1,4 +1,4 @@
-//! A harness that dies, nodes that go away, a Docker that restarts: what is left is put right, by whoever is left.
+//! Faults are rolled back after a harness crash, a node deletion or a Docker restart.
 
 use std::{
     sync::{
@@ -18,7 +18,7 @@ use recoup_model::{
     result::Verdict,
 };
 use recoup_tests::{
-    faulty::{Between, FaultyProvider},
+    faulty::{FaultyProvider, Interceptor},
     offline::{CLUSTER, Lab, plan, plans},
 };
 use tokio::time::{Instant, sleep};
@@ -64,12 +64,12 @@ async fn the_reaper_undoes_everything_within_15_s_and_notes_it() {
     assert_eq!(reaped(&lab, &dir).await, (0, Vec::new()), "nothing is left for another one");
 }
 
-/// Notes what puts things right.
+/// Records the rollback actions.
 #[derive(Default)]
-struct Noted(Mutex<Vec<&'static str>>);
+struct RollbackLog(Mutex<Vec<&'static str>>);
 
 #[async_trait]
-impl Between for Noted {
+impl Interceptor for RollbackLog {
     async fn act(
         &self,
         nodes: &Arc<dyn Nodes>,
@@ -94,27 +94,27 @@ async fn the_reaper_puts_flags_back_only_when_the_steps_are_undone() {
     let steps = plan("controller-manager/lease-expiry/stop").unwrap().steps;
     let plan = Plan { steps, ..plan("controller-manager/lease-tuning/short").unwrap() };
     let dir = lab.killed(&plan, |event| matches!(event, Event::Evidence { .. })).await.unwrap();
-    let noted = Arc::new(Noted::default());
+    let noted = Arc::new(RollbackLog::default());
     lab.provider = Some(FaultyProvider::with(lab.sim.clone(), noted.clone()));
     let began = Instant::now();
     let (left, said) = reaped(&lab, &dir).await;
     assert!(left == 0 && began.elapsed() < Duration::from_secs(15), "{:?}: {said:?}", began.elapsed());
-    let deeds = std::mem::take(&mut *noted.0.lock().unwrap());
-    let first = deeds.iter().position(|deed| *deed == "restored").unwrap();
-    assert!(first > 0 && !deeds[first..].contains(&"thawed"), "{deeds:?}");
+    let rollbacks = std::mem::take(&mut *noted.0.lock().unwrap());
+    let first = rollbacks.iter().position(|rollback| *rollback == "restored").unwrap();
+    assert!(first > 0 && !rollbacks[first..].contains(&"thawed"), "{rollbacks:?}");
     assert_eq!(lab.surveys().await.unwrap(), before, "{said:?}");
 }
 
 /// As with `docker exec`: what the dead harness has sent is carried out although nobody waits for it any more.
 struct Late {
-    /// Told when a deed is on its way.
+    /// Notified when an action is in flight.
     sent: tokio::sync::mpsc::UnboundedSender<()>,
-    /// A deed was carried out.
+    /// An action was executed.
     landed: Arc<AtomicBool>,
 }
 
 #[async_trait]
-impl Between for Late {
+impl Interceptor for Late {
     async fn act(
         &self,
         nodes: &Arc<dyn Nodes>,
@@ -137,7 +137,7 @@ impl Between for Late {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_on_its_way_when_the_harness_died_is_undone_too() {
+async fn actions_in_flight_at_a_crash_are_rolled_back() {
     let mut lab = Lab::new().unwrap();
     lab.make(ClusterCreation::default()).await.unwrap();
     let before = lab.surveys().await.unwrap();
@@ -168,7 +168,7 @@ struct Restarting {
 }
 
 #[async_trait]
-impl Between for Restarting {
+impl Interceptor for Restarting {
     async fn act(
         &self,
         nodes: &Arc<dyn Nodes>,
@@ -211,7 +211,7 @@ async fn a_docker_that_restarts_under_a_run_makes_it_inconclusive_and_leaves_not
     let telling = move |record: &recoup_model::record::event::Record| {
         if matches!(record.event, Event::Evidence { .. }) {
             let mut until = down.until.lock().unwrap();
-            // Beyond the end of the hold, and of the undo that is then due.
+            // Longer than the hold and the rollback that follows it.
             until.get_or_insert_with(|| Instant::now() + Duration::from_secs(40));
         }
     };
@@ -230,7 +230,7 @@ async fn a_docker_that_restarts_under_a_run_makes_it_inconclusive_and_leaves_not
     }
     drop(teardown);
     sleep(Duration::from_secs(60)).await;
-    // Whoever comes next: here the reaper, which was not dismissed.
+    // The reaper was not dismissed, so it cleans up.
     assert_eq!(reaped(&lab, &dir).await.0, 0);
     assert_eq!(lab.surveys().await.unwrap(), before);
 }
@@ -243,7 +243,7 @@ struct Deleted {
 }
 
 #[async_trait]
-impl Between for Deleted {
+impl Interceptor for Deleted {
     async fn act(
         &self,
         nodes: &Arc<dyn Nodes>,
@@ -252,7 +252,7 @@ impl Between for Deleted {
     ) -> Result<ActionReport, ClusterError> {
         let gone = self.gone.lock().unwrap().clone();
         if gone.as_deref() == Some(node) {
-            // The nodes as the experiment knows them still name it, those that are looked for anew do not.
+            // The experiment's node list still includes the node; a fresh lookup does not.
             if self.hold_over.swap(true, Ordering::Relaxed) {
                 return Err(ClusterError::NoSuchNode(node.to_owned()));
             }

@@ -1,8 +1,8 @@
-//! Figures in what people read are written as people write them.
+//! Numbers in reports are formatted for human readers.
 
 use crate::experiments::results;
 
-/// What is no figure for people, with why: of the words of a text, punctuation around them taken off.
+/// The badly formatted numbers in a text, each with a reason. Ignores surrounding punctuation.
 fn ugly(text: &str) -> Vec<String> {
     let mut found = Vec::new();
     let words: Vec<&str> = text
@@ -47,7 +47,7 @@ fn prose(html: &str) -> String {
 }
 
 #[test]
-fn ugly_figures_are_told_from_those_that_people_write() {
+fn badly_formatted_numbers_are_detected() {
     for text in [
         "37938208us after the fault",
         "9600ms",
@@ -67,8 +67,8 @@ fn ugly_figures_are_told_from_those_that_people_write() {
     }
 }
 
-/// `37938208us after the fault`, `9600ms` and `0 s` for what took a while stood in reports: each place wrote its
-/// lengths of time in its own way.
+/// Regression: reports showed `37938208us after the fault`, `9600ms`, and `0 s` for a nonzero duration, because each
+/// place formatted durations differently.
 #[test]
 fn every_report_writes_lengths_of_time_as_people_do() {
     let run = results(&[

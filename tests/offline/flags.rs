@@ -1,5 +1,4 @@
-//! Flags that an experiment changes are in place while it lasts, one node after the other, and taken back whatever
-//! happens.
+//! An experiment changes flags one node at a time and always restores them afterwards.
 
 use std::{
     path::PathBuf,
@@ -24,8 +23,8 @@ use recoup_model::{
     time::Span,
 };
 use recoup_tests::{
-    faulty::{Between, FaultyProvider},
-    offline::{Lab, Ran, plan},
+    faulty::{FaultyProvider, Interceptor},
+    offline::{FinishedRun, Lab, plan},
 };
 
 const CLUSTER: &str = "recoup-ha";
@@ -38,12 +37,12 @@ struct Changes {
     runs: PathBuf,
     cluster: Mutex<Option<Arc<dyn Cluster>>>,
     seen: Seen,
-    /// Refuses the change on the node whose name ends so.
+    /// Refuses the change on the node whose name has this suffix.
     refuses: Option<&'static str>,
 }
 
 #[async_trait]
-impl Between for Changes {
+impl Interceptor for Changes {
     fn obtained(&self, cluster: &Arc<dyn Cluster>) {
         *self.cluster.lock().unwrap() = Some(Arc::clone(cluster));
     }
@@ -84,13 +83,13 @@ impl Between for Changes {
     }
 }
 
-struct Bed {
+struct TestBed {
     lab: Lab,
     seen: Seen,
 }
 
-impl Bed {
-    fn new(refuses: Option<&'static str>) -> Bed {
+impl TestBed {
+    fn new(refuses: Option<&'static str>) -> TestBed {
         let mut lab = Lab::new().unwrap();
         let seen = Arc::default();
         let between = Changes {
@@ -100,7 +99,7 @@ impl Bed {
             refuses,
         };
         lab.provider = Some(FaultyProvider::with(lab.sim.clone(), Arc::new(between)));
-        Bed { lab, seen }
+        TestBed { lab, seen }
     }
 
     fn count(&self, what: &str) -> usize {
@@ -108,18 +107,18 @@ impl Bed {
     }
 
     /// Cancels the run at such an event; the number is that of the changes so far.
-    async fn run(&self, plan: &Plan, cancels: fn(&Event, usize) -> bool) -> Ran {
+    async fn run(&self, plan: &Plan, cancels: fn(&Event, usize) -> bool) -> FinishedRun {
         let (cancel, seen) = (self.lab.cancel.clone(), Arc::clone(&self.seen));
         let telling = move |record: &recoup_model::record::event::Record| {
             if cancels(&record.event, seen.lock().unwrap().len()) {
                 cancel.cancel();
             }
         };
-        self.lab.run_telling(std::slice::from_ref(plan), 1, telling).await.unwrap()
+        self.lab.run_with_listener(std::slice::from_ref(plan), 1, telling).await.unwrap()
     }
 
-    /// No flag is changed any more, and nobody has to heal anything.
-    async fn assert_as_made(&self) {
+    /// Asserts that all flags are restored and no rollback is pending.
+    async fn assert_flags_restored(&self) {
         assert!(find(self.lab.runs()).unwrap().unhealed.is_empty());
         let cluster = self.lab.sim.cluster(CLUSTER).unwrap();
         for node in &cluster.fingerprint().nodes {
@@ -138,7 +137,7 @@ fn short() -> Plan {
 
 #[tokio::test(start_paused = true)]
 async fn flags_are_changed_one_node_after_the_other_predicted_from_and_taken_back() {
-    let bed = Bed::new(None);
+    let bed = TestBed::new(None);
     let ran = bed.run(&short(), |_, _| false).await;
     let result = &ran.run.experiments[0];
     assert_eq!(result.verdict, Verdict::Pass, "{:#?}", result.reasons);
@@ -148,7 +147,7 @@ async fn flags_are_changed_one_node_after_the_other_predicted_from_and_taken_bac
     let holder = result.milestones.iter().find(|one| one.milestone.name == "new holder").unwrap();
     let prediction = holder.prediction.as_ref().unwrap();
     assert!(prediction.high.0.as_secs() < 13, "leases of 15 s were predicted from: {prediction:?}");
-    bed.assert_as_made().await;
+    bed.assert_flags_restored().await;
     // The record says which settings counted when.
     let leases: Vec<u64> = bed
         .lab
@@ -164,18 +163,18 @@ async fn flags_are_changed_one_node_after_the_other_predicted_from_and_taken_bac
     assert_eq!(leases, [15, 5, 15]);
 }
 
-/// A soak's kill left flags in place for more than half an hour: a node takes its own back within minutes, unless the
-/// harness is there to put that off.
+/// Regression: a killed soak test left flags changed for over half an hour. A node must restore its flags within
+/// minutes unless the harness extends the deadline.
 #[tokio::test(start_paused = true)]
 async fn flags_outlast_their_deadline_for_as_long_as_the_harness_puts_it_off() {
-    let bed = Bed::new(None);
+    let bed = TestBed::new(None);
     let mut plan = short();
     plan.steps.insert(0, Step::Wait(Wait(Span(FLAGS_LIFE))));
     let ran = bed.run(&plan, |_, _| false).await;
     let result = &ran.run.experiments[0];
     assert_eq!(result.verdict, Verdict::Pass, "{:#?}", result.reasons);
-    bed.assert_as_made().await;
-    // Nobody puts it off any more: flags that are left are taken back by the node, and that is noticed.
+    bed.assert_flags_restored().await;
+    // Without deadline extensions, the node restores its flags, and the harness detects that.
     let cluster = bed.lab.sim.cluster(CLUSTER).unwrap();
     let node = cluster.fingerprint().nodes[0].name.clone();
     let pod = StaticPod::KubeControllerManager;
@@ -201,25 +200,25 @@ async fn a_cancel_takes_flags_back_before_and_during_the_fault() {
     for (cancels, set) in
         [(second as fn(&Event, usize) -> bool, 1..=2), (fault as fn(&Event, usize) -> bool, 3..=3)]
     {
-        let bed = Bed::new(None);
+        let bed = TestBed::new(None);
         let ran = bed.run(&short(), cancels).await;
         assert!(matches!(ran.experiments[0], Err(EngineError::Interrupted)), "{:?}", ran.experiments[0]);
         assert!(set.contains(&bed.count("set")), "{}", bed.count("set"));
         assert!(bed.count("taken back") >= bed.count("set"));
-        bed.assert_as_made().await;
+        bed.assert_flags_restored().await;
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_node_that_refuses_flags_breaks_the_experiment_off_and_the_others_get_theirs_back() {
-    let bed = Bed::new(Some("control-plane3"));
+    let bed = TestBed::new(Some("control-plane3"));
     let ran = bed.run(&short(), |_, _| false).await;
     let result = &ran.run.experiments[0];
     assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.reasons);
     // It comes last, or just before the lease holder.
     let set = bed.count("set");
     assert!(set > 1 && set == bed.count("taken back"), "{set}");
-    bed.assert_as_made().await;
+    bed.assert_flags_restored().await;
 }
 
 /// kube-proxies that can change their mode, which the simulation does not have.
@@ -249,7 +248,7 @@ impl Proxies {
 }
 
 #[async_trait]
-impl Between for Proxies {
+impl Interceptor for Proxies {
     async fn act(
         &self,
         nodes: &Arc<dyn Nodes>,
@@ -272,7 +271,7 @@ async fn kube_proxy_has_its_own_mode_back_after_the_experiment_and_after_a_cance
     let never: fn(&Event, usize) -> bool = |_, _| false;
     let fault: fn(&Event, usize) -> bool = |event, _| matches!(event, Event::Evidence { .. });
     for cancels in [never, fault] {
-        let mut bed = Bed::new(None);
+        let mut bed = TestBed::new(None);
         let proxies = Arc::new(Proxies::default());
         bed.lab.provider = Some(FaultyProvider::with(bed.lab.sim.clone(), proxies.clone()));
         let ran = bed.run(&plan, cancels).await;
@@ -281,13 +280,13 @@ async fn kube_proxy_has_its_own_mode_back_after_the_experiment_and_after_a_cance
             Err(error) => assert!(matches!(error, EngineError::Interrupted), "{error}"),
         }
         assert_eq!(*proxies.0.lock().unwrap(), None);
-        bed.assert_as_made().await;
+        bed.assert_flags_restored().await;
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_quota_that_is_used_up_already_is_not_set() {
-    let bed = Bed::new(None);
+    let bed = TestBed::new(None);
     let mut plan = plan("etcd/full-disk").unwrap();
     let quota = plan.flags.get_mut(&StaticPod::Etcd).unwrap().get_mut("quota-backend-bytes").unwrap();
     *quota = "1048576".to_owned();
@@ -296,5 +295,5 @@ async fn a_quota_that_is_used_up_already_is_not_set() {
     assert_eq!(result.verdict, Verdict::Inconclusive);
     assert!(result.reasons[0].contains("a larger quota"), "{:?}", result.reasons);
     assert_eq!(bed.count("set"), 0);
-    bed.assert_as_made().await;
+    bed.assert_flags_restored().await;
 }

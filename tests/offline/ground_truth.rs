@@ -13,7 +13,7 @@ use recoup_tests::offline::{Lab, plan};
 
 const SEEDS: [u64; 3] = [1, 2, 3];
 
-/// One experiment's result, and the truth by the run's offsets from the fault on.
+/// An experiment's result and the ground truth since the fault, timed on the run's clock.
 async fn measured(id: &str, seed: u64) -> (ExperimentResult, Vec<(Duration, Truth)>) {
     let lab = Lab::new().unwrap();
     let ran = lab.run(&[plan(id).unwrap()], seed).await.unwrap();
@@ -40,7 +40,7 @@ fn first(truth: &[(Duration, Truth)], after: Duration, what: impl Fn(&Truth) -> 
     found.unwrap_or_else(|| panic!("it never happened: {truth:#?}")).0
 }
 
-/// The milestone's bounds hold the true length.
+/// Asserts that the milestone's bounds contain the true duration.
 fn holds(result: &ExperimentResult, seed: u64, when: impl Fn(&When) -> bool, truly: Duration) {
     let interval =
         result.milestones.iter().find(|interval| when(&interval.milestone.when)).expect("the milestone");

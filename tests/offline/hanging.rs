@@ -1,4 +1,4 @@
-//! A provider that never comes to an end.
+//! A provider whose calls never return.
 
 use std::{future::pending, sync::Arc, time::Duration};
 

@@ -1,5 +1,4 @@
-//! Ctrl-C at any moment: what was sent to a node is undone although its answer is still awaited, and nothing that only
-//! looks or waits keeps the end of the run waiting.
+//! Ctrl-C at any moment: in-flight actions are rolled back, and reads and waits do not delay the exit.
 
 use std::{
     sync::{
@@ -24,8 +23,8 @@ use recoup_model::{
     time::Span,
 };
 use recoup_tests::{
-    faulty::{Between, FaultyProvider},
-    offline::{Lab, Ran, plan, plans, thoroughness},
+    faulty::{FaultyProvider, Interceptor},
+    offline::{FinishedRun, Lab, plan, plans, thoroughness},
 };
 use tokio::time::{Instant, sleep};
 
@@ -55,14 +54,14 @@ fn breaks(action: &NodeAction) -> bool {
     }
 }
 
-/// A busy machine: what breaks a node, and what sets a deadline on it, takes longer than what undoes it, and is carried
-/// out whether or not anybody still waits for it, as with `docker exec`.
+/// Simulates contention: injections and setting deadlines take longer than rollbacks. As with `docker exec`, they
+/// complete even if the caller stops waiting.
 struct Busy;
 
 const BUSY: Duration = Duration::from_millis(400);
 
 #[async_trait]
-impl Between for Busy {
+impl Interceptor for Busy {
     async fn act(
         &self,
         nodes: &Arc<dyn Nodes>,
@@ -81,8 +80,13 @@ impl Between for Busy {
     }
 }
 
-/// Runs it until `after` a record that `counts`, and cancels it then; gives how long the end took as well.
-async fn cancelled(lab: &Lab, plan: &Plan, counts: fn(&Event) -> bool, after: Duration) -> (Ran, Duration) {
+/// Cancels the run `after` an event that matches `counts`. Also returns how long the shutdown took.
+async fn cancelled(
+    lab: &Lab,
+    plan: &Plan,
+    counts: fn(&Event) -> bool,
+    after: Duration,
+) -> (FinishedRun, Duration) {
     let at = Arc::new(Mutex::new(None));
     let (cancel, noted, begun) = (lab.cancel.clone(), Arc::clone(&at), AtomicBool::new(false));
     let telling = move |record: &Record| {
@@ -95,17 +99,17 @@ async fn cancelled(lab: &Lab, plan: &Plan, counts: fn(&Event) -> bool, after: Du
             });
         }
     };
-    let ran = lab.run_telling(std::slice::from_ref(plan), 1, telling).await.unwrap();
+    let ran = lab.run_with_listener(std::slice::from_ref(plan), 1, telling).await.unwrap();
     let took = at.lock().unwrap().map(|at| at.elapsed()).unwrap_or_default();
     (ran, took)
 }
 
-/// Nothing of it is left: not on the nodes, nor in the ledger; and nothing comes later.
-async fn assert_nothing_left(lab: &Lab, ran: &Ran, before: &[Vec<String>], when: &str) {
+/// Asserts that the nodes and the ledger have no leftovers, and that none appear later.
+async fn assert_nothing_left(lab: &Lab, ran: &FinishedRun, before: &[Vec<String>], when: &str) {
     assert!(peek(&ran.dir).unwrap().is_empty(), "{when}: {:?}", peek(&ran.dir));
     assert!(find(lab.runs()).unwrap().unhealed.is_empty(), "{when}");
     assert_eq!(lab.surveys().await.unwrap(), before, "{when}: at the end");
-    // What was in flight, and deadlines of the nodes.
+    // Wait for in-flight actions and node deadlines.
     sleep(Duration::from_secs(150)).await;
     assert_eq!(lab.surveys().await.unwrap(), before, "{when}: later");
 }
@@ -132,7 +136,7 @@ async fn a_cancel_between_an_injection_and_its_answer_does_not_undo_too_early() 
             );
             assert!(took < Duration::from_secs(10), "{when}: the end took {took:?}");
             assert_nothing_left(&lab, &ran, &before, &when).await;
-            // What was carried out is recorded, also where nobody waited for it any more.
+            // Executed actions are recorded even if the caller stopped waiting.
             let count = |which: fn(&Event) -> bool| {
                 lab.records().iter().filter(|record| which(&record.event)).count()
             };
@@ -149,11 +153,11 @@ async fn a_cancel_between_an_injection_and_its_answer_does_not_undo_too_early() 
     }
 }
 
-/// Docker gives the command up, which goes on in the node.
-struct Loses(AtomicBool);
+/// Docker abandons the command, but it keeps running on the node.
+struct LostResponse(AtomicBool);
 
 #[async_trait]
-impl Between for Loses {
+impl Interceptor for LostResponse {
     async fn act(
         &self,
         nodes: &Arc<dyn Nodes>,
@@ -179,7 +183,8 @@ async fn an_injection_whose_answer_is_lost_is_undone_when_it_comes() {
         let mut lab = Lab::new().unwrap();
         lab.make(ClusterCreation::default()).await.unwrap();
         let before = lab.surveys().await.unwrap();
-        lab.provider = Some(FaultyProvider::with(lab.sim.clone(), Arc::new(Loses(AtomicBool::new(false)))));
+        lab.provider =
+            Some(FaultyProvider::with(lab.sim.clone(), Arc::new(LostResponse(AtomicBool::new(false)))));
         let ran = lab.run(std::slice::from_ref(&plan), 1).await.unwrap();
         let result = ran.experiments[0].as_ref().unwrap();
         assert!(result.reasons.iter().any(|reason| reason.contains("it still runs")), "{:?}", result.reasons);
@@ -187,11 +192,11 @@ async fn an_injection_whose_answer_is_lost_is_undone_when_it_comes() {
     }
 }
 
-/// After the fault everything that only looks takes as long as it may: reading back, the logs, health.
+/// After the fault, all read-only calls are as slow as possible.
 struct Slow;
 
 #[async_trait]
-impl Between for Slow {
+impl Interceptor for Slow {
     async fn read_back_api(&self, _: &Arc<dyn Cluster>, _: &Endpoint) -> Result<ReadBack, Failure> {
         sleep(Duration::from_secs(10)).await;
         Err(Failure::new(FailureClass::Timeout, "slow on purpose"))
@@ -243,7 +248,7 @@ async fn length(provider: &dyn Fn(&Lab) -> Option<Arc<dyn Provider>>, plan: &Pla
     (began.elapsed(), cleanup.since(recoup_model::time::Offset::default()))
 }
 
-/// The end of an experiment heeded no Ctrl-C: a slow cluster could keep the prompt waiting for 378 s of reading back
+/// Regression: the final phase ignored Ctrl-C: a slow cluster could keep the prompt waiting for 378 s of reading back
 /// (seven endpoints, five tries each of up to 10 s, a second apart), 60 s of reading logs and 30 s of a last survey.
 #[tokio::test(start_paused = true)]
 async fn a_cancel_at_any_moment_ends_the_run_within_seconds() {
@@ -271,9 +276,9 @@ async fn a_cancel_at_any_moment_ends_the_run_within_seconds() {
     }
 }
 
-/// Flags are taken back one node after the other, each within a kubelet's file check of 20 s, with the cluster well in
-/// between. At the end up to 150 s for each process and 150 s for wellness after it were waited for, the last node
-/// included: 900 s for three.
+/// Flags are restored one node at a time, each within the kubelet's 20 s file check, with a health check in between.
+/// Regression: the run waited up to 150 s for the process and 150 s for health on every node, including the last: 900
+/// s for three nodes.
 #[tokio::test(start_paused = true)]
 async fn a_cancel_while_flags_are_in_place_waits_for_nothing_after_the_last_node() {
     let mut plan = plan("controller-manager/lease-tuning/short").unwrap();
@@ -293,11 +298,11 @@ async fn a_cancel_while_flags_are_in_place_waits_for_nothing_after_the_last_node
     }
 }
 
-/// A cluster that is never well again after the fault was waited for for 150 s, and its flags' restoration with it.
-struct Sick(AtomicBool);
+/// Regression: a cluster that stayed unhealthy delayed the exit, and restoring its flags, by 150 s.
+struct Unhealthy(AtomicBool);
 
 #[async_trait]
-impl Between for Sick {
+impl Interceptor for Unhealthy {
     async fn act(
         &self,
         nodes: &Arc<dyn Nodes>,
@@ -323,7 +328,7 @@ async fn a_cancel_while_an_unhealthy_cluster_is_waited_for_ends_the_run_at_once(
         let mut lab = Lab::new().unwrap();
         lab.make(ClusterCreation::default()).await.unwrap();
         let before = lab.surveys().await.unwrap();
-        let sick = Arc::new(Sick(AtomicBool::new(false)));
+        let sick = Arc::new(Unhealthy(AtomicBool::new(false)));
         lab.provider = Some(FaultyProvider::with(lab.sim.clone(), sick));
         let looks = |event: &Event| matches!(event, Event::Aftermath { .. });
         let (ran, took) = cancelled(&lab, &plan, looks, Duration::from_millis(after)).await;
@@ -332,8 +337,12 @@ async fn a_cancel_while_an_unhealthy_cluster_is_waited_for_ends_the_run_at_once(
             took < Duration::from_secs(2),
             "{after} ms after the last looks began: the end took {took:?}"
         );
-        let told = |record: &Record| matches!(&record.event, Event::Health { stage: Stage::After, .. });
-        assert!(!lab.records().iter().any(told), "nobody waited for the cluster to get healthy");
+        let is_final_health_check =
+            |record: &Record| matches!(&record.event, Event::Health { stage: Stage::After, .. });
+        assert!(
+            !lab.records().iter().any(is_final_health_check),
+            "nobody waited for the cluster to get healthy"
+        );
         assert_nothing_left(&lab, &ran, &before, "sick").await;
     }
 }

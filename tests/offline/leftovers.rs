@@ -1,5 +1,5 @@
-//! What outlives an experiment: a node undoes what nobody else does, what is left makes no verdict and no next
-//! experiment, and a kubelet's back-off does not leak into the next trial.
+//! Leftovers: nodes roll back abandoned faults, leftovers make an experiment inconclusive and block the next one, and
+//! kubelet back-off does not leak into the next trial.
 
 use std::{sync::Arc, time::Duration};
 
@@ -14,7 +14,7 @@ use recoup_model::{
     time::Offset,
 };
 use recoup_tests::{
-    faulty::{Between, FaultyProvider, Meddling},
+    faulty::{FaultyProvider, Interceptor, Meddling},
     offline::{Lab, plan, plans},
 };
 
@@ -33,7 +33,7 @@ fn surveys(records: &[Record], wanted: Stage) -> usize {
 struct Delayed;
 
 #[async_trait]
-impl Between for Delayed {
+impl Interceptor for Delayed {
     async fn act(
         &self,
         nodes: &Arc<dyn Nodes>,
@@ -67,9 +67,9 @@ async fn every_node_is_surveyed_before_and_after_and_a_delay_of_another_tool_is_
     assert_eq!(lasted.count(), 2, "one per node: {:?}", result.faults);
 }
 
-/// Neither the undo nor the node's own deadline is carried out: that is residue, not the cluster's failure.
+/// Neither the undo nor the node's own deadline is carried out: that is a leftover, not the cluster's failure.
 #[tokio::test(start_paused = true)]
-async fn what_is_left_behind_makes_no_verdict_and_the_cluster_is_not_used_again() {
+async fn leftovers_are_inconclusive_and_prevent_cluster_reuse() {
     let mut lab = Lab::new().unwrap();
     lab.provider = Some(FaultyProvider::new(&lab.sim, |action| match action {
         NodeAction::Signal { signal: Signal::Cont, .. } | NodeAction::DeadlineSet { .. } => Meddling::Swallow,
@@ -103,7 +103,7 @@ async fn a_fault_that_somebody_else_ends_early_is_no_fault() {
             });
         }
     };
-    let ran = lab.run_telling(&[held()], 1, meddle).await.unwrap();
+    let ran = lab.run_with_listener(&[held()], 1, meddle).await.unwrap();
     let result = &ran.run.experiments[0];
     assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.reasons);
     assert!(
@@ -119,16 +119,16 @@ async fn a_node_undoes_by_itself_what_a_killed_run_and_everybody_else_leaves() {
         let lab = Lab::new().unwrap();
         let plan = plans(&[id]).unwrap().into_iter().next().unwrap();
         let hold = plan.steps.iter().filter_map(recoup_model::faults::Step::hold).max().unwrap().0;
-        let (tell, mut told) = tokio::sync::mpsc::unbounded_channel();
+        let (sender, mut receiver) = tokio::sync::mpsc::unbounded_channel();
         let mut session = lab
             .session(std::slice::from_ref(&plan), 1, move |record| {
                 if matches!(record.event, Event::Evidence { .. }) {
-                    let _ = tell.send(());
+                    let _ = sender.send(());
                 }
             })
             .unwrap();
         let dying = tokio::spawn(async move { session.experiment(&plan).await.map(drop) });
-        told.recv().await.unwrap();
+        receiver.recv().await.unwrap();
         dying.abort();
         assert!(dying.await.unwrap_err().is_cancelled());
         let cluster = lab.sim.cluster(CLUSTER).unwrap();

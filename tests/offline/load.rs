@@ -25,7 +25,7 @@ use recoup_model::{
     suite::Assertion,
 };
 use recoup_tests::{
-    faulty::{Between, FaultyProvider},
+    faulty::{FaultyProvider, Interceptor},
     offline::{Lab, plan},
 };
 use tokio::time::Instant;
@@ -68,7 +68,7 @@ impl LoadTarget for LimitedTarget {
 }
 
 #[async_trait]
-impl Between for Limited {
+impl Interceptor for Limited {
     async fn act(
         &self,
         nodes: &Arc<dyn Nodes>,
@@ -159,7 +159,7 @@ impl ServiceTarget for ForgetfulTarget {
 }
 
 #[async_trait]
-impl Between for Forgetful {
+impl Interceptor for Forgetful {
     async fn load(
         &self,
         cluster: &Arc<dyn Cluster>,
@@ -169,7 +169,7 @@ impl Between for Forgetful {
     }
 }
 
-fn lab(between: impl Between + 'static) -> Lab {
+fn lab(between: impl Interceptor + 'static) -> Lab {
     let mut lab = Lab::new().unwrap();
     lab.provider = Some(FaultyProvider::with(lab.sim.clone(), Arc::new(between)));
     lab
@@ -217,15 +217,15 @@ async fn a_service_that_answered_only_at_first_is_found() {
     assert!(result.ended.since(result.started) > DRAINING, "it ended before old connections were closed");
 }
 
-/// Whoever cannot remove what the load made because no API server answers is not to blame for that.
+/// A load cleanup that fails because no API server responds is not a harness error.
 #[tokio::test(start_paused = true)]
 async fn what_cannot_be_removed_at_once_excuses_no_cluster_and_is_removed_later() {
     let lab = lab(Limited { refuses: AtomicBool::new(true) });
     let result = run(&lab, ramp("20/s", "180/s", 5, false, "180/s")).await;
     assert_eq!(result.verdict, Verdict::Fail, "{:#?}", result.reasons);
-    let told =
+    let is_refusal =
         |record: &Record| matches!(&record.event, Event::Note { message } if message.contains("removed yet"));
-    assert!(lab.records().iter().any(told), "nothing was refused");
+    assert!(lab.records().iter().any(is_refusal), "nothing was refused");
     assert!(find(lab.runs()).unwrap().unhealed.is_empty());
     let names: Vec<String> = lab.sim.list().await.unwrap().into_iter().map(|one| one.name).collect();
     for name in names {
@@ -233,7 +233,7 @@ async fn what_cannot_be_removed_at_once_excuses_no_cluster_and_is_removed_later(
     }
 }
 
-/// The first thing that a cancelled load does is to end, the second to remove what it made.
+/// A cancelled load first stops, then removes its objects.
 #[tokio::test(start_paused = true)]
 async fn a_run_that_is_interrupted_leaves_no_object() {
     let lab = Lab::new().unwrap();
@@ -245,7 +245,7 @@ async fn a_run_that_is_interrupted_leaves_no_object() {
         _ => {}
     };
     let plans = [plan("controller-manager/under-load").unwrap()];
-    let _ = lab.run_telling(&plans, 1, listener).await;
+    let _ = lab.run_with_listener(&plans, 1, listener).await;
     let name = clusters.lock().unwrap().first().cloned().unwrap();
     let cluster = lab.sim.cluster(&name).unwrap();
     assert_eq!(cluster.left().await.unwrap(), 0);

@@ -27,7 +27,7 @@ fn surplus() -> ListedMember {
     }
 }
 
-/// Runs an experiment on a cluster that lists these members besides; gives what was done to nodes, too.
+/// Runs an experiment on a cluster with these extra etcd members. Also returns the node actions.
 async fn run(lab: &mut Lab, id: &str, besides: &[ListedMember]) -> (ExperimentResult, Vec<NodeAction>) {
     let done = Arc::new(Mutex::new(Vec::new()));
     let noting = Arc::clone(&done);
@@ -48,7 +48,7 @@ async fn run(lab: &mut Lab, id: &str, besides: &[ListedMember]) -> (ExperimentRe
 
 #[tokio::test(start_paused = true)]
 async fn nothing_of_etcd_is_broken_where_a_member_is_listed_that_no_node_runs() {
-    // The second one changes flags of etcd before its baseline: that, too, is left.
+    // The second one changes flags of etcd before its baseline: that is skipped too.
     for id in ["etcd/leader-loss/kill", "etcd/full-disk"] {
         let mut lab = Lab::new().unwrap();
         let (result, done) = run(&mut lab, id, &[surplus()]).await;
@@ -78,7 +78,7 @@ async fn a_learner_and_a_member_that_never_started_are_named() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_does_not_rest_on_a_majority_goes_on_and_says_so() {
+async fn an_experiment_independent_of_quorum_runs_with_a_note() {
     let (result, _) = run(&mut Lab::new().unwrap(), "kubelet/crash-patterns/one", &[surplus()]).await;
     assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
     assert!(result.notes.iter().any(|note| note.contains("belongs to no node")), "{:?}", result.notes);

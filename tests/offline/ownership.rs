@@ -1,4 +1,4 @@
-//! Whose a cluster is, who works on it, and what is owed to it: kept on the cluster, not in the folder of a run.
+//! A cluster's owner, lock and pending rollbacks are stored on the cluster, not in a run's folder.
 
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -21,7 +21,7 @@ use recoup_tests::offline::{CLUSTER, Lab, plan, plans};
 use tokio::time::{Instant, sleep};
 
 /// The ledger of a dead run that began to make the cluster under a token.
-fn dead_maker(lab: &Lab, token: &str, delete: bool, whole: bool) -> std::path::PathBuf {
+fn dead_creator_ledger(lab: &Lab, token: &str, delete: bool, whole: bool) -> std::path::PathBuf {
     let dir = lab.runs().join("dead");
     std::fs::create_dir(&dir).unwrap();
     let ledger = Ledger::open(&dir).unwrap();
@@ -58,13 +58,13 @@ async fn a_cluster_is_deleted_only_where_this_run_made_it_and_it_is_unfinished_o
             lab.make(ClusterCreation::new(if ours { "t-1" } else { "t-2" }, |_| async { Ok(()) }))
                 .await
                 .unwrap();
-            let dir = dead_maker(&lab, "t-1", delete, whole);
+            let dir = dead_creator_ledger(&lab, "t-1", delete, whole);
             if !complete {
                 lab.sim.leave_unfinished(CLUSTER);
             }
             match how {
                 "reaper" => assert_eq!(reaped(&lab, &dir).await, 0),
-                // Whoever looks at the cluster itself finds what is unfinished, whoever made it.
+                // Inspecting the cluster shows that it is incomplete, regardless of who created it.
                 _ if !ours && !complete => continue,
                 "heal" => drop(heal(lab.runs(), &*lab.sim).await.unwrap()),
                 _ => drop(heal_cluster(lab.runs(), &*lab.sim, CLUSTER, None, false).await.unwrap()),
@@ -85,7 +85,7 @@ async fn an_adopted_cluster_is_never_deleted() {
     for (delete, whole, complete) in [(true, true, true), (false, false, false)] {
         let lab = Lab::new().unwrap();
         lab.make(ClusterCreation::new("t-1", |_| async { Ok(()) })).await.unwrap();
-        let dir = dead_maker(&lab, "t-1", delete, whole);
+        let dir = dead_creator_ledger(&lab, "t-1", delete, whole);
         if !complete {
             lab.sim.leave_unfinished(CLUSTER);
         }
@@ -96,15 +96,15 @@ async fn an_adopted_cluster_is_never_deleted() {
     }
 }
 
-/// A cluster that its maker took for half made and that is complete: what the run owes it is undone. One of the same name
-/// that somebody else made since never had the fault.
+/// Pending rollbacks run on a complete cluster even if its creator recorded it as incomplete. A newer cluster with
+/// the same name never had the fault and is left alone.
 #[tokio::test(start_paused = true)]
 async fn the_reaper_undoes_on_a_cluster_that_stays_and_leaves_a_strangers_alone() {
     for (token, undone) in [("t-1", true), ("t-2", false)] {
         let lab = Lab::new().unwrap();
         lab.make(ClusterCreation::new(token, |_| async { Ok(()) })).await.unwrap();
         let before = lab.surveys().await.unwrap();
-        let dir = dead_maker(&lab, "t-1", false, false);
+        let dir = dead_creator_ledger(&lab, "t-1", false, false);
         let unit = Unit::Kubelet;
         let worker = "recoup-ha-worker";
         let ledger = Ledger::open(&dir).unwrap();
@@ -169,9 +169,9 @@ async fn what_a_run_left_is_found_on_the_cluster_when_its_folder_is_gone() {
     }
 }
 
-/// A command that was on its way to the node when its run was killed, and comes when somebody heals already.
+/// A command was in flight when its run was killed, and arrives after healing has begun.
 #[tokio::test(start_paused = true)]
-async fn what_comes_after_its_run_has_died_is_healed_too() {
+async fn an_action_that_arrives_after_a_crash_is_healed() {
     let lab = Lab::new().unwrap();
     lab.make(ClusterCreation::new("t-1", |_| async { Ok(()) })).await.unwrap();
     let before = lab.surveys().await.unwrap();
@@ -226,7 +226,7 @@ async fn two_runs_from_two_folders_do_not_break_one_cluster_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn whoever_only_undoes_is_waited_for() {
+async fn a_run_waits_for_a_rollback_in_progress() {
     let lab = Lab::new().unwrap();
     lab.make(ClusterCreation::new("t-1", |_| async { Ok(()) })).await.unwrap();
     let plan = plan("scheduler/lease-expiry/kill").unwrap();

@@ -1,4 +1,4 @@
-//! What is predicted from the simulation's settings holds what is measured on it, whatever the seed.
+//! Measurements on the simulation lie within the predicted intervals for any seed.
 
 use recoup_model::{
     result::{ExperimentResult, Measure, RunResult},

@@ -1,4 +1,4 @@
-//! Records: judged again they say the same, made again they are the same, and killed runs can be read.
+//! Records are reproducible, give the same result when judged again, and stay readable if a run is killed.
 
 use std::{
     fs::{self, File},

@@ -1,4 +1,4 @@
-//! Nothing is broken before the baseline is quiet, and what came to no verdict is tried again.
+//! Faults are injected only in steady state, and inconclusive experiments are retried.
 
 use std::{
     fs::{self, File},
@@ -15,14 +15,14 @@ use recoup_model::{
     result::{ExperimentResult, Verdict},
 };
 use recoup_tests::{
-    faulty::{Between, FaultyProvider},
-    offline::{Lab, Ran, plan},
+    faulty::{FaultyProvider, Interceptor},
+    offline::{FinishedRun, Lab, plan},
 };
 use tokio::{sync::OnceCell, time::Instant};
 
 /// Every fifth write fails for so long after the first.
 #[derive(Default)]
-struct Restless {
+struct Unstable {
     lasts: Duration,
     first: OnceCell<Instant>,
     /// No API server knows of any write.
@@ -36,7 +36,7 @@ struct Restless {
 }
 
 #[async_trait]
-impl Between for Restless {
+impl Interceptor for Unstable {
     async fn observe(
         &self,
         cluster: &Arc<dyn Cluster>,
@@ -75,24 +75,24 @@ impl Between for Restless {
     }
 }
 
-/// The experiment on a cluster that is restless for so long, in at most so many tries.
-async fn restless(seconds: u64, tries: u32) -> (Lab, Ran) {
-    on(Restless { lasts: Duration::from_secs(seconds), ..Restless::default() }, tries).await
+/// Runs the experiment, with at most `tries` attempts, on a cluster that is unstable for `seconds`.
+async fn restless(seconds: u64, tries: u32) -> (Lab, FinishedRun) {
+    on(Unstable { lasts: Duration::from_secs(seconds), ..Unstable::default() }, tries).await
 }
 
-async fn on(between: Restless, tries: u32) -> (Lab, Ran) {
-    run("controller-manager/lease-expiry/kill", between, tries).await
+async fn on(interceptor: Unstable, tries: u32) -> (Lab, FinishedRun) {
+    run("controller-manager/lease-expiry/kill", interceptor, tries).await
 }
 
-async fn run(id: &str, between: Restless, tries: u32) -> (Lab, Ran) {
+async fn run(id: &str, interceptor: Unstable, tries: u32) -> (Lab, FinishedRun) {
     let mut lab = Lab::new().unwrap();
-    lab.provider = Some(FaultyProvider::with(lab.sim.clone(), Arc::new(between)));
+    lab.provider = Some(FaultyProvider::with(lab.sim.clone(), Arc::new(interceptor)));
     lab.tries = tries;
     let ran = lab.run(&[plan(id).unwrap()], 1).await.unwrap();
     (lab, ran)
 }
 
-fn only(ran: &Ran) -> &ExperimentResult {
+fn only(ran: &FinishedRun) -> &ExperimentResult {
     let [one] = &ran.run.experiments[..] else { panic!("{:?}", ran.run.experiments) };
     one
 }
@@ -111,7 +111,7 @@ async fn a_baseline_begins_again_until_it_is_quiet() {
 /// A cluster that never kept the service level was inconclusive.
 #[tokio::test(start_paused = true)]
 async fn an_experiment_without_a_fault_needs_no_quiet_cluster() {
-    let slow = Restless { starts_slowly: true, ..Restless::default() };
+    let slow = Unstable { starts_slowly: true, ..Unstable::default() };
     let (_lab, ran) = run("slo/pod-start", slow, 1).await;
     let one = only(&ran);
     assert_eq!(one.verdict, Verdict::Fail, "{:?}", one.reasons);
@@ -119,7 +119,7 @@ async fn an_experiment_without_a_fault_needs_no_quiet_cluster() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_came_to_no_verdict_is_tried_again_and_both_are_told() {
+async fn an_inconclusive_experiment_is_retried_and_both_attempts_are_reported() {
     let (lab, ran) = restless(240, 2).await;
     let one = only(&ran);
     assert_eq!((one.verdict, one.earlier.len()), (Verdict::Pass, 1), "{:?}", one.reasons);
@@ -137,43 +137,47 @@ async fn what_came_to_no_verdict_is_tried_again_and_both_are_told() {
     assert!(terminal.contains(expected), "{terminal}");
     let junit = recoup_report::junit(&ran.run).unwrap();
     assert!(junit.contains("<flakyError") && junit.contains(expected), "{junit}");
-    a_try_that_comes_to_a_verdict_when_judged_again_stands_for_itself(&ran);
+    a_rejudged_attempt_with_a_verdict_is_reported_separately(&ran);
 }
 
-/// Another try would hide what was seen of the cluster.
+/// A retry would hide the observed problem.
 #[tokio::test(start_paused = true)]
-async fn nothing_is_broken_where_it_never_is_quiet_and_what_was_seen_stands() {
+async fn without_steady_state_no_fault_is_injected_and_findings_are_kept() {
     let lasts = Duration::from_secs(3600);
     let cases = [
-        (Restless { lasts, forgets: true, ..Restless::default() }, "besides, acknowledged writes"),
+        (Unstable { lasts, forgets: true, ..Unstable::default() }, "besides, acknowledged writes"),
         (
-            Restless { lasts, sickens: true, ..Restless::default() },
+            Unstable { lasts, sickens: true, ..Unstable::default() },
             "besides, the cluster was not healthy afterwards",
         ),
     ];
-    for (between, told) in cases {
-        let (lab, ran) = on(between, 2).await;
+    for (interceptor, expected_reason) in cases {
+        let (lab, ran) = on(interceptor, 2).await;
         let one = only(&ran);
         assert_eq!((one.verdict, one.earlier.len()), (Verdict::Inconclusive, 0));
         assert!(one.reasons[0].starts_with("no fault was injected"), "{:?}", one.reasons);
         assert!(one.reasons[1].contains("attempts failed before the fault"), "{:?}", one.reasons);
         assert!(!lab.records().iter().any(|record| matches!(record.event, Event::StepStarted { .. })));
-        assert!(one.reasons.iter().any(|reason| reason.starts_with(told)), "{told}: {:?}", one.reasons);
+        assert!(
+            one.reasons.iter().any(|reason| reason.starts_with(expected_reason)),
+            "{expected_reason}: {:?}",
+            one.reasons
+        );
     }
 }
 
 /// On Kubernetes 1.36 an outage of a minute that straddled its budget was tried again, and the second try passed.
 #[tokio::test(start_paused = true)]
-async fn a_time_that_straddles_its_budget_is_not_tried_away() {
-    let (_lab, ran) = on(Restless { straddles: true, ..Restless::default() }, 2).await;
+async fn a_time_that_straddles_its_budget_is_not_retried() {
+    let (_lab, ran) = on(Unstable { straddles: true, ..Unstable::default() }, 2).await;
     let one = only(&ran);
     assert_eq!((one.verdict, one.earlier.len()), (Verdict::Inconclusive, 0), "{:?}", one.reasons);
     assert!(one.reasons[0].starts_with("gap api/write/lb/reused: "), "{:?}", one.reasons);
     assert_eq!(one.findings, one.reasons);
 }
 
-/// Recorded as inconclusive and told with the last one; by today's rules it may be a failure that was tried away.
-fn a_try_that_comes_to_a_verdict_when_judged_again_stands_for_itself(ran: &Ran) {
+/// An attempt recorded as inconclusive may be a failure under the current rules. Its retry must not hide that.
+fn a_rejudged_attempt_with_a_verdict_is_reported_separately(ran: &FinishedRun) {
     let path = ran.dir.join(EVENTS);
     let mut doctored = false;
     let text = String::from_utf8(zstd::decode_all(File::open(&path).unwrap()).unwrap()).unwrap();

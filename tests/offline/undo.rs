@@ -1,4 +1,4 @@
-//! Whatever goes wrong, faults are undone, and nobody is blamed for it.
+//! Faults are always rolled back, and harness errors do not count against the cluster.
 
 use std::{
     path::PathBuf,
@@ -25,7 +25,7 @@ use recoup_model::{
     result::Verdict,
 };
 use recoup_tests::{
-    faulty::{Between, FaultyProvider, Meddling},
+    faulty::{FaultyProvider, Interceptor, Meddling},
     offline::{Lab, plan},
 };
 use tokio::time::{Instant, sleep};
@@ -46,7 +46,7 @@ fn held() -> Plan {
 const CLUSTER: &str = "recoup-ha";
 
 /// No process of the control plane is stopped or missing.
-async fn assert_whole(lab: &Lab) {
+async fn assert_control_plane_running(lab: &Lab) {
     let cluster = lab.sim.cluster(CLUSTER).unwrap();
     let fingerprint = recoup_clusters::Observer::fingerprint(&*cluster).clone();
     // A static pod's manifest is looked for by its kubelet every 20 s, and a restart may be backed off.
@@ -80,7 +80,7 @@ fn a_fault_ends_once_its_milestones_were_reached() {
 struct QuietFilter(OnceLock<Instant>);
 
 #[async_trait]
-impl Between for QuietFilter {
+impl Interceptor for QuietFilter {
     async fn act(
         &self,
         nodes: &Arc<dyn Nodes>,
@@ -117,7 +117,7 @@ async fn a_cancel_in_mid_fault_undoes_it_and_blames_nobody() {
                 cancel.cancel();
             }
         };
-        let ran = lab.run_telling(std::slice::from_ref(&plan), 1, telling).await.unwrap();
+        let ran = lab.run_with_listener(std::slice::from_ref(&plan), 1, telling).await.unwrap();
         assert!(matches!(ran.experiments[0], Err(EngineError::Interrupted)), "{:?}", ran.experiments[0]);
         assert!(ran.run.incomplete);
         assert_eq!(
@@ -128,7 +128,7 @@ async fn a_cancel_in_mid_fault_undoes_it_and_blames_nobody() {
         );
         assert!(undone(&lab) > 0);
         assert!(find(lab.runs()).unwrap().unhealed.is_empty());
-        assert_whole(&lab).await;
+        assert_control_plane_running(&lab).await;
     }
 }
 
@@ -137,7 +137,7 @@ async fn a_panic_in_mid_fault_undoes_it_and_blames_nobody() {
     for plan in [frozen(), held()] {
         let mut lab = Lab::new().unwrap();
         let broken = AtomicBool::new(false);
-        // The first look after the first deed panics.
+        // The first inspection after the first injection panics.
         lab.provider = Some(FaultyProvider::new(&lab.sim, move |action| match action {
             NodeAction::StaticPodHold { .. } | NodeAction::Signal { .. } => {
                 broken.store(true, Ordering::Relaxed);
@@ -156,7 +156,7 @@ async fn a_panic_in_mid_fault_undoes_it_and_blames_nobody() {
         assert!(result.reasons.iter().any(|reason| reason.contains("panicked")), "{:?}", result.reasons);
         assert!(undone(&lab) > 0);
         assert!(find(lab.runs()).unwrap().unhealed.is_empty());
-        assert_whole(&lab).await;
+        assert_control_plane_running(&lab).await;
     }
 }
 
@@ -172,7 +172,7 @@ async fn a_fault_without_evidence_is_inconclusive_and_undone_all_the_same() {
     assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.reasons);
     assert!(result.reasons.iter().any(|reason| reason.contains("had no effect")), "{:?}", result.reasons);
     assert!(undone(&lab) > 0);
-    assert_whole(&lab).await;
+    assert_control_plane_running(&lab).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -205,7 +205,7 @@ struct OperatingProvider {
 }
 
 #[async_trait]
-impl Between for OperatingProvider {
+impl Interceptor for OperatingProvider {
     async fn act(
         &self,
         nodes: &Arc<dyn Nodes>,
@@ -285,17 +285,17 @@ async fn an_operation_of_the_provider_that_does_not_end_well_is_undone_from_the_
 async fn what_a_killed_run_left_is_healed_by_another_from_the_ledger_alone() {
     let lab = Lab::new().unwrap();
     let plan = frozen();
-    let (tell, mut told) = tokio::sync::mpsc::unbounded_channel();
+    let (sender, mut receiver) = tokio::sync::mpsc::unbounded_channel();
     let mut session = lab
         .session(std::slice::from_ref(&plan), 1, move |record| {
             if matches!(record.event, Event::Evidence { .. }) {
-                let _ = tell.send(());
+                let _ = sender.send(());
             }
         })
         .unwrap();
     // Dropped in the middle: neither the engine's own undo nor any destructor of its guards runs to the end.
     let dying = tokio::spawn(async move { session.experiment(&plan).await.map(drop) });
-    told.recv().await.unwrap();
+    receiver.recv().await.unwrap();
     assert!(find(lab.runs()).unwrap().unhealed.is_empty(), "a live run's faults are its own");
     dying.abort();
     assert!(dying.await.unwrap_err().is_cancelled());
@@ -313,5 +313,5 @@ async fn what_a_killed_run_left_is_healed_by_another_from_the_ledger_alone() {
     assert!(find(lab.runs()).unwrap().unhealed.is_empty());
     assert_eq!(heal(lab.runs(), &*lab.sim).await.unwrap().healed.len(), 0, "healing again does nothing");
     assert!(!lab.sim.list().await.unwrap().is_empty());
-    assert_whole(&lab).await;
+    assert_control_plane_running(&lab).await;
 }

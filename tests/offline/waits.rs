@@ -20,8 +20,8 @@ use recoup_tests::{
     offline::{Lab, plan},
 };
 
-/// Each look was a `docker exec`, five a second for as long as a back-off lasts: that load was measured as the
-/// cluster's, and it counted as somebody else's where lateness was excused.
+/// Regression: polling ran five `docker exec` calls a second during back-off. That overhead distorted the measurement
+/// and counted as outside CPU contention.
 #[tokio::test(start_paused = true)]
 async fn a_returning_process_costs_a_few_commands_on_its_node_and_its_bounds_hold_the_truth() {
     let mut lab = Lab::new().unwrap();
@@ -58,7 +58,7 @@ async fn a_returning_process_costs_a_few_commands_on_its_node_and_its_bounds_hol
         assert_eq!(started.iter().filter(within).count(), 1, "{missing} to {seen} of {started:?}");
         assert!(seen.since(*missing) < Duration::from_millis(150), "{missing} to {seen}");
     }
-    // Per kill one before, one until it is gone, one or two until another runs; and what is looked at the end.
+    // Per kill: one command before it, one to await the exit, one or two to await the restart. Then the final checks.
     let looks = looks.load(Ordering::Relaxed);
     assert!(looks <= 16, "{looks} commands on the node within {away:?}");
 }

@@ -23,10 +23,10 @@ use super::{
     table::{Report, Row},
 };
 
-/// What a row of the table is about.
+/// Identifies a table row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Key {
-    /// Beside burners.
+    /// Measured with a busy loop on each core.
     pub busy: bool,
     /// The probes' period.
     pub period: Duration,
@@ -52,25 +52,25 @@ pub struct Figures {
     pub score: Score,
     /// Attempts in all.
     pub attempts: usize,
-    /// Attempts that the observer lost, or was kept from seeing end.
+    /// Attempts without a result because the observer failed or stalled.
     pub lost: usize,
     /// Worst delay of an attempt behind its schedule, in milliseconds.
     pub latest: f64,
-    /// Longest time for which the machine ran nothing, or a real server was slow by itself, in milliseconds.
+    /// Longest scheduler stall or unrelated server slowdown, in milliseconds.
     pub stalled: f64,
 }
 
 /// All rows.
 pub type Rows = BTreeMap<Key, Figures>;
 
-/// How much of every core is burnt beside a cluster. To the kernel all of a kind cluster's containers are one group,
-/// with the share of a single thread: beside a thread per core that never rests the cluster itself breaks down.
+/// The share of each core that busy loops use when a cluster is measured. The kernel gives all containers of a kind
+/// cluster together the CPU share of one thread, so continuous busy loops would starve the cluster.
 const BESIDE_CLUSTER: f64 = 0.75;
 
 /// Measures, writes the table and judges it.
 ///
 /// # Errors
-/// Where something could not be measured, or a goal was missed; what was measured is written first.
+/// If something could not be measured, or a goal was missed; what was measured is written first.
 pub fn run(args: &command::Accuracy) -> Result<()> {
     let mut report = Report::new(Machine::read(), args.seed);
     let measured = measure_all(args, &mut report);
@@ -89,7 +89,7 @@ pub fn run(args: &command::Accuracy) -> Result<()> {
     bail!("{} goal(s) missed", complaints.len())
 }
 
-/// At every load, one after the other.
+/// Measures each selected CPU state (idle, busy) in turn.
 fn measure_all(args: &command::Accuracy, report: &mut Report) -> Result<()> {
     let loads: &[bool] = match (args.busy, args.idle) {
         (true, _) => &[true],
@@ -100,7 +100,7 @@ fn measure_all(args: &command::Accuracy, report: &mut Report) -> Result<()> {
         let before = total();
         for Span(period) in &args.periods {
             if !args.only_cluster {
-                own(args, *period, *busy, &mut report.rows)?;
+                measure_local(args, *period, *busy, &mut report.rows)?;
             }
         }
         if let Some(name) = &args.cluster {
@@ -112,12 +112,12 @@ fn measure_all(args: &command::Accuracy, report: &mut Report) -> Result<()> {
     Ok(())
 }
 
-/// The targets on this machine, at one period and load.
-fn own(args: &command::Accuracy, period: Duration, busy: bool, rows: &mut Rows) -> Result<()> {
+/// Measures the local test servers at one period and CPU state.
+fn measure_local(args: &command::Accuracy, period: Duration, busy: bool, rows: &mut Rows) -> Result<()> {
     let groups = groups(period, args.outages, args.rate, args.seed);
     for (n, group) in (1..).zip(&groups) {
         let (period, of) = (Span(period), groups.len());
-        eprintln!("period {period}, {}, part {n} of {of}: {} targets", words(busy), group.len());
+        eprintln!("period {period}, {}, part {n} of {of}: {} targets", cpu_state(busy), group.len());
         let _burners = busy.then(|| burners(1.0));
         for one in measure(group, period.0)? {
             add(rows, period.0, busy, &one);
@@ -142,8 +142,8 @@ pub fn add(rows: &mut Rows, period: Duration, busy: bool, one: &Measured) {
     figures.stalled = figures.stalled.max(worst(&one.stalls));
 }
 
-/// In words.
-pub fn words(busy: bool) -> &'static str {
+/// The name of the CPU state in reports.
+pub fn cpu_state(busy: bool) -> &'static str {
     if busy { "busy" } else { "idle" }
 }
 
@@ -158,8 +158,8 @@ fn share(before: Option<Processors>, after: Option<Processors>) -> Option<f64> {
 }
 
 impl Row {
-    /// A row of the table from the figures that fit.
-    pub fn of(name: Vec<String>, period: Duration, rows: &Rows, fits: impl Fn(&Key) -> bool) -> Option<Row> {
+    /// Sums the figures whose keys match `fits` into one row.
+    pub fn sum(name: Vec<String>, period: Duration, rows: &Rows, fits: impl Fn(&Key) -> bool) -> Option<Row> {
         let mut sum = Figures::default();
         let mut any = false;
         for (_, figures) in rows.iter().filter(|(key, _)| fits(key)) {
@@ -197,7 +197,7 @@ mod tests {
             let rows = quick(seed);
             assert_eq!(rows.len(), 2 * 2 * Mode::OWN.len(), "{:?}", rows.keys());
             let delay = rows.values().map(|f| f.stalled.max(f.latest)).fold(0.0, f64::max);
-            // Where the observer notices that it was kept from running, it loses attempts, and says so.
+            // A stalled observer reports attempts as lost.
             let losses = |f: &Figures| f.lost > 0 && delay < 5.0;
             let wrong: Vec<String> = rows
                 .iter()
@@ -207,10 +207,10 @@ mod tests {
             if wrong.is_empty() {
                 return;
             }
-            // A prober that was kept from reading saw a target down that was not: such a run shows nothing.
+            // A stalled prober sees false outages, so such a run is inconclusive.
             let disturbed = delay > PERIOD.as_secs_f64() * 1e3 / 4.0;
             assert!(disturbed, "{}", wrong.join("\n"));
-            eprintln!("seed {seed} shows nothing: this machine ran nothing for {delay:.0} ms");
+            eprintln!("seed {seed} is inconclusive: the machine stalled for {delay:.0} ms");
         }
     }
 }

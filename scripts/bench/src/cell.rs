@@ -1,4 +1,4 @@
-//! What is measured together: targets of one period, divided so that the probing itself keeps nothing waiting.
+//! Splits targets into groups that are small enough to be probed without delays.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ const LATE: u32 = 3;
 /// Both are probed on every target, each by a stream of its own.
 pub const CONNS: [Conn; 2] = [Conn::New, Conn::Reused];
 
-/// One target's part.
+/// The configuration of one target.
 #[derive(Clone, Copy, Debug)]
 pub struct Cell {
     /// How it is down.
@@ -26,8 +26,8 @@ pub struct Cell {
     pub seed: u64,
 }
 
-/// How streams of that period ask. An answer later than a period is an outage: so no hang of more than two
-/// periods passes unseen.
+/// The probe settings for a period. A response slower than one period counts as an outage, so every hang longer than
+/// two periods is detected.
 pub fn rate(period: Duration) -> Rate {
     Rate { period: Span(period), timeout: Span(period * TIMEOUT), slow: Some(Span(period)) }
 }

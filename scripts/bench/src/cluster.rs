@@ -1,4 +1,4 @@
-//! The targets, as the engine's probes see a cluster: each is an API server of its own node.
+//! Presents the test servers to the probes as a cluster with one API server per node.
 
 use std::{collections::BTreeMap, net::IpAddr};
 

@@ -12,134 +12,134 @@ use super::{accuracy, delay, mesh, open_loop, overhead, serve, soak};
 #[derive(Parser)]
 #[command(name = "cargo recoup-bench", bin_name = "cargo recoup-bench")]
 pub enum Bench {
-    /// Known outages of servers on this machine, against what the probes make of them.
+    /// Compare the outages that probes measure with known outages of local test servers.
     Accuracy(Accuracy),
-    /// Processor time and memory of the harness by the number of probes a second.
+    /// Measure the CPU time and memory of the harness at different probe rates.
     Overhead(Overhead),
-    /// What the probe `mesh` costs each node, by the number of nodes, which are simulated on this machine.
+    /// Measure the cost per node of the `mesh` probe, with different numbers of simulated nodes.
     Mesh(Mesh),
-    /// How exactly packets are held back where the kernel lacks netem. Needs root and NFQUEUE.
+    /// Measure the accuracy of the packet delay used on kernels without netem. Needs root and NFQUEUE.
     Delay(Delay),
-    /// The CPU time of the request load, compared with well-known load tools, and what each reports if a server stalls.
+    /// Compare the load generator with common load tools: CPU time, and the latency reported when a server stalls.
     Load(Load),
     /// Kill runs with SIGKILL at random moments, and count what is left behind on the nodes.
     Soak(soak::Soak),
     /// Servers for `overhead` and `load`, in a process of their own.
     #[command(hide = true)]
     Serve {
-        /// How many.
+        /// Number of servers.
         #[arg(long)]
         count: usize,
     },
 }
 
-/// Of `accuracy`.
+/// Arguments of `accuracy`.
 #[derive(Args, Clone, Debug)]
 pub struct Accuracy {
-    /// Outages of each kind, at each period and load.
+    /// Number of outages of each kind, per probe period and CPU state (idle or busy).
     #[arg(long, default_value_t = 1000)]
     pub outages: usize,
     /// Periods of the probes.
     #[arg(long, value_delimiter = ',', default_value = "10ms,20ms,100ms")]
     pub periods: Vec<Span>,
-    /// Only with a busy loop on each core (with a cluster, for three quarters of the time) [default: idle and busy].
+    /// Measure only with a busy loop on each core (active 75 % of the time with a cluster) [default: idle and busy].
     #[arg(long, conflicts_with = "idle")]
     pub busy: bool,
-    /// Only on the machine as it is.
+    /// Measure only without busy loops.
     #[arg(long)]
     pub idle: bool,
-    /// Probes a second over all targets that are measured at once: an experiment's own, on three control planes,
-    /// are some three hundred.
+    /// Maximum probes per second across all targets. An experiment on three control plane nodes sends about 300.
     #[arg(long, default_value_t = 400)]
     pub rate: u32,
-    /// Where everything random comes from.
+    /// Random seed.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
-    /// Freeze API servers of this kind cluster, too: of one that recoup made, with nothing else under way on it.
+    /// Also freeze an API server of this kind cluster. It must have been created by recoup and be otherwise unused.
     #[arg(long)]
     pub cluster: Option<String>,
-    /// Freezes of an API server, at each period and load.
+    /// Number of API server freezes, per probe period and CPU state.
     #[arg(long, default_value_t = 100, requires = "cluster")]
     pub freezes: usize,
-    /// Only the API server, none of the bench's own targets.
+    /// Measure only the cluster's API server, and skip the local test servers.
     #[arg(long, requires = "cluster")]
     pub only_cluster: bool,
-    /// Where the table and the figures are written: accuracy.md and accuracy.json.
+    /// Output directory for accuracy.md and accuracy.json.
     #[arg(long, default_value = "target/bench")]
     pub out: PathBuf,
 }
 
-/// Of `overhead`.
+/// Arguments of `overhead`.
 #[derive(Args, Clone, Debug)]
 pub struct Overhead {
-    /// Probes a second, one measurement each.
+    /// Probe rates to measure, per second.
     #[arg(long, value_delimiter = ',', default_value = "100,300,1000")]
     pub rates: Vec<u32>,
-    /// How long each is measured.
+    /// Duration of each measurement.
     #[arg(long, default_value = "15s")]
     pub duration: Span,
-    /// Where the table and the figures are written: overhead.md and overhead.json.
+    /// Output directory for overhead.md and overhead.json.
     #[arg(long, default_value = "target/bench")]
     pub out: PathBuf,
 }
 
-/// Of `mesh`.
+/// Arguments of `mesh`.
 #[derive(Args, Clone, Debug)]
 pub struct Mesh {
-    /// Nodes, one measurement each.
+    /// Node counts to measure.
     #[arg(long, value_delimiter = ',', default_value = "5,10,20,50")]
     pub nodes: Vec<u8>,
     /// Time between two requests of a pair; with more than 90 pairs it is up to four times as long, as in experiments.
     #[arg(long, default_value = "1s")]
     pub period: Span,
-    /// How long each is measured.
+    /// Duration of each measurement.
     #[arg(long = "for", default_value = "20s")]
     pub duration: Span,
 }
 
-/// Of `delay`.
+/// Arguments of `delay`.
 #[derive(Args, Clone, Debug)]
 pub struct Delay {
-    /// How long packets are to be held.
+    /// Packet delays to measure.
     #[arg(long, value_delimiter = ',', default_value = "10ms,50ms,200ms")]
     pub delays: Vec<Span>,
-    /// Packets a second.
+    /// Packet rates to measure, per second.
     #[arg(long, value_delimiter = ',', default_value = "100,1000")]
     pub rates: Vec<u32>,
-    /// How long each is measured.
+    /// Duration of each measurement.
     #[arg(long, default_value = "3s")]
     pub duration: Span,
-    /// Where the table and the figures are written: delay.md and delay.json.
+    /// Output directory for delay.md and delay.json.
     #[arg(long, default_value = "target/bench")]
     pub out: PathBuf,
 }
 
-/// Of `load`.
+/// Arguments of `load`.
 #[derive(Args, Clone, Debug)]
 pub struct Load {
-    /// Requests a second of the open loop, one measurement each.
+    /// Open-loop request rates to measure, per second.
     #[arg(long, value_delimiter = ',', default_value = "1000,4000,8000")]
     pub rates: Vec<u32>,
-    /// How long each is measured; a stall of a second lies in the middle of another as long.
+    /// Duration of each measurement, including those in which the server stalls for 1 s halfway through.
     #[arg(long, default_value = "10s")]
     pub duration: Span,
-    /// Connections.
+    /// Number of connections.
     #[arg(long, default_value_t = 12)]
     pub connections: u32,
-    /// Where the table and the figures are written: load.md and load.json.
+    /// Output directory for load.md and load.json.
     #[arg(long, default_value = "target/bench")]
     pub out: PathBuf,
 }
 
 impl Bench {
-    /// Carries it out.
+    /// Runs the subcommand.
     ///
     /// # Errors
-    /// Where it cannot be carried out, or a goal was missed.
+    /// If the measurement fails or misses a goal.
     pub fn run(&self) -> Result<()> {
+        // The probers of the mesh are the same program in every build.
         ensure!(
-            !cfg!(debug_assertions) || matches!(self, Bench::Soak(_)),
-            "figures of a debug build are not those of what users run: use `cargo recoup-bench`"
+            !cfg!(debug_assertions) || matches!(self, Bench::Soak(_) | Bench::Mesh(_)),
+            "a debug build gives misleading results: use `cargo recoup-bench`"
         );
         match self {
             Bench::Accuracy(args) => accuracy::run(args),

@@ -1,5 +1,5 @@
-//! `delay`: how exactly recoup's own program holds packets, from end to end: between two network namespaces
-//! of this machine, with the program and the rule that a node gets, by datagrams that bear when they were sent.
+//! `delay`: measures the accuracy of recoup's packet delay. Timestamped datagrams travel between two local network
+//! namespaces, through the same program and rule as on a node.
 
 use std::{
     fmt::Write as _,
@@ -16,17 +16,17 @@ use serde::Serialize;
 
 use super::{command, machine::Machine, netns::Pair, table::write};
 
-/// The goal: half and 99 of 100 packets are held for what was asked for, give or take so much.
+/// The goal: p50 and p99 are within this tolerance of the requested delay.
 const GOAL: Duration = Duration::from_millis(2);
-/// A datagram that is not there so long after the last one was sent and held is lost.
+/// How long to wait after the last datagram is due before counting missing ones as lost.
 const GRACE: Duration = Duration::from_secs(1);
-/// A datagram's size: a number, as a small packet of a component is long.
+/// The datagram size, similar to a component's small packets.
 const SIZE: usize = 200;
 
-/// What came of one delay at one rate.
+/// The result for one delay at one rate.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Held {
+pub struct DelayResult {
     /// What was asked for, in milliseconds.
     delay: f64,
     /// Packets a second.
@@ -42,7 +42,7 @@ pub struct Held {
 /// Measures each delay at each rate, and writes the table.
 ///
 /// # Errors
-/// Where it cannot be measured (it needs root, `ip`, `iptables` and NFQUEUE), or the goal was missed.
+/// If it cannot be measured (it needs root, `ip`, `iptables` and NFQUEUE), or the goal was missed.
 pub fn run(args: &command::Delay) -> Result<()> {
     let machine = Machine::read();
     let pair = Pair::new().context("two network namespaces: this needs root, ip, iptables and NFQUEUE")?;
@@ -55,23 +55,23 @@ pub fn run(args: &command::Delay) -> Result<()> {
         }
     }
     report(&machine, &rows, &args.out)?;
-    let missed: Vec<String> = rows.iter().skip(1).filter_map(Held::complaint).collect();
+    let missed: Vec<String> = rows.iter().skip(1).filter_map(DelayResult::complaint).collect();
     if missed.is_empty() { Ok(()) } else { bail!("the goal of ±2 ms was missed: {}", missed.join("; ")) }
 }
 
-impl Held {
+impl DelayResult {
     fn complaint(&self) -> Option<String> {
         let goal = millis(GOAL);
         let far = [self.p50, self.p99].into_iter().any(|held| (held - self.delay).abs() > goal);
         (far || self.lost > 0).then(|| {
-            let Held { delay, rate, p50, p99, lost, .. } = self;
+            let DelayResult { delay, rate, p50, p99, lost, .. } = self;
             format!("{delay} ms at {rate} a second: {p50:.1} and {p99:.1} ms, {lost} lost")
         })
     }
 }
 
 /// Sends datagrams on schedule through a rule that delays so much; none: without a rule.
-fn measure(pair: &Pair, delay: Option<Duration>, rate: u32, duration: Duration) -> Result<Held> {
+fn measure(pair: &Pair, delay: Option<Duration>, rate: u32, duration: Duration) -> Result<DelayResult> {
     let holder = delay.map(|delay| pair.hold(delay, duration + Duration::from_secs(30))).transpose()?;
     let count = (duration.as_secs_f64() * f64::from(rate)) as usize;
     let to = SocketAddrV4::new(pair.there, 9000);
@@ -102,7 +102,7 @@ fn measure(pair: &Pair, delay: Option<Duration>, rate: u32, duration: Duration) 
     times.sort();
     let at =
         |share: usize| times.get((times.len() * share / 100).min(times.len().saturating_sub(1))).copied();
-    Ok(Held {
+    Ok(DelayResult {
         delay: millis(held),
         rate,
         sent: count,
@@ -113,7 +113,7 @@ fn measure(pair: &Pair, delay: Option<Duration>, rate: u32, duration: Duration) 
     })
 }
 
-/// Each bears when it was sent, since `began`.
+/// Sends datagrams that carry their send time, relative to `began`.
 fn send(socket: &UdpSocket, began: Instant, rate: u32, count: usize) -> Result<()> {
     let first = began.elapsed();
     let mut bytes = [0; SIZE];
@@ -152,7 +152,7 @@ fn millis(time: Duration) -> f64 {
     time.as_secs_f64() * 1e3
 }
 
-fn report(machine: &Machine, rows: &[Held], out: &Path) -> Result<()> {
+fn report(machine: &Machine, rows: &[DelayResult], out: &Path) -> Result<()> {
     let mut text = format!("Kernel {}, {} cores, load {}.\n\n", machine.kernel, machine.cores, machine.load);
     text.push_str(
         "| delay | a second | sent | lost | p50 | p99 | longest |\n|---|---|---|---|---|---|---|\n",
@@ -175,7 +175,7 @@ fn report(machine: &Machine, rows: &[Held], out: &Path) -> Result<()> {
 mod tests {
     use super::*;
 
-    /// With bounds that a busy machine keeps; how exact it is says `cargo recoup-bench delay`.
+    /// The bounds are loose enough for a busy machine; `cargo recoup-bench delay` measures the accuracy.
     #[test]
     fn packets_are_really_held_and_let_through_again() {
         let pair = match Pair::new() {
@@ -191,12 +191,14 @@ mod tests {
     }
 
     #[test]
-    fn a_miss_of_the_goal_is_told() {
-        let held = Held { delay: 50.0, rate: 100, sent: 10, lost: 0, p50: 50.5, p99: 51.9, max: 80.0 };
+    fn a_missed_goal_is_reported() {
+        let held = DelayResult { delay: 50.0, rate: 100, sent: 10, lost: 0, p50: 50.5, p99: 51.9, max: 80.0 };
         assert_eq!(held.complaint(), None);
-        for missed in
-            [Held { p50: 47.9, ..held.clone() }, Held { p99: 52.1, ..held.clone() }, Held { lost: 1, ..held }]
-        {
+        for missed in [
+            DelayResult { p50: 47.9, ..held.clone() },
+            DelayResult { p99: 52.1, ..held.clone() },
+            DelayResult { lost: 1, ..held },
+        ] {
             assert!(missed.complaint().is_some(), "{missed:?}");
         }
     }

@@ -1,4 +1,4 @@
-//! What was seen around an outage that was not measured as it should have been: a figure alone says nothing of why.
+//! Diagnostics for an outage that was missed or measured incorrectly.
 
 use std::time::Duration;
 
@@ -13,8 +13,8 @@ use super::{heartbeat::Stall, target::Truth};
 /// What is shown before and after, in periods.
 const AROUND: u32 = 3;
 
-/// In lines: the outage as it was and as it was measured, the attempts and the stalls around. Milliseconds since it
-/// began; attempts as sent, over and what came of them.
+/// Lists the true and the measured outage, and nearby attempts and stalls. Times are in milliseconds since the start of
+/// the true outage.
 pub fn explain(
     truth: &Truth,
     outage: Option<&Outage>,
@@ -29,7 +29,7 @@ pub fn explain(
         format!("{:+.1}", apart / 1e3)
     };
     let pair = |(from, to): (Offset, Offset)| format!("{} to {}", ms(from), ms(to));
-    let mut lines = vec![format!("it began at {}, ended at {}", pair(truth.start), pair(truth.end))];
+    let mut lines = vec![format!("true: began {}, ended {}", pair(truth.start), pair(truth.end))];
     let (mut from, mut to) = (truth.start.0, truth.end.1);
     if let Some(outage) = outage {
         let end = outage.to.map_or("never".into(), |to| pair((outage.end_low, to)));
@@ -48,7 +48,7 @@ pub fn explain(
             Outcome::Bad(class) => class.to_string(),
             Outcome::Lost => "lost".into(),
         };
-        format!("  due {} sent {} over {} {what}", ms(attempt.due), ms(attempt.sent), ms(attempt.done))
+        format!("  due {} sent {} done {} {what}", ms(attempt.due), ms(attempt.sent), ms(attempt.done))
     }));
     let near = stalls.iter().filter(|stall| stall.to >= from && stall.from <= to);
     lines.extend(near.map(|stall| format!("  stall {}", pair((stall.from, stall.to)))));

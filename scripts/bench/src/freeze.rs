@@ -1,4 +1,4 @@
-//! An API server of a real cluster, stopped and continued by signals from this machine: for exactly so long.
+//! Freezes a real API server for a known time with SIGSTOP and SIGCONT.
 
 use std::{
     fs,
@@ -23,7 +23,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{
-    accuracy::{Rows, add, words},
+    accuracy::{Rows, add, cpu_state},
     cell::{CONNS, Cell, rate},
     command,
     heartbeat::{Heartbeat, Stall},
@@ -35,18 +35,18 @@ use super::{
 
 /// Before the first freeze, and after the last one.
 const SETTLE: Duration = Duration::from_secs(4);
-/// In service between freezes beyond the script's own time: who was frozen has work to catch up with.
+/// Extra uptime between freezes, for the server to clear its backlog.
 const BETWEEN: Duration = Duration::from_millis(300);
-/// New TLS connections are dear for a real API server: the shortest period at which it is asked on some, too. At 10 ms
-/// two of them a period would be its main load, and most of what it has to catch up with when it is thawed.
+/// The shortest period at which new connections are also probed. TLS handshakes are expensive: two every 10 ms would
+/// dominate the API server's load and backlog.
 const NEW: Duration = Duration::from_millis(100);
-/// Between two looks at a process that is to stop.
+/// Polling interval while waiting for the process to stop.
 const LOOK: Duration = Duration::from_micros(200);
-/// A freeze that the kernel takes longer to bring about is not to be judged.
+/// A freeze that takes longer to take effect is not scored.
 const STOPS_WITHIN: Duration = Duration::from_secs(1);
 
-/// Freezes an API server again and again while streams ask it, one period after the other: what asks more often would
-/// leave it more to do when it is thawed. Adds what they measured, and says on what it was measured.
+/// Repeatedly freezes an API server while probing it. Periods are measured separately to keep its backlog small. Adds
+/// the results to `rows` and returns a description of the cluster.
 pub fn run(name: &str, args: &command::Accuracy, busy: bool, rows: &mut Rows) -> Result<String> {
     let harness = real_time()?;
     harness.block_on(async {
@@ -62,7 +62,7 @@ pub fn run(name: &str, args: &command::Accuracy, busy: bool, rows: &mut Rows) ->
         for Span(period) in &args.periods {
             let conns = CONNS.into_iter().filter(|conn| *conn == Conn::Reused || *period >= NEW);
             let conns: Vec<Conn> = conns.collect();
-            eprintln!("period {}, {}: {} freezes of an API server of {name}", Span(*period), words(busy), args.freezes);
+            eprintln!("period {}, {}: {} freezes of an API server of {name}", Span(*period), cpu_state(busy), args.freezes);
             let streams = conns.iter().map(|conn| Stream::new(read(&node.name, *conn), rate(*period)));
             let probing = Probing::start(streams.collect(), cluster.clone(), clock)?;
             let heartbeat = Heartbeat::start(clock);
@@ -89,9 +89,9 @@ pub fn run(name: &str, args: &command::Accuracy, busy: bool, rows: &mut Rows) ->
         }
         let fingerprint = cluster.fingerprint();
         Ok(format!(
-            "{}: API server of {} ({}, Kubernetes {}), frozen {} times; {:.1} ms after it was continued, in the median, \
-             it had answered all that had waited.",
-            words(busy),
+            "{}: API server of {} ({}, Kubernetes {}), frozen {} times; after resuming, it took a median of {:.1} ms \
+             to answer all pending requests.",
+            cpu_state(busy),
             node.name,
             fingerprint.provider,
             fingerprint.kubernetes,
@@ -103,7 +103,7 @@ pub fn run(name: &str, args: &command::Accuracy, busy: bool, rows: &mut Rows) ->
 
 async fn cluster(name: &str) -> Result<Arc<dyn Cluster>> {
     let provider = KindProvider;
-    // Nothing is made here: whoever names a cluster that is not there has mistyped it.
+    // Never create a cluster here: an unknown name is probably a typo.
     let listed = provider.list().await?.into_iter().find(|listed| listed.name == name);
     let profile = listed.and_then(|listed| listed.profile).with_context(|| {
         let up = Remedy::ClusterUp { profile: "single".to_owned(), name: Some(name.to_owned()) };
@@ -120,7 +120,7 @@ fn median(spans: &[(Offset, Offset)]) -> f64 {
     all.get(all.len() / 2).map_or(f64::NAN, |span| span.as_secs_f64() * 1e3)
 }
 
-/// The freezes, and those times of which nobody knows since when it stood still.
+/// Runs the freezes. Also returns the intervals in which the start of a freeze is unknown.
 async fn freezes(
     process: &Frozen,
     args: &command::Accuracy,
@@ -129,13 +129,13 @@ async fn freezes(
 ) -> Result<(Vec<Freeze>, Vec<Stall>)> {
     let (mut frozen, mut unsure) = (Vec::new(), Vec::new());
     let mut planned = Instant::now();
-    for spell in script(Mode::Freeze, period, args.freezes, args.seed) {
-        planned = end(planned + spell.up, Instant::now() + BETWEEN, period);
+    for cycle in script(Mode::Freeze, period, args.freezes, args.seed) {
+        planned = end(planned + cycle.up, Instant::now() + BETWEEN, period);
         sleep_until(planned).await;
         let began = Instant::now();
         let (before, _) = process.signal(Signal::STOP, clock)?;
         let stopped = process.stopped(clock)?;
-        planned = end(planned + spell.down, began, period);
+        planned = end(planned + cycle.down, began, period);
         sleep_until(planned).await;
         let continued = process.signal(Signal::CONT, clock)?;
         if stopped.is_none() {
@@ -146,8 +146,7 @@ async fn freezes(
     Ok((frozen, unsure))
 }
 
-/// An API server's process, which runs again when this is dropped; its guard sees to that where this process is
-/// killed.
+/// An API server process that is resumed on drop, or by a guard process if the benchmark is killed.
 struct Frozen {
     process: Pid,
     guard: Child,
@@ -158,7 +157,7 @@ impl Frozen {
     fn find(address: IpAddr) -> Result<Frozen> {
         let flag = format!("--advertise-address={address}");
         let mut found = Vec::new();
-        for entry in fs::read_dir("/proc").context("processes are found on Linux alone")?.flatten() {
+        for entry in fs::read_dir("/proc").context("listing processes requires Linux")?.flatten() {
             let Some(number) = entry.file_name().to_str().and_then(|name| name.parse::<i32>().ok()) else {
                 continue;
             };
@@ -172,7 +171,7 @@ impl Frozen {
         let [number] = found[..] else {
             bail!("{} processes of this machine are the API server of {address}; one is needed", found.len());
         };
-        let process = Pid::from_raw(number).context("no process has that number")?;
+        let process = Pid::from_raw(number).context("invalid process ID")?;
         // Reads until this process ends, however it ends; then continues the API server.
         let mut guard = Command::new("sh");
         guard.arg("-c").arg(format!("trap '' INT TERM; cat >/dev/null; kill -CONT {number} 2>/dev/null"));
@@ -193,8 +192,8 @@ impl Frozen {
         Ok(both)
     }
 
-    /// When all of its threads stand still: on a busy machine the one that takes the signal waits for its turn, and
-    /// the others go on until it has had it. None, and said, where that took too long.
+    /// Waits until all threads have stopped, which can take a while on a busy machine, and returns the time. Prints a
+    /// message and returns `None` on timeout.
     fn stopped(&self, clock: Clock) -> Result<Option<Offset>> {
         let deadline = clock.now().plus(STOPS_WITHIN);
         loop {

@@ -1,4 +1,4 @@
-//! When the machine ran nothing: the state of the servers in that time is unknown.
+//! Detects scheduler stalls, during which the state of the servers is unknown.
 
 use std::{
     sync::{Arc, Mutex, PoisonError},
@@ -11,9 +11,9 @@ use recoup_model::time::Offset;
 
 use super::per_core::PerCore;
 
-/// Between two looks: a stall that begins between them is noticed for so much less.
+/// Time between checks. A stall may be underestimated by this much.
 const BEAT: Duration = Duration::from_millis(1);
-/// Shorter delays are usual: a timer's own, and a thread's turn.
+/// Shorter delays are normal timer and scheduling jitter.
 const USUAL: Duration = Duration::from_millis(2);
 
 /// A time in which a thread that only sleeps was not woken.
@@ -51,7 +51,7 @@ impl Heartbeat {
         Heartbeat { stalls, threads }
     }
 
-    /// Ends it: every stall of any thread.
+    /// Stops the threads and returns all their stalls.
     pub fn stop(self) -> Arc<[Stall]> {
         drop(self.threads);
         self.stalls.lock().unwrap_or_else(PoisonError::into_inner).as_slice().into()

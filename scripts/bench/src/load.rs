@@ -1,4 +1,4 @@
-//! A busy machine: one thread per core that burns, and where that is wanted rests at times.
+//! Creates CPU contention with one busy loop per core, optionally with pauses.
 
 use std::{
     hint::black_box,
@@ -10,13 +10,13 @@ use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 
 use super::per_core::PerCore;
 
-/// How long a burner that rests burns and rests in the mean.
+/// The mean length of one cycle of work and pause.
 const TURN: Duration = Duration::from_millis(4);
 
 /// Burns that share of every core until dropped.
 pub fn burners(share: f64) -> PerCore {
     PerCore::start(move |core| {
-        // Not all at once, and not at any period's beat.
+        // Avoid synchronizing with other threads or with a probe period.
         let mut dice = StdRng::seed_from_u64(u64::from(core));
         move || {
             let turn = TURN.mul_f64(dice.random_range(0.5..1.5));

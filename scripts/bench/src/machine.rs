@@ -1,4 +1,4 @@
-//! The conditions of a measurement: what must stand beside its figures.
+//! The machine details that are reported with each measurement.
 
 use std::fs;
 
@@ -39,7 +39,7 @@ impl Machine {
     }
 
     /// In one line.
-    pub fn words(&self) -> String {
+    pub fn describe(&self) -> String {
         let Machine { kernel, cores, model, load } = self;
         format!("Linux {kernel}, {cores} cores ({model}), load average {load} before")
     }

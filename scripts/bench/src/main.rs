@@ -1,8 +1,8 @@
-//! `cargo recoup-bench`: measures recoup itself. Known outages against what its probes make of them, what probing and
-//! load cost, how exactly packets are delayed, and what is left of runs that are killed.
+//! `cargo recoup-bench` measures recoup itself: the accuracy of its probes, the cost of probes and request load, the
+//! accuracy of packet delays, and the leftovers of killed runs.
 //!
-//! What measures is the engine's schedule, recorder and clock, the client that asks API servers, and the model's
-//! outages; only the servers and their truth are the bench's own.
+//! It uses recoup's real scheduler, recorder, clock, API client and outage analysis. Only the test servers and their
+//! ground truth are specific to the benchmark.
 
 mod accuracy;
 mod cell;

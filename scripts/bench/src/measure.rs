@@ -1,4 +1,4 @@
-//! One group of targets, played by their scripts and probed by recoup's own path at the same time.
+//! Runs the outage scripts of a group of targets while recoup probes them.
 
 use std::{sync::Arc, time::Duration};
 
@@ -32,21 +32,21 @@ const SETTLE: u32 = 40;
 /// After the last one: longer than any attempt's deadline.
 const AFTER: u32 = 15;
 
-/// What one stream made of its target's outages.
+/// One stream's measurements, with the ground truth of its target.
 pub struct Measured {
-    /// The target's.
+    /// The target's configuration.
     pub cell: Cell,
-    /// How it was asked.
+    /// The connection type.
     pub conn: Conn,
-    /// What was so.
+    /// The true outages.
     pub truths: Vec<Truth>,
-    /// What was seen.
+    /// The probe attempts.
     pub attempts: Vec<Attempt>,
-    /// When the machine ran nothing, or a real server was slow by itself.
+    /// Scheduler stalls and unrelated server slowdowns.
     pub stalls: Arc<[Stall]>,
 }
 
-/// Any plan with these streams: only they are looked at.
+/// A placeholder plan; only its streams are used.
 fn plan(streams: Vec<Stream>) -> Result<Plan> {
     let plans = builtin()?;
     let mut plan = plans.into_iter().next().context("no suite is built in")?;
@@ -93,15 +93,15 @@ impl Probing {
 /// Plays and probes one group. The targets have a runtime, and so threads, of their own.
 ///
 /// # Errors
-/// Where a target cannot be opened, or not again after an outage.
+/// If a target cannot be opened, or not again after an outage.
 pub fn measure(group: &[Cell], period: Duration) -> Result<Vec<Measured>> {
     let (servers, harness) = (real_time()?, real_time()?);
-    let measured = harness.block_on(both(group, period, &servers));
+    let measured = harness.block_on(play_and_probe(group, period, &servers));
     servers.shutdown_background();
     measured
 }
 
-async fn both(group: &[Cell], period: Duration, servers: &Runtime) -> Result<Vec<Measured>> {
+async fn play_and_probe(group: &[Cell], period: Duration, servers: &Runtime) -> Result<Vec<Measured>> {
     let clock = Clock::start();
     let (mut targets, mut addresses) = (Vec::new(), Vec::new());
     for (number, cell) in (0_u16..).zip(group) {
@@ -118,25 +118,25 @@ async fn both(group: &[Cell], period: Duration, servers: &Runtime) -> Result<Vec
         .collect();
     let probing = Probing::start(streams, Arc::new(Targets::new(&addresses)?), clock)?;
 
-    let (tell, mut told) = mpsc::unbounded_channel();
+    let (sender, mut receiver) = mpsc::unbounded_channel();
     let mut tasks = Vec::new();
     for (number, (mut target, cell)) in targets.into_iter().zip(group).enumerate() {
-        let (script, tell) = (script(cell.mode, period, cell.outages, cell.seed), tell.clone());
+        let (script, sender) = (script(cell.mode, period, cell.outages, cell.seed), sender.clone());
         tasks.push(servers.spawn(async move {
             let played = target.play(SETTLE, &script, period, clock).await;
             let over = played.is_err();
-            let _ = tell.send((number, played));
-            // Others are not through yet: this one stays what it was, so that the load stays the same.
+            let _ = sender.send((number, played));
+            // Keep serving until the other targets finish, so that the load stays constant.
             if !over {
                 target.serve().await;
             }
         }));
     }
-    drop(tell);
+    drop(sender);
     let heartbeat = Heartbeat::start(clock);
     let mut truths: Vec<Vec<Truth>> = vec![Vec::new(); group.len()];
     for _ in group {
-        let (number, played) = told.recv().await.context("a target ended early")?;
+        let (number, played) = receiver.recv().await.context("a target ended early")?;
         truths[number] = played?;
     }
     sleep(period * AFTER).await;
@@ -158,7 +158,7 @@ async fn both(group: &[Cell], period: Duration, servers: &Runtime) -> Result<Vec
         .collect())
 }
 
-/// Attempts that say nothing, because the observer failed or was kept from seeing them end.
+/// Counts attempts without a result because the observer failed or stalled.
 pub fn lost(attempts: &[Attempt]) -> usize {
     attempts.iter().filter(|attempt| attempt.outcome == Outcome::Lost).count()
 }

@@ -42,7 +42,7 @@ const SETTLE: Duration = Duration::from_secs(2);
 /// # Errors
 /// If a program does not start, or a port that it needs is in use.
 pub fn run(args: &command::Mesh) -> Result<()> {
-    println!("{}. CPU in percent of a core.\n", Machine::read().words());
+    println!("{}. CPU in percent of a core.\n", Machine::read().describe());
     println!(
         "| nodes | period of a pair | requests/s | answered | CPU: a prober | a pod | the harness | memory of a prober | p50 | p99 |"
     );
@@ -153,7 +153,7 @@ mod tests {
     #[test]
     fn simulated_nodes_and_pods_answer_each_other() {
         if std::net::TcpListener::bind(("0.0.0.0", WORKLOAD_PORT)).is_err() {
-            return eprintln!("left out: port {WORKLOAD_PORT} is in use");
+            return eprintln!("skipped: port {WORKLOAD_PORT} is in use");
         }
         let answered = measure(3, Span::millis(100), Duration::from_secs(1)).expect("measured");
         assert!(answered > 90.0, "{answered} %");

@@ -1,4 +1,4 @@
-//! Two network namespaces with a line between them, and recoup's program at the end of it.
+//! Two linked network namespaces, with recoup's packet delay program on the receiving side.
 
 use std::{
     fs::File,
@@ -36,7 +36,7 @@ pub struct Pair {
     pub there: Ipv4Addr,
 }
 
-/// A way into one of them.
+/// A handle to a network namespace.
 pub struct Namespace(File);
 
 impl Namespace {
@@ -101,7 +101,7 @@ impl Pair {
     /// Holds what arrives at the far end.
     pub fn hold(&self, delay: Duration, life: Duration) -> Result<Holder> {
         let stats = self.dir.path().join("stats");
-        // An earlier one's.
+        // Left over from an earlier run of the program.
         let _ = std::fs::remove_file(&stats);
         let settings = serde_json::json!({
             "rule": {

@@ -1,5 +1,5 @@
-//! `load`: what a request costs recoup's generator beside load tools that everybody knows, and what both tell
-//! of a server that stalls for a second. The server, plain HTTPS, is a process of its own.
+//! `load`: compares recoup's generator with common load tools, by CPU cost per request and by the latency reported for
+//! a 1 s server stall. The HTTPS server runs in a separate process.
 
 use std::{
     fmt::Write as _,
@@ -39,10 +39,10 @@ use super::{
 const STALL: Duration = Duration::from_secs(1);
 /// A request that took longer was held up by the stall.
 const SLOW: Duration = Duration::from_millis(100);
-/// The open loop's cost for a request is no more than that of the tool of its kind (HTTP/2, TLS, no C) divided by this.
+/// The goal for requests per CPU second, relative to the most similar tool (HTTP/2, TLS, not written in C).
 const GOAL: f64 = 0.8;
 
-/// What one measurement of the cost came to.
+/// The result of one cost measurement.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Cost {
@@ -73,7 +73,7 @@ struct Stall {
 /// Measures and writes the table.
 ///
 /// # Errors
-/// Where it cannot be measured.
+/// If it cannot be measured.
 pub fn run(args: &command::Load) -> Result<()> {
     let machine = Machine::read();
     let servers = Servers::start(1)?;
@@ -134,8 +134,8 @@ fn generate(
     real_time()?.block_on(async {
         let target = Arc::new(HttpLoad::open(at, &authority, connections).await?);
         let slices: Arc<Mutex<Vec<Slice>>> = Arc::default();
-        let told = Arc::clone(&slices);
-        let record = move |slice| told.lock().unwrap_or_else(PoisonError::into_inner).push(slice);
+        let sink = Arc::clone(&slices);
+        let record = move |slice| sink.lock().unwrap_or_else(PoisonError::into_inner).push(slice);
         let generator = Generator {
             target,
             schedule: Schedule::new(&load, 1),
@@ -154,7 +154,7 @@ fn generate(
 
 /// Stops the server's process for a second in the middle of that time.
 fn stop_in_the_middle(pid: u32, length: Duration) -> Result<thread::JoinHandle<()>> {
-    let pid = i32::try_from(pid).ok().and_then(Pid::from_raw).context("the server has no number")?;
+    let pid = i32::try_from(pid).ok().and_then(Pid::from_raw).context("invalid server process ID")?;
     Ok(thread::spawn(move || {
         thread::sleep(length.saturating_sub(STALL) / 2);
         // A server that is gone fails the measurement by itself.
@@ -182,12 +182,12 @@ fn stall(what: String, times: &Histogram, slow: u64) -> Stall {
 fn markdown(machine: &Machine, costs: &[Cost], stalls: &[Stall], args: &command::Load) -> Result<String> {
     let mut text = String::new();
     let (connections, length) = (args.connections, args.duration);
-    writeln!(text, "# Cost and accuracy of the request load\n\n{}.\n", machine.words())?;
+    writeln!(text, "# Cost and accuracy of the request load\n\n{}.\n", machine.describe())?;
     writeln!(
         text,
         "GETs over TLS, {connections} kept connections, {length} each, server on the same machine.\n"
     )?;
-    writeln!(text, "| generator | answers a second | answers per core-second | left on time |")?;
+    writeln!(text, "| generator | answers a second | answers per core-second | sent on time |")?;
     writeln!(text, "| --- | --- | --- | --- |")?;
     for Cost { what, rate, per_core_second, on_time } in costs {
         let on_time = on_time.map_or_else(|| "no schedule".into(), |share| format!("{:.2} %", share * 100.0));
@@ -203,7 +203,7 @@ fn markdown(machine: &Machine, costs: &[Cost], stalls: &[Stall], args: &command:
     let expected = STALL.saturating_sub(SLOW).as_secs_f64() / length.0.as_secs_f64() * 100.0;
     writeln!(
         text,
-        "The server stalls for {} s in the middle: {expected:.1} % of all moments are such that a request takes more than {} ms.\n",
+        "The server stalls for {} s in the middle: {expected:.1} % of evenly spaced requests should take more than {} ms.\n",
         STALL.as_secs(),
         SLOW.as_millis()
     )?;

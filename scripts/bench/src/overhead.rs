@@ -1,5 +1,4 @@
-//! `overhead`: what the probing process uses, by the number of probes a second. The servers that it asks run
-//! in a process of their own.
+//! `overhead`: CPU and memory use of the probing process at each probe rate. The servers run in a separate process.
 
 use std::{
     fmt::Write as _,
@@ -28,7 +27,7 @@ const PERIOD: Duration = Duration::from_millis(100);
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// Connections are made and the first records written before anything is counted.
 const SETTLE: Duration = Duration::from_secs(2);
-/// New TLS connections are dear, and a suite has few: more than this many a second are not measured.
+/// The highest rate measured with new TLS connections, which are expensive and rare in suites.
 const MOST_NEW: u32 = 300;
 
 /// What was used at one rate.
@@ -55,7 +54,7 @@ struct Used {
 /// Measures every rate and writes the table.
 ///
 /// # Errors
-/// Where it cannot be measured.
+/// If it cannot be measured.
 pub fn run(args: &command::Overhead) -> Result<()> {
     let machine = Machine::read();
     let most = args.rates.iter().max().copied().unwrap_or(0);
@@ -115,14 +114,14 @@ fn measure(
     })
 }
 
-/// Of this process.
+/// The resource usage of this process.
 pub fn usage() -> Result<overhead::Used> {
     overhead::used().context("the CPU use of this process can be read on Linux only")
 }
 
 fn markdown(machine: &Machine, all: &[Used]) -> Result<String> {
     let mut text = String::new();
-    writeln!(text, "# Cost of the probes\n\n{}.\n", machine.words())?;
+    writeln!(text, "# Cost of the probes\n\n{}.\n", machine.describe())?;
     writeln!(text, "TLS, every stream ten times a second; CPU in thousandths of one core.\n")?;
     writeln!(
         text,
@@ -163,7 +162,7 @@ impl Servers {
         Ok(Servers { process, addresses })
     }
 
-    /// The number of their process.
+    /// The process ID.
     pub(super) fn pid(&self) -> u32 {
         self.process.id()
     }

@@ -1,4 +1,4 @@
-//! A thread on every core that does the same over and over until it is told to end.
+//! Runs a function in a loop, on one thread per core.
 
 use std::{
     sync::{
@@ -17,7 +17,7 @@ pub struct PerCore {
 }
 
 impl PerCore {
-    /// Starts them. `begin` is called with the core's number on each thread, and what it returns until the end.
+    /// Starts the threads. Each calls `begin` with its core number, then calls the returned function in a loop.
     pub fn start<W: FnMut()>(begin: impl Fn(u32) -> W + Clone + Send + 'static) -> PerCore {
         let stop = Arc::new(AtomicBool::new(false));
         let threads = (0..cores()).map(|core| {

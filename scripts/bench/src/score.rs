@@ -1,4 +1,4 @@
-//! What was so against what was measured: which outage is which, the errors, and whether the bounds held.
+//! Matches measured outages to true outages, computes the errors and checks the bounds.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::{heartbeat::Stall, target::Truth};
 
-/// Everything that was found wrong and right; errors in milliseconds, measured minus true.
+/// The result of the comparison. Errors are measured minus true, in milliseconds.
 #[derive(Clone, Debug, Default)]
 pub struct Score {
     /// True outages that had to be seen.
@@ -16,15 +16,15 @@ pub struct Score {
     pub missed: usize,
     /// True outages that were seen as one with an earlier one.
     pub merged: usize,
-    /// Measured outages that were none of the target's.
+    /// Measured outages that match no true outage.
     pub invented: usize,
     /// Measured outages of which a bound did not hold.
     pub outside: usize,
-    /// Of the length.
+    /// Errors of the duration.
     pub length: Vec<f64>,
-    /// Of the beginning.
+    /// Errors of the start time.
     pub start: Vec<f64>,
-    /// Of the end.
+    /// Errors of the end time.
     pub end: Vec<f64>,
     /// True outages whose exact times are unknown, because the machine ran nothing.
     pub unknown: usize,
@@ -40,10 +40,10 @@ pub struct Score {
 #[derive(Clone, Copy, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Errors {
-    /// The mean: what remains however often one measures.
+    /// The mean (systematic) error.
     pub bias: f64,
-    /// Its standard error: what the mean may be wrong by for having been measured so few times. From the means of
-    /// [`BATCH`] after one another, since outages are spread over a probe's period and not thrown at random.
+    /// The standard error of the mean. It is computed from batches of [`BATCH`] consecutive outages, because outages
+    /// are spread evenly over the probe period and are not independent.
     pub uncertainty: f64,
     /// Median of the absolute error.
     pub p50: f64,
@@ -54,8 +54,8 @@ pub struct Errors {
 }
 
 impl Errors {
-    /// Of signed errors.
-    pub fn of(errors: &[f64]) -> Errors {
+    /// Summarizes signed errors.
+    pub fn new(errors: &[f64]) -> Errors {
         #[expect(clippy::cast_precision_loss, reason = "thousands")]
         let float = |count: usize| count.max(1) as f64;
         let bias = errors.iter().sum::<f64>() / float(errors.len());
@@ -81,7 +81,7 @@ impl Errors {
 }
 
 impl Score {
-    /// Takes in another one.
+    /// Merges another score into this one.
     pub fn add(&mut self, other: &Score) {
         self.outages += other.outages;
         self.missed += other.missed;
@@ -96,7 +96,7 @@ impl Score {
         self.fuzzy = self.fuzzy.max(other.fuzzy);
     }
 
-    /// Everything that is not as it should be at that period, each in words.
+    /// Describes each goal that was missed at this period.
     pub fn complaints(&self, period: Duration) -> Vec<String> {
         let mut found = Vec::new();
         let mut say = |wrong: bool, what: String| {
@@ -109,15 +109,15 @@ impl Score {
         say(*missed > 0, format!("{missed} of {outages} outages missed"));
         say(*merged > 0, format!("{merged} of {outages} outages merged with the previous one"));
         say(*outside > 0, format!("the bounds of {outside} of {outages} outages did not hold"));
-        let length = Errors::of(&self.length);
+        let length = Errors::new(&self.length);
         let most = period.as_secs_f64() * 1e3 + ALLOWED_ERROR;
         say(
             length.p99 > most,
             format!("99th percentile of the error {:.1} ms, more than {most} ms", length.p99),
         );
-        for (what, errors) in [("length", length), ("beginning", Errors::of(&self.start))] {
+        for (what, errors) in [("length", length), ("beginning", Errors::new(&self.start))] {
             let Errors { bias, uncertainty, .. } = errors;
-            // Not what luck alone can make of it.
+            // Report only a statistically significant bias.
             let sure = bias.abs() - LUCK * uncertainty;
             say(sure > ALLOWED_BIAS, format!("bias of the {what} {bias:+.2} ms ± {:.2}", 1.96 * uncertainty));
         }
@@ -125,30 +125,30 @@ impl Score {
     }
 }
 
-/// Beyond a period, in milliseconds.
+/// Allowed error beyond one period, in milliseconds.
 const ALLOWED_ERROR: f64 = 10.0;
 /// In milliseconds.
 const ALLOWED_BIAS: f64 = 1.0;
 /// Outages of which one mean is taken.
 const BATCH: usize = 20;
-/// Standard errors that luck is granted: it needs them once in 370 figures, and a table has some hundred.
+/// The significance threshold, in standard errors. Chance exceeds it for one figure in 370, and a table has on the
+/// order of a hundred.
 const LUCK: f64 = 3.0;
 
-/// How much later than the truth, in milliseconds, or negative how much sooner; none within what is known of it.
+/// The signed distance from the true interval, in milliseconds: positive if later, zero if inside.
 fn beyond(measured: Offset, (from, to): (Offset, Offset)) -> f64 {
     let ms = |span: Duration| span.as_secs_f64() * 1e3;
     if measured < from { -ms(from.since(measured)) } else { ms(measured.since(to)) }
 }
 
-/// Holds what was measured against what was so. Outages that are not longer than `certain`, which is two periods, may
-/// be missed. While the machine ran nothing, or a target was slow by itself, for half a period or longer, it was
-/// down as well and its script did not say so: outages beside that are counted and not judged.
+/// Compares measured outages with the ground truth. Outages no longer than `certain` (two periods) may be missed. A
+/// stall of half a period or more is an unscripted outage, so outages near one are counted but not scored.
 pub fn score(truths: &[Truth], outages: &[Outage], certain: Duration, stalls: &[Stall]) -> Score {
     let mut score = Score::default();
     let mut taken = vec![false; outages.len()];
     let length = |stall: &Stall| stall.to.since(stall.from);
     let long: Vec<&Stall> = stalls.iter().filter(|stall| length(stall) * 4 >= certain).collect();
-    // What has piled up meanwhile takes as long again.
+    // Allow the same time again for the backlog.
     let stalled = |from: Offset, to: Offset| {
         long.iter().any(|stall| stall.from <= to && stall.to.plus(length(stall)) >= from)
     };
@@ -163,7 +163,7 @@ pub fn score(truths: &[Truth], outages: &[Outage], certain: Duration, stalls: &[
         }
         let must = truth.end.0.since(truth.start.1) > certain;
         score.outages += usize::from(must);
-        score.fuzzy = score.fuzzy.max(wide(truth.start)).max(wide(truth.end));
+        score.fuzzy = score.fuzzy.max(width_ms(truth.start)).max(width_ms(truth.end));
         let best = (0..outages.len()).max_by_key(|n| overlap(truth, &outages[*n]));
         let Some(found) = best.filter(|n| !overlap(truth, &outages[*n]).is_zero()) else {
             if must {
@@ -195,7 +195,7 @@ fn overlap(truth: &Truth, outage: &Outage) -> Duration {
     outage.end().unwrap_or(Offset(u64::MAX)).min(truth.end.1).since(from)
 }
 
-fn wide((from, to): (Offset, Offset)) -> f64 {
+fn width_ms((from, to): (Offset, Offset)) -> f64 {
     to.since(from).as_secs_f64() * 1e3
 }
 
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_machine_hid_is_counted_and_neither_missed_nor_invented() {
+    fn outages_hidden_by_a_stall_count_as_unknown() {
         let truths = [truth(100_000, 150_000), truth(200_000, 250_000), truth(600_000, 650_000)];
         let stall = |length: u64| [Stall { from: Offset(160_000), to: Offset(160_000 + length) }];
         // Nothing was seen of the first two but one long one, and another beside the stall.
@@ -292,8 +292,8 @@ mod tests {
     }
 
     #[test]
-    fn a_bias_that_luck_can_make_is_none() {
-        let errors = Errors::of(&[-40.0, 50.0, 30.0, -20.0]);
+    fn an_insignificant_bias_is_not_reported() {
+        let errors = Errors::new(&[-40.0, 50.0, 30.0, -20.0]);
         assert!((errors.bias - 5.0).abs() < 1e-9);
         assert!(errors.uncertainty > 10.0 && (errors.max - 50.0).abs() < 1e-9);
     }

@@ -1,6 +1,6 @@
-//! What a target does and when: all of it random, from a seed, but for one thing. An outage's error follows from where
-//! between two probes it begins and ends, and thrown at random these places need ten thousand outages for a mean that is
-//! sure to a hundredth of a period. So they are spread evenly instead, over both at once.
+//! Generates outage scripts from a seed. The measurement error depends on where an outage starts and ends between two
+//! probes. With random phases, a mean accurate to 1 % of a period would need 10,000 outages, so both phases are spread
+//! evenly instead.
 
 use std::{fmt, time::Duration};
 
@@ -16,9 +16,9 @@ pub enum Mode {
     Refuse,
     /// Connections are taken and reset.
     Reset,
-    /// It accepts and answers nothing; what has come by the end is answered then.
+    /// Connections and requests wait until the outage ends.
     Hang,
-    /// What comes meanwhile is answered, each request three periods late.
+    /// Each request is answered three periods late.
     Late,
     /// As `refuse`, with short times of service between.
     Flap,
@@ -27,7 +27,7 @@ pub enum Mode {
 }
 
 impl Mode {
-    /// All that a target of the bench's own can do.
+    /// The modes that local test servers support.
     pub const OWN: [Mode; 5] = [Mode::Refuse, Mode::Reset, Mode::Hang, Mode::Late, Mode::Flap];
 }
 
@@ -46,14 +46,14 @@ impl fmt::Display for Mode {
 
 /// A time of service and the outage after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Spell {
+pub struct OutageCycle {
     /// In service for this long.
     pub up: Duration,
     /// Then down for this long.
     pub down: Duration,
 }
 
-/// The shortest outage, in periods: longer than the two that none may be missed above.
+/// The shortest outage, in periods. Outages longer than two periods must always be detected.
 const SHORTEST: f64 = 2.2;
 /// The usual ones end here, …
 const USUAL: f64 = 6.0;
@@ -73,7 +73,7 @@ const BURST: usize = 3;
 const EVENLY: [f64; 2] = [0.754_877_666_246_692_7, 0.569_840_290_998_053_2];
 
 /// `count` outages of a target that is probed with that period.
-pub fn script(mode: Mode, period: Duration, count: usize, seed: u64) -> Vec<Spell> {
+pub fn script(mode: Mode, period: Duration, count: usize, seed: u64) -> Vec<OutageCycle> {
     let mut dice = StdRng::seed_from_u64(seed);
     // In periods since the beginning; its fraction is the place between two probes.
     let mut at = 0.0_f64;
@@ -83,7 +83,7 @@ pub fn script(mode: Mode, period: Duration, count: usize, seed: u64) -> Vec<Spel
             for (place, step) in places.iter_mut().zip(EVENLY) {
                 *place = (*place + step).fract();
             }
-            // At random, and then on to the place.
+            // Pick a random length, then extend it to the required phase.
             let mut until = |(low, high): (f64, f64), place: f64| {
                 let least = dice.random_range(low..high - 1.0);
                 let length = least + (place - at - least).rem_euclid(1.0);
@@ -94,13 +94,13 @@ pub fn script(mode: Mode, period: Duration, count: usize, seed: u64) -> Vec<Spel
             let down = if long { (USUAL, LONGEST) } else { (SHORTEST, USUAL) };
             let flaps = mode == Mode::Flap && n % BURST != 0;
             let up = until(if flaps { FLAP } else { BETWEEN }, places[0]);
-            Spell { up, down: until(down, places[1]) }
+            OutageCycle { up, down: until(down, places[1]) }
         })
         .collect()
 }
 
-/// The moment for which the end of service or of an outage was planned, or as many whole periods later as it takes to be
-/// long enough where it began then: its place between two probes stays.
+/// The planned end of an uptime or outage, postponed by whole periods if a late start would make it too short. This
+/// preserves its phase.
 pub fn end(planned: Instant, began: Instant, period: Duration) -> Instant {
     let late = (began + period.mul_f64(LEAST)).saturating_duration_since(planned);
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a few periods")]
@@ -123,7 +123,7 @@ mod tests {
         for mode in [Mode::Freeze, Mode::Flap] {
             let mut counts = [[0; 5]; 5];
             let mut at = 0.0;
-            for Spell { up, down } in script(mode, Duration::from_millis(100), 1000, 7) {
+            for OutageCycle { up, down } in script(mode, Duration::from_millis(100), 1000, 7) {
                 let start: f64 = at + up.as_secs_f64() * 10.0;
                 at = start + down.as_secs_f64() * 10.0;
                 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "0 to 4")]
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_late_ends_whole_periods_later_and_never_too_short() {
+    fn a_late_start_postpones_the_end_by_whole_periods() {
         let (period, began) = (Duration::from_millis(10), Instant::now());
         let planned = began + Duration::from_millis(22);
         assert_eq!(end(planned, began, period), planned);
@@ -151,7 +151,7 @@ mod tests {
         let one = script(Mode::Flap, period, 500, 7);
         assert_eq!(one, script(Mode::Flap, period, 500, 7));
         assert_ne!(one, script(Mode::Flap, period, 500, 8));
-        assert!(one.iter().all(|spell| spell.down > 2 * period && spell.up > 2 * period));
-        assert!(one.iter().any(|spell| spell.down > 10 * period), "some outlast the attempts' deadline");
+        assert!(one.iter().all(|cycle| cycle.down > 2 * period && cycle.up > 2 * period));
+        assert!(one.iter().any(|cycle| cycle.down > 10 * period), "some outlast the attempts' deadline");
     }
 }

@@ -7,12 +7,12 @@ use recoup_model::time::Span;
 use serde_json::{Value, json};
 
 use super::{
-    accuracy::{Figures, Key, Rows, words},
+    accuracy::{Figures, Key, Rows, cpu_state},
     machine::Machine,
     score::Errors,
 };
 
-/// One row: what it is about, and what came out.
+/// A row's labels and results.
 pub struct Row {
     /// The first columns.
     pub name: Vec<String>,
@@ -35,7 +35,7 @@ pub struct Report {
 }
 
 impl Report {
-    /// Nothing yet.
+    /// Creates an empty report.
     pub fn new(machine: Machine, seed: u64) -> Report {
         Report { machine, seed, rows: Rows::new(), loads: Vec::new(), clusters: Vec::new() }
     }
@@ -64,8 +64,8 @@ impl Report {
             self.rows.keys().map(|k| (k.frozen(), k.busy, k.period)).collect();
         let row = |(frozen, busy, period): (bool, bool, Duration)| {
             let what = if frozen { "API server" } else { "all targets" };
-            let name = vec![words(busy).to_owned(), Span(period).to_string(), what.to_owned()];
-            Row::of(name, period, &self.rows, |key| {
+            let name = vec![cpu_state(busy).to_owned(), Span(period).to_string(), what.to_owned()];
+            Row::sum(name, period, &self.rows, |key| {
                 (key.frozen(), key.busy, key.period) == (frozen, busy, period)
             })
         };
@@ -78,8 +78,8 @@ impl Report {
         let row = |wanted: Key| {
             let Key { busy, period, mode, new, .. } = wanted;
             let conn = if new { "new" } else { "kept" };
-            let name = [words(busy).into(), Span(period).to_string(), mode.to_string(), conn.into()];
-            Row::of(name.to_vec(), period, &self.rows, |key| Key { tls: false, ..*key } == wanted)
+            let name = [cpu_state(busy).into(), Span(period).to_string(), mode.to_string(), conn.into()];
+            Row::sum(name.to_vec(), period, &self.rows, |key| Key { tls: false, ..*key } == wanted)
         };
         keys.into_iter().filter_map(row).collect()
     }
@@ -87,30 +87,30 @@ impl Report {
     fn markdown(&self) -> Result<String> {
         let mut text = String::new();
         writeln!(text, "# Accuracy of the probes\n")?;
-        writeln!(text, "{}; seed {}.", self.machine.words(), self.seed)?;
+        writeln!(text, "{}; seed {}.", self.machine.describe(), self.seed)?;
         for (busy, used) in &self.loads {
             let used = used.map_or("unknown".into(), |used| format!("{:.0} %", used * 100.0));
             writeln!(
                 text,
                 "{}: {used} of all processor time in use, the bench's own included.",
-                words(*busy)
+                cpu_state(*busy)
             )?;
         }
         let worst = |of: fn(&Figures) -> f64| self.rows.values().map(of).fold(0.0, f64::max);
         let (latest, stalled) = (worst(|f| f.latest), worst(|f| f.stalled));
         writeln!(
             text,
-            "The machine kept a probe from being sent for {latest:.0} ms at worst, and ran nothing (or a \
-             real server did not answer) for {stalled:.0} ms."
+            "Probes were sent up to {latest:.0} ms late. The longest stall (of the machine or of a \
+             real server) lasted {stalled:.0} ms."
         )?;
         for cluster in &self.clusters {
             writeln!(text, "{cluster}")?;
         }
         let head = "\nErrors are measured minus true, in milliseconds; ± is the 95 % interval of the mean. \
-                    Missed: of those longer than two periods, not seen, or seen as one with another. Outside: \
-                    not within the stated bounds. Extra: seen, but not caused by the target. Unknown: during a time \
-                    of half a period or longer in which the machine ran nothing, or a real server was slow by \
-                    itself; counted and not judged.\n";
+                    Missed: longer than two periods, but undetected or merged with another outage. Outside: \
+                    not within the stated bounds. Extra: seen, but not caused by the target. Unknown: near a stall \
+                    of half a period or longer (of the machine or of a real \
+                    server); counted but not scored.\n";
         writeln!(text, "{head}")?;
         table(&mut text, &["load", "period", "what"], &self.summary())?;
         writeln!(text, "\n## By kind of outage and connection\n")?;
@@ -123,7 +123,7 @@ impl Report {
         let loads: Vec<Value> = self
             .loads
             .iter()
-            .map(|(busy, used)| json!({"load": words(*busy), "processorShare": used}))
+            .map(|(busy, used)| json!({"load": cpu_state(*busy), "processorShare": used}))
             .collect();
         json!({
             "machine": self.machine,
@@ -139,7 +139,7 @@ impl Report {
 fn row_json(key: &Key, figures: &Figures) -> Value {
     let score = &figures.score;
     json!({
-        "load": words(key.busy),
+        "load": cpu_state(key.busy),
         "period": Span(key.period),
         "outage": key.mode,
         "connection": if key.new { "new" } else { "kept" },
@@ -150,10 +150,10 @@ fn row_json(key: &Key, figures: &Figures) -> Value {
         "merged": score.merged,
         "extra": score.invented,
         "outsideBounds": score.outside,
-        "length": Errors::of(&score.length),
-        "start": Errors::of(&score.start),
-        "end": Errors::of(&score.end),
-        "boundsWidth": Errors::of(&score.width),
+        "length": Errors::new(&score.length),
+        "start": Errors::new(&score.start),
+        "end": Errors::new(&score.end),
+        "boundsWidth": Errors::new(&score.width),
         "truthKnownTo": score.fuzzy,
         "attempts": figures.attempts,
         "lost": figures.lost,
@@ -168,7 +168,7 @@ fn table(text: &mut String, columns: &[&str], rows: &[Row]) -> Result<()> {
     writeln!(text, "|{}{}", " --- |".repeat(columns.len()), " ---: |".repeat(11) + " --- |")?;
     for Row { name, period, figures } in rows {
         let score = &figures.score;
-        let (length, start) = (Errors::of(&score.length), Errors::of(&score.start));
+        let (length, start) = (Errors::new(&score.length), Errors::new(&score.start));
         let bias = |e: Errors| format!("{:+.2} ± {:.2}", e.bias, 1.96 * e.uncertainty);
         let goals = if score.complaints(period.0).is_empty() { "reached" } else { "missed" };
         writeln!(

@@ -1,4 +1,4 @@
-//! A server that is up and down by a script, and writes down when.
+//! A test server that follows an outage script and records the ground truth.
 
 use std::{convert::Infallible, io, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -21,7 +21,7 @@ use tokio::{
 };
 use tokio_rustls::TlsAcceptor;
 
-use super::script::{Mode, Spell, end};
+use super::script::{Mode, OutageCycle, end};
 
 /// An outage as it was: each moment lies between two readings of the clock, just before and just after.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -34,7 +34,7 @@ pub struct Truth {
 
 /// What a target does with requests now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Mood {
+enum Behavior {
     Up,
     Reset,
     Hang,
@@ -49,7 +49,7 @@ pub struct Target {
     authority: Option<Vec<u8>>,
     tls: Option<TlsAcceptor>,
     listener: Option<TcpListener>,
-    mood: watch::Sender<Mood>,
+    behavior: watch::Sender<Behavior>,
     connections: JoinSet<()>,
 }
 
@@ -64,7 +64,7 @@ impl Target {
         let address = listener.local_addr()?;
         let (authority, tls) =
             if tls { identity(address).map(|(a, t)| (Some(a), Some(t)))? } else { (None, None) };
-        let (mood, _) = watch::channel(Mood::Up);
+        let (behavior, _) = watch::channel(Behavior::Up);
         Ok(Target {
             mode,
             late,
@@ -72,7 +72,7 @@ impl Target {
             authority,
             tls,
             listener: Some(listener),
-            mood,
+            behavior,
             connections: JoinSet::new(),
         })
     }
@@ -99,19 +99,19 @@ impl Target {
     pub async fn play(
         &mut self,
         settle: u32,
-        script: &[Spell],
+        script: &[OutageCycle],
         period: Duration,
         clock: Clock,
     ) -> Result<Vec<Truth>> {
         let mut planned = Instant::now() + period * settle;
         self.attend(planned).await;
         let mut truths = Vec::new();
-        for spell in script {
-            planned = end(planned + spell.up, Instant::now(), period);
+        for cycle in script {
+            planned = end(planned + cycle.up, Instant::now(), period);
             self.attend(planned).await;
             let began = Instant::now();
             let start = self.down(clock).await;
-            planned = end(planned + spell.down, began, period);
+            planned = end(planned + cycle.down, began, period);
             self.attend(planned).await;
             let end = self.up(clock).await?;
             truths.push(Truth { start, end });
@@ -127,14 +127,14 @@ impl Target {
                 self.connections.shutdown().await;
             }
             Mode::Reset => {
-                self.mood.send_replace(Mood::Reset);
+                self.behavior.send_replace(Behavior::Reset);
                 self.connections.shutdown().await;
             }
             Mode::Hang | Mode::Freeze => {
-                self.mood.send_replace(Mood::Hang);
+                self.behavior.send_replace(Behavior::Hang);
             }
             Mode::Late => {
-                self.mood.send_replace(Mood::Late);
+                self.behavior.send_replace(Behavior::Late);
             }
         }
         (before, clock.now())
@@ -142,10 +142,11 @@ impl Target {
 
     async fn up(&mut self, clock: Clock) -> Result<(Offset, Offset)> {
         let before = clock.now();
-        self.mood.send_replace(Mood::Up);
+        self.behavior.send_replace(Behavior::Up);
         if self.listener.is_none() {
             let listener = TcpListener::bind(self.address).await;
-            self.listener = Some(listener.with_context(|| format!("{} cannot be had again", self.address))?);
+            self.listener =
+                Some(listener.with_context(|| format!("cannot listen on {} again", self.address))?);
         }
         Ok((before, clock.now()))
     }
@@ -154,19 +155,19 @@ impl Target {
     async fn attend(&mut self, until: Instant) {
         let mut over = std::pin::pin!(sleep_until(until));
         // A hung process accepts nothing: connections wait in the kernel's queue.
-        let open = self.listener.as_ref().filter(|_| *self.mood.borrow() != Mood::Hang);
+        let open = self.listener.as_ref().filter(|_| *self.behavior.borrow() != Behavior::Hang);
         loop {
             tokio::select! {
                 () = &mut over => return,
                 accepted = accept(open) => {
                     if let Ok(stream) = accepted {
-                        let mood = self.mood.subscribe();
-                        if *mood.borrow() == Mood::Reset || self.mode == Mode::Reset {
+                        let behavior = self.behavior.subscribe();
+                        if *behavior.borrow() == Behavior::Reset || self.mode == Mode::Reset {
                             // Closed with a reset, now or when its turn comes.
                             let _ = stream.set_zero_linger();
                         }
-                        if *mood.borrow() != Mood::Reset {
-                            self.connections.spawn(connection(stream, self.tls.clone(), mood, self.late));
+                        if *behavior.borrow() != Behavior::Reset {
+                            self.connections.spawn(connection(stream, self.tls.clone(), behavior, self.late));
                         }
                     }
                 }
@@ -186,13 +187,13 @@ async fn accept(listener: Option<&TcpListener>) -> io::Result<TcpStream> {
 async fn connection(
     stream: TcpStream,
     tls: Option<TlsAcceptor>,
-    mood: watch::Receiver<Mood>,
+    behavior: watch::Receiver<Behavior>,
     late: Duration,
 ) {
     let _ = stream.set_nodelay(true);
-    let service = service_fn(move |_| answer(mood.clone(), late));
+    let service = service_fn(move |_| answer(behavior.clone(), late));
     let server = auto::Builder::new(TokioExecutor::new());
-    // A connection that its client closes has served: there is nothing to be done about its error.
+    // Ignore errors: clients may close connections at any time.
     match tls {
         None => drop(server.serve_connection(TokioIo::new(stream), service).await),
         Some(tls) => {
@@ -204,14 +205,14 @@ async fn connection(
 }
 
 async fn answer(
-    mut mood: watch::Receiver<Mood>,
+    mut behavior: watch::Receiver<Behavior>,
     late: Duration,
 ) -> Result<Response<Full<Bytes>>, Infallible> {
-    let now = *mood.borrow();
+    let now = *behavior.borrow();
     match now {
-        Mood::Late => sleep(late).await,
-        Mood::Hang => drop(mood.wait_for(|mood| *mood != Mood::Hang).await),
-        Mood::Up | Mood::Reset => {}
+        Behavior::Late => sleep(late).await,
+        Behavior::Hang => drop(behavior.wait_for(|behavior| *behavior != Behavior::Hang).await),
+        Behavior::Up | Behavior::Reset => {}
     }
     Ok(Response::new(Full::new(Bytes::from_static(b"well"))))
 }

@@ -1,4 +1,4 @@
-//! Load tools of Debian's packages, as they are called and as they answer.
+//! Runs load tools packaged by Debian and parses their output.
 
 use std::{process::Command, time::Duration};
 
@@ -16,8 +16,8 @@ pub enum Tool {
     Wrk,
 }
 
-/// What a tool came to.
-pub struct Ran {
+/// The result of running a tool.
+pub struct ToolResult {
     /// Requests that it says were answered.
     pub requests: u64,
     /// Processor time that it used.
@@ -53,11 +53,11 @@ impl Tool {
         std::env::split_paths(&paths).any(|dir| dir.join(self.program()).is_file())
     }
 
-    /// Has it ask for so long over so many connections, as fast as it can; with every time where `times` is set.
+    /// Runs the tool at its maximum rate. With `times`, also collects the latency of each request.
     ///
     /// # Errors
-    /// Where it fails, or its answer is not understood.
-    pub fn run(self, url: &str, connections: u32, length: Duration, times: bool) -> Result<Ran> {
+    /// If it fails, or its answer is not understood.
+    pub fn run(self, url: &str, connections: u32, length: Duration, times: bool) -> Result<ToolResult> {
         let (count, seconds) = (connections.to_string(), length.as_secs().max(1).to_string());
         let lasts = format!("{seconds}s");
         let mut command = Command::new(self.program());
@@ -88,10 +88,10 @@ impl Tool {
             // response-time first; a header before.
             let first = |line: &str| line.split(',').next()?.parse::<f64>().ok();
             let times: Vec<f64> = text.lines().skip(1).filter_map(first).collect();
-            return Ok(Ran { requests: times.len() as u64, cpu, times });
+            return Ok(ToolResult { requests: times.len() as u64, cpu, times });
         }
         let requests = self.requests(&text).with_context(|| format!("{command:?} printed {text}"))?;
-        Ok(Ran { requests, cpu, times: Vec::new() })
+        Ok(ToolResult { requests, cpu, times: Vec::new() })
     }
 
     /// The number of good answers in what it prints.
@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_tools_print_is_read() {
+    fn request_counts_are_parsed_from_tool_output() {
         assert_eq!(Tool::Hey.requests("Status code distribution:\n  [200]\t4711 responses\n"), Some(4711));
         let h2load = "requests: 12 total, 12 started, 12 done, 11 succeeded, 1 failed, 0 errored, 0 timeout";
         assert_eq!(Tool::H2load.requests(h2load), Some(11));

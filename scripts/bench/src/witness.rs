@@ -1,9 +1,8 @@
-//! When an API server really answers, by a client that has nothing to do with what is measured.
+//! An independent client that provides the ground truth of when an API server responds.
 //!
-//! A process that is continued is not back at once: it shares the machine with all that waited for it, and answers
-//! one request in a few milliseconds and another, of the same moment, in a hundred. So the end of a freeze lies between
-//! the signal and the moment at which a client that asks in the same way has had all the answers that were held up.
-//! And a real API server is slow by itself at times, which is no freeze, and no fault of whoever notices.
+//! A resumed process does not recover instantly: requests sent together may take from a few to 100 ms. A freeze
+//! therefore ends between SIGCONT and the last delayed response to this client. The client also detects slowdowns
+//! unrelated to a freeze, which must not count as probe errors.
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -27,17 +26,17 @@ use super::{heartbeat::Stall, target::Truth};
 const PORT: u16 = 6443;
 /// What it reads: an object of every cluster that kubeadm made, from memory, as the probes read theirs.
 const OBJECT: &str = "/api/v1/namespaces/kube-system/configmaps/kubeadm-config?resourceVersion=0";
-/// Kept connections, which ask in turn: a thawed server answers one of them some 10 ms before another, and of few the
-/// one that is measured would be the last too often.
+/// Number of persistent connections, used in turn. A resumed server answers them about 10 ms apart; with too few, the
+/// measured connection would often be the last.
 const CONNECTIONS: usize = 10;
-/// They ask so many times a period, all together, and no faster than every 10 ms: what has waited is work for the server.
+/// Total requests per period, at least 10 ms apart, because a backlog slows the server's recovery.
 const IN_TURN: (u32, Duration) = (3, Duration::from_millis(10));
 /// A server that has not answered by then is slow, not thawing.
 const PATIENCE: Duration = Duration::from_secs(2);
 
 /// A request of the witness.
 #[derive(Clone, Copy, Debug)]
-pub struct Asked {
+pub struct WitnessRequest {
     /// When it was sent.
     pub sent: Offset,
     /// When it was answered, or failed.
@@ -46,7 +45,7 @@ pub struct Asked {
     pub answered: bool,
 }
 
-impl Asked {
+impl WitnessRequest {
     fn slow(&self, slow: Duration) -> bool {
         !self.answered || self.over.since(self.sent) > slow
     }
@@ -62,12 +61,12 @@ pub struct Freeze {
 }
 
 impl Freeze {
-    /// As it was for whom an answer that takes longer than `slow` is none.
-    pub fn truth(&self, asked: &[Asked], slow: Duration) -> Truth {
+    /// The true outage, if responses slower than `slow` count as failures.
+    pub fn truth(&self, asked: &[WitnessRequest], slow: Duration) -> Truth {
         let (from, to) = self.continued;
         let mut back = to;
-        // What waited, and what had to wait because of it.
-        let held = |one: &&Asked, back: Offset| {
+        // Requests delayed by the freeze or by its backlog.
+        let held = |one: &&WitnessRequest, back: Offset| {
             one.sent <= back && one.over > back && (one.sent <= to || one.slow(slow))
         };
         while let Some(last) = asked.iter().filter(|one| held(one, back)).map(|one| one.over).max() {
@@ -77,10 +76,12 @@ impl Freeze {
     }
 }
 
-/// When the server was slow without having been frozen. So it was, too, where it took longer than twice `slow` to answer
-/// what had waited: nobody knows then since when it was back.
-pub fn slow_by_itself(asked: &[Asked], frozen: &[Truth], slow: Duration) -> Vec<Stall> {
-    let held = |one: &Asked| frozen.iter().any(|truth| truth.start.0 <= one.over && one.sent <= truth.end.1);
+/// Slowdowns unrelated to a freeze. Includes recoveries longer than twice `slow`, because the end of such a freeze is
+/// unknown.
+pub fn slow_by_itself(asked: &[WitnessRequest], frozen: &[Truth], slow: Duration) -> Vec<Stall> {
+    let held = |one: &WitnessRequest| {
+        frozen.iter().any(|truth| truth.start.0 <= one.over && one.sent <= truth.end.1)
+    };
     let unheld = asked.iter().filter(|one| one.slow(slow) && !held(one));
     let unheld = unheld.map(|one| Stall { from: one.sent, to: one.over });
     let ends = frozen.iter().map(|truth| Stall { from: truth.end.0, to: truth.end.1 });
@@ -89,14 +90,14 @@ pub fn slow_by_itself(asked: &[Asked], frozen: &[Truth], slow: Duration) -> Vec<
 
 /// Clients of a kind of connection, with a thread of their own.
 pub struct Witness {
-    /// There until it is dropped, which must not wait: that is done on another runtime's thread.
+    /// Present until drop, which runs on another runtime's thread and must not block.
     runtime: Option<Runtime>,
-    asked: Arc<Mutex<Vec<Asked>>>,
+    asked: Arc<Mutex<Vec<WitnessRequest>>>,
 }
 
 impl Witness {
-    /// They ask the API server at that address, on a new connection once a period or on the kept ones in turn, whatever
-    /// became of the requests before; with a client's certificate and key, as PEM.
+    /// Starts open-loop requests to the API server, on a new connection each period or on persistent connections in
+    /// turn. The client certificate and key are PEM.
     pub fn start(
         address: IpAddr,
         identity: &[u8],
@@ -112,7 +113,7 @@ impl Witness {
                 Conn::Reused => client,
                 Conn::New => client.http1_only().pool_max_idle_per_host(0),
             };
-            // Whose certificate it is matters to nobody here: what counts is when an answer comes.
+            // Only response times matter, so the server certificate is not verified.
             client.danger_accept_invalid_certs(true).build().context("a client for the API server")
         };
         let (connections, period) = match conn {
@@ -121,7 +122,7 @@ impl Witness {
         };
         let clients = (0..connections).map(|_| client()).collect::<Result<Vec<_>>>()?;
         let url = format!("https://{}{OBJECT}", SocketAddr::new(address, PORT));
-        let (runtime, asked) = (real_time()?, Arc::<Mutex<Vec<Asked>>>::default());
+        let (runtime, asked) = (real_time()?, Arc::<Mutex<Vec<WitnessRequest>>>::default());
         let noted = Arc::clone(&asked);
         runtime.spawn(async move {
             let mut ticks = interval(period);
@@ -133,7 +134,7 @@ impl Witness {
                     let sent = clock.now();
                     let answer = timeout(PATIENCE, request).await;
                     let answered = answer.is_ok_and(|answer| answer.is_ok_and(|a| a.status().is_success()));
-                    let one = Asked { sent, over: clock.now(), answered };
+                    let one = WitnessRequest { sent, over: clock.now(), answered };
                     noted.lock().unwrap_or_else(PoisonError::into_inner).push(one);
                 });
             }
@@ -141,8 +142,8 @@ impl Witness {
         Ok(Witness { runtime: Some(runtime), asked })
     }
 
-    /// Ends it: all that was answered or given up.
-    pub fn stop(self) -> Vec<Asked> {
+    /// Stops the clients and returns all completed or failed requests.
+    pub fn stop(self) -> Vec<WitnessRequest> {
         std::mem::take(&mut *self.asked.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
@@ -163,8 +164,10 @@ mod tests {
         Offset(ms * 1000)
     }
 
-    fn asked(all: &[(u64, u64)]) -> Vec<Asked> {
-        all.iter().map(|(sent, over)| Asked { sent: at(*sent), over: at(*over), answered: true }).collect()
+    fn asked(all: &[(u64, u64)]) -> Vec<WitnessRequest> {
+        all.iter()
+            .map(|(sent, over)| WitnessRequest { sent: at(*sent), over: at(*over), answered: true })
+            .collect()
     }
 
     const FREEZE: Freeze =
@@ -181,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_slow_before_and_after_a_freeze_was_slow_by_itself() {
+    fn slow_responses_outside_a_freeze_count_as_stalls() {
         let slow = Duration::from_millis(10);
         let mut asked = asked(&[(0, 30), (50, 51), (60, 170), (171, 172), (200, 230), (300, 301)]);
         asked[5].answered = false;

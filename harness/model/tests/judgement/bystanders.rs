@@ -43,9 +43,10 @@ fn not_ready(lines: &str, node: &'static str) -> Story {
     })
 }
 
-/// Recorded on Kubernetes 1.36: a worker was not ready for 40 s while another node's member was down, and nobody told.
+/// Recorded on Kubernetes 1.36: a worker was not ready for 40 s while another node's member was down, and this went
+/// unreported.
 #[test]
-fn a_node_that_no_fault_touched_and_that_is_not_ready_is_told() {
+fn an_unready_node_that_no_fault_targeted_is_reported() {
     is_told(
         |lines| not_ready(lines, "w2"),
         Change::NodeNotReady,
@@ -93,7 +94,7 @@ fn the_node_whose_own_control_plane_is_hit_is_no_bystander() {
 }
 
 #[test]
-fn a_lease_that_moves_though_its_holder_was_not_hit_is_told() {
+fn a_lease_that_moves_though_its_holder_was_not_hit_is_reported() {
     let moves = |lines: &str| kill(lines).leads(|t| if t < FAULT + 15.0 { "cp1_a" } else { "cp2_b" });
     is_told(moves, Change::LeaseMoves, Side::Target, "leaseMoves: target", "leaseMoves: others");
     let mut hit = moves(EXPECTS_NOTHING);
@@ -104,7 +105,7 @@ fn a_lease_that_moves_though_its_holder_was_not_hit_is_told() {
 
 /// A request that hung was answered with the new holder, after one that was sent later and still met the old one.
 #[test]
-fn a_lease_that_moved_once_is_told_once() {
+fn a_lease_that_moved_once_is_reported_once() {
     let hung = |t: f64| (FAULT + 15.0..FAULT + 15.2).contains(&t);
     let story = kill(EXPECTS_NOTHING).answering("lease/kube-scheduler", move |_, n, t| {
         let holder = if hung(t) || t >= FAULT + 15.6 { "cp2_b" } else { "cp1_a" };
@@ -124,7 +125,7 @@ fn elected(story: Story) -> Story {
 }
 
 #[test]
-fn a_raft_leader_that_changes_though_a_follower_was_hit_is_told() {
+fn a_raft_leader_that_changes_though_a_follower_was_hit_is_reported() {
     let kill = "signal: {process: etcd, on: raftFollower, signal: KILL}";
     is_told(
         |lines| elected(Story::new(kill, lines, "cp2")),
@@ -137,9 +138,9 @@ fn a_raft_leader_that_changes_though_a_follower_was_hit_is_told() {
     assert_eq!(leader.judged().bystanders, [], "the leader was hit");
 }
 
-/// It restarts the control plane's machines, one after the other. Workers are none of its business.
+/// The operation restarts control plane machines in turn. It should not affect workers.
 #[test]
-fn what_an_operation_of_the_provider_does_to_the_control_plane_is_expected() {
+fn control_plane_changes_during_a_provider_operation_are_expected() {
     let suite = include_str!("../../../../suites/acceptance/provider/operation.yaml");
     let promised = load("operation.yaml", suite).unwrap_or_else(|error| panic!("{error}")).remove(0);
     let verdict = |node: &'static str| {
@@ -187,7 +188,7 @@ fn listed(id: &str) -> Vec<ContainerState> {
 }
 
 #[test]
-fn a_container_that_is_restarted_elsewhere_is_told() {
+fn a_container_that_is_restarted_elsewhere_is_reported() {
     let story = |lines: &str| {
         let before = Event::Containers { stage: Stage::Before, containers: listed("1") };
         let after = Event::Containers { stage: Stage::After, containers: listed("2") };
@@ -247,16 +248,16 @@ fn a_controller_that_could_not_renew_its_lease_may_restart() {
     assert_eq!([4.0, 1.0].map(|silent| judged("kube-vip", &all, silent)), [Verdict::Pass, Verdict::Fail]);
 }
 
-/// Records of versions that did not ask tell what changed, and their verdicts stay as they were.
+/// Records from older versions report changes but keep their verdicts.
 #[test]
-fn a_record_without_expects_tells_bystanders_and_does_not_judge_them() {
+fn a_record_without_expects_reports_bystanders_without_judging_them() {
     let judged = not_ready(EXPECTS_NOTHING, "w2").judged();
     assert_eq!((judged.verdict, only(&judged).verdict), (Verdict::Pass, Verdict::Skipped));
 }
 
-/// A spoiled try in which a bystander changed is not tried away.
+/// A retry must not hide a bystander change.
 #[test]
-fn a_bystander_stands_where_the_fault_had_no_effect() {
+fn a_bystander_is_kept_even_if_the_fault_had_no_effect() {
     let judged =
         Story { effective: false, ..not_ready(EXPECTS_NOTHING, "w2").expecting(EXPECTS_NOTHING) }.judged();
     assert_eq!((judged.verdict, judged.spoiled()), (Verdict::Inconclusive, false));

@@ -1,4 +1,4 @@
-//! What the record itself must show of a fault, each kind both ways.
+//! Evidence in the record that a fault took effect. Each kind is tested present and absent.
 
 use crate::common::{FAULT, Story, at, renewed, status, well};
 use recoup_model::{
@@ -51,7 +51,7 @@ const FOLLOWER: &str = "signal: {process: etcd, on: raftFollower, signal: KILL}"
 const HOLDER: &str = "signal: {process: kube-scheduler, on: {leaseHolder: kube-scheduler}, signal: KILL}";
 
 #[test]
-fn the_one_hit_had_its_role() {
+fn the_target_had_the_selected_role() {
     holds(&story(LEADER, "cp1"), "cp1 was the raft leader when it was hit");
     assert!(broken(&story(LEADER, "cp2"), "cp2 was the raft leader").contains("3 of 3 members followed cp1"));
     holds(&story(FOLLOWER, "cp2"), "cp2 followed the raft leader when it was hit");
@@ -93,7 +93,7 @@ fn leadership_that_moves_between_choice_and_injection_is_named() {
 }
 
 #[test]
-fn who_led_is_not_known_where_nobody_answered_lately() {
+fn the_leader_is_unknown_without_a_recent_response() {
     let silent = story(LEADER, "cp1").down("etcd/status", FAULT - 4.0, FAULT + 20.0);
     broken(&silent, "cp1 was the raft leader");
 }
@@ -117,7 +117,7 @@ fn quorum_was_really_lost() {
 
 const KUBELET: &str = "unit: {unit: kubelet, on: worker, for: 30s}";
 
-/// The Lease of w1 is told as the closure says.
+/// The closure supplies the observations of w1's Lease.
 fn lease(revision: impl Fn(f64) -> u64 + 'static) -> Story {
     held(KUBELET, "w1")
         .answering("nodelease/w1", move |_, _, t| Ok(Observed::Renewed { revision: revision(t) }))
@@ -180,9 +180,9 @@ fn the_api_server_that_was_hit_refused_or_hung() {
     assert!(broken(&another, check).contains("were answered while it lasted"));
 }
 
-/// Of what is back at once a probe may see nothing, and the node's own evidence suffices.
+/// Probes may miss an immediate restart, so the node's own evidence is enough.
 #[test]
-fn a_quick_return_is_told_where_it_was_seen_and_never_demanded() {
+fn a_quick_restart_is_reported_if_observed_but_not_required() {
     let kill = |process: &str, on: &str| format!("signal: {{process: {process}, on: {on}, signal: KILL}}");
     for (process, on, node, stream) in [
         ("kube-proxy", "worker", "w1", "health/kube-proxy/w1"),

@@ -21,7 +21,7 @@ fn writes_within(budget: &str) -> String {
 
 /// A stall of a second when a frozen API server thawed counted as 62 s since the freeze.
 #[test]
-fn what_the_return_disturbs_is_counted_from_the_return() {
+fn an_outage_caused_by_the_rollback_is_timed_from_the_rollback() {
     let back = FAULT + 20.0;
     let judged = |since: &str, from: f64, to: f64| {
         let milestone = format!(
@@ -36,15 +36,14 @@ fn what_the_return_disturbs_is_counted_from_the_return() {
     };
     not_seen(judged("fault", back + 0.5, back + 2.0));
     assert_bounds(&judged("undo", back + 0.5, back + 2.0), 2.0, 0.5);
-    // What had begun before goes on counting, and what was over by then does not count from the return.
+    // Outages that began before the rollback are still timed from the fault.
     assert_eq!(judged("fault", FAULT + 1.0, back + 2.0).verdict, Verdict::Fail);
     not_seen(judged("undo", FAULT + 1.0, FAULT + 5.0));
 }
 
-/// A Service that lost requests by itself, in the baseline too, failed an experiment in
-/// which not one was to be lost.
+/// A Service that already lost requests in the baseline failed an experiment that allowed no loss.
 #[test]
-fn a_stream_of_which_nothing_may_be_lost_must_lose_nothing_before_the_fault() {
+fn a_stream_that_allows_no_loss_needs_a_lossless_baseline() {
     let lost_before = |max: &str| {
         let gap = format!("gap: {{of: api/write/*/reused, max: {max}}}");
         kill(&asserted(&gap)).down("api/write/cp2", 0.5, 0.55).judged()
@@ -84,7 +83,7 @@ fn moment(second: f64) -> u64 {
 
 /// A compiler held both processors: a failure that a quiet machine would not have shown.
 #[test]
-fn lateness_beside_a_crowded_machine_is_no_failure_of_the_clusters() {
+fn lateness_under_cpu_contention_is_not_a_cluster_failure() {
     let late = |others: fn(f64) -> u64, lasts: f64| {
         let story = kill(&writes_within("5s")).down("api/write/cp2", FAULT, FAULT + lasts);
         Story { more: used(others), ..story }.judged()
@@ -111,10 +110,10 @@ fn lateness_beside_a_crowded_machine_is_no_failure_of_the_clusters() {
     }
 }
 
-/// The engine's daemons and the shims that start recoup's own commands on the nodes counted as somebody else's load,
-/// which excused what recoup and a slow cluster had caused by themselves.
+/// Container daemons and the shims that run recoup's commands counted as external CPU use, which excused delays caused
+/// by recoup or a slow cluster.
 #[test]
-fn the_container_runtime_is_none_of_the_others() {
+fn the_container_runtime_does_not_count_as_contention() {
     let judged = |runtime: bool| {
         let story = kill(&writes_within("5s")).down("api/write/cp2", FAULT, FAULT + 8.0);
         let mut more = used(|second| if second < FAULT { 0 } else { 600 });
@@ -132,7 +131,7 @@ fn the_container_runtime_is_none_of_the_others() {
     let shares = told_apart.machine.expect("who used the machine");
     assert_eq!((shares.runtime_permille, shares.others_permille), (Some(500), 100));
     assert!(shares.to_string().contains("container runtime 50 %, others 10 %"), "{shares}");
-    // A record of before it was read is judged as it was.
+    // Older records without this reading keep their verdicts.
     let old = judged(false);
     assert_eq!(old.verdict, Verdict::Inconclusive, "{:?}", old.reasons);
     let shares = old.machine.expect("who used the machine");
@@ -140,9 +139,9 @@ fn the_container_runtime_is_none_of_the_others() {
     assert!(!shares.to_string().contains("runtime"), "{shares}");
 }
 
-/// What must fail while the fault lasts did not, on whatever machine.
+/// Contention does not explain why requests that must fail during the fault succeeded.
 #[test]
-fn a_crowded_machine_excuses_lateness_alone() {
+fn contention_excuses_only_lateness() {
     let asserted = asserted("fails: {of: api/write/cp2/reused}");
     let story = Story::new(STOP, &asserted, "cp1").down("etcd/put/cp1", FAULT, FAULT + 20.0);
     let judged = Story { more: used(|_| 650), undo: Some(FAULT + 20.0), ..story }.judged();
@@ -162,9 +161,9 @@ fn the_gravest_outage_decides_and_not_the_longest() {
     );
 }
 
-/// A tenth of the attempts could be lost by recoup itself, and "not one failed" was said of all.
+/// recoup could lose a tenth of the attempts and still report that none failed.
 #[test]
-fn where_none_may_fail_few_may_be_lost() {
+fn an_assertion_of_no_failures_tolerates_few_lost_samples() {
     let losing = |every: u64| {
         let lost = move |n: u64, t: f64| t > FAULT && n.is_multiple_of(every);
         let story = kill(&asserted("gap: {of: api/write/cp2/reused, max: 0s}"));
@@ -184,7 +183,7 @@ fn where_none_may_fail_few_may_be_lost() {
 
 /// A burst of five seconds excused a cluster that was not healthy after minutes of patience.
 #[test]
-fn a_crowd_of_a_moment_does_not_excuse_a_cluster_that_stays_unhealthy() {
+fn brief_contention_does_not_excuse_a_cluster_that_stays_unhealthy() {
     let unhealthy = |others: fn(f64) -> u64| {
         let story = kill(&asserted("gap: {of: api/write/*/reused, max: 1s}"));
         Story { more: used(others), after: vec!["cp2 is not ready".into()], ..story }.judged()
@@ -195,10 +194,10 @@ fn a_crowd_of_a_moment_does_not_excuse_a_cluster_that_stays_unhealthy() {
     assert_eq!(moment.verdict, Verdict::Fail, "{:?}", moment.reasons);
 }
 
-/// Every pod and prober of a node that the fault had not hit was starved for a second, and six requests to the pod
-/// there failed an experiment in which not one was to be lost.
+/// All pods and probers on an untargeted node stalled for a second, and six requests failed an experiment that allowed
+/// no loss.
 #[test]
-fn a_node_that_stands_still_as_a_whole_is_not_the_faults_doing() {
+fn a_node_stall_is_not_attributed_to_the_fault() {
     let (from, to) = (FAULT + 3.0, FAULT + 4.0);
     let judged = |target: &str, prober: f64| {
         let gap = asserted("gap: {of: workload/service/w1, max: 0s}");
@@ -220,7 +219,7 @@ fn a_node_that_stands_still_as_a_whole_is_not_the_faults_doing() {
 }
 
 #[test]
-fn a_node_without_pods_of_the_workload_does_not_stand_still() {
+fn a_node_without_workload_pods_is_not_considered_stalled() {
     let gap = asserted("gap: {of: workload/service/w1, max: 0s}");
     let lines = format!("  probes: {{mesh: {{enabled: true}}}}\n{gap}");
     let story = Story::new("signal: {process: kube-proxy, on: worker, signal: KILL}", &lines, "cp1");
@@ -234,7 +233,7 @@ fn a_node_without_pods_of_the_workload_does_not_stand_still() {
 
 /// A hypervisor gave half of the machine to others, and a worker that went NotReady failed an experiment without a fault.
 #[test]
-fn a_crowd_excuses_a_bystander_of_an_observation() {
+fn contention_excuses_a_bystander_in_an_experiment_without_a_fault() {
     let judged = |others: fn(f64) -> u64| {
         let lines = asserted("gap: {of: workload/service/*, max: 1s}");
         let story = Story { more: used(others), ..Story::new("wait: 50s", &lines, "cp1") };
@@ -248,10 +247,9 @@ fn a_crowd_excuses_a_bystander_of_an_observation() {
     assert!(quiet.reasons[0].contains("after the beginning"), "{:?}", quiet.reasons);
 }
 
-/// A relapse is late like anything else: it is excused where others crowded the machine, and not because the cluster
-/// itself filled it.
+/// Like other late recoveries, flapping is excused by external CPU contention, but not by the cluster's own CPU use.
 #[test]
-fn a_relapse_is_excused_by_others_on_the_machine_alone() {
+fn only_external_contention_excuses_flapping() {
     let judged = |others: u64| {
         let down = |_: u64, t: f64| (0.0..1.8).contains(&(t - FAULT)) || (4.0..4.6).contains(&(t - FAULT));
         let story = kill(&writes_within("4s")).fails("api/write/cp2", FailureClass::Timeout, down);
@@ -285,18 +283,18 @@ fn a_machine_that_was_full_before_the_fault_is_too_small_to_blame_the_cluster() 
     let full = judged(300, "5s");
     assert_eq!((full.verdict, full.spoiled()), (Verdict::Inconclusive, true), "{:?}", full.reasons);
     assert!(full.reasons[0].contains("too small or too slow"), "{:?}", full.reasons);
-    // What fills a machine that had room before is the cluster's own doing.
+    // If the machine had spare CPU before the fault, saturation is attributed to the cluster.
     assert_eq!(judged(3_000, "5s").verdict, Verdict::Fail);
-    // A figure too near to its budget stood, where a worse one was retried.
+    // A result too close to its budget used to be final, while a worse one was retried.
     let near = judged(300, "7850ms");
     assert!(near.spoiled(), "{:?}", near.reasons);
     let near = judged(3_000, "7850ms");
     assert_eq!((near.verdict, near.spoiled()), (Verdict::Inconclusive, false), "{:?}", near.reasons);
 }
 
-/// Recorded on Kubernetes 1.36: no Pod was ready for 20 s, and a crowd that had gone half a minute before excused it.
+/// Recorded on Kubernetes 1.36: no Pod was ready for 20 s, and contention that had ended 30 s earlier excused it.
 #[test]
-fn a_crowd_excuses_nothing_that_began_after_it_had_gone() {
+fn contention_does_not_excuse_a_later_outage() {
     let judged = |crowd: f64| {
         let story = kill(&asserted("gap: {of: api/write/cp2/reused, max: 5s}"));
         let story = story.down("api/write/cp2", FAULT + 30.0, FAULT + 40.0);
@@ -307,9 +305,9 @@ fn a_crowd_excuses_nothing_that_began_after_it_had_gone() {
     assert_eq!(judged(FAULT + 30.0), Verdict::Inconclusive);
 }
 
-/// A crowd that came long after an outage excused it.
+/// Contention that began long after an outage excused it.
 #[test]
-fn a_crowd_excuses_nothing_that_was_over_before_it_came() {
+fn contention_does_not_excuse_an_earlier_outage() {
     let judged = |assertion: &str| {
         let story = kill(assertion).down("api/write/cp2", FAULT, FAULT + 8.0);
         Story { more: used(|second| if second < FAULT + 20.0 { 0 } else { 600 }), ..story }.judged()

@@ -65,7 +65,7 @@ fn later_than_the_budget_fails() {
 }
 
 #[test]
-fn what_never_came_is_censored_and_fails_where_the_budget_was_used_up() {
+fn an_unreached_milestone_is_censored_and_fails_once_over_budget() {
     let result = lease(1000.0).judged();
     assert_eq!(result.verdict, Verdict::Fail);
     assert!(matches!(result.milestones[0].measure, Measure::Censored { .. }), "{:?}", result.milestones[0]);
@@ -91,7 +91,7 @@ fn without_evidence_there_is_no_verdict() {
 }
 
 #[test]
-fn a_cluster_that_was_ill_before_is_not_judged_and_one_that_is_ill_after_fails() {
+fn an_unhealthy_cluster_is_inconclusive_before_the_fault_and_fails_after_it() {
     let ill = vec!["node w1 is not ready".to_owned()];
     assert_eq!(Story { before: ill.clone(), ..lease(5.0) }.judged().verdict, Verdict::Inconclusive);
     assert_eq!(Story { after: ill, ..lease(5.0) }.judged().verdict, Verdict::Fail);
@@ -131,7 +131,7 @@ fn a_window_that_is_cut_off_is_not_stability() {
 }
 
 #[test]
-fn no_failure_is_not_seen_and_not_zero() {
+fn an_absent_failure_is_reported_as_not_seen_instead_of_zero() {
     let result = kill(&within("{stable: api/write/cp2/reused}", "10s")).judged();
     let Measure::NotSeen { resolution } = result.milestones[0].measure else {
         panic!("{:?}", result.milestones[0])
@@ -194,7 +194,7 @@ fn conditions_on_pods_that_recoup_could_not_reach_are_skipped_and_the_others_dec
 }
 
 #[test]
-fn gaps_are_held_against_their_allowance() {
+fn gaps_are_compared_with_their_budget() {
     let gap = |max: &str, to: f64| {
         kill(&asserted(&format!("gap: {{of: api/write/cp2/reused, max: {max}}}")))
             .down("api/write/cp2", FAULT, to)
@@ -242,7 +242,7 @@ fn an_old_leader_that_is_back_within_an_election_timeout_may_win_again() {
 }
 
 #[test]
-fn an_election_is_told_by_the_majority() {
+fn an_election_is_detected_from_the_majority() {
     for (when, truth) in [("newLeader", 2.0), ("noLeader", 0.0), ("caughtUp", 8.0)] {
         assert_bounds(&election(&within(when, "10s"), 2.0).judged(), truth, 0.4);
     }
@@ -362,7 +362,7 @@ fn an_old_holder_that_holds_again_fails() {
 }
 
 #[test]
-fn processes_must_be_others_and_back_in_time() {
+fn processes_must_be_replaced_and_back_in_time() {
     let aftermath = |pids: &[u32]| {
         let processes = pids.iter().map(|pid| process(*pid)).collect();
         let event = Event::Aftermath { step: 1, node: "cp1".into(), processes };
@@ -387,7 +387,7 @@ fn processes_must_be_others_and_back_in_time() {
 }
 
 #[test]
-fn it_is_settled_once_all_has_come_and_held() {
+fn an_experiment_settles_once_all_milestones_are_reached_and_stable() {
     let story = lease(5.0).down("api/write/cp1", FAULT, FAULT + 8.0);
     let settled = |until: f64| story.live(until).settled(at(until));
     assert!(!settled(FAULT + 4.0), "no new holder yet");
@@ -411,7 +411,7 @@ fn judging_again_gives_the_same_result() {
 /// Once a change that the fault held up was still under way when observation ended, and the controller-manager's
 /// loss passed as "not seen".
 #[test]
-fn an_operation_that_never_ended_is_not_an_outage_that_was_not_seen() {
+fn an_unfinished_operation_is_not_reported_as_not_seen() {
     let milestone = within("{stable: converge}", "50s");
     let story = kill(&format!("  probes: {{convergence: {{enabled: true}}}}\n{milestone}"));
     let records = story.records_without("converge", |sample| sample.sent >= at(FAULT));
@@ -424,7 +424,7 @@ fn an_operation_that_never_ended_is_not_an_outage_that_was_not_seen() {
 }
 
 #[test]
-fn a_baseline_that_was_not_quiet_begins_again_and_the_last_one_counts() {
+fn an_unsteady_baseline_restarts_and_the_last_one_counts() {
     let story = kill(&asserted("gap: {of: api/write/*/reused, max: 30s}")).down("api/write/cp2", 0.5, 2.0);
     assert_eq!(story.judged().verdict, Verdict::Inconclusive);
     // Just before the fault, which ends the baseline.
@@ -484,7 +484,7 @@ fn a_predicted_budget_without_a_prediction_is_no_pass() {
 }
 
 #[test]
-fn an_explicit_budget_goes_before_a_prediction() {
+fn an_explicit_budget_overrides_a_prediction() {
     let mut story = lease(2.0);
     let prediction = Prediction { low: Span::seconds(4), high: Span::seconds(8), arithmetic: Vec::new() };
     story.plan.predictions.insert("m".into(), prediction);
@@ -504,7 +504,7 @@ fn carried_out(story: &Story, seconds: f64) -> ExperimentResult {
     judge(&story.plan, &cluster(), &records)
 }
 
-/// It is carried out for 20 s, in which the API is away: that counts, although the driver has not come back yet.
+/// The API is unavailable during the 20 s operation. This counts even though the driver has not returned yet.
 #[test]
 fn an_operation_of_the_provider_has_effects_while_it_is_carried_out() {
     let step = "operation: {name: roll}";
@@ -518,7 +518,7 @@ fn an_operation_of_the_provider_has_effects_while_it_is_carried_out() {
 
 /// The last of three machines is replaced after 90 s, and the API is away for a second: that is no recovery of 91 s.
 #[test]
-fn the_time_that_an_operation_of_the_provider_takes_is_no_time_of_recovery() {
+fn the_duration_of_a_provider_operation_is_not_recovery_time() {
     let suite = include_str!("../../../../suites/acceptance/provider/operation.yaml");
     let promised = load("operation.yaml", suite).unwrap_or_else(|error| panic!("{error}")).remove(0);
     let gap = asserted("gap: {of: api/read/lb/new, max: 2s}");

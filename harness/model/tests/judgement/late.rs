@@ -47,10 +47,10 @@ fn outages(judged: &ExperimentResult) -> &[Outage] {
     &judged.streams.iter().find(|one| one.name == OF).expect("the stream").outages
 }
 
-/// On a crowded machine one request of thousands was answered after 1.2 s, which its prober had no patience for: called
-/// lost, it failed an experiment in which not one was to be lost.
+/// Under CPU contention, one request in thousands took 1.2 s and timed out. It counted as lost and failed an experiment
+/// that allowed no loss.
 #[test]
-fn a_late_answer_is_none_lost() {
+fn a_late_response_is_not_a_lost_request() {
     let from = FAULT + 3.0;
     let late = frozen(none_lost(), from, from + 1.2).judged();
     assert_eq!(late.verdict, Verdict::Pass, "{:?}", late.reasons);
@@ -60,13 +60,13 @@ fn a_late_answer_is_none_lost() {
     let lost = frozen(none_lost(), from, from + 3.1).judged();
     assert_eq!(lost.verdict, Verdict::Fail, "{:?}", lost.reasons);
     assert!(lost.reasons[0].contains("1 attempt (timeout)"), "{:?}", lost.reasons);
-    // That it was waited for longer widens no bound: after a second it was known to be one.
+    // The longer timeout does not widen the bounds: the outage was known after one second.
     assert!(outages(&lost)[0].start_high <= at(from + 1.1), "{:?}", outages(&lost));
 }
 
-/// Nor one that was still waited for when observation ended; where they are many, nobody knows.
+/// A request still pending when observation ends is not lost. Many such requests make the result inconclusive.
 #[test]
-fn what_is_cut_off_is_none_lost() {
+fn a_request_pending_at_the_end_is_not_lost() {
     let cut_off = |from: f64, to: f64| met(none_lost(), from..to, 0.0..0.0).judged();
     let one = cut_off(58.75, 58.85);
     assert_eq!(one.verdict, Verdict::Pass, "{:?}", one.reasons);
@@ -76,7 +76,7 @@ fn what_is_cut_off_is_none_lost() {
 }
 
 #[test]
-fn a_short_freeze_is_as_long_as_it_was() {
+fn a_short_freeze_is_measured_at_its_true_length() {
     let gap = |max: &str| {
         let story = kill(&asserted(&format!("gap: {{of: {OF}, max: {max}}}")));
         frozen(story, FAULT + 3.0, FAULT + 5.6).judged().verdict
@@ -86,7 +86,7 @@ fn a_short_freeze_is_as_long_as_it_was() {
 }
 
 #[test]
-fn what_hangs_when_the_fault_ends_counts() {
+fn requests_hanging_when_the_fault_ends_count() {
     let (back, share) = (FAULT + 20.0, asserted(&format!("succeeds: {{of: {OF}, share: 0.95}}")));
     let judged = |hangs: f64| {
         let story = Story { undo: Some(back), ..Story::new(STOP, &share, "cp1") };
@@ -98,7 +98,7 @@ fn what_hangs_when_the_fault_ends_counts() {
 }
 
 #[test]
-fn what_began_before_the_fault_is_not_its_doing() {
+fn an_outage_that_began_earlier_is_not_attributed_to_the_fault() {
     let judged = frozen(none_lost(), FAULT - 1.9, 1000.0).judged();
     assert_eq!(judged.verdict, Verdict::Inconclusive, "{:?}", judged.reasons);
     assert!(judged.reasons[0].contains("attempts failed before the fault"), "{:?}", judged.reasons);

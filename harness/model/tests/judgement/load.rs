@@ -1,4 +1,4 @@
-//! Loads: the knee of a ramp, what a generator that gave out leaves unknown, and whose moment the fault's is.
+//! Request load: the knee of a ramp, overloaded generators, and the fault time when load accompanies another fault.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -79,17 +79,17 @@ fn states(result: &ExperimentResult) -> Vec<StageState> {
     result.loads[0].stages.iter().map(|stage| stage.state).collect()
 }
 
-fn words(result: &ExperimentResult) -> &str {
+fn summary(result: &ExperimentResult) -> &str {
     &result.loads[0].capacity.as_ref().expect("a capacity").words
 }
 
 use StageState::{Ceased, GaveOut, Held, Unclear};
 
 #[test]
-fn a_load_that_everything_bears_has_no_knee() {
+fn a_sustained_load_has_no_knee() {
     let result = ramp("400/s", |_, _| {}).judged();
     assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
-    assert_eq!(words(&result), "holds up to 400/s, the highest rate that was offered");
+    assert_eq!(summary(&result), "holds up to 400/s, the highest rate that was offered");
     let load = &result.loads[0];
     assert_eq!((load.stages.len(), load.seconds.len()), (4, 40));
     assert_eq!((load.stages[2].due, load.stages[2].answered), (3000, 3000));
@@ -108,7 +108,7 @@ fn refusals_are_a_knee_and_the_rate_that_is_wanted_decides() {
     let result = ramp("200/s", busy).judged();
     assert_eq!(states(&result), [Held, Held, Ceased, Ceased]);
     assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
-    assert!(words(&result).starts_with("holds up to 200/s, fails at 300/s because 150 of 3000 requests"));
+    assert!(summary(&result).starts_with("holds up to 200/s, fails at 300/s because 150 of 3000 requests"));
     assert_eq!(ramp("300/s", busy).judged().verdict, Verdict::Fail);
     let between = ramp("250/s", busy).judged();
     assert_eq!(between.verdict, Verdict::Inconclusive, "nobody asked at 250/s: {:?}", between.reasons);
@@ -141,11 +141,11 @@ fn other_failures_count_as_refusals_do_and_a_single_one_does_not() {
     assert_eq!(failing(2).verdict, Verdict::Pass);
     let failed = failing(40);
     assert_eq!(failed.verdict, Verdict::Fail);
-    assert!(words(&failed).ends_with("because 400 failed (timeout)"), "{}", words(&failed));
+    assert!(summary(&failed).ends_with("because 400 failed (timeout)"), "{}", summary(&failed));
 }
 
 #[test]
-fn a_generator_that_gave_out_says_nothing_of_the_cluster() {
+fn an_overloaded_generator_says_nothing_about_the_cluster() {
     let late = |at: u32| {
         move |stage: u32, slice: &mut Slice| {
             if stage == at {
@@ -157,11 +157,13 @@ fn a_generator_that_gave_out_says_nothing_of_the_cluster() {
     let result = ramp("200/s", late(2)).judged();
     assert_eq!(result.verdict, Verdict::Inconclusive);
     assert!(result.reasons[0].contains("its requests were sent on schedule"), "{:?}", result.reasons);
-    // Beyond the rate that is wanted it may give out.
+    // The generator may fall behind above the required rate.
     let result = ramp("200/s", late(4)).judged();
     assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
     assert_eq!(states(&result), [Held, Held, Held, GaveOut]);
-    assert!(words(&result).starts_with("holds up to 300/s; higher rates could not be tested: at 400/s only"));
+    assert!(
+        summary(&result).starts_with("holds up to 300/s; higher rates could not be tested: at 400/s only")
+    );
 }
 
 #[test]
@@ -186,13 +188,13 @@ fn a_load_that_was_cut_is_no_evidence() {
 }
 
 #[test]
-fn an_attempt_that_is_missed_within_its_stage_ceases_there() {
+fn a_deadline_missed_within_one_stage_is_attributed_to_that_stage() {
     let story = ramp("300/s", |_, _| {});
     // Due at second 30 of the record, by second 38 at the latest: all of it at 300/s.
     let result = converged(&story, 29.9, 8.9);
     assert_eq!(states(&result), [Held, Held, Ceased, Held]);
     assert_eq!(result.verdict, Verdict::Fail);
-    assert!(words(&result).contains("a changed Deployment took 8.9 s to converge"), "{}", words(&result));
+    assert!(summary(&result).contains("a changed Deployment took 8.9 s to converge"), "{}", summary(&result));
 }
 
 #[test]
@@ -216,7 +218,7 @@ fn an_attempt_that_ends_after_the_load_belongs_to_its_last_rate() {
 fn a_lease_that_changes_its_holder_or_is_not_renewed_is_a_knee() {
     let result = ramp("200/s", |_, _| {}).leads(|t| if t < 35.0 { "cp1_a" } else { "cp2_b" }).judged();
     assert_eq!(states(&result), [Held, Held, Ceased, Held]);
-    assert!(words(&result).contains("the lease kube-scheduler changed its holder"), "{}", words(&result));
+    assert!(summary(&result).contains("the lease kube-scheduler changed its holder"), "{}", summary(&result));
     let story = ramp("100/s", |_, _| {}).answering("lease/kube-scheduler", |_, n, t| {
         let renewed = if (22.0..42.0).contains(&t) { "stuck".to_owned() } else { n.to_string() };
         Ok(Observed::Lease { holder: "cp1_a".into(), renewed })
@@ -226,9 +228,9 @@ fn a_lease_that_changes_its_holder_or_is_not_renewed_is_a_knee() {
     assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
 }
 
-/// Times count from the signal, and the load beside it is no fault of its own.
+/// Times count from the signal; the load is only background.
 #[test]
-fn beside_a_signal_the_signal_is_the_fault() {
+fn with_background_load_the_signal_is_the_fault() {
     let steps = "load: {mix: {get: 1}, rate: 100/s, for: 40s}\n        - wait: 3s\n        - signal: {process: etcd, on: raftLeader, signal: KILL}";
     let lines = "  milestones:\n    - {name: back, when: {stable: api/write/cp1/reused}, within: 10s}\n  assertions:\n    - sameHolder: kube-scheduler";
     let story = Story::new(steps, lines, "cp1").down("api/write/cp1", FAULT, FAULT + 4.0);

@@ -1,4 +1,4 @@
-//! The judgement of invented records.
+//! Tests of verdicts on synthetic records.
 
 mod balance;
 mod bystanders;
@@ -7,6 +7,7 @@ mod evidence;
 mod found;
 mod growth;
 mod ingress;
+mod invariants;
 mod judge;
 mod late;
 mod load;
@@ -14,7 +15,6 @@ mod membership;
 mod mesh;
 mod metrics;
 mod operations;
-mod oracles;
 mod run;
 mod slowdown;
 mod spoiled;

@@ -53,7 +53,7 @@ fn differing() -> Vec<(Vec<ListedMember>, &'static str)> {
 }
 
 #[test]
-fn what_rests_on_a_majority_is_inconclusive_where_the_member_list_differs_from_the_nodes() {
+fn a_member_list_mismatch_makes_quorum_experiments_inconclusive() {
     assert_eq!(listed(ETCD, "cp1", three(), None).judged().verdict, Verdict::Pass);
     for (members, words) in differing() {
         let result = listed(ETCD, "cp1", members, None).judged();
@@ -69,7 +69,7 @@ fn what_rests_on_a_majority_is_inconclusive_where_the_member_list_differs_from_t
 }
 
 #[test]
-fn what_does_not_rest_on_a_majority_goes_on_with_a_note() {
+fn a_member_list_mismatch_only_adds_a_note_to_other_experiments() {
     let plain = listed(KUBELET, "w1", three(), None).judged();
     assert_eq!(plain.verdict, Verdict::Pass, "{:?}", plain.reasons);
     assert!(!plain.notes.iter().any(|note| note.contains("member list")), "{:?}", plain.notes);

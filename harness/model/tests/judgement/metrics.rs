@@ -47,7 +47,7 @@ fn syncs(t: f64, before: f64, during: f64) -> Result<Observed, FailureClass> {
 const CHANGES: &str = "{component: etcd, metric: leaderChanges, atLeast: 2x}";
 
 #[test]
-fn an_election_that_the_member_counts_is_seen_and_none_is_not() {
+fn an_election_is_detected_only_if_the_member_counts_it() {
     let counted = |after: f64| {
         story(CHANGES).answering("metrics/etcd/cp2", move |_, _, t| {
             reading("leaderChanges", if t > 20.0 { after } else { 3.0 }, 1.0)
@@ -72,13 +72,13 @@ fn an_election_that_the_member_counts_is_seen_and_none_is_not() {
 }
 
 #[test]
-fn a_metric_endpoint_that_does_not_answer_shows_neither() {
+fn an_unresponsive_metrics_endpoint_is_inconclusive() {
     let silent = story(CHANGES).answering("metrics/etcd/cp2", |_, _, _| Err(FailureClass::Refused));
     let silent = silent.answering("metrics/", |_, _, _| reading("leaderChanges", 3.0, 1.0)).judged();
     assert_eq!(first(&silent).verdict, Verdict::Inconclusive);
     assert!(first(&silent).detail.contains("cp2 answered none of 14 attempts"), "{}", first(&silent).detail);
     assert!(silent.notes.iter().any(|note| note.contains("read from etcd on cp2:")), "{:?}", silent.notes);
-    // A reading is nobody's request: that none came is no outage.
+    // A failed scrape is not an outage.
     let stream = silent.streams.iter().find(|stream| stream.name == "metrics/etcd/cp2").expect("it is there");
     assert_eq!((stream.outages.len(), stream.failed, stream.lost), (0, 0, 14));
 }
@@ -137,11 +137,11 @@ fn a_delay_cannot_show_where_a_time_was_long_already() {
     let syncs = |before: f64, during: f64| {
         story(slow).answering("metrics/etcd/cp2", move |_, _, t| syncs(t, before, during)).judged()
     };
-    // The network is slow by 50 ms, and 30 ms three times as long would take 60 more.
+    // The network delay is 50 ms, but tripling 30 ms would need 60 ms.
     let busy = syncs(0.03, 0.06);
     assert_eq!(first(&busy).verdict, Verdict::Inconclusive, "{}", first(&busy).detail);
     assert!(first(&busy).detail.contains("a delay of 50 ms alone"), "{}", first(&busy).detail);
-    // And 40 ms more would make 20 three times as long.
+    // Tripling 20 ms needs only 40 ms.
     for before in [0.01, 0.02] {
         let quiet = syncs(before, before * 1.5);
         assert_eq!(first(&quiet).verdict, Verdict::Fail, "{}", first(&quiet).detail);

@@ -22,9 +22,10 @@ fn seconds(span: Span) -> f64 {
     span.0.as_secs_f64()
 }
 
-/// Recorded on Kubernetes 1.36: 69.5 s against 60 s allowed were "true 0.00 to 71.46", inconclusive, and tried away.
+/// Recorded on Kubernetes 1.36: 69.5 s against a 60 s budget was reported as "true 0.00 to 71.46", judged inconclusive,
+/// and hidden by a retry.
 #[test]
-fn an_operation_that_was_under_way_for_longer_than_a_gap_allows_has_broken_it() {
+fn an_operation_longer_than_the_allowed_gap_fails() {
     let gap = |took| held_up("  assertions:\n    - gap: {of: converge, max: 60s}", took);
     let late = gap(69.2);
     assert_eq!(late.verdict, Verdict::Fail, "{:?}", late.reasons);
@@ -60,9 +61,9 @@ fn a_gap_without_an_outage_has_the_longest_operation() {
     assert!((seconds(value) - 2.0).abs() < 0.01, "{value}");
 }
 
-/// The change that the fault held up had not converged before it was told so.
+/// A change delayed by the fault counts as converged only when its completion is observed.
 #[test]
-fn a_milestone_of_an_operation_came_with_its_end() {
+fn an_operation_reaches_its_milestone_when_it_ends() {
     let lines = "  milestones:\n    - {name: m, when: {stable: converge}, within: 30s}";
     let late = held_up(lines, 40.0);
     assert_eq!(late.verdict, Verdict::Fail, "{:?}", late.reasons);

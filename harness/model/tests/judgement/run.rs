@@ -154,7 +154,7 @@ fn trials_of_two_clusters_are_not_pooled_in_one_statistic() {
 }
 
 #[test]
-fn of_two_clusters_with_as_many_trials_the_later_one_counts() {
+fn the_later_cluster_counts_if_trial_counts_are_equal() {
     let found = of_trials(&["uid-1", "uid-1", "uid-2", "uid-2"]);
     assert_eq!((found.instance.as_str(), found.milestones[0].n), ("uid-2", 2));
     assert_eq!(found.elsewhere[0].trials, [1, 2]);

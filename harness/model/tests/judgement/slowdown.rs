@@ -41,7 +41,7 @@ fn an_answer_that_takes_six_times_as_long_is_not_within_three() {
 }
 
 #[test]
-fn what_lies_within_both_intervals_is_too_near_to_tell() {
+fn a_slowdown_within_the_confidence_intervals_is_inconclusive() {
     let one = slower("{of: api/write/lb/reused, p50: 4x}", 4.0);
     assert_eq!(one.verdict, Verdict::Inconclusive, "{}", one.detail);
     assert!(one.detail.contains("too near to tell"), "{}", one.detail);
@@ -56,7 +56,7 @@ fn a_p99_of_a_hundred_attempts_has_no_interval_and_no_verdict() {
 }
 
 #[test]
-fn milliseconds_more_are_no_slowdown_whatever_the_ratio() {
+fn a_few_extra_milliseconds_are_not_a_slowdown_at_any_ratio() {
     let quick = story("{of: api/write/lb/reused, p50: 2x}")
         .takes("api/write/lb", |_, t| if (FAULT..UNDO).contains(&t) { 0.008 } else { 0.002 });
     assert_eq!(checked(&quick).verdict, Verdict::Pass, "{}", checked(&quick).detail);
@@ -88,14 +88,14 @@ fn failed_attempts_are_not_left_out() {
 }
 
 #[test]
-fn afterwards_is_another_part() {
+fn the_time_after_the_fault_is_a_separate_window() {
     let still = story("{of: api/write/lb/reused, during: after, p50: 2x}")
         .takes("api/write/lb", |_, t| if t > FAULT { 0.08 } else { 0.008 });
     assert_eq!(checked(&still).verdict, Verdict::Fail, "{}", checked(&still).detail);
 }
 
 #[test]
-fn every_stream_is_told_in_parts() {
+fn every_stream_is_reported_per_window() {
     let result = story("{of: api/write/lb/reused, p50: 2x}").judged();
     let parts: Vec<Window> = result.windows.iter().map(|span| span.part).collect();
     assert_eq!(parts, [Window::Before, Window::During, Window::After]);
@@ -109,7 +109,7 @@ fn every_stream_is_told_in_parts() {
 }
 
 #[test]
-fn a_kill_lasts_until_all_has_come_back() {
+fn a_kill_lasts_until_everything_has_recovered() {
     let story = kill(&within("{stable: api/write/lb/reused}", "30s")).down("api/write/lb", 10.2, 14.0);
     let result = Story { ends: 40.0, ..story }.judged();
     let during = result.windows.iter().find(|span| span.part == Window::During).expect("it was there");

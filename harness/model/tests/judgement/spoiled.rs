@@ -24,7 +24,7 @@ fn inconclusive(story: &Story) -> ExperimentResult {
 
 /// Recorded on Kubernetes 1.36: an outage that straddled its budget was tried again, and the second try passed.
 #[test]
-fn a_time_that_straddles_its_budget_stands() {
+fn a_time_that_straddles_its_budget_is_not_retried() {
     let near = inconclusive(&gap("5s", 5.05));
     assert!(!near.spoiled(), "{:?}", near.reasons);
     assert_eq!((near.assertions[0].cause, &near.findings), (Some(Cause::Finding), &near.reasons));
@@ -35,15 +35,15 @@ fn a_time_that_straddles_its_budget_stands() {
     assert!(!near.spoiled() && near.milestones[0].cause == Some(Cause::Finding), "{:?}", near.milestones[0]);
 }
 
-/// Nor is a lease that nobody took, or a write that is not given back.
+/// A Lease without a new holder, or a write that cannot be read back, is not retried either.
 #[test]
-fn what_the_cluster_was_seen_to_do_stands() {
+fn observed_cluster_behavior_is_not_retried() {
     let held = inconclusive(&kill(&asserted("oldHolderStaysOut: kube-scheduler")));
     assert!(!held.spoiled(), "{:?}", held.reasons);
 }
 
 #[test]
-fn what_recoup_lost_or_did_not_bring_about_is_spoiled() {
+fn lost_samples_or_an_ineffective_fault_spoil_the_attempt() {
     let lost = |n: u64, t: f64| t > 20.0 && n.is_multiple_of(4);
     let few = kill(&asserted("gap: {of: api/write/cp2/reused, max: 5s}"));
     let few = few.fails("api/write/cp2", FailureClass::Observer, lost);
@@ -106,9 +106,9 @@ fn a_node_that_somebody_drains_spoils_the_experiment() {
     }
 }
 
-/// One reason of recoup's own does not excuse another that is the cluster's.
+/// A problem caused by recoup does not excuse one caused by the cluster.
 #[test]
-fn a_finding_stands_beside_what_was_spoiled() {
+fn a_finding_is_kept_in_a_spoiled_attempt() {
     let lines = "  assertions:\n    - gap: {of: api/write/cp2/reused, max: 5s}\n    - gap: {of: api/write/elsewhere/reused, max: 1s}";
     let both = inconclusive(&kill(lines).down("api/write/cp2", FAULT + 1.0, FAULT + 6.05));
     assert_eq!((both.reasons.len(), both.findings.len()), (2, 1), "{:?}", both.reasons);
@@ -117,7 +117,7 @@ fn a_finding_stands_beside_what_was_spoiled() {
 
 /// A retry must not hide an outage, even if the fault had no effect. After an unsteady baseline nobody knows its cause.
 #[test]
-fn an_outage_that_was_too_long_stands_after_a_steady_baseline() {
+fn an_outage_over_budget_is_not_retried_after_a_steady_baseline() {
     let blunt = inconclusive(&Story { effective: false, ..gap("5s", 20.0) });
     assert!(!blunt.spoiled());
     assert!(blunt.reasons[1].starts_with("besides, gap api/write/cp2/reused: "), "{:?}", blunt.reasons);
@@ -128,7 +128,7 @@ fn an_outage_that_was_too_long_stands_after_a_steady_baseline() {
 
 /// The next attempt reports what a spoiled one has measured.
 #[test]
-fn what_did_not_hold_in_a_spoiled_try_is_kept() {
+fn unmet_assertions_of_a_spoiled_attempt_are_kept() {
     let milestone = kill(&within("{stable: api/write/cp2/reused}", "6s"));
     let blunt = milestone.down("api/write/cp2", FAULT + 1.0, FAULT + 21.0);
     let blunt = inconclusive(&Story { effective: false, ..blunt });
@@ -136,7 +136,7 @@ fn what_did_not_hold_in_a_spoiled_try_is_kept() {
     assert!(blunt.spoiled() && seen.len() == 1 && seen[0].contains("the budget is 6 s"), "{seen:?}");
 }
 
-/// Results of older versions say nothing of causes: nothing in them is taken for spoiled that was not.
+/// Results from older versions have no causes, and must not be mistaken for spoiled attempts.
 #[test]
 fn a_result_without_causes_is_still_read() {
     let mut text = serde_json::to_value(gap("5s", 5.05).judged()).unwrap();

@@ -33,13 +33,13 @@ fn requests_that_are_late_because_of_a_stall_are_discarded() {
     assert_eq!(aside.verdict, Verdict::Pass, "{:?}", aside.reasons);
     let note = aside.notes.iter().find(|note| note.contains("got no CPU time 1 times, for 5 s in total"));
     assert!(note.is_some_and(|note| note.contains("40 attempts")), "{:?}", aside.notes);
-    // What was not looked at may have been longer than what is allowed.
+    // The unobserved time may hide an outage over budget.
     let unseen = judged("1s", vec![stalled(29.9, 34.9)]);
     assert_eq!(unseen.verdict, Verdict::Inconclusive, "{:?}", unseen.reasons);
 }
 
 #[test]
-fn a_cluster_that_hangs_is_not_excused_by_moments() {
+fn brief_stalls_do_not_excuse_a_hanging_cluster() {
     let moments = (0..50).map(|n| stalled(30.0 + f64::from(n) * 0.1, 30.01 + f64::from(n) * 0.1));
     let judged = unanswered("1s", moments.collect());
     assert_eq!(judged.verdict, Verdict::Fail, "{:?}", judged.reasons);
@@ -47,8 +47,8 @@ fn a_cluster_that_hangs_is_not_excused_by_moments() {
 }
 
 #[test]
-fn an_answer_that_would_have_been_read_in_time_is_no_slow_one() {
-    // Recorded before and after what it held up.
+fn a_response_delayed_only_by_a_stall_is_not_slow() {
+    // The stall is recorded before and after the samples it delayed.
     for recorded in [32.2, 34.0] {
         let judged = |stalls: Vec<Record>| {
             let story = kill(&asserted(&format!("gap: {{of: {STREAM}, max: 1500ms}}")))
@@ -56,7 +56,7 @@ fn an_answer_that_would_have_been_read_in_time_is_no_slow_one() {
             Story { more: stalls, ..story }.judged()
         };
         let stall = |from, to| Record { at: at(recorded), ..stalled(from, to) };
-        // All were answered at once: it was down once the first of them had been slow, and before that perhaps.
+        // All responses arrived together. The outage began no later than when the first request became slow.
         assert_eq!(judged(vec![]).verdict, Verdict::Inconclusive);
         let held = judged(vec![stall(29.99, 32.2)]);
         assert_eq!(held.verdict, Verdict::Pass, "{:?}", held.reasons);

@@ -20,9 +20,9 @@ enum Happens {
     Closes,
     /// It ends, and this many writes pass before it is open again.
     Lags(usize),
-    /// It ends, and after as many writes the server knows no more what came next.
+    /// The watch ends, and after this many writes its next revision has been compacted.
     Expires(usize),
-    /// What was told so far is recorded.
+    /// The events received so far are recorded.
     Flushes,
     Bookmark,
 }
@@ -52,8 +52,8 @@ static STORY: LazyLock<(Vec<Record>, recoup_model::plan::Plan)> = LazyLock::new(
     (story.records(), story.plan)
 });
 
-/// What a correct watcher is told, the revisions that it was told itself, and those of them that a list would
-/// have brought as well.
+/// Returns a correct watcher's events, the revisions it received by watching, and those of them that a list would also
+/// have returned.
 fn follow(course: &[Happens]) -> (Vec<WatchNews>, Vec<u64>, Vec<u64>) {
     let mut news = vec![WatchNews::Listed { revision: 99 }, WatchNews::Opened { after: 99 }];
     let (mut pending, mut unseen, mut told): (Vec<u64>, Vec<u64>, Vec<u64>) = Default::default();
@@ -125,9 +125,12 @@ fn judged(news: Vec<WatchNews>) -> (Verdict, String) {
     }
     records.sort_by_key(|record| record.at);
     let result = judge(plan, &cluster(), &records);
-    let oracle =
-        result.invariants.into_iter().find(|oracle| oracle.name == "watch api/lb").expect("an oracle");
-    (oracle.verdict, oracle.detail)
+    let invariant = result
+        .invariants
+        .into_iter()
+        .find(|invariant| invariant.name == "watch api/lb")
+        .expect("an invariant");
+    (invariant.verdict, invariant.detail)
 }
 
 fn change(news: &mut [WatchNews], revision: u64, with: impl Fn(&mut Vec<u64>, usize)) {
@@ -152,17 +155,17 @@ proptest! {
         let (mut news, told, covered) = follow(&course);
         let last = told[told.len() - 1];
         let (verdict, detail) = judged(news.clone());
-        // One that was away at the end was not told of the last writes: not wrong, but nobody can vouch for it.
+        // A watcher disconnected at the end missed the last writes, so it cannot be verified.
         let whole = last == 100 + 3 * (WRITES as u64 - 1);
         prop_assert_eq!(verdict, if whole { Verdict::Pass } else { Verdict::Inconclusive }, "{}: {:?}", detail, news);
 
         let revision = told[which.index(told.len())];
-        // A last one that is missing cannot be told from one that is late, nor one that a list then brings.
+        // A dropped revision is undetectable if it is the last (it may be late) or a later list returns it.
         if dropped && revision != last && !covered.contains(&revision) {
             change(&mut news, revision, |revisions, n| {
                 revisions.remove(n);
             });
-            // Where nothing else came between it and a re-opening, the watcher goes on before it.
+            // If the watch reopens right after the dropped revision, it resumes from before it.
             let (verdict, detail) = judged(news.clone());
             prop_assert!(matches!(verdict, Verdict::Fail | Verdict::Inconclusive), "{}: {:?}", detail, news);
             prop_assert!(detail.contains(&revision.to_string()), "{}", detail);

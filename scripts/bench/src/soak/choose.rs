@@ -1,4 +1,4 @@
-//! What is killed next, and when: all of it from the seed.
+//! Chooses from the seed which experiment to kill, and when.
 
 use std::time::Duration;
 
@@ -17,8 +17,8 @@ const OWN: [(&str, &str); 1] = [("soak/short", include_str!("short.yaml"))];
 const LONGEST_HOLD_S: f64 = 60.0;
 /// From the steps' end on: the undo itself and a little of what comes after it.
 const AFTER_S: f64 = 7.0;
-/// Baselines to try: the shortest that the fastest probe's rate allows is taken. Nothing is judged, but a baseline in
-/// which no change of the cluster comes to its end would begin again.
+/// Candidate baseline lengths; the shortest that the fastest probe's rate allows is used. No verdict is needed, but a
+/// baseline restarts if no cluster change completes during it.
 const BASELINES: [&str; 2] = ["5s", "10s"];
 /// A node that removes what a load made waits for the namespace's end: 4 s, or 90 s if there are Services in it, and as much
 /// again for requests on a busy machine.
@@ -33,7 +33,7 @@ pub struct Candidate {
 }
 
 impl Candidate {
-    /// For how long nodes may keep what is armed, but for their deadlines' grace.
+    /// How long faults may remain on nodes, excluding the grace period of their deadlines.
     pub fn armed_for(&self) -> Duration {
         let hold = self.plan.steps.iter().map(armed_for).max().unwrap_or_default();
         // Flags may be armed beside the faults, and are kept for longer.
@@ -59,7 +59,7 @@ pub struct Choice {
 /// The built-in experiments of a profile that are short enough and the soak's own, each in a suite file of its own.
 ///
 /// # Errors
-/// Where a suite cannot be shortened.
+/// If a suite cannot be shortened.
 pub fn candidates(profile: &str, only: &str) -> Result<Vec<Candidate>> {
     let mut found = Vec::new();
     for (name, text) in SUITES.iter().chain(&OWN) {
@@ -84,7 +84,7 @@ pub fn candidates(profile: &str, only: &str) -> Result<Vec<Candidate>> {
     Ok(found)
 }
 
-/// Those that a cluster can carry; the others are told.
+/// Keeps the candidates that the cluster supports, and reports the others.
 pub fn carried(mut candidates: Vec<Candidate>, cluster: &dyn Cluster) -> Vec<Candidate> {
     candidates.retain(|one| {
         let lacks = cluster_lacks(&one.plan, cluster);
@@ -96,8 +96,7 @@ pub fn carried(mut candidates: Vec<Candidate>, cluster: &dyn Cluster) -> Vec<Can
     candidates
 }
 
-/// The suite with that variant alone. By its text: read without its types, YAML takes a key such as `on` for a
-/// boolean.
+/// Reduces the suite to one variant. Edits the text, because untyped YAML parses a key such as `on` as a boolean.
 fn alone(whole: &str, id: &str, baseline: &str) -> String {
     // A single variant called `default` adds nothing to the id.
     let variant = id.split('/').nth(2).unwrap_or("default");
@@ -148,7 +147,7 @@ mod tests {
 
     /// A new kind of step needs a candidate: one here, where no suite is short enough.
     #[test]
-    fn every_kind_of_fault_is_met() {
+    fn every_kind_of_fault_is_covered() {
         let schema = schemars::schema_for!(Step).to_value();
         let kinds = schema["oneOf"].as_array().expect("a kind each");
         let mut kinds: BTreeSet<&str> =
@@ -161,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn the_soaks_own_are_picked_by_their_name_and_short() {
+    fn soak_experiments_are_selected_by_name_and_short() {
         let found = candidates("ha", "soak/").expect("some");
         let ids: Vec<&str> = found.iter().map(|one| one.plan.id.as_str()).collect();
         assert_eq!(

@@ -14,36 +14,35 @@ use super::{kill::Kill, kind, sim, table};
 /// The arguments.
 #[derive(Args)]
 pub struct Soak {
-    /// How often to kill.
+    /// Number of runs to kill.
     #[arg(long, default_value_t = 100)]
     pub kills: u64,
-    /// On which clusters.
+    /// Type of cluster to run on.
     #[arg(long, value_enum, default_value_t = On::Kind)]
     pub cluster: On,
-    /// Experiments, moments and targets come from it.
+    /// Random seed for experiments, kill times and targets.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
-    /// The kind cluster: one that recoup made, healthy, and used by nobody else meanwhile.
+    /// Name of the kind cluster. It must have been created by recoup, and be healthy and otherwise unused.
     #[arg(long, default_value = "recoup-ha")]
     pub name: String,
     /// The program that is killed [default: target/debug/recoup].
     #[arg(long)]
     pub recoup: Option<PathBuf>,
-    /// Every so-many-th kill ends the reaper at the same moment, so that only the nodes' own deadlines are left;
-    /// 0 for never.
+    /// On every Nth kill, also kill the reaper, so that cleanup depends on the nodes' own deadlines. 0 disables this.
     #[arg(long, default_value_t = 5)]
     pub alone: u64,
-    /// Every so-many-th kill ends everything of the run at once, harness, reaper and timers on this machine, and removes
-    /// its directory: only what the cluster itself says is left for `recoup heal`. 0 for never.
+    /// On every Nth kill, kill the harness, the reaper and local timers, and delete the run directory, so that `recoup
+    /// heal` has only the cluster's state to work from. 0 disables this.
     #[arg(long, default_value_t = 3)]
     pub whole_tree: u64,
     /// A line of JSON per kill goes here [default: target/soak-CLUSTER-SEED.jsonl].
     #[arg(long)]
     pub out: Option<PathBuf>,
-    /// Go on with the kills that this file does not hold yet, by the same seed, and add to it.
+    /// Resume with the same seed, and append the remaining kills to the output file.
     #[arg(long, conflicts_with = "out")]
     pub resume: Option<PathBuf>,
-    /// Only experiments whose id begins so.
+    /// Run only experiments whose ID starts with this prefix.
     #[arg(long, default_value = "")]
     pub only: String,
 }
@@ -60,7 +59,7 @@ pub enum On {
 /// Kills, and prints the table.
 ///
 /// # Errors
-/// Where there is no cluster to do it on, or something was left behind.
+/// If there is no cluster to do it on, or something was left behind.
 pub fn run(soak: &Soak) -> Result<()> {
     let name = match soak.cluster {
         On::Kind => "kind",
@@ -79,15 +78,15 @@ pub fn run(soak: &Soak) -> Result<()> {
         .with_context(|| path.display().to_string())?;
     let first = kills.len() as u64;
     let done = kills.iter().filter(|kill| kill.happened()).count() as u64;
-    let mut told = |kill: Kill| -> Result<()> {
+    let mut on_kill = |kill: Kill| -> Result<()> {
         let line = serde_json::to_string(&kill)?;
         writeln!(file, "{line}")?;
         kills.push(kill);
         Ok(())
     };
     match soak.cluster {
-        On::Kind => kind::soak(soak, first..first + soak.kills.saturating_sub(done), &mut told)?,
-        On::Sim => sim::soak(soak, first..first + soak.kills.saturating_sub(done), &mut told)?,
+        On::Kind => kind::soak(soak, first..first + soak.kills.saturating_sub(done), &mut on_kill)?,
+        On::Sim => sim::soak(soak, first..first + soak.kills.saturating_sub(done), &mut on_kill)?,
     }
     print!("{}", table::table(name, &kills));
     eprintln!("kills: {}", path.display());

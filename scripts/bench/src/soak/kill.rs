@@ -1,4 +1,4 @@
-//! One kill and what came of it.
+//! The result of one kill.
 
 use recoup_model::time::Span;
 use serde::{Deserialize, Serialize};
@@ -22,7 +22,7 @@ pub struct Kill {
     pub phase: String,
     /// Undos that were pending then: armed faults.
     pub armed: usize,
-    /// What they were, in words.
+    /// Descriptions of the pending rollbacks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<String>,
     /// The reaper was killed as well.
@@ -34,7 +34,7 @@ pub struct Kill {
     pub reaper_ms: Option<u64>,
     /// When every node was as before the first kill.
     pub clean_ms: Option<u64>,
-    /// What was left on nodes, or missing there, when the time for that was over.
+    /// Differences that remained on the nodes after the cleanup deadline.
     pub residue: Vec<String>,
     /// Undos that the reaper left in the ledger.
     pub left: usize,
@@ -60,7 +60,7 @@ pub struct Heal {
     pub failed: usize,
 }
 
-/// The phase of a run that had ended by itself before its moment came: no kill.
+/// The phase recorded for a run that finished before it could be killed.
 pub const OVER: &str = "over";
 
 impl Kill {
@@ -70,7 +70,7 @@ impl Kill {
         self.phase != OVER
     }
 
-    /// What a later look found that had not been told before.
+    /// Adds new leftovers found by a later check.
     pub fn found_later(&mut self, left: Vec<String>) {
         self.residue.extend(left);
         self.residue.sort();
@@ -80,7 +80,7 @@ impl Kill {
         }
     }
 
-    /// Everything that is not as it must be, in words.
+    /// Describes each cleanup failure.
     #[must_use]
     pub fn failures(&self) -> Vec<String> {
         let mut found: Vec<String> = self.residue.clone();
@@ -93,11 +93,11 @@ impl Kill {
             match &self.heal {
                 Some(heal) if heal.undone + heal.failed > 0 => {
                     found.push(format!(
-                        "the nodes' deadlines left {} undos to healing",
+                        "the nodes' deadlines left {} rollbacks to `recoup heal`",
                         heal.undone + heal.failed
                     ));
                 }
-                None if self.armed > 0 => found.push("healing found no undo in the ledger".into()),
+                None if self.armed > 0 => found.push("`recoup heal` found no rollback in the ledger".into()),
                 _ => {}
             }
         } else {
@@ -108,7 +108,7 @@ impl Kill {
                 found.push("there was no reaper".into());
             }
             if self.left > 0 {
-                found.push(format!("the reaper left {} undos", self.left));
+                found.push(format!("the reaper left {} rollbacks", self.left));
             }
         }
         if self.incomplete == Some(false) {

@@ -27,16 +27,15 @@ use super::{
     survey::{Survey, differences, survey},
 };
 
-/// From the process' start to the baseline, until a run has shown how long it takes: looking at the cluster, the
-/// workload, the health check.
+/// Initial estimate of the time from process start to baseline: cluster inspection, workload setup and health check.
 const SETUP_S: f64 = 15.0;
 /// A node's own deadline is this long after the end of the hold; and a machine may be busy.
 const DEADLINE_GRACE: Duration = Duration::from_secs(15 + 15);
 /// A killed static pod's restart may be delayed by up to five minutes.
 const HEALTHY_LIMIT: Duration = Duration::from_secs(600);
-/// Unhealthy for so long, the cluster is helped by forgetting the restart delays.
+/// Restart back-offs are reset if the cluster stays unhealthy for this long.
 const PATIENCE: Duration = Duration::from_secs(20);
-/// Between two looks at the nodes.
+/// Time between node snapshots.
 const LOOK: Duration = Duration::from_millis(500);
 
 struct Place<'a> {
@@ -53,8 +52,8 @@ struct Place<'a> {
 /// Kills until there are as many as were asked for.
 ///
 /// # Errors
-/// Where there is no healthy cluster of that name, or it does not get healthy again.
-pub fn soak(soak: &Soak, mut numbers: Range<u64>, told: &mut dyn FnMut(Kill) -> Result<()>) -> Result<()> {
+/// If there is no healthy cluster of that name, or it does not get healthy again.
+pub fn soak(soak: &Soak, mut numbers: Range<u64>, on_kill: &mut dyn FnMut(Kill) -> Result<()>) -> Result<()> {
     let recoup = soak.recoup.clone().unwrap_or_else(|| PathBuf::from("target/debug/recoup"));
     let recoup = recoup.canonicalize().with_context(|| format!("{}: build it first", recoup.display()))?;
     let runs = tempfile::Builder::new().prefix("recoup-soak-").tempdir()?.keep().canonicalize()?;
@@ -71,8 +70,8 @@ pub fn soak(soak: &Soak, mut numbers: Range<u64>, told: &mut dyn FnMut(Kill) -> 
     ensure!(!candidates.is_empty(), "no experiment on profile {profile} begins with {:?}", soak.only);
     let mut setup = SETUP_S;
     while let Some(number) = numbers.next() {
-        let mut kill = place.one(number, &candidates, &mut setup)?;
-        // One more in place of one that was none.
+        let mut kill = place.kill_run(number, &candidates, &mut setup)?;
+        // The run finished before the kill, so add another.
         numbers.end += u64::from(!kill.happened());
         let failures = kill.failures();
         eprintln!(
@@ -82,28 +81,28 @@ pub fn soak(soak: &Soak, mut numbers: Range<u64>, told: &mut dyn FnMut(Kill) -> 
             kill.phase,
             kill.armed,
             match (kill.alone, kill.whole_tree) {
-                (_, true) => ", everything of it killed and its directory removed",
+                (_, true) => ", all its processes killed and its directory removed",
                 (true, _) => ", reaper killed too",
                 _ => "",
             },
             ms(kill.reaper_ms),
             ms(kill.clean_ms),
-            some_of(&failures)
+            summarize_failures(&failures)
         );
         if !kill.residue.is_empty() {
-            place.put_right(&mut kill);
+            place.clean_up(&mut kill);
         }
-        told(kill)?;
+        on_kill(kill)?;
     }
-    // What is worth a look stays.
+    // Keep files that are needed for debugging.
     if fs::read_dir(place.runs.join("runs")).is_ok_and(|mut left| left.next().is_none()) {
         fs::remove_dir_all(&place.runs).ok();
     }
     Ok(())
 }
 
-/// The first few in words: all of them stand in the file.
-fn some_of(failures: &[String]) -> String {
+/// Summarizes the first few failures; the output file has all of them.
+fn summarize_failures(failures: &[String]) -> String {
     match failures {
         [] => "all right".to_owned(),
         [first] => first.clone(),
@@ -143,7 +142,7 @@ impl Place<'_> {
         })
     }
 
-    fn one(&self, number: u64, candidates: &[Candidate], setup: &mut f64) -> Result<Kill> {
+    fn kill_run(&self, number: u64, candidates: &[Candidate], setup: &mut f64) -> Result<Kill> {
         let choice = choose(self.soak.seed, number, candidates.len());
         let candidate = &candidates[choice.index];
         let at = Duration::from_secs_f64(choice.share * (*setup + length(&candidate.plan)));
@@ -179,7 +178,7 @@ impl Place<'_> {
             let read = read(run, killed_at);
             (kill.phase, kill.lost_ms) = (read.phase, read.lost_ms);
             if let Some(baseline) = read.baseline {
-                // Half of the old, so that one slow start does not rule.
+                // Average with the previous estimate to dampen one slow start.
                 *setup = f64::midpoint(*setup, baseline);
             }
         } else {
@@ -205,7 +204,7 @@ impl Place<'_> {
         }
         self.healthy(killed)?;
         kill.healthy_ms = Some(millis(killed.elapsed()));
-        // An etcd that does not answer does not tell of what a load made.
+        // Objects created by a request load cannot be listed while etcd is unavailable.
         kill.found_later(differences(&self.before, &self.survey()));
         if kill.failures().is_empty() {
             fs::remove_dir_all(self.place_of(number)).ok();
@@ -238,7 +237,7 @@ impl Place<'_> {
         entries.flatten().map(|entry| entry.path()).find(|path| path.is_dir())?.canonicalize().ok()
     }
 
-    /// Waits for whoever is to put it right, and says when that was.
+    /// Waits for the cleanup and records how long it took.
     fn watch(
         &self,
         kill: &mut Kill,
@@ -248,7 +247,7 @@ impl Place<'_> {
         killed: Instant,
     ) {
         if let (false, Some(run), Some(pid)) = (kill.alone || kill.whole_tree, run, reaper) {
-            // Four times what it may take: how long it did take is to be known.
+            // Wait four times the limit, so that an overrun is still measured.
             let gone = reaper_gone(pid, run, Duration::from_millis(4 * REAPER_LIMIT_MS));
             kill.reaper_ms = Some(if gone { millis(killed.elapsed()) } else { 4 * REAPER_LIMIT_MS });
         }
@@ -308,7 +307,7 @@ impl Place<'_> {
                 }
                 if since.elapsed() > PATIENCE && !helped {
                     helped = true;
-                    // Where nobody answers there is nobody to help yet.
+                    // This may fail while the cluster is unreachable.
                     for (node, _) in self.cluster.in_backoff().await.unwrap_or_default() {
                         self.cluster.act(&node, &NodeAction::UnitRestart { unit: Unit::Kubelet }).await.ok();
                     }
@@ -318,8 +317,8 @@ impl Place<'_> {
         })
     }
 
-    /// What is left behind must not be taken for the next kill's.
-    fn put_right(&self, kill: &mut Kill) {
+    /// Removes leftovers, so that they are not attributed to the next kill.
+    fn clean_up(&self, kill: &mut Kill) {
         match self.heal(kill.kill) {
             Ok(healed) if kill.heal.is_none() => kill.heal = healed,
             Ok(_) => {}
@@ -327,7 +326,7 @@ impl Place<'_> {
         }
         let left = differences(&self.before, &self.survey());
         if !left.is_empty() {
-            eprintln!("NOT CLEANED UP by healing either: {}", some_of(&left));
+            eprintln!("NOT CLEANED UP by healing either: {}", summarize_failures(&left));
         }
     }
 }
@@ -347,16 +346,16 @@ fn wait(child: &mut Child, until: Instant) -> Result<bool> {
     }
 }
 
-struct Read {
+struct RunProgress {
     phase: String,
     /// Seconds from the run's start to its first baseline.
     baseline: Option<f64>,
     lost_ms: Option<u64>,
 }
 
-/// How far a killed run came by its record.
-fn read(run: &Path, killed: SystemTime) -> Read {
-    let mut read = Read { phase: "cluster".into(), baseline: None, lost_ms: None };
+/// Reads a killed run's progress from its record.
+fn read(run: &Path, killed: SystemTime) -> RunProgress {
+    let mut read = RunProgress { phase: "cluster".into(), baseline: None, lost_ms: None };
     let Ok(records) = Records::open(run) else { return read };
     let mut last = None;
     for record in records.map_while(Result::ok) {

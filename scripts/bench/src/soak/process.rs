@@ -1,4 +1,4 @@
-//! Processes other than this one's children: seen, waited for, and ended by number and only where they are who is meant.
+//! Finds, waits for and kills processes that are not our children. Their identity is checked before they are killed.
 
 use std::{
     fs,
@@ -9,13 +9,13 @@ use std::{
 
 use anyhow::{Result, ensure};
 
-/// The reaper's number, from the first line of its log.
+/// The reaper's PID, from the first line of its log.
 pub fn reaper_of(run: &Path) -> Option<u32> {
     let log = fs::read_to_string(run.join(recoup_engine::reaper::LOG)).ok()?;
     log.lines().next()?.split_once("watching (process ")?.1.strip_suffix(')')?.parse().ok()
 }
 
-/// True while the process lives and its arguments name the run: numbers are given anew.
+/// True if the process is alive and its arguments name the run (PIDs can be reused).
 pub fn is_reaper(pid: u32, run: &Path) -> bool {
     // A dead process that nobody has waited for has no arguments any more.
     let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
@@ -26,7 +26,7 @@ pub fn is_reaper(pid: u32, run: &Path) -> bool {
 /// Ends the reaper of a run at once.
 ///
 /// # Errors
-/// Where it is gone already.
+/// If it is gone already.
 pub fn end_reaper(pid: u32, run: &Path) -> Result<()> {
     ensure!(is_reaper(pid, run), "process {pid} is not the reaper of {}", run.display());
     let killed = Command::new("kill").args(["-s", "KILL", &pid.to_string()]).status()?;
@@ -34,10 +34,10 @@ pub fn end_reaper(pid: u32, run: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Ends what would unpause a node for a run when its deadline has come, on this machine.
+/// Kills the run's local timers, which would unpause nodes at their deadlines.
 ///
 /// # Errors
-/// Where one of them cannot be ended.
+/// If one of them cannot be ended.
 pub fn end_host_deadlines(run: &Path) -> Result<()> {
     let run = run.file_name().unwrap_or_default().to_string_lossy().into_owned();
     for entry in fs::read_dir("/proc")?.flatten() {

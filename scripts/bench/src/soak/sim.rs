@@ -27,21 +27,21 @@ const HEALTHY_LIMIT: Duration = Duration::from_secs(900);
 /// Kills until there are as many as were asked for.
 ///
 /// # Errors
-/// Where a session cannot be started.
-pub fn soak(soak: &Soak, mut numbers: Range<u64>, told: &mut dyn FnMut(Kill) -> Result<()>) -> Result<()> {
+/// If a session cannot be started.
+pub fn soak(soak: &Soak, mut numbers: Range<u64>, on_kill: &mut dyn FnMut(Kill) -> Result<()>) -> Result<()> {
     let mut all = Vec::new();
     let runtime = Builder::new_current_thread().enable_all().start_paused(true).build()?;
     for profile in PROFILES {
-        let cluster = runtime.block_on(made(&SimProvider::default(), profile, soak.seed))?;
+        let cluster = runtime.block_on(create_cluster(&SimProvider::default(), profile, soak.seed))?;
         all.extend(carried(candidates(profile, &soak.only)?, &*cluster));
     }
     anyhow::ensure!(!all.is_empty(), "no experiment begins with {:?}", soak.only);
     while let Some(number) = numbers.next() {
         let runtime = Builder::new_current_thread().enable_all().start_paused(true).build()?;
-        let kill = runtime.block_on(one(soak, number, &all))?;
-        // One more in place of one that was none.
+        let kill = runtime.block_on(kill_run(soak, number, &all))?;
+        // The run finished before the kill, so add another.
         numbers.end += u64::from(!kill.happened());
-        told(kill)?;
+        on_kill(kill)?;
         if (number + 1).is_multiple_of(100) {
             eprintln!("{} kills", number + 1);
         }
@@ -49,12 +49,12 @@ pub fn soak(soak: &Soak, mut numbers: Range<u64>, told: &mut dyn FnMut(Kill) -> 
     Ok(())
 }
 
-async fn made(provider: &SimProvider, profile: &str, seed: u64) -> Result<Arc<dyn Cluster>> {
+async fn create_cluster(provider: &SimProvider, profile: &str, seed: u64) -> Result<Arc<dyn Cluster>> {
     let wanted = ClusterRequest { seed, ..ClusterRequest::new(profile, None)? };
     Ok(provider.obtain(&wanted, &|_| ()).await?.0)
 }
 
-async fn one(soak: &Soak, number: u64, candidates: &[Candidate]) -> Result<Kill> {
+async fn kill_run(soak: &Soak, number: u64, candidates: &[Candidate]) -> Result<Kill> {
     let choice = choose(soak.seed, number, candidates.len());
     let candidate = &candidates[choice.index];
     let plan = candidate.plan.clone();
@@ -62,7 +62,7 @@ async fn one(soak: &Soak, number: u64, candidates: &[Candidate]) -> Result<Kill>
     let alone = !whole_tree && soak.alone > 0 && (number + 1).is_multiple_of(soak.alone);
     let runs = tempfile::tempdir()?;
     let provider = Arc::new(SimProvider::default());
-    let cluster = made(&provider, &plan.profile, choice.seed).await?;
+    let cluster = create_cluster(&provider, &plan.profile, choice.seed).await?;
     let nodes: Vec<String> = cluster.fingerprint().nodes.iter().map(|node| node.name.clone()).collect();
     let before = survey(&*cluster, &nodes).await;
 
@@ -77,10 +77,10 @@ async fn one(soak: &Soak, number: u64, candidates: &[Candidate]) -> Result<Kill>
     let over = tokio::time::timeout(at, &mut run).await.is_ok();
     run.abort();
     if !over {
-        // Cancelled: that it is gone is all there is to know.
+        // The task was cancelled, so its result is irrelevant.
         let _ = run.await;
     }
-    // What it had spawned is dropped with it, each at its next turn: time stands still until all of them had theirs.
+    // Child tasks are dropped when next scheduled. Virtual time advances only after that.
     tokio::time::sleep(Duration::from_millis(1)).await;
     let killed = Instant::now();
     let armed = ledger::peek(&dir)?;
@@ -198,18 +198,19 @@ mod tests {
             only: "soak/".into(),
         };
         let mut kills = Vec::new();
-        let mut told = |kill: Kill| {
+        let mut on_kill = |kill: Kill| {
             kills.push(kill);
             Ok(())
         };
-        super::soak(&soak, 0..soak.kills, &mut told).expect("it is simulated");
+        super::soak(&soak, 0..soak.kills, &mut on_kill).expect("it is simulated");
         for kill in &kills {
             assert_eq!(kill.failures(), [""; 0], "{kill:?}");
         }
         let runtime =
             Builder::new_current_thread().enable_all().start_paused(true).build().expect("a runtime");
-        let cluster =
-            runtime.block_on(made(&SimProvider::default(), "ha", soak.seed)).expect("it is simulated");
+        let cluster = runtime
+            .block_on(create_cluster(&SimProvider::default(), "ha", soak.seed))
+            .expect("it is simulated");
         for one in carried(candidates("ha", "soak/").expect("some"), &*cluster) {
             for how in [(false, false), (true, false), (false, true)] {
                 let met = |kill: &&Kill| {

@@ -1,4 +1,4 @@
-//! What every node looks like, and how that differs from before.
+//! Takes and compares node snapshots.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use recoup_model::{action::NodeAction, survey::NAMESPACE};
 /// The lines of each node's survey.
 pub type Survey = BTreeMap<String, Vec<String>>;
 
-/// Looks at all nodes. A node that cannot be looked at shows as a line that says so.
+/// Takes a snapshot of each node. A failure is recorded as a line of the snapshot.
 pub async fn survey(nodes: &dyn Nodes, names: &[String]) -> Survey {
     let looks = names.iter().map(|name| async move {
         let lines = match nodes.act(name, &NodeAction::Survey).await {
@@ -21,7 +21,7 @@ pub async fn survey(nodes: &dyn Nodes, names: &[String]) -> Survey {
     join_all(looks).await.into_iter().collect()
 }
 
-/// Lines that came and lines that went, with their node. That a namespace is not told says nothing.
+/// Added and removed lines, with their node. Missing namespace lines are ignored.
 #[must_use]
 pub fn differences(before: &Survey, after: &Survey) -> Vec<String> {
     let mut found = Vec::new();
@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_that_came_and_one_that_went_are_both_told() {
+    fn added_and_removed_lines_are_both_reported() {
         let survey = |lines: &[&str]| {
             Survey::from([("n".to_owned(), lines.iter().map(|line| (*line).to_owned()).collect::<Vec<_>>())])
         };

@@ -39,14 +39,14 @@ pub fn table(cluster: &str, kills: &[Kill]) -> String {
     row("active faults at the kill", &|of| of.iter().map(|kill| kill.armed).sum::<usize>().to_string());
     row("kills with leftovers", &|of| count(of, &|kill| !kill.residue.is_empty()));
     row("leftovers, lines", &|of| of.iter().map(|kill| kill.residue.len()).sum::<usize>().to_string());
-    row("undos left in the ledger by the reaper", &|of| {
+    row("rollbacks left in the ledger by the reaper", &|of| {
         if of.first().is_none_or(|kill| kill.alone || kill.whole_tree) {
             "–".into()
         } else {
             of.iter().map(|kill| kill.left).sum::<usize>().to_string()
         }
     });
-    row("undos that healing carried out or could not", &|of| {
+    row("rollbacks attempted by `recoup heal`", &|of| {
         let heals = of.iter().filter_map(|kill| kill.heal.as_ref());
         if of.first().is_none_or(|kill| !kill.alone && !kill.whole_tree) {
             "–".into()
@@ -58,7 +58,7 @@ pub fn table(cluster: &str, kills: &[Kill]) -> String {
     row("… with an active fault", &|of| {
         spread(of.iter().filter(|kill| kill.armed > 0).filter_map(|kill| kill.reaper_ms))
     });
-    row("nodes as before after the kill, fault armed, p50 / max", &|of| {
+    row("nodes restored after the kill, fault active, p50 / max", &|of| {
         spread(of.iter().filter(|kill| kill.armed > 0).filter_map(|kill| kill.clean_ms))
     });
     row("record's last event before the kill, p50 / max", &|of| {

@@ -1,4 +1,4 @@
-//! What the oracles look with: watchers, kubelets' renewals, the log of what components wrote.
+//! The data sources of the invariants: watches, node lease renewals and the audit log.
 
 use std::{
     collections::BTreeSet,
@@ -19,19 +19,19 @@ use tokio::time::{sleep, timeout};
 
 use crate::until;
 
-/// The simulation tells at once, a real watch within a second; a busy machine is given its time.
-const NEWS_LIMIT: Duration = Duration::from_secs(20);
+/// Events arrive immediately in the simulation and within a second on a real cluster. The rest allows for contention.
+const EVENT_TIMEOUT: Duration = Duration::from_secs(20);
 
 fn attempt(number: u64) -> Attempt {
     Attempt { number, timeout: Duration::from_secs(5) }
 }
 
-/// What a watcher was told.
+/// The events that a watcher received.
 #[derive(Default)]
-struct Told(Mutex<Vec<WatchNews>>);
+struct WatchLog(Mutex<Vec<WatchNews>>);
 
-impl Told {
-    fn tell(&self, news: WatchNews) {
+impl WatchLog {
+    fn record(&self, news: WatchNews) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).push(news);
     }
 
@@ -47,10 +47,10 @@ impl Told {
         self.news().iter().flat_map(of).collect()
     }
 
-    /// Waits until some news are so.
-    async fn has(&self, what: &str, wanted: impl Fn(&WatchNews) -> bool) {
-        let look = || async { self.news() };
-        until(what, look, |news: &Vec<WatchNews>| news.iter().any(&wanted)).await;
+    /// Waits for an event that matches `wanted`.
+    async fn wait_for(&self, what: &str, wanted: impl Fn(&WatchNews) -> bool) {
+        let poll = || async { self.news() };
+        until(what, poll, |news: &Vec<WatchNews>| news.iter().any(&wanted)).await;
     }
 }
 
@@ -59,15 +59,15 @@ fn endpoints(cluster: &dyn Cluster) -> Vec<Endpoint> {
     std::iter::once(Endpoint::Lb).chain(planes.map(|node| Endpoint::Node(node.name.clone()))).collect()
 }
 
-/// Writes through every endpoint; the revisions that this made, in their order.
-async fn written(cluster: &dyn Cluster, numbers: std::ops::Range<u64>) -> Vec<u64> {
+/// Writes through every endpoint and returns the resulting revisions in order.
+async fn write_through_endpoints(cluster: &dyn Cluster, numbers: std::ops::Range<u64>) -> Vec<u64> {
     let mut revisions = Vec::new();
     for number in numbers {
         for via in endpoints(cluster) {
             let write = Observation::ApiWrite { via, conn: Conn::Reused };
-            let told = cluster.observe(&write, attempt(number)).await;
-            let Ok(Observed::Acknowledged { revision: Some(revision), .. }) = told else {
-                panic!("{}: {told:?}", write.stream())
+            let response = cluster.observe(&write, attempt(number)).await;
+            let Ok(Observed::Acknowledged { revision: Some(revision), .. }) = response else {
+                panic!("{}: {response:?}", write.stream())
             };
             assert!(revisions.last().is_none_or(|last| *last < revision), "{revision} after {revisions:?}");
             revisions.push(revision);
@@ -76,27 +76,27 @@ async fn written(cluster: &dyn Cluster, numbers: std::ops::Range<u64>) -> Vec<u6
     revisions
 }
 
-/// A watcher through each endpoint is told each write once and in order.
-pub async fn watchers_tell_every_write(cluster: &dyn Cluster) {
+/// A watcher through each endpoint receives each write once and in order.
+pub async fn watchers_report_every_write(cluster: &dyn Cluster) {
     for (turn, through) in (0..).zip(endpoints(cluster)) {
-        let told = Told::default();
-        let tell = |news| told.tell(news);
+        let log = WatchLog::default();
+        let notify = |news| log.record(news);
         let writing = async {
-            told.has("an open watch", |news| matches!(news, WatchNews::Opened { .. })).await;
-            // Numbers of their own for each endpoint: the same value in a slot would be no change.
+            log.wait_for("an open watch", |news| matches!(news, WatchNews::Opened { .. })).await;
+            // Use different numbers for each endpoint: rewriting the same value would produce no event.
             let numbers = 100 + 20 * turn;
-            let wanted = written(cluster, numbers..numbers + 10).await;
+            let wanted = write_through_endpoints(cluster, numbers..numbers + 10).await;
             let last = *wanted.last().unwrap();
             let caught_up = |news: &WatchNews| matches!(news, WatchNews::Changed { revisions } if revisions.contains(&last));
-            timeout(NEWS_LIMIT, told.has("the last write", caught_up)).await.unwrap();
+            timeout(EVENT_TIMEOUT, log.wait_for("the last write", caught_up)).await.unwrap();
             wanted
         };
         let wanted = tokio::select! {
-            ended = cluster.watch(&through, None, &tell) => panic!("the watch through {through} ended: {ended:?}"),
+            ended = cluster.watch(&through, None, &notify) => panic!("the watch through {through} ended: {ended:?}"),
             wanted = writing => wanted,
         };
-        assert_eq!(told.revisions(), wanted, "through {through}");
-        let news = told.news();
+        assert_eq!(log.revisions(), wanted, "through {through}");
+        let news = log.news();
         let WatchNews::Listed { revision } = news[0] else { panic!("a list first: {news:?}") };
         assert_eq!(news[1], WatchNews::Opened { after: revision }, "through {through}");
         assert!(revision < wanted[0], "through {through}");
@@ -107,14 +107,14 @@ pub async fn watchers_tell_every_write(cluster: &dyn Cluster) {
 pub async fn a_watcher_survives_its_server(cluster: &dyn Cluster, nodes: &dyn Nodes) {
     let node = cluster.fingerprint().with_role(NodeRole::ControlPlane).last().unwrap().name.clone();
     let through = Endpoint::Node(node.clone());
-    let told = Told::default();
-    let tell = |news| told.tell(news);
+    let log = WatchLog::default();
+    let notify = |news| log.record(news);
     let before = Mutex::new(Vec::new());
     let killing = async {
-        told.has("an open watch", |news| matches!(news, WatchNews::Opened { .. })).await;
-        let wanted = written(cluster, 300..303).await;
+        log.wait_for("an open watch", |news| matches!(news, WatchNews::Opened { .. })).await;
+        let wanted = write_through_endpoints(cluster, 300..303).await;
         let last = *wanted.last().unwrap();
-        told.has(
+        log.wait_for(
             "the last write",
             |news| matches!(news, WatchNews::Changed { revisions } if revisions.contains(&last)),
         )
@@ -124,30 +124,30 @@ pub async fn a_watcher_survives_its_server(cluster: &dyn Cluster, nodes: &dyn No
         assert!(nodes.act(&node, &kill).await.unwrap().changed);
     };
     let (ended, ()) = timeout(Duration::from_secs(60), async {
-        tokio::join!(cluster.watch(&through, None, &tell), killing)
+        tokio::join!(cluster.watch(&through, None, &notify), killing)
     })
     .await
     .expect("a watch through a killed API server ends");
     assert!(ended.is_err_and(|failure| failure.class != FailureClass::Observer), "nothing ended it in order");
-    assert_eq!(told.revisions(), *before.lock().unwrap());
+    assert_eq!(log.revisions(), *before.lock().unwrap());
 
     crate::healthy(cluster).await;
-    let after = written(cluster, 310..313).await;
+    let after = write_through_endpoints(cluster, 310..313).await;
     let last = *after.last().unwrap();
-    let (mut known, mut lists) = (told.revisions(), Vec::new());
+    let (mut known, mut lists) = (log.revisions(), Vec::new());
     let mut from = known.last().copied();
-    // Two rounds at most are in order: one that is expired, and the one that lists.
+    // Normally this takes at most two rounds: an expired watch, then a relist.
     for _ in 0..20 {
-        let again = Told::default();
-        let tell = |news| again.tell(news);
+        let again = WatchLog::default();
+        let notify = |news| again.record(news);
         let caught_up = |news: &WatchNews| match news {
             WatchNews::Changed { revisions } => revisions.contains(&last),
             WatchNews::Listed { revision } => *revision >= last,
             _ => false,
         };
         let ended = tokio::select! {
-            ended = cluster.watch(&through, from, &tell) => Some(ended),
-            () = again.has("all writes", caught_up) => None,
+            ended = cluster.watch(&through, from, &notify) => Some(ended),
+            () = again.wait_for("all writes", caught_up) => None,
         };
         known.extend(again.revisions());
         let listed = |news: &WatchNews| match news {
@@ -170,8 +170,9 @@ pub async fn a_watcher_survives_its_server(cluster: &dyn Cluster, nodes: &dyn No
 /// Every kubelet's renewals are seen, whichever member is asked.
 pub async fn node_leases_are_renewed(cluster: &dyn Cluster) {
     let renewed = async |node: &str, number| {
-        let told = cluster.observe(&Observation::NodeLease { node: node.to_owned() }, attempt(number)).await;
-        match told {
+        let response =
+            cluster.observe(&Observation::NodeLease { node: node.to_owned() }, attempt(number)).await;
+        match response {
             Ok(Observed::Renewed { revision }) => revision,
             other => panic!("nodelease/{node}: {other:?}"),
         }
@@ -193,14 +194,14 @@ pub async fn node_leases_are_renewed(cluster: &dyn Cluster) {
         }
         assert!(seen.len() == 3, "{node} was renewed at {seen:?} within half a minute");
     }
-    let stranger = Observation::NodeLease { node: "nobody".into() };
-    assert_eq!(cluster.observe(&stranger, attempt(0)).await.unwrap_err().class, FailureClass::Observer);
+    let unknown_node = Observation::NodeLease { node: "nobody".into() };
+    assert_eq!(cluster.observe(&unknown_node, attempt(0)).await.unwrap_err().class, FailureClass::Observer);
 }
 
-/// What the holders of the two Leases wrote is found, and is theirs.
-pub async fn acts_name_the_holder(cluster: &dyn Cluster) {
+/// The audit log attributes the scheduler's and controller-manager's writes to their Lease holders.
+pub async fn audited_writes_name_the_lease_holder(cluster: &dyn Cluster) {
     if !cluster.capabilities().contains(&Capability::AuditLog) {
-        let Failure { class, message } = cluster.component_writes(NEWS_LIMIT).await.unwrap_err();
+        let Failure { class, message } = cluster.component_writes(EVENT_TIMEOUT).await.unwrap_err();
         assert_eq!(class, FailureClass::Observer, "{message}");
         eprintln!("not checked: {message}");
         return;
@@ -212,26 +213,26 @@ pub async fn acts_name_the_holder(cluster: &dyn Cluster) {
     }
     let began = tokio::time::Instant::now();
     cluster.observe(&Observation::Schedule, Attempt { number: 7, ..long }).await.unwrap();
-    let acts = cluster.component_writes(Duration::from_secs(60)).await.unwrap();
+    let writes = cluster.component_writes(Duration::from_secs(60)).await.unwrap();
     let within =
         |act: &&recoup_clusters::AuditedWrite| act.ago <= began.elapsed() + Duration::from_millis(500);
     for (lease, verb, object) in [
         ("kube-scheduler", "create", "pods/binding recoup/"),
         ("kube-controller-manager", "create", "pods recoup"),
     ] {
-        let told = cluster.observe(&Observation::Lease { name: lease.into() }, attempt(0)).await;
-        let Ok(Observed::Lease { holder, .. }) = told else { panic!("{told:?}") };
+        let response = cluster.observe(&Observation::Lease { name: lease.into() }, attempt(0)).await;
+        let Ok(Observed::Lease { holder, .. }) = response else { panic!("{response:?}") };
         let node = holder_node(&holder);
-        let by: Vec<_> = acts.iter().filter(|act| act.lease == lease).collect();
+        let by: Vec<_> = writes.iter().filter(|act| act.lease == lease).collect();
         assert!(
             by.iter().any(|act| act.verb == verb && act.object.starts_with(object)),
-            "{lease}: {acts:#?}"
+            "{lease}: {writes:#?}"
         );
         let latest = by.last().unwrap();
         assert_eq!(latest.node, node, "{latest:?}");
     }
-    let binding = acts.iter().filter(|act| act.object.starts_with("pods/binding")).find(within);
-    assert!(binding.is_some(), "the pod that was just scheduled is among the latest: {acts:#?}");
-    assert!(acts.is_sorted_by(|a, b| a.ago >= b.ago), "in the order in which they came");
+    let binding = writes.iter().filter(|act| act.object.starts_with("pods/binding")).find(within);
+    assert!(binding.is_some(), "the pod that was just scheduled is among the latest: {writes:#?}");
+    assert!(writes.is_sorted_by(|a, b| a.ago >= b.ago), "in the order in which they came");
     assert!(cluster.component_writes(Duration::ZERO).await.unwrap().is_empty(), "no older than asked for");
 }

@@ -21,7 +21,7 @@ fn story() -> Story {
     Story { undo: Some(THAWED), ..Story::new(STEP, QUIET, "cp1") }
 }
 
-fn oracle<'r>(result: &'r ExperimentResult, name: &str) -> &'r AssertionResult {
+fn invariant<'r>(result: &'r ExperimentResult, name: &str) -> &'r AssertionResult {
     result
         .invariants
         .iter()
@@ -30,9 +30,9 @@ fn oracle<'r>(result: &'r ExperimentResult, name: &str) -> &'r AssertionResult {
 }
 
 #[test]
-fn an_acknowledged_write_that_is_lost_fails_an_experiment_that_states_nothing_of_it() {
+fn a_lost_acknowledged_write_fails_even_without_an_assertion() {
     let whole = story().read_back(|_, _| false).judged();
-    let checked = oracle(&whole, "acknowledged writes");
+    let checked = invariant(&whole, "acknowledged writes");
     assert_eq!((whole.verdict, checked.verdict), (Verdict::Pass, Verdict::Pass), "{:?}", whole.reasons);
     // Four streams to API servers and three to members, 600 writes each, 300 of them while it was frozen.
     assert!(checked.detail.starts_with("4200 acknowledged writes, 21"), "{}", checked.detail);
@@ -41,7 +41,7 @@ fn an_acknowledged_write_that_is_lost_fails_an_experiment_that_states_nothing_of
     assert_eq!(lost.verdict, Verdict::Fail);
     assert!(lost.reasons[0].contains("number 150 first"), "{:?}", lost.reasons);
     let unread = story().judged();
-    assert_eq!(oracle(&unread, "acknowledged writes").verdict, Verdict::Skipped);
+    assert_eq!(invariant(&unread, "acknowledged writes").verdict, Verdict::Skipped);
     assert_eq!(unread.verdict, Verdict::Pass, "a record in which nobody looked says nothing");
     let mut refused = story().read_back(|_, _| false);
     for record in &mut refused.more {
@@ -93,14 +93,14 @@ fn wrapping(stride: u64) -> Story {
 }
 
 #[test]
-fn a_lost_write_whose_slot_was_overwritten_is_not_told_as_there() {
+fn a_lost_write_whose_slot_was_overwritten_is_not_reported_as_present() {
     // 256 writes fill the slots: of 600 the last 256 can be checked, which are 145 of the 301 while it was frozen.
     let lose_an_overwritten_one = |stream: &str, n| stream == "api/write/cp2/reused" && n == 150 * 16;
     for result in [
         wrapping(16).read_back(|_, _| false).judged(),
         wrapping(16).read_back(lose_an_overwritten_one).judged(),
     ] {
-        let checked = oracle(&result, "acknowledged writes");
+        let checked = invariant(&result, "acknowledged writes");
         assert_eq!((result.verdict, checked.verdict), (Verdict::Pass, Verdict::Pass), "{}", checked.detail);
         assert!(checked.detail.starts_with("2824 of 4200 acknowledged writes, "), "{}", checked.detail);
         let overwritten = "1376 were overwritten by later ones of their stream and cannot be checked";
@@ -113,7 +113,7 @@ fn a_lost_write_whose_slot_was_overwritten_is_not_told_as_there() {
 }
 
 #[test]
-fn where_every_write_under_the_fault_was_overwritten_nothing_is_said_of_them() {
+fn writes_during_the_fault_are_unverified_if_all_were_overwritten() {
     let asserted = |probes: &str, assertions: &str| {
         let lines = format!("{probes}  assertions:\n    - {assertions}");
         let story = Story { undo: Some(THAWED), ..Story::new(STEP, &lines, "cp1") };
@@ -122,21 +122,21 @@ fn where_every_write_under_the_fault_was_overwritten_nothing_is_said_of_them() {
         story.answering("api/write", numbers).read_back(|_, _| false).judged()
     };
     let quiet = asserted("  probes:\n    etcd: {enabled: false}\n", "gap: {of: workload/pod/*, max: 5s}");
-    let checked = oracle(&quiet, "acknowledged writes");
+    let checked = invariant(&quiet, "acknowledged writes");
     assert_eq!((quiet.verdict, checked.verdict), (Verdict::Pass, Verdict::Skipped), "{}", checked.detail);
     assert!(
         checked.detail.starts_with("not checked: of 2400 acknowledged writes 2144 were overw"),
         "{}",
         checked.detail
     );
-    // Beside members whose writes are all there, those of the API servers are counted apart.
+    // API server writes are counted separately from member writes, which are all present.
     let both = asserted("", "noLostWrites: {}");
-    let checked = oracle(&both, "acknowledged writes");
+    let checked = invariant(&both, "acknowledged writes");
     assert!(checked.detail.contains("2144 were overwritten by later ones"), "{}", checked.detail);
 }
 
 #[test]
-fn a_write_that_an_unanswered_later_one_has_replaced_is_not_told_as_there() {
+fn a_write_replaced_by_an_unacknowledged_one_is_not_reported_as_present() {
     let mut story = story().read_back(|_, _| false);
     for record in &mut story.more {
         if let Event::WritesReadBack { found, .. } = &mut record.event
@@ -147,7 +147,7 @@ fn a_write_that_an_unanswered_later_one_has_replaced_is_not_told_as_there() {
         }
     }
     let result = story.judged();
-    let checked = oracle(&result, "acknowledged writes");
+    let checked = invariant(&result, "acknowledged writes");
     assert_eq!(checked.verdict, Verdict::Pass, "{}", checked.detail);
     assert!(checked.detail.starts_with("4199 of 4200 acknowledged writes, "), "{}", checked.detail);
     assert!(checked.detail.contains("; 1 were overwritten"), "{}", checked.detail);
@@ -194,12 +194,12 @@ fn judge_watcher(news: Vec<WatchNews>, verdict: Verdict, text: &str) {
         story.and(f64::from(second), Event::Watched { through: "api/cp1".into(), news })
     });
     let result = story.judged();
-    let watcher = oracle(&result, "watch api/cp1");
+    let watcher = invariant(&result, "watch api/cp1");
     assert_eq!((result.verdict, watcher.verdict), (verdict, verdict), "{}", watcher.detail);
     assert!(watcher.detail.contains(text), "{}", watcher.detail);
 }
 
-/// The same of one that has listed at revision 990 before.
+/// The same, for a watcher that first listed at revision 990.
 #[track_caller]
 fn watch<const N: usize>(news: [WatchNews; N], verdict: Verdict, text: &str) {
     judge_watcher([listed(990), opened(990)].into_iter().chain(news).collect(), verdict, text);
@@ -219,7 +219,7 @@ fn a_watcher_that_received_everything_once_passes() {
     // None of our writes is between the last change and the bookmark.
     let bookmark = WatchNews::Bookmark { revision: 1700 };
     watch([changed(991, 1600), bookmark, closed(), opened(1700)], pass, "all 600");
-    assert_eq!(oracle(&revised().judged(), "watch").verdict, Verdict::Skipped);
+    assert_eq!(invariant(&revised().judged(), "watch").verdict, Verdict::Skipped);
 }
 
 #[test]
@@ -283,11 +283,11 @@ fn led(acts: &[(f64, &str)], back: f64) -> Story {
 fn an_old_leaders_write_after_the_take_over_fails() {
     let of = |story: Story| {
         let result = story.judged();
-        let checked = oracle(&result, "leadership kube-scheduler");
+        let checked = invariant(&result, "leadership kube-scheduler");
         (result.verdict, checked.verdict, checked.detail.clone())
     };
-    let (verdict, oracle, detail) = of(led(&[(5.0, "cp1"), (27.0, "cp2"), (50.0, "cp2")], 1000.0));
-    assert_eq!((verdict, oracle), (Verdict::Pass, Verdict::Pass), "{detail}");
+    let (verdict, invariant, detail) = of(led(&[(5.0, "cp1"), (27.0, "cp2"), (50.0, "cp2")], 1000.0));
+    assert_eq!((verdict, invariant), (Verdict::Pass, Verdict::Pass), "{detail}");
     assert!(detail.contains("1 writes by cp1, then 2 writes by cp2"), "{detail}");
 
     let (verdict, _, detail) = of(led(&[(5.0, "cp1"), (27.0, "cp2"), (THAWED + 17.0, "cp1")], 1000.0));
@@ -312,7 +312,7 @@ fn a_thawed_holder_may_write_until_its_renew_deadline() {
         if let Event::Acted { grace: given, .. } = &mut story.more[0].event {
             given.extend(grace.map(|grace| ("kube-scheduler".to_owned(), Span::seconds(grace))));
         }
-        oracle(&story.judged(), "leadership kube-scheduler").clone()
+        invariant(&story.judged(), "leadership kube-scheduler").clone()
     };
     let allowed = with(THAWED + 6.0, None);
     assert_eq!(allowed.verdict, Verdict::Pass, "{}", allowed.detail);
@@ -324,40 +324,40 @@ fn a_thawed_holder_may_write_until_its_renew_deadline() {
     assert_eq!(with(THAWED - 5.0, None).verdict, Verdict::Fail, "it was frozen then");
 }
 
-/// Two that write by turns, while nobody could be asked who held the lease: the one that was named last no
-/// longer counts once another has written.
+/// Two components write alternately while the Lease is unreadable. The last known holder no longer counts once another
+/// has written.
 #[test]
-fn two_that_write_by_turns_fail() {
+fn alternating_writers_fail() {
     let acts = [(FAULT + 14.0, "cp1"), (FAULT + 16.5, "cp2"), (FAULT + 18.0, "cp1")];
     let story = led(&acts, 1000.0);
     let gap = at(FAULT + 15.0)..at(FAULT + 19.0);
     let records = story.records_without("lease/kube-scheduler", |sample| gap.contains(&sample.sent));
     let result = story.judge(records);
-    let checked = oracle(&result, "leadership kube-scheduler");
+    let checked = invariant(&result, "leadership kube-scheduler");
     assert_eq!(checked.verdict, Verdict::Fail, "{}", checked.detail);
 }
 
 #[test]
-fn who_acted_is_not_looked_at_where_nothing_tells() {
+fn writers_are_not_checked_without_audit_data() {
     let judged = story().judged();
-    assert_eq!(oracle(&judged, "leadership").verdict, Verdict::Skipped);
+    assert_eq!(invariant(&judged, "leadership").verdict, Verdict::Skipped);
     let failure = Some(Failure::new(FailureClass::Rejected, "no audit log"));
     let judged =
         story().and(61.0, Event::Acted { acts: Vec::new(), grace: BTreeMap::new(), failure }).judged();
     assert_eq!(judged.verdict, Verdict::Pass);
-    assert!(oracle(&judged, "leadership").detail.contains("no audit log"));
+    assert!(invariant(&judged, "leadership").detail.contains("no audit log"));
     let quiet = led(&[], 1000.0).judged();
-    assert_eq!(oracle(&quiet, "leadership kube-scheduler").verdict, Verdict::Skipped);
+    assert_eq!(invariant(&quiet, "leadership kube-scheduler").verdict, Verdict::Skipped);
 }
 
 /// A request that had waited in a frozen API server was sent while its sender led.
 #[test]
-fn what_waited_in_a_frozen_api_server_is_no_intrusion() {
+fn a_write_queued_in_a_frozen_api_server_is_not_a_violation() {
     let step = "signal: {process: kube-apiserver, on: controlPlane, signal: STOP, for: 30s}";
     let late = |t: f64| {
         let plan = Story::new(step, QUIET, "cp1").plan;
         let story = Story { plan, ..led(&[(5.0, "cp1"), (27.0, "cp2"), (t, "cp1")], 1000.0) };
-        oracle(&story.judged(), "leadership kube-scheduler").clone()
+        invariant(&story.judged(), "leadership kube-scheduler").clone()
     };
     let waited = late(FAULT + 31.0);
     assert_eq!(waited.verdict, Verdict::Pass, "{}", waited.detail);
