@@ -130,12 +130,13 @@ pub fn assertion(assertion: &Assertion) -> String {
 /// include the setup, the health checks, the wait for a steady state, and retries.
 pub fn duration(plan: &Plan) -> (Duration, Duration) {
     let mut begins = Duration::ZERO;
-    let mut over = Duration::ZERO;
+    let (mut soonest, mut over) = (Duration::ZERO, Duration::ZERO);
     for step in &plan.steps {
         begins += step.fault().delays_next().0;
+        soonest = soonest.max(begins + step.fault().shortest_hold().0);
         over = over.max(begins + step.hold().unwrap_or_default().0);
     }
-    let soonest = if plan.until_reached { over / 2 } else { over };
+    let soonest = if plan.until_reached { soonest / 2 } else { soonest };
     let least = plan.baseline.0 + soonest.max(begins) + plan.stable.0;
     (least, plan.baseline.0 + over.max(begins) + plan.observed().0)
 }
@@ -195,6 +196,13 @@ mod tests {
                 );
             }
         }
+    }
+
+    #[test]
+    fn the_time_limit_for_creating_services_is_not_their_shortest_duration() {
+        let plans = builtin().unwrap();
+        let plan = plans.iter().find(|plan| plan.id == "kube-proxy/many-services/one-endpoint").unwrap();
+        assert_eq!(durations(std::slice::from_ref(plan)), "2 min to 11 min");
     }
 
     #[test]

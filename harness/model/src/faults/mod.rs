@@ -172,6 +172,11 @@ pub trait Fault: Sync {
         None
     }
 
+    /// The shortest time that it can last. It is less than [`Fault::hold`] if that is only a time limit.
+    fn shortest_hold(&self) -> Span {
+        self.hold().unwrap_or_default()
+    }
+
     /// Maximum time for its injection, in addition to `hold`.
     fn set_up(&self) -> Span {
         Span::default()

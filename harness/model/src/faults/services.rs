@@ -45,6 +45,10 @@ impl Fault for ServicesStep {
         Some(self.hold)
     }
 
+    fn shortest_hold(&self) -> Span {
+        Span(MEASURING * self.parts.saturating_add(1))
+    }
+
     fn set_up(&self) -> Span {
         load::SET_UP
     }
@@ -69,7 +73,7 @@ impl Fault for ServicesStep {
         let unequal = self.count == 0 || !self.count.is_multiple_of(self.parts);
         refuse(unequal, ".count", "must be a multiple of `parts`");
         refuse(self.endpoints == 0, ".endpoints", "must be at least 1");
-        let short = self.hold.0 < MEASURING * self.parts.saturating_add(1);
+        let short = self.hold < self.shortest_hold();
         refuse(short, ".for", "is too short: the measurements alone take 27 s for each number of Services");
     }
 }
