@@ -148,7 +148,7 @@ const WORKLOAD: [(&str, &str); 2] = [
 const PODS: [(&str, &str); 1] = [("workload/pod/", "no response from a pod of the workload")];
 
 fn outages_since(stream: &StreamResult, fault: Offset) -> impl Iterator<Item = &Outage> {
-    stream.outages.iter().filter(move |outage| outage.to.is_none_or(|to| to >= fault))
+    stream.outages.iter().filter(move |outage| outage.lasts_until(fault))
 }
 
 /// True if this outage was that of a connection which the load balancer keeps with an API server that fails, while others

@@ -53,7 +53,7 @@ pub(crate) fn find(timeline: &Timeline, milestone: &Milestone) -> Result<Milesto
 /// The outages that lasted into the time after the fault.
 fn since_fault(series: &Series, fault: BoundedTime) -> Vec<Outage> {
     let mut all = outages(&series.attempts);
-    all.retain(|outage| outage.to.is_none_or(|to| to >= fault.low));
+    all.retain(|outage| outage.lasts_until(fault.low));
     all
 }
 

@@ -340,6 +340,11 @@ impl Timeline {
         self.steps.entry(step).or_default()
     }
 
+    /// True if a fault is an operation of the cluster's provider.
+    pub(crate) fn has_operation(&self) -> bool {
+        self.faults().any(|(_, step, _)| step.has(|effect| *effect == Effect::Operation))
+    }
+
     /// The steps that inject faults, with their numbers, and with their traces if they have started.
     pub(crate) fn faults(&self) -> impl Iterator<Item = (u32, &Step, Option<&Trace>)> {
         let numbered = (1..).zip(&self.plan.steps);

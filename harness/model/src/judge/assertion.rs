@@ -95,7 +95,7 @@ fn gap(timeline: &Timeline, settings: &Gap, fault: BoundedTime) -> Judged {
         } else {
             outages_beyond(&series.attempts, max.0)
         };
-        outages.retain(|outage| outage.to.is_none_or(|to| to >= fault.low));
+        outages.retain(|outage| outage.lasts_until(fault.low));
         for outage in outages {
             let (outcome, length) = check_outage(timeline, &series.stream.observation, &outage, max, fault);
             let worse = |(known, longest): &(AssertionOutcome, Span)| {

@@ -117,7 +117,7 @@ fn nodes(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
     let hits = |effect: &Effect| depends.iter().any(|program| effect.hits(program));
     let lists = node_lists(timeline);
     let old_state = acts_on_old_state(timeline, fault);
-    let is_operation = timeline.faults().any(|(_, step, _)| step.has(|effect| *effect == Effect::Operation));
+    let is_operation = timeline.has_operation();
     let targets = timeline.targets();
     let mut all = Vec::new();
     for node in timeline.nodes.iter().filter(|node| !affected(timeline, node, hits)) {
@@ -278,6 +278,6 @@ fn restarts(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
 fn longest_without_writes(timeline: &Timeline, fault: BoundedTime) -> Duration {
     let writes = |series: &&Series| matches!(series.stream.observation, Observation::ApiWrite { .. });
     let all = timeline.series.iter().filter(writes).flat_map(|series| outages(&series.attempts));
-    let since = all.filter(|outage| outage.to.is_none_or(|to| to >= fault.low));
+    let since = all.filter(|outage| outage.lasts_until(fault.low));
     since.map(|outage| outage.length(timeline.ended())).max().unwrap_or_default()
 }

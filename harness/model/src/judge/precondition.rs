@@ -178,8 +178,7 @@ fn leadership(timeline: &Timeline, reasons: &mut Vec<String>) {
 pub(crate) fn nodes_changed(timeline: &Timeline, reasons: &mut Vec<String>) {
     let lists = node_lists(timeline);
     let (Some(&(.., first)), Some(&(.., last))) = (lists.first(), lists.last()) else { return };
-    let is_operation = timeline.faults().any(|(_, step, _)| step.has(|effect| *effect == Effect::Operation));
-    if is_operation && last.len() >= first.len() {
+    if timeline.has_operation() && last.len() >= first.len() {
         return;
     }
     let targets = timeline.targets();

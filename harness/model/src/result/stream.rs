@@ -82,6 +82,11 @@ impl Outage {
         self.likely_start.unwrap_or(self.from)
     }
 
+    /// True if it had not ended before that moment, such as the start of a fault.
+    pub fn lasts_until(&self, moment: Offset) -> bool {
+        self.to.is_none_or(|to| to >= moment)
+    }
+
     /// The estimated end; none if it had not ended.
     pub fn end(&self) -> Option<Offset> {
         self.to.map(|to| self.likely_end.unwrap_or(to))
