@@ -37,13 +37,18 @@ pub struct SignalFault {
 impl SignalFault {
     fn freeze(&self, site: &Site<'_>) -> Injection {
         let (process, hit) = (self.process, site.processes.to_vec());
+        // In a container, commands of scripts and health checks come and go. All that run get the signal at once, and
+        // only the oldest process must stay.
+        let is_container = !process.containers().is_empty();
+        let only: Vec<_> = if is_container { vec![None] } else { hit.iter().cloned().map(Some).collect() };
         let each = |signal| {
-            let only = hit.iter().map(|id| Some(id.clone()));
-            only.map(|only| NodeAction::Signal { process, signal, only }).collect()
+            only.iter().map(|only| NodeAction::Signal { process, signal, only: only.clone() }).collect()
         };
         let (rollback, actions) = (each(Signal::Cont), each(Signal::Stop));
-        let stopped = |seen: &ActionReport, id: &ProcessId| {
-            seen.processes.iter().any(|p| p.id == *id && p.state == 'T')
+        let oldest = hit.iter().map(|id| id.started).min();
+        let stopped = move |seen: &ActionReport, id: &ProcessId| {
+            let may_end = is_container && Some(id.started) != oldest;
+            seen.processes.iter().find(|p| p.id == *id).map_or(may_end, |p| p.state == 'T')
         };
         let frozen = EvidenceCheck::new(
             site.node,
@@ -135,5 +140,30 @@ impl Fault for SignalFault {
         let gone = site.gone(process, format!("the {process} that received {signal} has ended"), within);
         let actions = vec![NodeAction::Signal { process, signal, only: None }];
         Ok(Injection { actions, signs: vec![gone], ..Injection::default() })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{action::ProcessState, faults::Reading, time::Offset};
+
+    #[test]
+    fn a_command_that_ends_in_a_container_before_it_is_frozen_does_not_spoil_the_evidence() {
+        let id = |pid: u32| ProcessId { pid, started: pid.into() };
+        let fault = r#"{"process": "pod-network-daemon", "on": "worker", "signal": "STOP", "for": "30s"}"#;
+        let fault: SignalFault = serde_json::from_str(fault).unwrap();
+        let site =
+            Site { node: "w", hit: &[], nodes: &[], tag: "", seed: 0, processes: &[id(2), id(1)], pods: &[] };
+        let injection = fault.injection(&site).unwrap();
+        let shows = |states: &[(u32, char)]| {
+            let processes = states.iter().map(|&(pid, state)| ProcessState { id: id(pid), state }).collect();
+            let report = ActionReport { processes, ..ActionReport::default() };
+            (injection.signs[0].shows)(None, &Reading { at: Offset(0), report }).is_ok()
+        };
+        assert!(shows(&[(1, 'T')]));
+        assert!(!shows(&[(1, 'T'), (2, 'S')]), "a part of the daemon still runs");
+        assert!(!shows(&[(3, 'S')]), "the container was restarted");
+        assert_eq!(injection.rollback.len(), 1, "an undo for each process would find nothing to undo");
     }
 }
