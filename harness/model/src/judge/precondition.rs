@@ -82,11 +82,11 @@ pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<String>
 /// The streams that decide and of which recoup itself lost more than a tenth of the attempts.
 fn too_many_lost(timeline: &Timeline) -> impl Iterator<Item = String> {
     decisive(timeline).into_iter().filter_map(|series| {
-        // Attempts of an earlier baseline do not count, nor those of a prober that the experiment froze with its node.
-        let frozen = prober_frozen(timeline, series);
+        // Attempts of an earlier baseline do not count, nor those of a prober that the experiment froze or killed.
+        let absent = [prober_frozen(timeline, series), pods_killed(timeline, series)].concat();
         let counted = series.attempts.iter().filter(|attempt| {
-            let frozen = frozen.iter().any(|(from, to)| attempt.done >= *from && attempt.sent <= *to);
-            attempt.sent >= timeline.started() && !frozen
+            let is_absent = absent.iter().any(|(from, to)| attempt.done >= *from && attempt.sent <= *to);
+            attempt.sent >= timeline.started() && !is_absent
         });
         let counted: Vec<&Attempt> = counted.collect();
         let (all, lost) = (counted.len(), counted.iter().filter(|one| one.outcome == Outcome::Lost).count());
@@ -130,6 +130,14 @@ fn prober_frozen(timeline: &Timeline, series: &Series) -> Vec<(Offset, Offset)> 
         (trace.started, until.max().unwrap_or(timeline.ended()))
     });
     spans.collect()
+}
+
+/// When the pods at the ends of the stream may have been missing, because the experiment itself had killed them.
+fn pods_killed(timeline: &Timeline, series: &Series) -> Vec<(Offset, Offset)> {
+    if !matches!(series.stream.observation, Observation::PodMesh { .. }) {
+        return Vec::new();
+    }
+    timeline.steps.values().filter_map(|trace| Some((trace.started, trace.replaced?.at))).collect()
 }
 
 /// Why the baseline so far shows no steady state.

@@ -2,6 +2,7 @@
 
 use recoup_model::{
     cluster::observation::{FailureClass, Observation, Observed},
+    record::event::Event,
     result::{AssertionResult, Verdict},
 };
 
@@ -96,6 +97,21 @@ fn a_connection_between_nodes_that_was_not_measured_during_the_fault_may_have_ch
         let one = story.judge(records).assertions.remove(0);
         assert_eq!(one.verdict, verdict, "{stream}: {}", one.detail);
     }
+}
+
+#[test]
+fn requests_from_pods_that_the_experiment_killed_are_not_lost_by_recoup() {
+    let lines = "  probes: {mesh: {enabled: true}}\n  assertions:\n    - mesh: {expect: unchanged}";
+    let is_lost = |stream: &str, replaced: f64| {
+        let (missing, seen) = (at(FAULT + replaced - 0.2), at(FAULT + replaced));
+        let story = Story::new("killPods: {count: 1}", lines, "w1")
+            .fails(stream, FailureClass::Observer, |_, t| (FAULT..FAULT + 15.0).contains(&t))
+            .and(FAULT + replaced, Event::PodsReplaced { step: 1, missing, seen });
+        story.judged().reasons.iter().any(|reason| reason.starts_with(&format!("{stream}: recoup lost")))
+    };
+    assert!(!is_lost("podmesh/w1/w2", 15.0));
+    assert!(is_lost("podmesh/w1/w2", 1.0), "the new pods were there");
+    assert!(is_lost("mesh/w1/w2", 15.0), "nodes need no pods");
 }
 
 #[test]
