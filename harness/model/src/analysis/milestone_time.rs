@@ -12,7 +12,7 @@ use crate::{
     cluster::observation::FailureClass,
     result::Outage,
     suite::{Milestone, Pattern, Since, When},
-    time::Offset,
+    time::{Offset, Span},
 };
 
 /// When a milestone happened after the first fault's injection.
@@ -66,7 +66,7 @@ fn relevant_outages(timeline: &Timeline, series: &Series, since: Since, fault: B
     if let Some(rollback) = rollback {
         match since {
             Since::Fault => all.retain(|outage| outage.start_low < rollback.low),
-            Since::Undo => all.retain(|outage| outage.to.is_none_or(|to| to >= rollback.low)),
+            Since::Undo => all.retain(|outage| outage.lasts_until(rollback.low)),
         }
     }
     all
@@ -124,6 +124,22 @@ fn slowest(
         Since::Undo => timeline.undo().unwrap_or(fault),
     };
     Ok(not_seen(timeline, &matching, from))
+}
+
+/// Describes the longest outage after a stream had become stable at that moment, if it was longer than the window of
+/// stability.
+pub(crate) fn describe_later_outage(
+    timeline: &Timeline,
+    milestone: &Milestone,
+    reached: Offset,
+) -> Option<String> {
+    let When::Stable(pattern) = &milestone.when else { return None };
+    let later = timeline.matching(pattern).into_iter().flat_map(|series| {
+        let later = outages(&series.attempts).into_iter().filter(move |outage| outage.from > reached);
+        later.map(|outage| (outage.length(timeline.ended()), outage.from, &series.stream.name))
+    });
+    let (length, from, name) = later.max().filter(|(length, ..)| *length > timeline.plan.stable.0)?;
+    Some(format!("{name} failed again {} later, for {}", Span(from.since(reached)), Span(length)))
 }
 
 fn end(outage: &Outage) -> Option<BoundedTime> {

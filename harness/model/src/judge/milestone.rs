@@ -3,7 +3,7 @@
 use super::outcome::OUT_OF_REACH;
 use crate::{
     analysis::{
-        milestone_time::find,
+        milestone_time::{describe_later_outage, find},
         timeline::{MilestoneOutcome, Timeline},
     },
     plan::predict::Prediction,
@@ -35,7 +35,8 @@ pub(crate) fn judge_milestone(timeline: &Timeline, milestone: &Milestone) -> Mil
         Ok(MilestoneOutcome::At(time)) => {
             let value = span(time.at, start.at);
             let low = span(time.low, start.at).min(value);
-            (Measure::Measured { value, low, high: span(time.at, start.low).max(value) }, None)
+            let high = span(time.at, start.low).max(value);
+            (Measure::Measured { value, low, high }, describe_later_outage(timeline, milestone, time.at))
         }
         Ok(MilestoneOutcome::Never) => {
             (Measure::Censored { more_than: span(timeline.ended(), start.at) }, None)

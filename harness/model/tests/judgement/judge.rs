@@ -532,3 +532,16 @@ fn the_duration_of_a_provider_operation_is_not_recovery_time() {
     let late = judged(90.0, 170.0).milestones;
     assert!(!late.is_empty() && late.iter().all(|one| one.verdict == Verdict::Fail), "{late:?}");
 }
+
+#[test]
+fn a_milestone_names_a_long_outage_after_its_stream_had_become_stable() {
+    let lines = "  milestones:\n    - {name: back, when: {stable: api/write/lb/reused}, within: 5s}";
+    let detail = |again: f64| {
+        let fails =
+            move |_, t: f64| (0.0..2.0).contains(&(t - FAULT)) || (10.0..10.0 + again).contains(&(t - FAULT));
+        let story = Story::new("signal: {process: etcd, on: raftLeader, signal: KILL}", lines, "cp1");
+        story.fails("api/write/lb/reused", FailureClass::Refused, fails).judged().milestones.remove(0).detail
+    };
+    assert!(detail(6.0).contains("api/write/lb/reused failed again"), "{}", detail(6.0));
+    assert!(!detail(1.0).contains("failed again"));
+}
