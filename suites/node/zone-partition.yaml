@@ -10,7 +10,7 @@ spec:
     mesh: {enabled: true}
   # Long enough that new connections through the load balancer also reach a failed server: see etcd/member-loss.
   stable: 5s
-  observe: 120s
+  observe: 150s
   milestones:
     # The third zone reaches both others. If the raft leader is there, all members follow it. If it is in one of the two, it
     # keeps its majority with the third, whose member gives nobody else its vote while it hears from the leader. Then the
@@ -49,7 +49,11 @@ spec:
         # As above.
         - gap: {of: workload/service/*, max: 5s}
     - name: long
+      milestones:
+        # An API server without etcd fails its liveness checks, and may be restarted just after the rollback. It has 30 s
+        # to end, so both budgets are 30 s longer. On Kubernetes 1.33, it was back after 55 s, and its node after 75 s.
+        - {name: API servers write, when: {stable: api/write/*/reused}, since: undo, within: 90s}
+        - {name: nodes ready, when: ready, since: undo, within: 120s}
       steps:
-        # Long enough for a node to become not ready, and shorter than the 80 s (8 checks, 10 s apart) after which kubelets
-        # restart API servers and members without a leader.
+        # Long enough for a node to become not ready.
         - drop: {between: [zone-a, zone-b], for: 60s}
