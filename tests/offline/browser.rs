@@ -23,6 +23,7 @@ fn a_report_fits_a_phone_and_paper_and_its_labels_do_not_overlap() {
         "cni/",
         "controller-manager/lease-expiry",
         "etcd/leader-loss",
+        "kube-proxy/many-services/one-endpoint",
         "kubelet/partition",
         "scheduler/lease-expiry",
     ]);

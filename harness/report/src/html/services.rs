@@ -51,7 +51,7 @@ pub(super) fn compared_services(run: &RunResult) -> Markup {
                         (experiment) ": variants side by side"
                         @if variants[0].1[0].simulated { " " span.chip.sim { "SIMULATED" } }
                     }
-                    p.quiet { "For each variant, the node on which new Services took longest at the end." }
+                    p.quiet { "For each variant, the worker on which new Services took longest at the end." }
                     (plot(&slowest))
                     (growths("variant", &slowest))
                     (stages("variant", &slowest))
@@ -61,8 +61,12 @@ pub(super) fn compared_services(run: &RunResult) -> Markup {
     }
 }
 
+/// Prefers workers, because only they request the existing Service, too.
 fn slowest_node<'a>(trials: &[&'a ExperimentResult]) -> Option<&'a ServiceGrowth> {
-    trials.iter().flat_map(|trial| &trial.services).max_by_key(|node| last_time(node))
+    trials
+        .iter()
+        .flat_map(|trial| &trial.services)
+        .max_by_key(|node| (node.stages.iter().any(|stage| !stage.old.is_empty()), last_time(node)))
 }
 
 fn last_time(node: &ServiceGrowth) -> Option<Span> {
