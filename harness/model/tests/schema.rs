@@ -3,10 +3,10 @@
 use recoup_model::suite::ExperimentFile;
 use serde_json::Value;
 
-/// `UPDATE_SCHEMA=1 cargo test -p recoup-model --test schema` writes it anew.
+/// `UPDATE_SCHEMA=1 cargo test --test schema` writes it.
 #[test]
 fn the_schema_of_suites_is_up_to_date() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../suites/schema.json");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../suites/schema.json");
     let mut wanted = schemars::schema_for!(ExperimentFile).to_value();
     // Whether a map keeps its order depends on what else is built along with this.
     wanted.sort_all_objects();

@@ -132,7 +132,9 @@ pub fn recorded(path: &Path) -> (Plan, Fingerprint, Vec<Record>) {
 
 /// All files, by name.
 pub fn files() -> BTreeMap<String, PathBuf> {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../model/tests/recorded");
+    // The tests of the reports use this file, too.
+    let harness = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().find(|dir| dir.ends_with("harness"));
+    let dir = harness.expect("a package in harness").join("model/tests/recorded");
     let files = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
     files.map(|path| (path.file_stem().unwrap().to_str().unwrap().to_owned(), path)).collect()
 }
