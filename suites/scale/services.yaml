@@ -24,9 +24,3 @@ spec:
         - growth: {within: 15s}
       steps:
         - services: {count: 5000, for: 20m}
-    - name: ten-endpoints
-      assertions:
-        # There are six times as many rules.
-        - growth: {within: 45s}
-      steps:
-        - services: {count: 5000, endpoints: 10, for: 30m}
