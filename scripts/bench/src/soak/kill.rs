@@ -93,11 +93,13 @@ impl Kill {
             match &self.heal {
                 Some(heal) if heal.undone + heal.failed > 0 => {
                     found.push(format!(
-                        "the nodes' deadlines left {} rollbacks to `recoup heal`",
+                        "the nodes' deadlines left {} rollbacks to the command heal",
                         heal.undone + heal.failed
                     ));
                 }
-                None if self.armed > 0 => found.push("`recoup heal` found no rollback in the ledger".into()),
+                None if self.armed > 0 => {
+                    found.push("the command heal found no rollback in the ledger".into())
+                }
                 _ => {}
             }
         } else {
