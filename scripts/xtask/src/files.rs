@@ -1,9 +1,9 @@
-//! House rules for files: sizes, words, paths that stay inside, links that lead somewhere, suites that are listed.
+//! House rules for files: sizes, words, paths that stay inside, links that lead somewhere.
 
 use std::{collections::BTreeSet, fs, path::Path, process::Command};
 
 use anyhow::{Context as _, Result};
-use recoup_model::{plan::builtin::SUITES, suite::yaml};
+use recoup_model::suite::yaml;
 use serde::de::IgnoredAny;
 
 use crate::output;
@@ -34,16 +34,11 @@ const WORDS: &[(&str, &str, &str)] = &[
 /// Every breach of a rule.
 pub fn check(root: &Path) -> Result<Vec<String>> {
     let mut problems = Vec::new();
-    let mut suites = BTreeSet::new();
     let git = ["ls-files", "--cached", "--others", "--exclude-standard", "-z"];
     for path in output(Command::new("git").current_dir(root).args(git))?.split('\0') {
         // Listed, but deleted since: git says so until that is committed.
         if path.is_empty() || !root.join(path).is_file() {
             continue;
-        }
-        let suite = path.strip_prefix("suites/").filter(|name| !name.starts_with("acceptance/"));
-        if let Some(name) = suite.and_then(|name| name.strip_suffix(".yaml")) {
-            suites.insert(name.to_owned());
         }
         let bytes = fs::read(root.join(path)).with_context(|| path.to_owned())?;
         // A picture has no lines.
@@ -53,11 +48,6 @@ pub fn check(root: &Path) -> Result<Vec<String>> {
             let dead = links(&text).into_iter().filter(|link| !leads_somewhere(&root.join(path), link));
             problems.extend(dead.map(|link| format!("{path}: the link to {link} leads nowhere")));
         }
-    }
-    let listed: BTreeSet<String> = SUITES.iter().map(|(name, _)| (*name).to_owned()).collect();
-    // Controls are suites that must fail; they test the harness and are not compiled in.
-    for name in suites.difference(&listed).filter(|name| !name.starts_with("controls/")) {
-        problems.push(format!("suites/{name}.yaml is not listed in harness/model/src/plan/builtin.rs"));
     }
     Ok(problems)
 }

@@ -67,7 +67,7 @@ fn run(task: &Task) -> Result<()> {
             // All at once, each on its line.
             problems.iter().for_each(|problem| eprintln!("{problem}"));
             ensure!(problems.is_empty(), "{} problem(s)", problems.len());
-            println!("arrows, file sizes, words, links and the list of suites are in order");
+            println!("dependencies, file sizes, words and links are in order");
             Ok(())
         }
         Task::Docs { check } => docs::run(&root, *check),
