@@ -87,9 +87,9 @@ jobs:
           for part in 1 2; do
             cargo nextest run --locked --test suites --run-ignored all --partition "count:$part/2"
           done
-          cargo recoup merge "$RECOUP_RUNS"/* --output "$RUNNER_TEMP/merged"
+          cargo recoup merge "$RECOUP_RUNS"/* --out "$RUNNER_TEMP/merged"
           # Every experiment, each in a run of its own.
-          test "$(jq '.experiments | map(.id) | unique | length' "$RUNNER_TEMP/merged/results.json")" = "$(cargo recoup list --json | jq length)"
+          test "$(jq '.experiments | map(.id) | unique | length' "$RUNNER_TEMP/merged/results.json")" = "$(cargo recoup list --output json | jq length)"
       - name: the bench's own tests
         run: cargo test --locked --workspace --bin recoup-bench
       - name: junit.xml is valid, and other programs can read it

@@ -325,9 +325,9 @@ pub struct Reap {
 pub struct List {
     #[command(flatten)]
     pub selection: Selection,
-    /// Print JSON.
-    #[arg(long)]
-    pub json: bool,
+    /// The output format.
+    #[arg(short, long, value_name = "FORMAT", default_value = "text")]
+    pub output: Format,
 }
 
 #[derive(Debug, Args)]
@@ -352,9 +352,9 @@ pub struct Plan {
     /// The image of recoup's own pods that the run would use. Nothing is pulled.
     #[arg(long, visible_alias = "agent-image", value_name = "IMAGE", requires = "disrupt")]
     pub workload_image: Option<String>,
-    /// Print JSON.
-    #[arg(long)]
-    pub json: bool,
+    /// The output format.
+    #[arg(short, long, value_name = "FORMAT", default_value = "text")]
+    pub output: Format,
 }
 
 #[derive(Debug, Args)]
@@ -371,9 +371,9 @@ pub struct Doctor {
     /// The context in the kubeconfig, whose certificates are shown [default: its current context].
     #[arg(long, value_name = "NAME", conflicts_with = "adopt")]
     pub context: Option<String>,
-    /// Print JSON.
-    #[arg(long)]
-    pub json: bool,
+    /// The output format.
+    #[arg(short, long, value_name = "FORMAT", default_value = "text")]
+    pub output: Format,
 }
 
 #[derive(Debug, Args)]
@@ -424,11 +424,11 @@ pub struct Report {
     #[command(flatten)]
     pub runs: Runs,
     /// The output format.
-    #[arg(long, value_enum, default_value_t = Format::Terminal)]
-    pub format: Format,
+    #[arg(short, long, value_name = "FORMAT", default_value = "text")]
+    pub output: ReportFormat,
     /// Write to this file instead of stdout.
-    #[arg(short, long, value_name = "FILE")]
-    pub output: Option<PathBuf>,
+    #[arg(long, value_name = "FILE")]
+    pub out: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
@@ -439,8 +439,8 @@ pub struct Merge {
     #[command(flatten)]
     pub runs: Runs,
     /// The directory for the reports.
-    #[arg(short, long, value_name = "DIR")]
-    pub output: PathBuf,
+    #[arg(long, value_name = "DIR")]
+    pub out: PathBuf,
 }
 
 #[derive(Debug, Args)]
@@ -454,36 +454,38 @@ pub struct Compare {
     #[command(flatten)]
     pub runs: Runs,
     /// The output format.
-    #[arg(long, value_enum, default_value_t = ComparisonFormat::Terminal)]
-    pub format: ComparisonFormat,
-    /// Print JSON.
-    #[arg(long, conflicts_with = "format")]
-    pub json: bool,
+    #[arg(short, long, value_name = "FORMAT", default_value = "text")]
+    pub output: ComparisonFormat,
     /// Exit with 1 if AFTER is significantly slower anywhere, or fails more often.
     #[arg(long)]
     pub fail_on_slower: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Format {
+    Text,
+    Json,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum ComparisonFormat {
-    /// Plain text.
-    Terminal,
-    /// Markdown.
+    Text,
+    Json,
     Markdown,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Format {
+pub enum ReportFormat {
     /// Plain text.
-    Terminal,
+    Text,
     /// A self-contained page with timelines.
     Html,
     /// JUnit XML, for test dashboards.
     Junit,
     /// JSON, for other programs.
     Json,
-    /// Markdown.
-    Summary,
+    /// A summary, for a pull request.
+    Markdown,
 }
 
 #[derive(Debug, Subcommand)]

@@ -16,9 +16,9 @@ pub fn compare(args: &args::Compare) -> Result<Exit> {
     let results =
         |run: &Path| -> Result<RunResult> { Ok(read(&find_run(&args.runs.dir, run)?, false)?.recorded) };
     let comparison = compare::compare(&results(&args.before)?, &results(&args.after)?);
-    print(&match args.format {
-        _ if args.json => comparison_json(&comparison)?,
-        ComparisonFormat::Terminal => comparison_terminal(&comparison),
+    print(&match args.output {
+        ComparisonFormat::Json => comparison_json(&comparison)?,
+        ComparisonFormat::Text => comparison_terminal(&comparison),
         ComparisonFormat::Markdown => comparison_markdown(&comparison),
     })?;
     Ok(if args.fail_on_slower && comparison.slower() { Exit::Failed } else { Exit::Passed })

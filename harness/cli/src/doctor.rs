@@ -33,7 +33,7 @@ pub fn doctor(args: &args::Doctor) -> Result<Exit> {
     }
     let usable = checks.iter().all(|check| check.ok || !check.required);
     let exit = if usable { Exit::Passed } else { Exit::NoCluster };
-    if args.json {
+    if args.output == args::Format::Json {
         print(&format!("{:#}\n", serde_json::to_value(&checks)?))?;
         return Ok(exit);
     }

@@ -13,7 +13,7 @@ use crate::{
 
 pub fn list(args: &args::List) -> Result<()> {
     let plans = select(&args.selection)?;
-    if args.json {
+    if args.output == args::Format::Json {
         let rows = plans.iter().map(|plan| {
             let (least, most) = duration(&predict_from_defaults(plan)?);
             Ok(json!({

@@ -72,7 +72,7 @@ pub fn plan(args: &args::Plan) -> Result<()> {
         let plan = plan.for_control_planes(settings.control_planes as usize);
         (Plan { predictions: predict(&plan, &settings), ..plan }, settings, source.cluster.as_deref())
     });
-    if args.json {
+    if args.output == args::Format::Json {
         let plans: Vec<Plan> = predicted.map(|(plan, ..)| plan).collect();
         return print(&format!("{:#}\n", serde_json::to_value(plans)?));
     }

@@ -4,20 +4,20 @@ use anyhow::{Context, Result};
 use recoup_report::{html, json, junit, summary, terminal};
 
 use crate::{
-    args::{self, Format},
+    args::{self, ReportFormat},
     output::{find_run, print, read},
 };
 
 pub fn report(args: &args::Report) -> Result<()> {
     let run = &read(&find_run(&args.runs.dir, &args.run)?, false)?.recorded;
-    let text = match args.format {
-        Format::Terminal => terminal(run),
-        Format::Html => html(run),
-        Format::Junit => junit(run)?,
-        Format::Json => json(run)?,
-        Format::Summary => summary(run),
+    let text = match args.output {
+        ReportFormat::Text => terminal(run),
+        ReportFormat::Html => html(run),
+        ReportFormat::Junit => junit(run)?,
+        ReportFormat::Json => json(run)?,
+        ReportFormat::Markdown => summary(run),
     };
-    match &args.output {
+    match &args.out {
         None => print(&text),
         Some(path) => std::fs::write(path, text).with_context(|| path.display().to_string()),
     }

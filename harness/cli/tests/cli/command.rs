@@ -103,7 +103,7 @@ fn a_docker_socket_that_does_not_answer_is_4() {
     let (code, stdout, _) = run_recoup(dir.path(), &["doctor"]);
     assert_eq!(code, 4, "{stdout}");
     assert!(stdout.contains("MISSING  docker") && stdout.contains("to fix it: "), "{stdout}");
-    let (code, stdout, _) = run_recoup(dir.path(), &["doctor", "--json"]);
+    let (code, stdout, _) = run_recoup(dir.path(), &["doctor", "-o", "json"]);
     let checks: Vec<serde_json::Value> = serde_json::from_str(&stdout).unwrap();
     let docker = checks.iter().find(|check| check["name"] == "docker").map(|check| check["ok"].clone());
     assert_eq!((code, docker), (4, Some(false.into())), "{stdout}");
@@ -202,7 +202,7 @@ fn plan_and_list_touch_nothing_and_need_no_docker() {
     for says in ["etcd/leader-loss/kill", "SIGKILL to etcd on the raft leader", "No cluster was used"] {
         assert!(stdout.contains(says), "{says:?} is missing:\n{stdout}");
     }
-    let (code, stdout, _) = run_recoup(dir.path(), &["list", "--json"]);
+    let (code, stdout, _) = run_recoup(dir.path(), &["list", "--output", "json"]);
     assert_eq!(code, 0);
     let rows: Vec<serde_json::Value> = serde_json::from_str(&stdout).unwrap();
     let smoke = |id: &str| rows.iter().find(|row| row["id"] == id).map(|row| row["smoke"].clone());
@@ -220,7 +220,7 @@ fn plan_and_list_touch_nothing_and_need_no_docker() {
     let (_, alone, _) = run_recoup(dir.path(), &["plan", id]);
     let range = format!(" to {} min without", (most + 30) / 60);
     assert!(alone.contains(&range), "{range:?} is missing:\n{alone}");
-    let (_, stdout, _) = run_recoup(dir.path(), &["plan", id, "--json"]);
+    let (_, stdout, _) = run_recoup(dir.path(), &["plan", id, "--output", "json"]);
     let plans: Vec<serde_json::Value> = serde_json::from_str(&stdout).unwrap();
     assert!(plans[0]["id"] == id && plans[0]["predictions"]["new holder"].is_object(), "{stdout}");
     assert_eq!(listing(dir.path()), before);
@@ -389,10 +389,10 @@ fn a_run_writes_its_reports_and_is_judged_again_as_it_was() {
     assert!(stdout.contains("No verdict differs from the recorded one."), "{stdout}");
     assert_eq!(stderr, "", "a whole record gives no warning");
     assert_eq!(listing(&run), before, "judge wrote something");
-    let (code, stdout, _) = run_recoup(dir.path(), &["report", name, "--format", "json"]);
+    let (code, stdout, _) = run_recoup(dir.path(), &["report", name, "--output", "json"]);
     assert_eq!(code, 0);
     assert_eq!(stdout, fs::read_to_string(run.join("results.json")).unwrap());
-    let (code, _, _) = run_recoup(dir.path(), &["report", name, "--format", "html", "-o", "page.html"]);
+    let (code, _, _) = run_recoup(dir.path(), &["report", name, "--output", "html", "--out", "page.html"]);
     assert_eq!(code, 0);
     assert_eq!(fs::read(dir.path().join("page.html")).unwrap(), fs::read(run.join("report.html")).unwrap());
     let (code, stdout, _) = run_recoup(dir.path(), &["heal"]);

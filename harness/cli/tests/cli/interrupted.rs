@@ -60,7 +60,7 @@ fn a_killed_run_can_be_healed_judged_and_reported() {
     assert_eq!(code, 3, "{stdout}{stderr}");
     assert!(stderr.contains("the run did not end properly"), "{stderr}");
     assert!(stdout.contains("has no recorded verdict"), "{stdout}");
-    let (code, stdout, _) = run_recoup(dir.path(), &["report", record.to_str().unwrap(), "--format=junit"]);
+    let (code, stdout, _) = run_recoup(dir.path(), &["report", record.to_str().unwrap(), "--output=junit"]);
     assert_eq!((code, stdout.starts_with("<?xml")), (0, true), "{stdout}");
 }
 

@@ -56,7 +56,7 @@ fn runs_in_several_processes_get_one_report() {
     let parts = [(TWO[0], "1"), (TWO[1], "2"), (TWO[0], "3")]
         .map(|(id, seed)| run(dir.path(), &[id, "--seed", seed]).0);
     let [first, second, third] = &parts;
-    let (code, stdout, stderr) = run_recoup(dir.path(), &["merge", first, second, third, "--output", "all"]);
+    let (code, stdout, stderr) = run_recoup(dir.path(), &["merge", first, second, third, "--out", "all"]);
     assert_eq!(code, 0, "{stderr}");
     assert!(stdout.contains("3 passed") && stdout.contains("2 trials: 2 passed"), "{stdout}");
     let results: serde_json::Value =
@@ -80,10 +80,10 @@ fn trials_are_told_together_and_a_run_is_compared_with_another() {
     assert_eq!(code, 0, "two runs of one model do not differ:\n{stdout}{stderr}");
     assert!(stdout.contains("SIMULATED") && stdout.contains("no difference shown"), "{stdout}");
     assert!(stdout.contains(&format!("only {second} has {}", TWO[1])), "{stdout}");
-    let (code, json, _) = run_recoup(dir.path(), &["compare", &first, &second, "--json"]);
+    let (code, json, _) = run_recoup(dir.path(), &["compare", &first, &second, "--output", "json"]);
     let json: serde_json::Value = serde_json::from_str(&json).unwrap();
     assert_eq!((code, json["experiments"][0]["id"].as_str()), (0, Some(TWO[0])));
-    let (code, markdown, _) = run_recoup(dir.path(), &["compare", &first, &second, "--format", "markdown"]);
+    let (code, markdown, _) = run_recoup(dir.path(), &["compare", &first, &second, "--output", "markdown"]);
     assert!(code == 0 && markdown.contains("| experiment | milestone |"), "{markdown}");
 }
 
