@@ -113,7 +113,7 @@ esac
         assert!(unknown.contains("inject x") && unknown.contains("no such operation: x"), "{unknown}");
         let hangs = ask("hangs", DriverCommand::Inject).await.unwrap_err();
         assert!(matches!(hangs, ClusterError::TimedOut { .. }), "{hangs}");
-        assert!(act("n", &NodeAction::Survey).await.is_none());
+        assert!(act("n", &NodeAction::Snapshot).await.is_none());
         let known = operations(&driver.display().to_string()).await.unwrap();
         assert_eq!(known.into_iter().collect::<Vec<_>>(), ["fail-over", "hangs"]);
     }

@@ -192,7 +192,7 @@ mod tests {
 
     #[test]
     fn a_note_is_ordered_by_the_number_of_its_entry() {
-        let owed = PendingRollback { node: "n".into(), id: "20260131T120000Z-42-10".into(), note: None };
-        assert_eq!((owed.number(), owed.run()), (10, "20260131T120000Z-42"));
+        let rollback = PendingRollback { node: "n".into(), id: "20260131T120000Z-42-10".into(), note: None };
+        assert_eq!((rollback.number(), rollback.run()), (10, "20260131T120000Z-42"));
     }
 }

@@ -96,7 +96,7 @@ pub struct ClusterRequest {
     /// Seed of a simulated cluster's randomness.
     pub seed: u64,
     /// Its creation, if there is none.
-    pub making: ClusterCreation,
+    pub creation: ClusterCreation,
 }
 
 impl ClusterRequest {
@@ -110,7 +110,7 @@ impl ClusterRequest {
             adopt: false,
             ingress_class: None,
             seed: 0,
-            making: ClusterCreation::default(),
+            creation: ClusterCreation::default(),
         })
     }
 }
@@ -184,7 +184,7 @@ pub trait Provider: Send + Sync {
 
     /// The pending rollbacks that are noted on the nodes of a cluster, by whatever run. They can be read from paused
     /// and stopped nodes, too.
-    async fn owed(&self, cluster: &str) -> Result<Vec<PendingRollback>, ClusterError>;
+    async fn pending_rollbacks(&self, cluster: &str) -> Result<Vec<PendingRollback>, ClusterError>;
 
     /// Removes the objects that a killed run left in the API of a cluster that recoup did not create, and returns what
     /// could not be removed. None if no run has left any, which is known without the API.

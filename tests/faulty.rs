@@ -231,8 +231,8 @@ impl Provider for FaultyProvider {
         self.inner.lock(cluster, holder).await.map(|lock| self.interceptor.locked(lock))
     }
 
-    async fn owed(&self, cluster: &str) -> Result<Vec<PendingRollback>, ClusterError> {
-        self.inner.owed(cluster).await
+    async fn pending_rollbacks(&self, cluster: &str) -> Result<Vec<PendingRollback>, ClusterError> {
+        self.inner.pending_rollbacks(cluster).await
     }
 
     async fn list(&self) -> Result<Vec<ListedCluster>, ClusterError> {

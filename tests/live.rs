@@ -15,7 +15,7 @@ use recoup_clusters::{
     select::{ClusterOption, SelectedProvider, provider, select_provider},
 };
 use recoup_engine::{
-    EngineError, Session, Settings, TRIES,
+    ATTEMPTS, EngineError, Session, Settings,
     reader::read_run,
     reaper, runtime,
     signals::{self, Signals},
@@ -93,13 +93,13 @@ impl Live {
             image: None,
             version: read("RECOUP_KUBERNETES"),
             delete: !keep,
-            tries: match read("RECOUP_RETRIES") {
+            attempts: match read("RECOUP_RETRIES") {
                 Some(text) => {
                     let retries: u32 =
                         text.parse().with_context(|| format!("RECOUP_RETRIES: {text:?} is not a number"))?;
                     retries.saturating_add(1)
                 }
-                None => TRIES,
+                None => ATTEMPTS,
             },
             reaper: Some(Arc::new(reaper)),
             cancel: CancellationToken::new(),
@@ -158,7 +158,7 @@ impl Live {
                 Ok(result) => result,
                 Err(skip_reason) => return Ok(Ended::Skipped(skip_reason)),
             };
-            let busy = result.spoiled() && result.machine.is_some_and(|machine| machine.was_crowded());
+            let busy = result.spoiled() && result.machine.is_some_and(|machine| machine.was_contended());
             Ok(match result.verdict {
                 Verdict::Pass => Ended::Passed,
                 _ if busy && self.ignore_busy => {

@@ -68,7 +68,7 @@ pub struct Lab {
     /// If set, sessions use this provider instead of `sim`.
     pub provider: Option<Arc<dyn Provider>>,
     /// The maximum number of attempts for an inconclusive experiment.
-    pub tries: u32,
+    pub attempts: u32,
     /// Its sessions treat clusters as if recoup had not created them.
     pub adopt: bool,
     /// Cancels its runs.
@@ -96,7 +96,7 @@ impl Lab {
             runs: folder()?,
             sim: Arc::new(SimProvider::default()),
             provider: None,
-            tries: 1,
+            attempts: 1,
             adopt: false,
             cancel: CancellationToken::new(),
             records: Arc::default(),
@@ -107,8 +107,8 @@ impl Lab {
     ///
     /// # Errors
     /// If it cannot be made.
-    pub async fn make(&self, making: ClusterCreation) -> Result<()> {
-        let wanted = ClusterRequest { seed: 1, making, ..ClusterRequest::new("ha", None)? };
+    pub async fn make(&self, creation: ClusterCreation) -> Result<()> {
+        let wanted = ClusterRequest { seed: 1, creation, ..ClusterRequest::new("ha", None)? };
         self.sim.obtain(&wanted, &|_| ()).await?;
         Ok(())
     }
@@ -117,11 +117,11 @@ impl Lab {
     ///
     /// # Errors
     /// If there is no such cluster, or a node cannot be asked.
-    pub async fn surveys(&self) -> Result<Vec<Vec<String>>> {
+    pub async fn snapshots(&self) -> Result<Vec<Vec<String>>> {
         let cluster = self.sim.cluster(CLUSTER).context("no cluster")?;
         let mut found = Vec::new();
         for node in &cluster.fingerprint().nodes {
-            found.push(cluster.act(&node.name, &NodeAction::Survey).await?.survey);
+            found.push(cluster.act(&node.name, &NodeAction::Snapshot).await?.snapshot);
         }
         Ok(found)
     }
@@ -176,7 +176,7 @@ impl Lab {
             runs: self.runs().to_owned(),
             seed,
             adopt: self.adopt,
-            tries: self.tries,
+            attempts: self.attempts,
             cancel: self.cancel.clone(),
             ..Settings::default()
         };

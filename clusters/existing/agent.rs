@@ -13,7 +13,7 @@ use recoup_model::{
         topology::{Node, NodeRole},
     },
 };
-use recoup_node::{AGENT_PORT, Answer, CommandOutput, OWED, to_hex};
+use recoup_node::{AGENT_PORT, Answer, CommandOutput, PENDING_ROLLBACKS, to_hex};
 use ring::{
     hmac,
     rand::{SecureRandom, SystemRandom},
@@ -150,7 +150,7 @@ impl AgentHosts {
     /// The pending rollbacks that the nodes note. Fails if one of them cannot be asked.
     pub async fn pending_rollbacks(&self) -> Result<Vec<PendingRollback>, ClusterError> {
         let read = self.nodes.iter().map(|node| async move {
-            let text = self.run(&node.name, &["sh", "-c", NOTES, "notes", OWED]).await?;
+            let text = self.run(&node.name, &["sh", "-c", NOTES, "notes", PENDING_ROLLBACKS]).await?;
             Ok::<_, ClusterError>(parse_notes(&node.name, &text))
         });
         Ok(try_join_all(read).await?.concat())
@@ -273,8 +273,8 @@ mod tests {
             std::fs::write(dir.path().join(name), serde_json::to_vec(&note).unwrap()).unwrap();
         }
         let found = printed();
-        assert_eq!(found.iter().map(|owed| &*owed.id).collect::<Vec<_>>(), ["run-1", "run-2"]);
-        assert!(found.iter().all(|owed| owed.node == "n" && owed.note.as_ref() == Some(&note)));
+        assert_eq!(found.iter().map(|rollback| &*rollback.id).collect::<Vec<_>>(), ["run-1", "run-2"]);
+        assert!(found.iter().all(|rollback| rollback.node == "n" && rollback.note.as_ref() == Some(&note)));
     }
 
     #[tokio::test]

@@ -281,7 +281,7 @@ impl Provider for ExistingProvider {
     }
 
     /// Only an agent can have noted something on a node.
-    async fn owed(&self, cluster: &str) -> Result<Vec<PendingRollback>, ClusterError> {
+    async fn pending_rollbacks(&self, cluster: &str) -> Result<Vec<PendingRollback>, ClusterError> {
         // Nodes may have joined or left since this process has started its agents.
         let are_started = self.agents.lock().await.is_some();
         if are_started {
@@ -401,7 +401,7 @@ mod tests {
         let replaced = Node { name: "replaced".to_owned(), role: NodeRole::Worker, zone: None, address };
         let agents = AgentHosts::new("key", vec![replaced], 33).unwrap();
         provider.agents = Arc::new(Mutex::new(Some(Arc::new(agents))));
-        assert_eq!(provider.owed("it").await.unwrap(), []);
+        assert_eq!(provider.pending_rollbacks("it").await.unwrap(), []);
         let now = provider.agents.lock().await.clone().unwrap();
         assert_eq!(now.nodes[0].name, "new");
     }

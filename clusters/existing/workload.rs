@@ -22,7 +22,7 @@ use crate::{
         api::{PATIENCE, Server},
         cluster::KubernetesCluster,
         failure::observer,
-        manifests::{VANTAGE, core},
+        manifests::{PROBER, core},
         objects::pod_state,
         observe::served,
     },
@@ -134,7 +134,7 @@ async fn find_substitutes(
     if left.is_empty() {
         return Ok(BTreeMap::new());
     }
-    let path = format!("{}?labelSelector=app%3D{VANTAGE}&resourceVersion=0", core("pods"));
+    let path = format!("{}?labelSelector=app%3D{PROBER}&resourceVersion=0", core("pods"));
     let pods = lb.list::<Pod>(path, PATIENCE).await?;
     let ready = pods.iter().map(pod_state).filter(|pod| pod.serves());
     let ready = ready.filter_map(|pod| Some((pod.node?, pod.ip?.parse::<IpAddr>().ok()?)));
@@ -157,7 +157,7 @@ mod tests {
         let address = |number: u8| IpAddr::from([10, 0, 0, number]);
         let pod = |node: &str, number: u8, ready: &str| {
             json!({
-                "metadata": { "name": format!("vantage-{node}") },
+                "metadata": { "name": format!("prober-{node}") },
                 "spec": { "nodeName": node, "containers": [] },
                 "status": { "podIP": address(number), "conditions": [{ "type": "Ready", "status": ready }] },
             })

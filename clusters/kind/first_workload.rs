@@ -20,7 +20,7 @@ use crate::{
     ClusterError, Nodes,
     kubernetes::{
         api::{PATIENCE, Server},
-        manifests::{self, Image, Manifest, NAMESPACE, VANTAGE, apps},
+        manifests::{self, Image, Manifest, NAMESPACE, PROBER, apps},
         namespace,
     },
 };
@@ -43,7 +43,7 @@ pub async fn begin(docker: &Docker, cluster: &str) -> Result<(Server, Vec<Manife
 
     let image = Image { name: archive.name, pulled: false };
     let has_workers = nodes(&containers).any(|node| node.role == Some(NodeRole::Worker));
-    let (probers, workload) = (apps("daemonsets", VANTAGE), WorkloadSpec::default());
+    let (probers, workload) = (apps("daemonsets", PROBER), WorkloadSpec::default());
     let (mut first, others): (Vec<_>, Vec<_>) = manifests::all(&image, &workload, has_workers, &[])
         .into_iter()
         .partition(|manifest| manifest.path == probers);

@@ -71,22 +71,22 @@ impl KindNodes {
     }
 
     /// The node's own snapshot with the deadlines on this machine; Docker answers for a node that cannot.
-    async fn survey(&self, node: &str) -> Result<ActionReport, ClusterError> {
+    async fn snapshot(&self, node: &str) -> Result<ActionReport, ClusterError> {
         let state = self.docker.state(node).await?;
         let mut report = match state {
             ContainerRun { running: true, paused: false } => {
-                self.ask_agent(node, &NodeAction::Survey).await?
+                self.ask_agent(node, &NodeAction::Snapshot).await?
             }
             _ => {
                 let how = if state.paused { "paused" } else { "switched off" };
-                ActionReport { survey: vec![format!("the node is {how}")], ..report_state(state) }
+                ActionReport { snapshot: vec![format!("the node is {how}")], ..report_state(state) }
             }
         };
         // Without a folder for them there are none.
         let deadlines = HostDeadlines::of_this_user().map(|host| host.of_node(node)).unwrap_or_default();
         let deadlines = deadlines.iter().map(|id| format!("deadline on the harness's machine: {id}"));
-        report.survey.extend(deadlines);
-        report.survey.sort();
+        report.snapshot.extend(deadlines);
+        report.snapshot.sort();
         Ok(report)
     }
 
@@ -181,7 +181,7 @@ impl Nodes for KindNodes {
                 _ => self.ask_agent(node, action).await,
             },
             NodeAction::DeadlineClear { id } => self.clear_deadline(node, id, action).await,
-            NodeAction::Survey => self.survey(node).await,
+            NodeAction::Snapshot => self.snapshot(node).await,
             _ => self.ask_agent(node, action).await,
         }
     }

@@ -6,7 +6,7 @@
 use std::{collections::BTreeMap, net::IpAddr};
 
 use futures::future::try_join_all;
-use recoup_node::{OWED, OWNED};
+use recoup_node::{OWNED, PENDING_ROLLBACKS};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -117,7 +117,7 @@ fn complete_owner(found: Option<ClusterOwner>, containers: &[Container]) -> Opti
 pub async fn pending_rollbacks(docker: &Docker, cluster: &str) -> Result<Vec<PendingRollback>, ClusterError> {
     let containers = docker.containers(cluster).await?;
     let read = nodes(&containers).map(|node| async move {
-        let files = docker.copy_files(&node.name, OWED).await?;
+        let files = docker.copy_files(&node.name, PENDING_ROLLBACKS).await?;
         let notes =
             files.into_iter().filter_map(|(name, text)| PendingRollback::read(&node.name, &name, &text));
         Ok::<_, ClusterError>(notes.collect::<Vec<PendingRollback>>())
@@ -171,9 +171,9 @@ mod tests {
     #[test]
     fn notes_are_read_except_half_written_ones_and_those_of_other_versions_are_named() {
         let written = serde_json::to_vec(&Note::new(2, &NodeAction::Unpause)).unwrap();
-        let owed = PendingRollback::read("n", "run-7.json", &written).unwrap();
-        assert_eq!((owed.id.as_str(), owed.number()), ("run-7", 7));
-        assert_eq!(owed.note.map(|note| (note.step, note.undo)), Some((2, NodeAction::Unpause)));
+        let rollback = PendingRollback::read("n", "run-7.json", &written).unwrap();
+        assert_eq!((rollback.id.as_str(), rollback.number()), ("run-7", 7));
+        assert_eq!(rollback.note.map(|note| (note.step, note.undo)), Some((2, NodeAction::Unpause)));
         let later = br#"{"recoup": "9.0", "step": 1, "undo": {"do": "unknown"}}"#;
         assert_eq!(PendingRollback::read("n", "run-8.json", later).unwrap().note, None);
         assert_eq!(PendingRollback::read("n", "run-9.json.new", &written), None);

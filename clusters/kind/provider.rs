@@ -168,7 +168,7 @@ impl Provider for KindProvider {
         lock::take(docker, cluster, holder).await
     }
 
-    async fn owed(&self, cluster: &str) -> Result<Vec<PendingRollback>, ClusterError> {
+    async fn pending_rollbacks(&self, cluster: &str) -> Result<Vec<PendingRollback>, ClusterError> {
         ownership::pending_rollbacks(&Docker::connect().await?, cluster).await
     }
 
@@ -280,7 +280,7 @@ async fn replace(
         Err(error) => format!("no node logs: {error}"),
     };
     progress(format!("kind cluster {name}: {logs}"));
-    wanted.making.begins(name).await?;
+    wanted.creation.begins(name).await?;
     Kind::default().delete(name).await?;
     create(docker, wanted, kind, progress).await
 }
@@ -303,8 +303,8 @@ async fn create(
     ));
     resource_warnings(docker, &wanted.profile).await.into_iter().for_each(progress);
     // Its name identifies this cluster's kind, should this process die.
-    let folder = scratch(&wanted.making.token)?;
-    wanted.making.begins(&wanted.name).await?;
+    let folder = scratch(&wanted.creation.token)?;
+    wanted.creation.begins(&wanted.name).await?;
     match try_create(docker, wanted, &choice, &folder, progress).await {
         Ok(()) => Ok(choice.image),
         Err(error) => Err(clean_up_failed(docker, wanted, error, folder, progress).await),
@@ -319,7 +319,7 @@ async fn try_create(
     progress: Progress<'_>,
 ) -> Result<(), ClusterError> {
     let path = folder.path().join("kind.yaml");
-    std::fs::write(&path, config::render(&wanted.profile, &wanted.making.token))
+    std::fs::write(&path, config::render(&wanted.profile, &wanted.creation.token))
         .map_err(|source| ClusterError::File { path: path.display().to_string(), source })?;
     let (prepared, are_prepared) = oneshot::channel();
     let kind = Kind::default();
@@ -366,7 +366,7 @@ async fn clean_up_failed(
     // Nothing to delete if there is not even a container, for an unknown image for instance, or if the cluster of that
     // name is somebody else's, who was quicker.
     let containers = docker.containers(&wanted.name).await.unwrap_or_default();
-    if token(&containers) == Some(wanted.making.token.as_str()) {
+    if token(&containers) == Some(wanted.creation.token.as_str()) {
         progress(format!(
             "kind cluster {} could not be created: saving its logs, then deleting it",
             wanted.name

@@ -146,7 +146,7 @@ impl Nodes for KubernetesCluster {
         match &self.hosts {
             Some(hosts) => hosts.act(node, action).await,
             // Nothing of recoup's can be there.
-            None if *action == NodeAction::Survey => Ok(ActionReport::default()),
+            None if *action == NodeAction::Snapshot => Ok(ActionReport::default()),
             None => Err(ClusterError::Missing {
                 missing: format!("access to the machine of {node}"),
                 remedy: "run this experiment on a cluster whose nodes are reachable".to_owned(),

@@ -27,7 +27,7 @@ use super::{
     failure::{status, while_doing},
     http::Call,
     ingress::IngressController,
-    manifests::{self, CONVERGE, INGRESS, NAMESPACE, PORT, SCHEDULE, VANTAGE, WORKLOAD, apps, core},
+    manifests::{self, CONVERGE, INGRESS, NAMESPACE, PORT, PROBER, SCHEDULE, WORKLOAD, apps, core},
     namespace,
     objects::{
         common_taints, containers, deleting, idle, is_on_all_nodes, is_settled, label, name, node_state,
@@ -60,9 +60,9 @@ impl KubernetesCluster {
             match self.fill_namespace(workload, without_probers.as_deref(), deadline).await {
                 // Many clusters allow no pods in the nodes' network. The rest of the workload does not need them.
                 Err(ClusterError::Kubernetes { doing, source })
-                    if self.hosts.is_none() && doing.ends_with(VANTAGE) =>
+                    if self.hosts.is_none() && doing.ends_with(PROBER) =>
                 {
-                    lb.delete(apps("daemonsets", VANTAGE), PATIENCE).await.ok();
+                    lb.delete(apps("daemonsets", PROBER), PATIENCE).await.ok();
                     without_probers = Some(source.to_string());
                 }
                 placed => break placed,
@@ -71,7 +71,7 @@ impl KubernetesCluster {
         if placed.is_err() && !self.own {
             // A controller whose pods were refused waits longer each time before it tries again, so the next fixture
             // needs a new one. The namespace, with the cluster's lock in it, stays until the end of the run.
-            let refused = [("daemonsets", VANTAGE), ("deployments", WORKLOAD), ("deployments", CONVERGE)];
+            let refused = [("daemonsets", PROBER), ("deployments", WORKLOAD), ("deployments", CONVERGE)];
             join_all(refused.map(|(collection, name)| lb.delete(apps(collection, name), PATIENCE))).await;
         }
         placed
@@ -106,7 +106,7 @@ impl KubernetesCluster {
         let mut refusals = Refusals::begin(lb).await;
         let taints = self.read_taints().await;
         let mut manifests = manifests::all(image, workload, self.has_workers(), &taints);
-        manifests.retain(|one| without_probers.is_none() || one.path != apps("daemonsets", VANTAGE));
+        manifests.retain(|one| without_probers.is_none() || one.path != apps("daemonsets", PROBER));
         // With a single worker, the budget would stop its drain forever.
         if self.hosts.is_none() && self.fingerprint.with_role(NodeRole::Worker).nth(1).is_some() {
             manifests::prepare_for_drains(&mut manifests, &self.fingerprint.kubernetes);
@@ -274,7 +274,7 @@ impl KubernetesCluster {
         let lb = &self.api.lb;
         // There are none if they cannot be in the nodes' network.
         let probers = async {
-            match lb.read::<DaemonSet>(apps("daemonsets", VANTAGE), PATIENCE).await {
+            match lb.read::<DaemonSet>(apps("daemonsets", PROBER), PATIENCE).await {
                 Err(failure) if status(&failure) == Some(404) => Ok(None),
                 probers => probers.map(Some),
             }
@@ -298,7 +298,7 @@ impl KubernetesCluster {
         let nodes = self.fingerprint.nodes.len();
         if let Some(probers) = probers.filter(|probers| !is_on_all_nodes(probers, nodes)) {
             let ready = probers.status.map(|status| status.number_ready).unwrap_or_default();
-            let why = describe_unready(&pods, VANTAGE);
+            let why = describe_unready(&pods, PROBER);
             return Err(format!("{ready} of {nodes} probers are ready{why}"));
         }
         if !is_settled(&deployment, 0, replicas) {

@@ -27,7 +27,7 @@ pub const RENEWED: &str = "renewed";
 /// The Deployment that convergence probes scale.
 pub const CONVERGE: &str = "converge";
 /// The probers' DaemonSet.
-pub const VANTAGE: &str = "vantage";
+pub const PROBER: &str = "prober";
 /// The DaemonSet of the agents, on clusters that recoup knows by their kubeconfig only.
 pub const AGENT: &str = "agent";
 /// The DaemonSet of recoup's stand-in for an ingress controller.
@@ -148,7 +148,7 @@ pub fn all(image: &Image, workload: &WorkloadSpec, workers: bool, taints: &[Stri
     vec![
         probe(),
         service(WORKLOAD, workload.routing),
-        daemon_set(VANTAGE, container("vantage", VANTAGE, image)),
+        daemon_set(PROBER, container("prober", PROBER, image)),
         deployment(WORKLOAD, image, workload, workers, taints),
         deployment(CONVERGE, image, &none, workers, taints),
     ]

@@ -1,4 +1,4 @@
-//! Requests from a node's own network, sent by the prober that runs there (the node agent's `vantage`).
+//! Requests from a node's own network, sent by the prober that runs there (`recoup-node prober`).
 
 use std::{
     net::{IpAddr, SocketAddr},

@@ -97,7 +97,7 @@ mod tests {
         Cluster,
         kubernetes::{
             example::cluster,
-            manifests::{VANTAGE, WORKLOAD, apps},
+            manifests::{PROBER, WORKLOAD, apps},
         },
     };
 
@@ -156,7 +156,7 @@ mod tests {
 
     #[tokio::test]
     async fn where_no_pod_may_use_the_hosts_network_pods_are_still_started() {
-        let (api, _) = api(apps("daemonsets", VANTAGE)).await;
+        let (api, _) = api(apps("daemonsets", PROBER)).await;
         let cluster = cluster(&api.uri(), false);
         let fixture = cluster.fixture(&WorkloadSpec::default()).await.unwrap();
         assert!(fixture.preconditions[0].0.contains(DENIED), "{fixture:?}");

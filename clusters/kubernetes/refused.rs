@@ -195,13 +195,13 @@ mod tests {
         let refusal = |version: &str, message: &str| {
             let event = json!({
                 "metadata": { "uid": "a", "resourceVersion": version }, "message": message,
-                "involvedObject": { "kind": "DaemonSet", "name": "vantage" },
+                "involvedObject": { "kind": "DaemonSet", "name": "prober" },
             });
             find_refusal(&from_value(event).unwrap(), &before)
         };
-        let denied = "Error creating: pods \"vantage-x\" is forbidden: violates PodSecurity \"baseline:latest\": \
+        let denied = "Error creating: pods \"prober-x\" is forbidden: violates PodSecurity \"baseline:latest\": \
                       host namespaces (hostNetwork=true)";
-        let found = ("start the pods of DaemonSet vantage".to_owned(), denied.to_owned());
+        let found = ("start the pods of DaemonSet prober".to_owned(), denied.to_owned());
         assert_eq!(refusal("2", denied), Some(found));
         assert_eq!(refusal("1", denied), None, "it was there before");
         for passes in [
@@ -217,13 +217,13 @@ mod tests {
         let waits = |reason: &str, deleted: Option<&str>| {
             let state = json!({ "waiting": { "reason": reason, "message": "not there" } });
             let pod = json!({
-                "metadata": { "name": "vantage-x", "deletionTimestamp": deleted }, "spec": { "nodeName": "cp1" },
+                "metadata": { "name": "prober-x", "deletionTimestamp": deleted }, "spec": { "nodeName": "cp1" },
                 "status": { "containerStatuses": [{ "image": "recoup.local/workload:1", "state": state }] },
             });
             find_stuck(&from_value(pod).unwrap())
         };
         let (doing, why) = waits("ErrImagePull", None).unwrap();
-        assert_eq!(doing, "start pod vantage-x on cp1");
+        assert_eq!(doing, "start pod prober-x on cp1");
         let begin = "its container waits with ErrImagePull (image recoup.local/workload:1): not there; push the image";
         assert!(why.starts_with(begin) && why.contains("recoup image save"), "{why}");
         let (_, why) = waits(MISCONFIGURED, None).unwrap();

@@ -62,12 +62,12 @@ impl Http2 {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let base = format!("http://{}", listener.local_addr().unwrap());
         let asked = Arc::<Mutex<Vec<Asked>>>::default();
-        let (tell, pings) = unbounded_channel();
+        let (report_closed, pings) = unbounded_channel();
         let noted = Arc::clone(&asked);
         thread::spawn(move || {
             for (number, stream) in listener.incoming().flatten().enumerate() {
-                let (noted, tell) = (Arc::clone(&noted), tell.clone());
-                thread::spawn(move || serve(stream, number, &noted, answer, &tell));
+                let (noted, report_closed) = (Arc::clone(&noted), report_closed.clone());
+                thread::spawn(move || serve(stream, number, &noted, answer, &report_closed));
             }
         });
         Http2 { base, asked, pings }
@@ -165,7 +165,7 @@ struct Closing {
     close: mpsc::Sender<()>,
     closed: mpsc::Receiver<()>,
     /// Gets a byte before the end of the other connection arrives.
-    beside: tokio::net::TcpStream,
+    signal: tokio::net::TcpStream,
     requests: mpsc::Receiver<()>,
 }
 
@@ -173,25 +173,25 @@ impl Closing {
     async fn start() -> Closing {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
-        let ((close, told), (tell, closed), (arrived, requests)) =
+        let ((close, close_requests), (report_closed, closed), (arrived, requests)) =
             (mpsc::channel(), mpsc::channel(), mpsc::channel());
-        let beside = tokio::net::TcpStream::connect(address).await.unwrap();
+        let signal = tokio::net::TcpStream::connect(address).await.unwrap();
         thread::spawn(move || {
-            let (mut beside, _) = listener.accept().unwrap();
+            let (mut signal, _) = listener.accept().unwrap();
             for (number, mut stream) in listener.incoming().flatten().enumerate() {
                 if stream.read(&mut [0; 1024]).unwrap_or_default() > 0 {
                     let _ = arrived.send(());
                 }
                 drop(stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok"));
                 if number == 0 {
-                    told.recv().unwrap();
-                    beside.write_all(b"x").unwrap();
+                    close_requests.recv().unwrap();
+                    signal.write_all(b"x").unwrap();
                     drop(stream);
-                    tell.send(()).unwrap();
+                    report_closed.send(()).unwrap();
                 }
             }
         });
-        Closing { address, close, closed, beside, requests }
+        Closing { address, close, closed, signal, requests }
     }
 }
 
@@ -210,7 +210,7 @@ async fn a_request_on_a_kept_http1_connection_that_is_closed_is_not_sent_again()
     assert_eq!(ask().await.unwrap(), "ok");
     closing.close.send(()).unwrap();
     closing.closed.recv().unwrap();
-    closing.beside.read_u8().await.unwrap();
+    closing.signal.read_u8().await.unwrap();
     assert_eq!(ask().await.unwrap_err().class, FailureClass::Reset);
     assert_eq!(closing.requests.try_iter().count(), 1, "one attempt was answered, the other never left");
     assert_eq!(ask().await.unwrap(), "ok", "the next attempt has a connection of its own");

@@ -150,7 +150,7 @@ impl KubernetesCluster {
     /// Has every node forget which pods connections to the Service were led to.
     ///
     /// A connection that was requested from a pod that is gone stays with that pod for two minutes
-    /// (`nf_conntrack_tcp_timeout_syn_sent`), and whoever gets its port in that time is led there as well, whatever
+    /// (`nf_conntrack_tcp_timeout_syn_sent`), and a connection that gets its port in that time is routed there as well, whatever
     /// kube-proxy's rules are by then. A prober of 50 connections a second goes through all ports in about that time.
     async fn forget_connections(&self, placed: &Placed, fixture: &mut Fixture) -> Result<(), ClusterError> {
         let Some(hosts) = &self.hosts else { return Ok(()) };
@@ -179,7 +179,7 @@ impl KubernetesCluster {
         Ok(())
     }
 
-    /// Creates a Service anew, waits until its controllers know all pods of the workload, and returns its address.
+    /// Creates a Service again, waits until its controllers know all pods of the workload, and returns its address.
     ///
     /// A kube-proxy that follows nothing has no rules for it, while those for the workload's own Service, which stays
     /// from one experiment to the next, may still happen to be right.

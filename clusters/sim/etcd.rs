@@ -36,9 +36,9 @@ impl SimCluster {
         let member = self.plane(member)?;
         let status = |world: &mut World| {
             let (state, applied) = (&world.raft.members[member], world.revision(member));
-            let told =
+            let observed =
                 Observed::Member { id: id(member), leader: state.leader.map(id), term: state.term, applied };
-            Some(reach(world, member)?.map(|()| told))
+            Some(reach(world, member)?.map(|()| observed))
         };
         self.answer(READ, attempt.timeout, status).await
     }

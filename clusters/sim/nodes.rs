@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use recoup_model::{
     action::{ActionReport, DropRule, HoldMeans, NodeAction, Process, ProcessState, Signal},
     await_process::{ProcessChange, ProcessWait, WaitReport},
-    survey::{ADDRESS, NAMESPACE, STATE},
+    snapshot::{ADDRESS, NAMESPACE, STATE},
     time::Span,
 };
 use tokio::time::{Instant, sleep};
@@ -94,7 +94,7 @@ pub(super) fn act(world: &mut World, node: usize, action: &NodeAction) -> Result
         NodeAction::Pause => report.changed = world.pause(node, true),
         NodeAction::Unpause => report.changed = world.pause(node, false),
         NodeAction::InspectNode => {}
-        NodeAction::Survey => report.survey = survey(world, node),
+        NodeAction::Snapshot => report.snapshot = snapshot(world, node),
         NodeAction::Inspect { process } => report.processes = look(world, *process),
         NodeAction::Signal { process, signal, only } => {
             report.processes = look(world, *process);
@@ -200,8 +200,8 @@ fn add_filter(world: &mut World, node: usize, rule: DropRule, only_of: Option<Pr
 
 /// What does not need the node to run anything.
 fn works_while_paused(action: &NodeAction) -> bool {
-    use NodeAction::{DeadlineClear, DeadlineSet, InspectNode, Pause, Survey, Unpause};
-    matches!(action, Pause | Unpause | InspectNode | Survey | DeadlineClear { .. })
+    use NodeAction::{DeadlineClear, DeadlineSet, InspectNode, Pause, Snapshot, Unpause};
+    matches!(action, Pause | Unpause | InspectNode | Snapshot | DeadlineClear { .. })
         || matches!(action, DeadlineSet { undo, .. } if **undo == Unpause)
 }
 
@@ -236,7 +236,7 @@ fn hold(world: &mut World, node: usize, process: Process, kill: bool, by: HoldMe
 }
 
 /// Everything that a fault may leave behind, a line each, sorted.
-fn survey(world: &World, index: usize) -> Vec<String> {
+fn snapshot(world: &World, index: usize) -> Vec<String> {
     let node = &world.nodes[index];
     let mut lines: Vec<String> = node.deadlines.keys().map(|id| format!("deadline of ours: {id}")).collect();
     if node.paused {

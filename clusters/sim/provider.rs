@@ -134,13 +134,13 @@ impl Provider for SimProvider {
             progress(format!("SIMULATED cluster {name} does not become healthy, and is replaced"));
         }
         progress(format!("creating SIMULATED cluster {name} (seed {seed})"));
-        wanted.making.begins(name).await?;
+        wanted.creation.begins(name).await?;
         let mut state = self.state();
         state.made += 1;
         let cluster = Arc::new(SimCluster::new(wanted, state.made));
         // The holder of the name's lock also holds the lock of the new cluster.
         let (lock, freed) = state.clusters.remove(name).map(|old| (old.lock, old.freed)).unwrap_or_default();
-        let token = wanted.making.token.clone();
+        let token = wanted.creation.token.clone();
         let made = Made { cluster: Arc::clone(&cluster), token, complete: true, lock, freed };
         state.clusters.insert(name.clone(), made);
         Ok((cluster, true))
@@ -189,7 +189,7 @@ impl Provider for SimProvider {
         Ok(lock)
     }
 
-    async fn owed(&self, cluster: &str) -> Result<Vec<PendingRollback>, ClusterError> {
+    async fn pending_rollbacks(&self, cluster: &str) -> Result<Vec<PendingRollback>, ClusterError> {
         let cluster = self.find(cluster)?;
         let world = cluster.look();
         let notes = world.nodes.iter().flat_map(|node| {

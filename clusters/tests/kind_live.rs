@@ -95,7 +95,7 @@ async fn a_cluster_is_created_found_again_and_deleted() {
     let labels = kubectl(&node, "get nodes --show-labels");
     assert_eq!(labels.matches("topology.kubernetes.io/zone=zone-a").count(), 2, "{labels}");
     let started = kubectl(&node, "get daemonsets,deployments --namespace recoup");
-    assert!(started.contains("/vantage ") && started.contains("/workload "), "{started}");
+    assert!(started.contains("/prober ") && started.contains("/workload "), "{started}");
 
     assert!(!provider.obtain(&wanted, &print).await.expect("found again").1);
     let mut other = wanted.clone();
@@ -110,7 +110,7 @@ async fn a_cluster_is_created_found_again_and_deleted() {
     run("docker", &["start", &node]);
     let adopted = provider.obtain(&ClusterRequest { adopt: true, ..wanted.clone() }, &print).await.map(drop);
     assert!(matches!(adopted, Err(ClusterError::Unfit { .. })), "{adopted:?}");
-    let (cluster, created) = provider.obtain(&wanted, &print).await.expect("created anew");
+    let (cluster, created) = provider.obtain(&wanted, &print).await.expect("created again");
     assert!(created, "a cluster is used whose nodes have exchanged their addresses");
     let problems = cluster.health().await;
     assert!(!problems.iter().any(|problem| problem.contains("certificate")), "{problems:?}");
@@ -232,18 +232,18 @@ async fn pending_rollbacks_are_read_from_a_paused_node_and_keep_the_agent_there(
     let (cluster, node) = adopt().await;
     let (name, provider) = (&cluster.fingerprint().cluster, KindProvider);
     let agents = || shell(&node, "ls /kind/recoup | grep recoup-node- || true");
-    let id = "owed-test-3".to_owned();
+    let id = "pending-test-3".to_owned();
     for undo in [NodeAction::Unpause, NodeAction::UnitStart { unit: Unit::Kubelet }] {
         let (after, step) = (Span::seconds(3600), 2);
         let set = NodeAction::DeadlineSet { id: id.clone(), after, undo: Box::new(undo.clone()), step };
         act(&*cluster, &node, &set).await;
         run("docker", &["pause", &node]);
-        let owed = provider.owed(name).await;
+        let rollbacks = provider.pending_rollbacks(name).await;
         run("docker", &["unpause", &node]);
         assert_ne!(agents(), "", "the deadline needs it");
         assert!(act(&*cluster, &node, &NodeAction::DeadlineClear { id: id.clone() }).await.changed);
-        let owed = owed.expect("read");
-        let [one] = &owed[..] else { panic!("{owed:?}") };
+        let rollbacks = rollbacks.expect("read");
+        let [one] = &rollbacks[..] else { panic!("{rollbacks:?}") };
         let note = one.note.clone().expect("of this version");
         assert_eq!((one.node.as_str(), one.number(), note.step, note.undo), (node.as_str(), 3, 2, undo));
         assert_eq!(agents(), "", "no rollback is pending any more");

@@ -76,7 +76,7 @@ async fn run_inside(test: &str, prepare: fn(&Path)) -> (Vec<String>, String) {
 fn wanted() -> ClusterRequest {
     ClusterRequest {
         image: Some("kindest/node:v1.33.1".into()),
-        making: ClusterCreation::new("t-1", |_| async { Ok(()) }),
+        creation: ClusterCreation::new("t-1", |_| async { Ok(()) }),
         ..ClusterRequest::new("single", Some("c".into())).expect("it exists")
     }
 }

@@ -248,11 +248,11 @@ async fn drops(handle: &NodeHandle) {
 
 /// Old API servers notice another certificate within a minute.
 async fn certificates(handle: &NodeHandle) {
-    let survey = || async { handle.act(NodeAction::Survey).await.survey };
-    let before = survey().await;
+    let snapshot = || async { handle.act(NodeAction::Snapshot).await.snapshot };
+    let before = snapshot().await;
     for process in [Process::KubeApiserver, Process::Etcd, Process::Kubelet] {
         assert!(handle.act(NodeAction::CertificateExpire { process }).await.changed);
-        assert_ne!(survey().await, before, "the certificate's original does not show");
+        assert_ne!(snapshot().await, before, "the certificate's original does not show");
         let check = || handle.act(NodeAction::CertificateCheck { process });
         if process != Process::Kubelet {
             until("an expired certificate", check, |seen| seen.expired == Some(true)).await;
@@ -260,7 +260,7 @@ async fn certificates(handle: &NodeHandle) {
         assert!(handle.act(NodeAction::CertificateRestore { process }).await.changed);
         assert!(!handle.act(NodeAction::CertificateRestore { process }).await.changed, "restored twice");
         until("a valid certificate", check, |seen| seen.expired == Some(false)).await;
-        assert_eq!(survey().await, before);
+        assert_eq!(snapshot().await, before);
     }
 }
 

@@ -16,8 +16,8 @@ const KUBELET: Unit = Unit::Kubelet;
 const SCHEDULER: StaticPod = StaticPod::KubeScheduler;
 
 impl NodeHandle {
-    async fn survey(&self) -> Vec<String> {
-        self.act(NodeAction::Survey).await.survey
+    async fn snapshot(&self) -> Vec<String> {
+        self.act(NodeAction::Snapshot).await.snapshot
     }
 
     /// Restarts the kubelet to reset its back-off, then waits for the scheduler.
@@ -28,7 +28,7 @@ impl NodeHandle {
 
     async fn wait_until_restored(&self, before: &Vec<String>, what: &str) {
         let what = format!("the node to be as before {what}");
-        until(&what, || self.survey(), |now| now == before).await;
+        until(&what, || self.snapshot(), |now| now == before).await;
     }
 }
 
@@ -37,7 +37,7 @@ pub async fn check_cleanup(plane: &NodeHandle, worker: &NodeHandle, capabilities
     restarts(worker).await;
     flags(plane).await;
     let delays = capabilities.contains(&Capability::SlowNetwork);
-    surveys(plane, worker, delays).await;
+    snapshots(plane, worker, delays).await;
     deadlines(plane, worker, delays).await;
 }
 
@@ -77,19 +77,19 @@ async fn flags(handle: &NodeHandle) {
         let fits = |ids: &Vec<_>| !ids.is_empty() && ids.iter().all(|id| !before.contains(id));
         until("a scheduler of the other flags", || handle.ids(process), fits).await
     };
-    let (before, survey) = (handle.wait_for_process(process).await, handle.survey().await);
+    let (before, snapshot) = (handle.wait_for_process(process).await, handle.snapshot().await);
     let args = BTreeMap::from([("leader-elect-lease-duration".to_owned(), "16s".to_owned())]);
     let runs_with = NodeAction::RunsWith { pod: SCHEDULER, args: args.clone() };
     assert_eq!(handle.act(runs_with.clone()).await.processes, [], "it has not been given these flags yet");
     assert!(handle.act(NodeAction::ManifestArgs { pod: SCHEDULER, args }).await.changed);
     let changed = another(&before).await;
     assert_eq!(handle.act(runs_with).await.processes.len(), 1, "it runs with these flags");
-    assert_ne!(handle.survey().await, survey, "other flags do not show");
+    assert_ne!(handle.snapshot().await, snapshot, "other flags do not show");
     let restore = NodeAction::ManifestRestore { pod: SCHEDULER };
     assert!(handle.act(restore.clone()).await.changed);
     assert!(!handle.act(restore).await.changed, "restored twice");
     another(&changed).await;
-    handle.wait_until_restored(&survey, "the change of flags").await;
+    handle.wait_until_restored(&snapshot, "the change of flags").await;
 }
 
 /// Faults with their nodes and rollbacks. Network delay is included only if the nodes support it.
@@ -143,15 +143,15 @@ async fn faults<'a>(
     faults
 }
 
-async fn surveys(plane: &NodeHandle, worker: &NodeHandle, delays: bool) {
+async fn snapshots(plane: &NodeHandle, worker: &NodeHandle, delays: bool) {
     let mut all = faults(plane, worker, delays).await;
     all.push((worker, no_restart(), NodeAction::UnitOverrideRemove { unit: KUBELET }));
     for (handle, action, undo) in all {
-        let before = handle.survey().await;
+        let before = handle.snapshot().await;
         assert!(!before.is_empty(), "nothing is said of the node");
-        assert_eq!(handle.survey().await, before, "an undisturbed node");
+        assert_eq!(handle.snapshot().await, before, "an undisturbed node");
         handle.act(action.clone()).await;
-        assert_ne!(handle.survey().await, before, "{} does not show", action.name());
+        assert_ne!(handle.snapshot().await, before, "{} does not show", action.name());
         handle.act(undo.clone()).await;
         handle.wait_until_restored(&before, &undo.name()).await;
         plane.scheduler_runs().await;
@@ -168,7 +168,7 @@ async fn deadlines(plane: &NodeHandle, worker: &NodeHandle, delays: bool) {
             undo: Box::new(undo.clone()),
             step: 1,
         };
-        let before = handle.survey().await;
+        let before = handle.snapshot().await;
         assert!(handle.act(set(8)).await.how.is_some(), "by which means?");
         handle.act(action.clone()).await;
         handle.wait_until_restored(&before, &format!("when its deadline is over: {}", undo.name())).await;
@@ -179,7 +179,7 @@ async fn deadlines(plane: &NodeHandle, worker: &NodeHandle, delays: bool) {
         handle.act(NodeAction::DeadlineClear { id: id.clone() }).await;
         let began = Instant::now();
         while began.elapsed() < Duration::from_secs(10) {
-            assert_ne!(handle.survey().await, before, "{} was done though called off", undo.name());
+            assert_ne!(handle.snapshot().await, before, "{} was done though called off", undo.name());
             sleep(Duration::from_millis(400)).await;
         }
         assert!(handle.act(undo.clone()).await.changed);

@@ -32,7 +32,7 @@ pub async fn limits(handle: &NodeHandle, capabilities: &[Capability]) {
     let disk = Limit { write_iops: Some(20), ..Limit::default() };
     assert_eq!(handle.limited().await, None, "nothing is limited");
     assert!(!handle.act(clear.clone()).await.changed, "there is nothing to lift");
-    let before = handle.act(NodeAction::Survey).await.survey;
+    let before = handle.act(NodeAction::Snapshot).await.snapshot;
     for (needed, limit) in [(Capability::CpuLimit, cpu), (Capability::IoLimit, disk)] {
         if !capabilities.contains(&needed) {
             eprintln!("skipped: the nodes cannot do {needed:?}");
@@ -54,11 +54,11 @@ pub async fn limits(handle: &NodeHandle, capabilities: &[Capability]) {
             })
         };
         until("the limit to show in its counters", || handle.limited(), held).await;
-        assert_ne!(handle.act(NodeAction::Survey).await.survey, before, "the limit does not show");
+        assert_ne!(handle.act(NodeAction::Snapshot).await.snapshot, before, "the limit does not show");
         assert!(handle.act(clear.clone()).await.changed);
         assert!(!handle.act(clear.clone()).await.changed, "lifted twice");
         assert_eq!(handle.limited().await, None);
-        assert_eq!(handle.act(NodeAction::Survey).await.survey, before, "something is left of the limit");
+        assert_eq!(handle.act(NodeAction::Snapshot).await.snapshot, before, "something is left of the limit");
     }
 }
 
@@ -86,10 +86,10 @@ pub async fn a_full_etcd(handle: &NodeHandle, cluster: &dyn Cluster) {
     healthy(cluster).await;
     assert_eq!(handle.space().await.quota, QUOTA);
 
-    let survey = handle.act(NodeAction::Survey).await.survey;
+    let snapshot = handle.act(NodeAction::Snapshot).await.snapshot;
     assert!(handle.act(NodeAction::EtcdFill).await.changed);
     assert_eq!(handle.space().await.alarms, ["NOSPACE"]);
-    assert_ne!(handle.act(NodeAction::Survey).await.survey, survey, "a full etcd does not show");
+    assert_ne!(handle.act(NodeAction::Snapshot).await.snapshot, snapshot, "a full etcd does not show");
     assert!(handle.try_act(NodeAction::EtcdFill).await.is_err(), "an alarm is raised already");
     let put = Observation::EtcdPut { member: handle.node.clone() };
     let write = |number| cluster.observe(&put, Attempt { number, timeout: Duration::from_secs(5) });
@@ -101,8 +101,8 @@ pub async fn a_full_etcd(handle: &NodeHandle, cluster: &dyn Cluster) {
     assert!(freed.alarms.is_empty() && freed.size < QUOTA / 2, "{freed:?}");
     write(900_002).await.unwrap();
     assert_eq!(
-        handle.act(NodeAction::Survey).await.survey,
-        survey,
+        handle.act(NodeAction::Snapshot).await.snapshot,
+        snapshot,
         "something is left of what was filled in"
     );
 

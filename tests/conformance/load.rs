@@ -16,7 +16,7 @@ use recoup_model::{
     faults::{LoadStep, LoadVerb},
     plan::load_schedule::Schedule,
     record::load_slice::{Slice, VerbSlice},
-    survey::NAMESPACE,
+    snapshot::NAMESPACE,
 };
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -76,8 +76,8 @@ pub async fn requests_of_every_kind_are_answered_and_leave_nothing(cluster: &dyn
     let node = cluster.fingerprint().with_role(NodeRole::ControlPlane).next().unwrap().name.clone();
     let clear = async || cluster.act(&node, &NodeAction::LoadClear).await.unwrap().changed;
     let shows = async || {
-        let survey = cluster.act(&node, &NodeAction::Survey).await.unwrap().survey;
-        survey.iter().any(|line| line.starts_with(NAMESPACE))
+        let snapshot = cluster.act(&node, &NodeAction::Snapshot).await.unwrap().snapshot;
+        snapshot.iter().any(|line| line.starts_with(NAMESPACE))
     };
     assert!(shows().await, "the survey does not show what a load made");
     assert!(clear().await, "nothing was there to remove");

@@ -140,7 +140,7 @@ async fn a_provider_that_lies_does_not_conform() {
         ("return of flags", |action| matches!(action, NodeAction::ManifestRestore { .. })),
         ("deadline", |action| matches!(action, NodeAction::DeadlineSet { .. })),
         ("called-off deadline", |action| matches!(action, NodeAction::DeadlineClear { .. })),
-        ("survey", |action| matches!(action, NodeAction::Survey)),
+        ("snapshot", |action| matches!(action, NodeAction::Snapshot)),
         ("look at flags", |action| matches!(action, NodeAction::RunsWith { .. })),
         ("removal of a load's objects", |action| matches!(action, NodeAction::LoadClear)),
     ];

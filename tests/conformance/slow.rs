@@ -60,10 +60,10 @@ pub async fn networks(cluster: &dyn Cluster, handle: &NodeHandle, plane: &str) {
         return;
     }
     let to = format!("{plane}:6443");
-    let before = handle.act(NodeAction::Survey).await.survey;
+    let before = handle.act(NodeAction::Snapshot).await.snapshot;
     let quick = handle.handshake(&to).await;
     assert_eq!(
-        handle.act(NodeAction::Survey).await.survey,
+        handle.act(NodeAction::Snapshot).await.snapshot,
         before,
         "timing handshakes leaves something behind"
     );
@@ -79,7 +79,7 @@ pub async fn networks(cluster: &dyn Cluster, handle: &NodeHandle, plane: &str) {
     let counted = until("packets of the rule", || count("conformance-1"), held).await;
     let p50 = counted.slowed.map(|slowed| slowed.p50.0.as_millis()).unwrap_or_default();
     assert!(p50 == 0 || p50.abs_diff(100) <= SLACK, "{counted:?}");
-    assert_ne!(handle.act(NodeAction::Survey).await.survey, before, "a slow rule does not show");
+    assert_ne!(handle.act(NodeAction::Snapshot).await.snapshot, before, "a slow rule does not show");
 
     assert_eq!(count("conformance-11").await.slowed, None, "another tag");
     assert!(!handle.act(remove("conformance-11")).await.changed);
@@ -89,7 +89,11 @@ pub async fn networks(cluster: &dyn Cluster, handle: &NodeHandle, plane: &str) {
     assert_eq!(count("conformance-1").await.slowed, None);
     let again = handle.handshake(&to).await;
     assert!(again <= quick + SLACK, "{quick} ms before, {again} ms after");
-    assert_eq!(handle.act(NodeAction::Survey).await.survey, before, "a slow rule leaves something behind");
+    assert_eq!(
+        handle.act(NodeAction::Snapshot).await.snapshot,
+        before,
+        "a slow rule leaves something behind"
+    );
     means(handle, &to, plane).await;
 }
 

@@ -22,7 +22,9 @@ use tokio::{
 
 use crate::{
     control::{ClusterDefect, Flapping, NodeDefect, Onset},
-    defect_actions::{DefectAction, affected_nodes, arm, failed, injects, plan_actions, undo_all},
+    defect_actions::{
+        DefectAction, affected_nodes, failed, injects, plan_actions, register_rollback, undo_all,
+    },
 };
 
 /// The kubelet checks manifests every 20 s. After that, a 60 s lease may have to expire and a container may be in
@@ -76,7 +78,7 @@ impl ClusterControl {
         let cluster = self.cluster()?;
         let actions = plan_actions(&*cluster, &self.defect, hit).await?;
         for planned in &actions {
-            arm(&self.ledger, &*cluster, &planned.node, planned.undo.clone())?;
+            register_rollback(&self.ledger, &*cluster, &planned.node, planned.undo.clone())?;
         }
         let done = actions.iter().map(|planned| cluster.act(&planned.node, &planned.action));
         futures::future::try_join_all(done).await?;
@@ -185,7 +187,8 @@ impl ClusterControl {
         *state = State::Applied;
         let send = |signal| NodeAction::SignalPod { pod: pod.to_owned(), signal };
         let (stop, thaw) = (send(Signal::Stop), send(Signal::Cont));
-        let armed = self.cluster().and_then(|cluster| arm(&self.ledger, &*cluster, node, thaw.clone()));
+        let armed =
+            self.cluster().and_then(|cluster| register_rollback(&self.ledger, &*cluster, node, thaw.clone()));
         if armed.is_err() {
             return;
         }

@@ -249,7 +249,7 @@ pub enum HarnessDefect {
     /// The instances of that component do not answer when they are asked for their metrics.
     SilentMetrics(StaticPod),
     /// Others use almost all of the nodes' machine, so that whatever comes late may be late because of them.
-    CrowdedMachine,
+    BusyMachine,
     /// The instance that held the named Lease when the fault was injected writes once more after another has taken it.
     LateWrite(String),
 }
@@ -312,10 +312,10 @@ fn control(file: &Path, known: &[Plan]) -> Result<Control> {
         "its verdict is expected without the defect as well"
     );
     let simulated =
-        matches!(spec.defect, Defect::Harness(HarnessDefect::UndoSwallowed | HarnessDefect::CrowdedMachine));
+        matches!(spec.defect, Defect::Harness(HarnessDefect::UndoSwallowed | HarnessDefect::BusyMachine));
     ensure!(
         !simulated || spec.on == [ProviderKind::Sim],
-        "a real cluster would keep the fault, or is not crowded: use `on: [sim]`"
+        "a real cluster would keep the fault, or is not busy: use `on: [sim]`"
     );
     Ok(Control { name, spec, plan })
 }

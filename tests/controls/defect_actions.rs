@@ -173,9 +173,9 @@ pub async fn plan_actions(
 }
 
 /// Writes a rollback to the control's own ledger. Call this before running the action.
-pub fn arm(ledger: &Ledger, cluster: &dyn Cluster, node: &str, undo: NodeAction) -> Result<()> {
+pub fn register_rollback(ledger: &Ledger, cluster: &dyn Cluster, node: &str, undo: NodeAction) -> Result<()> {
     let fingerprint = cluster.fingerprint();
-    ledger.arm(fingerprint.provider, &fingerprint.cluster, node, 0, undo)?;
+    ledger.register_rollback(fingerprint.provider, &fingerprint.cluster, node, 0, undo)?;
     Ok(())
 }
 

@@ -30,7 +30,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     control::HarnessDefect,
-    defect_actions::{arm, failed, holder, injects, undo_all, undo_of, undoes},
+    defect_actions::{failed, holder, injects, register_rollback, undo_all, undo_of, undoes},
 };
 
 /// The old holder writes this long after its successor is first seen. This exceeds the allowed clock skew.
@@ -92,10 +92,10 @@ impl HarnessControl {
     }
 
     /// Records the rollback of a redirected action, which the harness does not know about.
-    fn arm(&self, node: &str, undo: NodeAction) -> Result<(), ClusterError> {
+    fn register_rollback(&self, node: &str, undo: NodeAction) -> Result<(), ClusterError> {
         let cluster = lock(&self.cluster).clone();
         let armed = match cluster {
-            Some(cluster) => arm(&self.ledger, &*cluster, node, undo),
+            Some(cluster) => register_rollback(&self.ledger, &*cluster, node, undo),
             None => Err(anyhow!("the harness has no cluster yet")),
         };
         armed.map_err(|error| failed(&error))
@@ -114,7 +114,7 @@ impl HarnessControl {
         signal: Signal,
     ) -> Result<ActionReport, ClusterError> {
         if signal == Signal::Stop {
-            self.arm(node, NodeAction::Signal { process, signal: Signal::Cont, only: None })?;
+            self.register_rollback(node, NodeAction::Signal { process, signal: Signal::Cont, only: None })?;
         }
         nodes.act(node, &NodeAction::Signal { process, signal, only: None }).await
     }
@@ -148,7 +148,7 @@ impl HarnessControl {
             }
             (HarnessDefect::OtherCgroup(other), NodeAction::LimitSet { limit, .. }) => {
                 let (process, limit) = (*other, *limit);
-                self.arm(node, NodeAction::LimitClear { process })?;
+                self.register_rollback(node, NodeAction::LimitClear { process })?;
                 nodes.act(node, &NodeAction::LimitSet { process, limit }).await
             }
             (HarnessDefect::CertificateKept, NodeAction::CertificateExpire { .. }) => {
@@ -253,10 +253,10 @@ impl Interceptor for HarnessControl {
                 Ok(ActionReport { changed: true, ..ActionReport::default() })
             }
             HarnessDefect::OtherAddress
-                if matches!(action, NodeAction::Survey) && lock(&self.hit).contains(node) =>
+                if matches!(action, NodeAction::Snapshot) && lock(&self.hit).contains(node) =>
             {
                 let mut report = nodes.act(node, action).await?;
-                report.survey = self.replace_address(node, &report.survey);
+                report.snapshot = self.replace_address(node, &report.snapshot);
                 Ok(report)
             }
             _ => nodes.act(node, action).await,
@@ -390,7 +390,7 @@ impl Interceptor for HarnessControl {
 
     /// Two processors that have been busy with other things for as long as this control runs.
     async fn processors(&self, cluster: &Arc<dyn Cluster>) -> Result<Option<Processors>, ClusterError> {
-        if self.defect != HarnessDefect::CrowdedMachine {
+        if self.defect != HarnessDefect::BusyMachine {
             return cluster.processors().await;
         }
         let busy_ms = u64::try_from(self.created_at.elapsed().as_millis()).unwrap_or(u64::MAX / 4) * 2;

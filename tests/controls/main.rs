@@ -159,7 +159,7 @@ impl Program {
         // The next control reuses the cluster. Created clusters are deleted after the last control.
         settings.delete = false;
         // Many controls expect an inconclusive verdict, so retries are off.
-        settings.tries = 1;
+        settings.attempts = 1;
         if provider == ProviderKind::Sim {
             settings.reaper = None;
             settings.adopt = false;

@@ -149,7 +149,7 @@ impl Runner {
         Ok(ControlResult::Ran(Outcome {
             actual: result.verdict,
             caught: result.verdict == expected && found,
-            busy: kind == ProviderKind::Kind && result.machine.is_some_and(|used| used.was_crowded()),
+            busy: kind == ProviderKind::Kind && result.machine.is_some_and(|used| used.was_contended()),
             text,
             kubernetes,
         }))

@@ -49,17 +49,17 @@ async fn reaped(lab: &Lab, dir: &std::path::Path) -> (usize, Vec<String>) {
 async fn the_reaper_undoes_everything_within_15_s_and_notes_it() {
     let lab = Lab::new().unwrap();
     lab.make(ClusterCreation::default()).await.unwrap();
-    let before = lab.surveys().await.unwrap();
+    let before = lab.snapshots().await.unwrap();
     let dir = lab.killed(&two_held(), |event| matches!(event, Event::Evidence { .. })).await.unwrap();
     let pending = peek(&dir).unwrap();
     assert!(pending.len() >= 2 && pending.iter().all(|entry| entry.deadline.is_some()), "{pending:?}");
-    assert_ne!(lab.surveys().await.unwrap(), before, "a fault that the survey does not see proves nothing");
+    assert_ne!(lab.snapshots().await.unwrap(), before, "a fault that the survey does not see proves nothing");
     let began = Instant::now();
     let (left, said) = reaped(&lab, &dir).await;
     assert!(began.elapsed() < Duration::from_secs(15), "{:?}", began.elapsed());
     assert_eq!(left, 0, "{said:?}");
     assert_eq!(said.iter().filter(|line| line.ends_with(": undone")).count(), pending.len(), "{said:?}");
-    assert_eq!(lab.surveys().await.unwrap(), before);
+    assert_eq!(lab.snapshots().await.unwrap(), before);
     assert!(peek(&dir).unwrap().is_empty());
     assert_eq!(reaped(&lab, &dir).await, (0, Vec::new()), "nothing is left for another one");
 }
@@ -90,7 +90,7 @@ impl Interceptor for RollbackLog {
 async fn the_reaper_puts_flags_back_only_when_the_steps_are_undone() {
     let mut lab = Lab::new().unwrap();
     lab.make(ClusterCreation::default()).await.unwrap();
-    let before = lab.surveys().await.unwrap();
+    let before = lab.snapshots().await.unwrap();
     let steps = plan("controller-manager/lease-expiry/stop").unwrap().steps;
     let plan = Plan { steps, ..plan("controller-manager/lease-tuning/short").unwrap() };
     let dir = lab.killed(&plan, |event| matches!(event, Event::Evidence { .. })).await.unwrap();
@@ -102,7 +102,7 @@ async fn the_reaper_puts_flags_back_only_when_the_steps_are_undone() {
     let rollbacks = std::mem::take(&mut *noted.0.lock().unwrap());
     let first = rollbacks.iter().position(|rollback| *rollback == "restored").unwrap();
     assert!(first > 0 && !rollbacks[first..].contains(&"thawed"), "{rollbacks:?}");
-    assert_eq!(lab.surveys().await.unwrap(), before, "{said:?}");
+    assert_eq!(lab.snapshots().await.unwrap(), before, "{said:?}");
 }
 
 /// As with `docker exec`: what the dead harness has sent is carried out although nobody waits for it any more.
@@ -140,7 +140,7 @@ impl Interceptor for Late {
 async fn actions_in_flight_at_a_crash_are_rolled_back() {
     let mut lab = Lab::new().unwrap();
     lab.make(ClusterCreation::default()).await.unwrap();
-    let before = lab.surveys().await.unwrap();
+    let before = lab.snapshots().await.unwrap();
     let (sent, mut on_its_way) = tokio::sync::mpsc::unbounded_channel();
     let landed = Arc::new(AtomicBool::new(false));
     let late = Late { sent, landed: Arc::clone(&landed) };
@@ -158,7 +158,7 @@ async fn actions_in_flight_at_a_crash_are_rolled_back() {
     assert_eq!(left, 0, "{said:?}");
     assert!(landed.load(Ordering::Relaxed), "nothing came late: {said:?}");
     sleep(Duration::from_secs(5)).await;
-    assert_eq!(lab.surveys().await.unwrap(), before, "{said:?}");
+    assert_eq!(lab.snapshots().await.unwrap(), before, "{said:?}");
 }
 
 /// Nothing reaches a node for a while.
@@ -187,7 +187,7 @@ impl Interceptor for Restarting {
 async fn a_docker_that_restarts_after_the_death_is_waited_for() {
     let mut lab = Lab::new().unwrap();
     lab.make(ClusterCreation::default()).await.unwrap();
-    let before = lab.surveys().await.unwrap();
+    let before = lab.snapshots().await.unwrap();
     let restarting = Arc::new(Restarting::default());
     lab.provider = Some(FaultyProvider::with(lab.sim.clone(), restarting.clone()));
     let dir = lab.killed(&two_held(), |event| matches!(event, Event::Evidence { .. })).await.unwrap();
@@ -197,14 +197,14 @@ async fn a_docker_that_restarts_after_the_death_is_waited_for() {
     assert_eq!(left, 0, "{said:?}");
     assert!(said.iter().any(|line| line.contains("NOT UNDONE: docker does not answer")), "{said:?}");
     assert!(said.iter().any(|line| line.ends_with(": undone")), "{said:?}");
-    assert_eq!(lab.surveys().await.unwrap(), before);
+    assert_eq!(lab.snapshots().await.unwrap(), before);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_docker_that_restarts_under_a_run_makes_it_inconclusive_and_leaves_nothing() {
     let mut lab = Lab::new().unwrap();
     lab.make(ClusterCreation::default()).await.unwrap();
-    let before = lab.surveys().await.unwrap();
+    let before = lab.snapshots().await.unwrap();
     let restarting = Arc::new(Restarting::default());
     lab.provider = Some(FaultyProvider::with(lab.sim.clone(), restarting.clone()));
     let down = Arc::clone(&restarting);
@@ -232,7 +232,7 @@ async fn a_docker_that_restarts_under_a_run_makes_it_inconclusive_and_leaves_not
     sleep(Duration::from_secs(60)).await;
     // The reaper was not dismissed, so it cleans up.
     assert_eq!(reaped(&lab, &dir).await.0, 0);
-    assert_eq!(lab.surveys().await.unwrap(), before);
+    assert_eq!(lab.snapshots().await.unwrap(), before);
 }
 
 /// Somebody deletes the container of the first node that is hit.
@@ -271,7 +271,7 @@ impl Interceptor for Deleted {
 async fn a_node_deleted_by_somebody_else_during_a_hold_is_named_and_the_others_are_healed() {
     let mut lab = Lab::new().unwrap();
     lab.make(ClusterCreation::default()).await.unwrap();
-    let before = lab.surveys().await.unwrap();
+    let before = lab.snapshots().await.unwrap();
     let deleted = Arc::new(Deleted::default());
     lab.provider = Some(FaultyProvider::with(lab.sim.clone(), deleted.clone()));
     let began = Instant::now();
@@ -286,7 +286,7 @@ async fn a_node_deleted_by_somebody_else_during_a_hold_is_named_and_the_others_a
         result.reasons
     );
     assert!(peek(&ran.dir).unwrap().is_empty(), "what was on it went with it");
-    let after = lab.surveys().await.unwrap();
+    let after = lab.snapshots().await.unwrap();
     let cluster = lab.sim.cluster(CLUSTER).unwrap();
     let nodes = &recoup_clusters::Observer::fingerprint(&*cluster).nodes;
     for (index, node) in nodes.iter().enumerate().filter(|(_, node)| node.name != gone) {

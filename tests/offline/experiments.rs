@@ -46,7 +46,7 @@ fn all_pass(area: &str) {
         assert_eq!(result.verdict, Verdict::Pass, "{}: {:#?}", result.id, result.reasons);
         assert_eq!(result.faults.is_empty(), !plan.steps.iter().any(Step::is_fault), "{}", result.id);
         assert!(
-            result.faults.iter().all(|band| band.evidence.iter().any(|(_, held, _)| *held)),
+            result.faults.iter().all(|fault| fault.evidence.iter().any(|(_, held, _)| *held)),
             "{}",
             result.id
         );

@@ -122,11 +122,11 @@ impl TestBed {
         assert!(find(self.lab.runs()).unwrap().unhealed.is_empty());
         let cluster = self.lab.sim.cluster(CLUSTER).unwrap();
         for node in &cluster.fingerprint().nodes {
-            let survey = cluster.act(&node.name, &NodeAction::Survey).await.unwrap().survey;
+            let snapshot = cluster.act(&node.name, &NodeAction::Snapshot).await.unwrap().snapshot;
             let odd = |line: &&String| {
                 line.contains("ours") || (line.starts_with("manifest") && !line.ends_with("as made"))
             };
-            assert_eq!(survey.iter().find(odd), None, "{}", node.name);
+            assert_eq!(snapshot.iter().find(odd), None, "{}", node.name);
         }
     }
 }
@@ -178,16 +178,16 @@ async fn flags_outlast_their_deadline_for_as_long_as_the_harness_puts_it_off() {
     let cluster = bed.lab.sim.cluster(CLUSTER).unwrap();
     let node = cluster.fingerprint().nodes[0].name.clone();
     let pod = StaticPod::KubeControllerManager;
-    let survey = || async { cluster.act(&node, &NodeAction::Survey).await.unwrap().survey };
-    let before = survey().await;
+    let snapshot = || async { cluster.act(&node, &NodeAction::Snapshot).await.unwrap().snapshot };
+    let before = snapshot().await;
     let undo = Box::new(NodeAction::ManifestRestore { pod });
     let set = NodeAction::DeadlineSet { id: "left".into(), after: Span(FLAGS_LIFE), undo, step: 0 };
     cluster.act(&node, &set).await.unwrap();
     let args = plan.flags[&pod].clone();
     cluster.act(&node, &NodeAction::ManifestArgs { pod, args }).await.unwrap();
-    assert_ne!(survey().await, before);
+    assert_ne!(snapshot().await, before);
     tokio::time::sleep(FLAGS_LIFE).await;
-    assert_eq!(survey().await, before);
+    assert_eq!(snapshot().await, before);
 }
 
 #[tokio::test(start_paused = true)]

@@ -52,7 +52,7 @@ impl Provider for Hanging {
         pending().await
     }
 
-    async fn owed(&self, _: &str) -> Result<Vec<PendingRollback>, ClusterError> {
+    async fn pending_rollbacks(&self, _: &str) -> Result<Vec<PendingRollback>, ClusterError> {
         pending().await
     }
 
@@ -68,7 +68,7 @@ impl Provider for Hanging {
 #[tokio::test(start_paused = true)]
 async fn the_reaper_gives_a_cluster_up_whose_provider_hangs() {
     let dir = tempfile::tempdir().unwrap();
-    Ledger::open(dir.path()).unwrap().making(ProviderKind::Sim, "recoup-ha", "t-1", false).unwrap();
+    Ledger::open(dir.path()).unwrap().begin_creation(ProviderKind::Sim, "recoup-ha", "t-1", false).unwrap();
     let began = Instant::now();
     let provider: Arc<dyn Provider> = Arc::new(Hanging);
     let left = reap(dir.path(), |_| Arc::clone(&provider), &|_| ()).await.unwrap();

@@ -108,10 +108,10 @@ async fn cancelled(
 async fn assert_nothing_left(lab: &Lab, ran: &FinishedRun, before: &[Vec<String>], when: &str) {
     assert!(peek(&ran.dir).unwrap().is_empty(), "{when}: {:?}", peek(&ran.dir));
     assert!(find(lab.runs()).unwrap().unhealed.is_empty(), "{when}");
-    assert_eq!(lab.surveys().await.unwrap(), before, "{when}: at the end");
+    assert_eq!(lab.snapshots().await.unwrap(), before, "{when}: at the end");
     // Wait for in-flight actions and node deadlines.
     sleep(Duration::from_secs(150)).await;
-    assert_eq!(lab.surveys().await.unwrap(), before, "{when}: later");
+    assert_eq!(lab.snapshots().await.unwrap(), before, "{when}: later");
 }
 
 /// CONT came before STOP, and a process stayed frozen with ledger and deadline both cleared.
@@ -124,7 +124,7 @@ async fn a_cancel_between_an_injection_and_its_answer_does_not_undo_too_early() 
         for after in moments.iter().copied() {
             let mut lab = Lab::new().unwrap();
             lab.make(ClusterCreation::default()).await.unwrap();
-            let before = lab.surveys().await.unwrap();
+            let before = lab.snapshots().await.unwrap();
             lab.provider = Some(FaultyProvider::with(lab.sim.clone(), Arc::new(Busy)));
             let begins = |event: &Event| matches!(event, Event::StepStarted { .. });
             let (ran, took) = cancelled(&lab, &plan, begins, Duration::from_millis(after)).await;
@@ -182,7 +182,7 @@ async fn an_injection_whose_answer_is_lost_is_undone_when_it_comes() {
     for plan in faults() {
         let mut lab = Lab::new().unwrap();
         lab.make(ClusterCreation::default()).await.unwrap();
-        let before = lab.surveys().await.unwrap();
+        let before = lab.snapshots().await.unwrap();
         lab.provider =
             Some(FaultyProvider::with(lab.sim.clone(), Arc::new(LostResponse(AtomicBool::new(false)))));
         let ran = lab.run(std::slice::from_ref(&plan), 1).await.unwrap();
@@ -222,7 +222,7 @@ impl Interceptor for Slow {
         node: &str,
         action: &NodeAction,
     ) -> Result<ActionReport, ClusterError> {
-        if matches!(action, NodeAction::Survey) {
+        if matches!(action, NodeAction::Snapshot) {
             sleep(Duration::from_secs(25)).await;
         }
         nodes.act(node, action).await
@@ -265,7 +265,7 @@ async fn a_cancel_at_any_moment_ends_the_run_within_seconds() {
     for after in moments {
         let mut lab = Lab::new().unwrap();
         lab.make(ClusterCreation::default()).await.unwrap();
-        let before = lab.surveys().await.unwrap();
+        let before = lab.snapshots().await.unwrap();
         lab.provider = slow(&lab);
         let (ran, took) = cancelled(&lab, &plan, begins, after).await;
         let when = format!("{after:?} of {whole:?}");
@@ -289,7 +289,7 @@ async fn a_cancel_while_flags_are_in_place_waits_for_nothing_after_the_last_node
         let after = whole * part / parts;
         let lab = Lab::new().unwrap();
         lab.make(ClusterCreation::default()).await.unwrap();
-        let before = lab.surveys().await.unwrap();
+        let before = lab.snapshots().await.unwrap();
         let (ran, took) = cancelled(&lab, &plan, begins, after).await;
         let when = format!("{after:?} of {whole:?}");
         assert!(matches!(ran.experiments[0], Err(EngineError::Interrupted)), "{when}: {:?}", ran.experiments);
@@ -327,10 +327,10 @@ async fn a_cancel_while_an_unhealthy_cluster_is_waited_for_ends_the_run_at_once(
     for after in [0, 700, 20_000, 70_000] {
         let mut lab = Lab::new().unwrap();
         lab.make(ClusterCreation::default()).await.unwrap();
-        let before = lab.surveys().await.unwrap();
+        let before = lab.snapshots().await.unwrap();
         let sick = Arc::new(Unhealthy(AtomicBool::new(false)));
         lab.provider = Some(FaultyProvider::with(lab.sim.clone(), sick));
-        let looks = |event: &Event| matches!(event, Event::Aftermath { .. });
+        let looks = |event: &Event| matches!(event, Event::ProcessesAfterFault { .. });
         let (ran, took) = cancelled(&lab, &plan, looks, Duration::from_millis(after)).await;
         assert!(matches!(ran.experiments[0], Err(EngineError::Interrupted)), "{:?}", ran.experiments);
         assert!(

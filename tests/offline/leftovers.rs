@@ -24,8 +24,9 @@ fn held() -> Plan {
     plans(&["etcd/quorum-loss"]).unwrap().into_iter().next().unwrap()
 }
 
-fn surveys(records: &[Record], wanted: Stage) -> usize {
-    let fits = |record: &&Record| matches!(&record.event, Event::Surveyed { stage, .. } if *stage == wanted);
+fn snapshots(records: &[Record], wanted: Stage) -> usize {
+    let fits =
+        |record: &&Record| matches!(&record.event, Event::SnapshotTaken { stage, .. } if *stage == wanted);
     records.iter().filter(fits).count()
 }
 
@@ -41,8 +42,8 @@ impl Interceptor for Delayed {
         action: &NodeAction,
     ) -> Result<ActionReport, ClusterError> {
         let mut report = nodes.act(node, action).await?;
-        if *action == NodeAction::Survey {
-            report.survey.push("queue of eth0: qdisc netem 8001: root delay 300ms".to_owned());
+        if *action == NodeAction::Snapshot {
+            report.snapshot.push("queue of eth0: qdisc netem 8001: root delay 300ms".to_owned());
         }
         Ok(report)
     }
@@ -61,9 +62,9 @@ async fn every_node_is_surveyed_before_and_after_and_a_delay_of_another_tool_is_
     let is_note =
         |record: &&Record| matches!(&record.event, Event::Note { message } if message.contains(words));
     assert_eq!(records[..broken].iter().filter(is_note).count(), 5, "one per node");
-    assert_eq!((surveys(&records, Stage::Before), surveys(&records, Stage::After)), (5, 5));
+    assert_eq!((snapshots(&records, Stage::Before), snapshots(&records, Stage::After)), (5, 5));
     let lasted =
-        result.faults.iter().flat_map(|band| &band.evidence).filter(|(check, ..)| check.contains("lasted"));
+        result.faults.iter().flat_map(|fault| &fault.evidence).filter(|(check, ..)| check.contains("lasted"));
     assert_eq!(lasted.count(), 2, "one per node: {:?}", result.faults);
 }
 
@@ -135,14 +136,14 @@ async fn a_node_undoes_by_itself_what_a_killed_run_and_everybody_else_leaves() {
         let left = async || {
             let mut lines = Vec::new();
             for node in &recoup_clusters::Observer::fingerprint(&*cluster).nodes {
-                lines.extend(cluster.act(&node.name, &NodeAction::Survey).await.unwrap().survey);
+                lines.extend(cluster.act(&node.name, &NodeAction::Snapshot).await.unwrap().snapshot);
             }
-            let residue = |line: &String| {
+            let is_leftover = |line: &String| {
                 ["stopped", "of ours", "inactive", "packet filter", "paused"]
                     .iter()
                     .any(|word| line.contains(word))
             };
-            lines.retain(residue);
+            lines.retain(is_leftover);
             lines
         };
         assert!(!left().await.is_empty(), "{id}: nothing was broken");

@@ -61,7 +61,7 @@ async fn nothing_of_etcd_is_broken_where_a_member_is_listed_that_no_node_runs() 
         }
         let records = lab.records();
         assert!(!records.iter().any(|record| matches!(record.event, Event::StepStarted { .. })), "{id}");
-        let looks = |action: &NodeAction| matches!(action, NodeAction::Survey);
+        let looks = |action: &NodeAction| matches!(action, NodeAction::Snapshot);
         assert!(done.iter().all(looks), "{id}: {done:?}");
     }
 }

@@ -25,7 +25,7 @@ fn dead_creator_ledger(lab: &Lab, token: &str, delete: bool, whole: bool) -> std
     let dir = lab.runs().join("dead");
     std::fs::create_dir(&dir).unwrap();
     let ledger = Ledger::open(&dir).unwrap();
-    ledger.making(ProviderKind::Sim, CLUSTER, token, delete).unwrap();
+    ledger.begin_creation(ProviderKind::Sim, CLUSTER, token, delete).unwrap();
     if whole {
         ledger.made(CLUSTER).unwrap();
     }
@@ -72,7 +72,8 @@ async fn a_cluster_is_deleted_only_where_this_run_made_it_and_it_is_unfinished_o
             let case = format!("{how}: ours {ours}, complete {complete}, delete {delete}, whole {whole}");
             assert_eq!(lab.sim.cluster(CLUSTER).is_some(), stays, "{case}");
             assert!(
-                !Ledger::open(&dir).unwrap().owes() || how == "reaper" && stays && whole && !delete,
+                !Ledger::open(&dir).unwrap().has_pending_work()
+                    || how == "reaper" && stays && whole && !delete,
                 "{case}"
             );
         }
@@ -92,7 +93,7 @@ async fn an_adopted_cluster_is_never_deleted() {
         heal_cluster(lab.runs(), &*lab.sim, CLUSTER, None, true).await.unwrap();
         assert!(lab.sim.cluster(CLUSTER).is_some(), "delete {delete}, complete {complete}");
         // Nor does anybody delete it later for that run.
-        assert!(!Ledger::open(&dir).unwrap().owes(), "delete {delete}, complete {complete}");
+        assert!(!Ledger::open(&dir).unwrap().has_pending_work(), "delete {delete}, complete {complete}");
     }
 }
 
@@ -103,16 +104,18 @@ async fn the_reaper_undoes_on_a_cluster_that_stays_and_leaves_a_strangers_alone(
     for (token, undone) in [("t-1", true), ("t-2", false)] {
         let lab = Lab::new().unwrap();
         lab.make(ClusterCreation::new(token, |_| async { Ok(()) })).await.unwrap();
-        let before = lab.surveys().await.unwrap();
+        let before = lab.snapshots().await.unwrap();
         let dir = dead_creator_ledger(&lab, "t-1", false, false);
         let unit = Unit::Kubelet;
         let worker = "recoup-ha-worker";
         let ledger = Ledger::open(&dir).unwrap();
-        ledger.arm(ProviderKind::Sim, CLUSTER, worker, 1, NodeAction::UnitStart { unit }).unwrap();
+        ledger
+            .register_rollback(ProviderKind::Sim, CLUSTER, worker, 1, NodeAction::UnitStart { unit })
+            .unwrap();
         drop(ledger);
         lab.sim.cluster(CLUSTER).unwrap().act(worker, &NodeAction::UnitStop { unit }).await.unwrap();
         assert_eq!(reaped(&lab, &dir).await, 0);
-        assert_eq!(lab.surveys().await.unwrap() == before, undone, "made under {token}");
+        assert_eq!(lab.snapshots().await.unwrap() == before, undone, "made under {token}");
         assert!(peek(&dir).unwrap().is_empty(), "made under {token}");
     }
 }
@@ -144,14 +147,14 @@ async fn what_a_run_left_is_found_on_the_cluster_when_its_folder_is_gone() {
         ] {
             let lab = Lab::new().unwrap();
             lab.make(ClusterCreation::new("t-1", |_| async { Ok(()) })).await.unwrap();
-            let before = lab.surveys().await.unwrap();
+            let before = lab.snapshots().await.unwrap();
             let dir = lab
                 .killed(&plans(&[id]).unwrap().remove(0), |event| matches!(event, Event::Evidence { .. }))
                 .await
                 .unwrap();
             let pending = peek(&dir).unwrap().len();
             std::fs::remove_dir_all(&dir).unwrap();
-            assert_ne!(lab.surveys().await.unwrap(), before, "{id}: nothing was left");
+            assert_ne!(lab.snapshots().await.unwrap(), before, "{id}: nothing was left");
             if by_run {
                 let next = plan("scheduler/lease-expiry/kill").unwrap();
                 let mut session = lab.session(std::slice::from_ref(&next), 1, |_| ()).unwrap();
@@ -164,7 +167,7 @@ async fn what_a_run_left_is_found_on_the_cluster_when_its_folder_is_gone() {
                 assert!(report.healed.iter().all(|one| matches!(one.outcome, Ok(true))), "{id}: {report:?}");
                 assert!(heal(lab.runs(), &*lab.sim).await.unwrap().healed.is_empty(), "{id}: healed twice");
             }
-            assert_eq!(lab.surveys().await.unwrap(), before, "{id}");
+            assert_eq!(lab.snapshots().await.unwrap(), before, "{id}");
         }
     }
 }
@@ -174,7 +177,7 @@ async fn what_a_run_left_is_found_on_the_cluster_when_its_folder_is_gone() {
 async fn an_action_that_arrives_after_a_crash_is_healed() {
     let lab = Lab::new().unwrap();
     lab.make(ClusterCreation::new("t-1", |_| async { Ok(()) })).await.unwrap();
-    let before = lab.surveys().await.unwrap();
+    let before = lab.snapshots().await.unwrap();
     let held = lab.sim.lock(CLUSTER, &Holder::this_process(Role::Run, lab.runs())).await.unwrap();
     let (late, unit) = (lab.sim.cluster(CLUSTER).unwrap(), Unit::Kubelet);
     tokio::spawn(async move {
@@ -188,7 +191,7 @@ async fn an_action_that_arrives_after_a_crash_is_healed() {
     drop(held);
     let report = heal(lab.runs(), &*lab.sim).await.unwrap();
     assert!(matches!(&report.healed[..], [one] if matches!(one.outcome, Ok(true))), "{report:?}");
-    assert_eq!(lab.surveys().await.unwrap(), before);
+    assert_eq!(lab.snapshots().await.unwrap(), before);
 }
 
 #[tokio::test(start_paused = true)]

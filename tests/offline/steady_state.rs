@@ -75,19 +75,19 @@ impl Interceptor for Unstable {
     }
 }
 
-/// Runs the experiment, with at most `tries` attempts, on a cluster that is unstable for `seconds`.
-async fn restless(seconds: u64, tries: u32) -> (Lab, FinishedRun) {
-    on(Unstable { lasts: Duration::from_secs(seconds), ..Unstable::default() }, tries).await
+/// Runs the experiment, with at most `attempts` attempts, on a cluster that is unstable for `seconds`.
+async fn restless(seconds: u64, attempts: u32) -> (Lab, FinishedRun) {
+    on(Unstable { lasts: Duration::from_secs(seconds), ..Unstable::default() }, attempts).await
 }
 
-async fn on(interceptor: Unstable, tries: u32) -> (Lab, FinishedRun) {
-    run("controller-manager/lease-expiry/kill", interceptor, tries).await
+async fn on(interceptor: Unstable, attempts: u32) -> (Lab, FinishedRun) {
+    run("controller-manager/lease-expiry/kill", interceptor, attempts).await
 }
 
-async fn run(id: &str, interceptor: Unstable, tries: u32) -> (Lab, FinishedRun) {
+async fn run(id: &str, interceptor: Unstable, attempts: u32) -> (Lab, FinishedRun) {
     let mut lab = Lab::new().unwrap();
     lab.provider = Some(FaultyProvider::with(lab.sim.clone(), Arc::new(interceptor)));
-    lab.tries = tries;
+    lab.attempts = attempts;
     let ran = lab.run(&[plan(id).unwrap()], 1).await.unwrap();
     (lab, ran)
 }

@@ -301,9 +301,9 @@ async fn what_a_killed_run_left_is_healed_by_another_from_the_ledger_alone() {
     assert!(dying.await.unwrap_err().is_cancelled());
     tokio::task::yield_now().await;
 
-    let owed = find(lab.runs()).unwrap().unhealed;
-    let pending: usize = owed.iter().map(|(_, ledger)| ledger.pending().len()).sum();
-    drop(owed);
+    let unhealed = find(lab.runs()).unwrap().unhealed;
+    let pending: usize = unhealed.iter().map(|(_, ledger)| ledger.pending().len()).sum();
+    drop(unhealed);
     assert!(pending > 0, "nothing was left to heal");
     let healed = heal(lab.runs(), &*lab.sim).await.unwrap().healed;
     assert_eq!(healed.len(), pending);

@@ -39,7 +39,7 @@ impl World {
         election
     }
 
-    /// Gives a static pod's process other flags; none puts them back. The kubelet then makes it anew. A flag that the
+    /// Gives a static pod's process other flags; none puts them back. The kubelet then restarts it. A flag that the
     /// model does not know is refused: it would change nothing and seem to.
     pub fn set_flags(
         &mut self,

@@ -218,7 +218,7 @@ pub enum HoldMeans {
     /// Its manifest is moved aside. Records up to format 6 know only this.
     #[default]
     Manifest,
-    /// The container runtime's process beside it (containerd's shim, CRI-O's conmon) is frozen, so that the kubelet does
+    /// The container runtime's process for it (containerd's shim, CRI-O's conmon) is frozen, so that the kubelet does
     /// not learn that it has ended.
     Runtime,
 }
@@ -260,7 +260,7 @@ pub enum NodeAction {
     ManifestRestore { pod: StaticPod },
     /// Reads only: the processes of a static pod that run with all of these flags.
     RunsWith { pod: StaticPod, args: BTreeMap<String, String> },
-    /// Notes on the node that a rollback is owed, and has the node carry it out by itself after a time, even if recoup is
+    /// Notes on the node that a rollback is pending, and has the node carry it out by itself after a time, even if recoup is
     /// gone. The note stays until `DeadlineClear`, also when the node restarts.
     DeadlineSet {
         /// Letters, digits and `-`. Ends with `-` and the number of its ledger entry, which orders the notes of a run.
@@ -271,10 +271,11 @@ pub enum NodeAction {
         #[serde(default)]
         step: u32,
     },
-    /// The rollback is no longer owed: removes the note and cancels the deadline.
+    /// The rollback is no longer pending: removes the note and cancels the deadline.
     DeadlineClear { id: String },
     /// Reads only: everything on the node that a fault may leave behind, one line each, in a fixed order.
-    Survey,
+    #[serde(rename = "survey")]
+    Snapshot,
     /// Freezes every process of the node.
     Pause,
     /// Thaws the node.
@@ -402,7 +403,7 @@ impl NodeAction {
             NodeAction::RunsWith { pod, .. } => format!("reading the flags of {}", pod.process()),
             NodeAction::DeadlineSet { id, undo, .. } => format!("setting deadline {id} for {}", undo.name()),
             NodeAction::DeadlineClear { id } => format!("clearing deadline {id}"),
-            NodeAction::Survey => "taking a snapshot of the node".into(),
+            NodeAction::Snapshot => "taking a snapshot of the node".into(),
             NodeAction::Pause => "pausing the node".into(),
             NodeAction::Unpause => "unpausing the node".into(),
             NodeAction::StopNode => "switching the node off".into(),
@@ -477,9 +478,9 @@ pub struct ActionReport {
     pub stopped: bool,
     /// Something was changed; false for a rollback that found nothing to undo.
     pub changed: bool,
-    /// What `Survey` found.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub survey: Vec<String>,
+    /// What `Snapshot` found.
+    #[serde(default, rename = "survey", skip_serializing_if = "Vec::is_empty")]
+    pub snapshot: Vec<String>,
     /// The means that was chosen where there are several, as in `systemd timer`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub how: Option<String>,

@@ -8,5 +8,5 @@ pub mod figure;
 pub mod impairment;
 pub mod quantity;
 pub mod random;
-pub mod survey;
+pub mod snapshot;
 pub mod time;

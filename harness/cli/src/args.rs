@@ -174,7 +174,7 @@ pub struct RunOptions {
     #[command(flatten)]
     pub runs: Runs,
     #[command(flatten)]
-    pub making: ClusterArgs,
+    pub creation: ClusterArgs,
     /// Where to run: `kind` on a real cluster, `sim` on a simulated one, which proves nothing about Kubernetes. `auto` uses
     /// kind if it is installed, and otherwise the simulation; in CI it fails instead.
     #[arg(long, value_name = "auto|kind|sim", env = "RECOUP_CLUSTER", default_value_t)]
@@ -335,7 +335,7 @@ pub struct Plan {
     #[command(flatten)]
     pub selection: Selection,
     #[command(flatten)]
-    pub making: ClusterArgs,
+    pub creation: ClusterArgs,
     /// Predict recovery times from the settings of the existing kind cluster (`kind`) or of the simulation (`sim`). `auto`
     /// uses the defaults of Kubernetes unless a cluster is named.
     #[arg(long, value_name = "auto|kind|sim", default_value_t)]
@@ -360,7 +360,7 @@ pub struct Plan {
 #[derive(Debug, Args)]
 pub struct Doctor {
     #[command(flatten)]
-    pub making: ClusterArgs,
+    pub creation: ClusterArgs,
     /// Also show when the certificates of this existing kind cluster expire.
     #[arg(long, value_name = "NAME", conflicts_with = "name")]
     pub adopt: Option<String>,
@@ -497,7 +497,7 @@ pub enum Cluster {
         #[arg(value_name = "PROFILE", value_parser = PossibleValuesParser::new(PROFILES))]
         profile: String,
         #[command(flatten)]
-        making: ClusterArgs,
+        creation: ClusterArgs,
     },
     /// List kind clusters, and show which of them recoup created.
     List,

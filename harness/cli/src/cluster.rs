@@ -15,7 +15,7 @@ pub fn cluster(args: &args::Cluster) -> Result<()> {
     runtime::real_time()?.block_on(async {
         let provider = provider(ProviderKind::Kind);
         let text = match args {
-            args::Cluster::Up { profile, making } => up(&*provider, &making.wanted(profile)?).await?,
+            args::Cluster::Up { profile, creation } => up(&*provider, &creation.wanted(profile)?).await?,
             args::Cluster::List => list(&*provider).await?,
             args::Cluster::Down { name } => {
                 let _lock = lock(&*provider, name).await?;

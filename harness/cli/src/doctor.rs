@@ -15,7 +15,7 @@ use crate::{args, exit::Exit, output::print, plan::read_cluster};
 
 pub fn doctor(args: &args::Doctor) -> Result<Exit> {
     // The profile of most experiments.
-    let wanted = args.making.wanted("ha")?;
+    let wanted = args.creation.wanted("ha")?;
     let runtime = runtime::real_time()?;
     let by_kubeconfig = args.kubeconfig.is_some() || args.context.is_some();
     let mut checks = if by_kubeconfig { Vec::new() } else { runtime.block_on(kind::doctor(&wanted)) };
@@ -66,7 +66,7 @@ async fn find_certificates(args: &args::Doctor, by_kubeconfig: bool) -> Result<V
         let options = KubeconfigOptions { file: args.kubeconfig.clone(), context: args.context.clone() };
         return Ok(read_certificates(&options).await?);
     }
-    let source = read_cluster(args.adopt.as_ref(), &args.making, ProviderKind::Kind, "ha").await?;
+    let source = read_cluster(args.adopt.as_ref(), &args.creation, ProviderKind::Kind, "ha").await?;
     Ok(source.settings.certificates)
 }
 

@@ -87,7 +87,7 @@ fn find_code(cause: &(dyn Error + 'static)) -> Option<Exit> {
             _ => Some(Exit::NoCluster),
         }
     } else if let Some(error) = cause.downcast_ref::<LedgerError>() {
-        let unreadable = matches!(error, LedgerError::Line { .. } | LedgerError::Owes { .. });
+        let unreadable = matches!(error, LedgerError::Line { .. } | LedgerError::PendingRollbacks { .. });
         Some(if unreadable { Exit::Record } else { Exit::Io })
     } else if let Some(error) = cause.downcast_ref::<ReadError>() {
         Some(if matches!(error, ReadError::File(..)) { Exit::Io } else { Exit::Record })

@@ -152,7 +152,7 @@ mod tests {
                 due: at(sent),
                 sent: at(sent),
                 done: at(sent + 250),
-                told: None,
+                observed: None,
                 failure,
             };
             metrics.count(&Record { at: at(250), event: Event::Sample(sample) });

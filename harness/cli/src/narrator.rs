@@ -201,8 +201,8 @@ impl Narrator {
         };
         let name = stream.name.clone();
         let mut lines = Vec::new();
-        if let Some(told) = &sample.told {
-            lines.extend(self.describe_state(&name, told));
+        if let Some(observed) = &sample.observed {
+            lines.extend(self.describe_state(&name, observed));
         }
         if !is_important(&name) || sample.failure.as_ref().is_some_and(|f| f.class == FailureClass::Observer)
         {
@@ -245,8 +245,8 @@ impl Narrator {
     }
 
     /// Changes of leaders and nodes.
-    fn describe_state(&mut self, stream: &str, told: &Observed) -> Vec<String> {
-        match told {
+    fn describe_state(&mut self, stream: &str, observed: &Observed) -> Vec<String> {
+        match observed {
             Observed::Member { id, leader, .. } => {
                 let node = stream.rsplit('/').next().unwrap_or_default();
                 self.members.insert(id.clone(), node.to_owned());

@@ -44,10 +44,10 @@ impl Story {
         self.lines.extend(self.narrator.describe(&Record { at: at(millis), event }));
     }
 
-    fn sample(&mut self, millis: u64, stream: u32, told: Option<Observed>, failed: bool) {
+    fn sample(&mut self, millis: u64, stream: u32, observed: Option<Observed>, failed: bool) {
         let failure = failed.then(|| Failure::new(FailureClass::Refused, "nobody listens"));
         let sample =
-            Sample { stream, due: at(millis), sent: at(millis), done: at(millis + 10), told, failure };
+            Sample { stream, due: at(millis), sent: at(millis), done: at(millis + 10), observed, failure };
         self.add(millis + 10, Event::Sample(sample));
     }
 }
@@ -131,7 +131,7 @@ fn nodes_that_leave_and_join_are_reported() {
 fn an_observers_own_failure_is_no_outage() {
     let mut story = Story::new();
     let failure = Some(Failure::new(FailureClass::Observer, "no descriptor left"));
-    let sample = Sample { stream: 0, due: at(1), sent: at(1), done: at(2), told: None, failure };
+    let sample = Sample { stream: 0, due: at(1), sent: at(1), done: at(2), observed: None, failure };
     story.add(2, Event::Sample(sample));
     assert!(story.lines.is_empty(), "{:?}", story.lines);
 }

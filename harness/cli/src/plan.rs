@@ -58,7 +58,7 @@ pub fn plan(args: &args::Plan) -> Result<()> {
         }
         let profile = Profile::load(&plan.profile)?;
         let source = if is_named {
-            runtime.block_on(read_cluster(args.adopt.as_ref(), &args.making, kind, &plan.profile))?
+            runtime.block_on(read_cluster(args.adopt.as_ref(), &args.creation, kind, &plan.profile))?
         } else {
             use_defaults(&profile)
         };
@@ -113,7 +113,7 @@ pub struct Source {
 
 /// True if an argument names or describes a cluster.
 fn names_cluster(args: &args::Plan) -> bool {
-    let args::ClusterArgs { name, image, kubernetes } = &args.making;
+    let args::ClusterArgs { name, image, kubernetes } = &args.creation;
     let named = [&args.adopt, &args.disrupt, name, image, kubernetes].into_iter().any(Option::is_some);
     named || args.cluster != ClusterOption::Auto
 }
@@ -132,7 +132,7 @@ async fn read_by_kubeconfig(args: &args::Plan, context: &str, profile: &str) -> 
     let kubeconfig = KubeconfigOptions { file: args.kubeconfig.clone(), context: Some(context.to_owned()) };
     // Agents would have to be put on the nodes first.
     let provider = ExistingProvider::new(kubeconfig, args.workload_image.clone(), false);
-    let wanted = args.making.wanted(profile)?;
+    let wanted = args.creation.wanted(profile)?;
     let (cluster, _) = provider.obtain(&wanted, &|message| eprintln!("{message}")).await?;
     let origin = format!("read from context {context}, Kubernetes {}", cluster.fingerprint().kubernetes);
     Ok(Source { origin, settings: cluster.configuration().clone(), cluster: Some(cluster) })
@@ -141,13 +141,13 @@ async fn read_by_kubeconfig(args: &args::Plan, context: &str, profile: &str) -> 
 /// Reads the settings of the cluster that a run with these arguments would use.
 pub async fn read_cluster(
     adopt: Option<&String>,
-    making: &args::ClusterArgs,
+    creation: &args::ClusterArgs,
     kind: ProviderKind,
     profile: &str,
 ) -> Result<Source> {
-    let mut wanted = making.wanted(profile)?;
+    let mut wanted = creation.wanted(profile)?;
     if kind.simulated() {
-        refuse_real_options(adopt, making, &Remedy::PlanOfKind)?;
+        refuse_real_options(adopt, creation, &Remedy::PlanOfKind)?;
     }
     if let Some(name) = adopt {
         wanted.name = name.clone();
@@ -164,7 +164,8 @@ pub async fn read_cluster(
         provider.usable(&wanted).await?;
         // An adopted cluster is never replaced, and this one is not created if it vanishes now.
         wanted.adopt = true;
-        wanted.making = ClusterCreation::new("plan", |name| async { Err(ClusterError::NoSuchCluster(name)) });
+        wanted.creation =
+            ClusterCreation::new("plan", |name| async { Err(ClusterError::NoSuchCluster(name)) });
     }
     let (cluster, _) = provider.obtain(&wanted, &|message| eprintln!("{message}")).await?;
     let found = cluster.fingerprint();
@@ -176,10 +177,10 @@ pub async fn read_cluster(
 /// Refuses options that a simulated cluster cannot have.
 pub fn refuse_real_options(
     adopt: Option<&String>,
-    making: &args::ClusterArgs,
+    creation: &args::ClusterArgs,
     instead: &Remedy,
 ) -> Result<(), CliError> {
-    if adopt.or(making.image.as_ref()).or(making.kubernetes.as_ref()).is_none() {
+    if adopt.or(creation.image.as_ref()).or(creation.kubernetes.as_ref()).is_none() {
         return Ok(());
     }
     let message = "--adopt, --image and --kubernetes need a real cluster";

@@ -15,7 +15,7 @@ use recoup_clusters::{
     select::{SelectedProvider, provider, select_provider},
 };
 use recoup_engine::{
-    EngineError, Session, Settings, TRIES,
+    ATTEMPTS, EngineError, Session, Settings,
     reader::read_run,
     runtime,
     signals::{self, Signals},
@@ -96,7 +96,7 @@ pub fn run_plans(
         terminal().say(&text);
     }
     if selected.kind.simulated() {
-        refuse_real_options(args.adopt.as_ref(), &args.making, &Remedy::Run(RunOn::Kind))?;
+        refuse_real_options(args.adopt.as_ref(), &args.creation, &Remedy::Run(RunOn::Kind))?;
     }
     // Connections belong to a runtime, so the provider is created in the one that uses it.
     let runtime = runtime::of(selected.kind)?;
@@ -154,7 +154,7 @@ fn group_by_profile(plans: &mut [Plan]) {
 fn check_profiles(args: &args::RunOptions, plans: &[Plan]) -> Result<(), CliError> {
     let (Some(first), Some(last)) = (plans.first(), plans.last()) else { return Ok(()) };
     let flag = if args.adopt.is_some() { "--adopt" } else { "--name" };
-    let is_named = args.adopt.is_some() || args.making.name.is_some();
+    let is_named = args.adopt.is_some() || args.creation.name.is_some();
     if !is_named || first.profile == last.profile {
         return Ok(());
     }
@@ -177,18 +177,18 @@ fn settings(args: &args::RunOptions) -> Settings {
         u64::from(now.subsec_micros()) ^ (now.as_secs() % 1_000_000)
     };
     // With --repeat, the next trial follows anyway.
-    let default_tries = if args.repeat.is_some_and(|times| times > 1) { 1 } else { TRIES };
+    let default_attempts = if args.repeat.is_some_and(|times| times > 1) { 1 } else { ATTEMPTS };
     let kubeconfig = kubeconfig(args);
     Settings {
         runs: args.runs.dir.clone(),
         seed: args.seed.unwrap_or_else(new_seed),
-        name: args.disrupt.clone().or_else(|| args.adopt.clone()).or_else(|| args.making.name.clone()),
-        image: args.making.image.clone(),
-        version: args.making.kubernetes.clone(),
+        name: args.disrupt.clone().or_else(|| args.adopt.clone()).or_else(|| args.creation.name.clone()),
+        image: args.creation.image.clone(),
+        version: args.creation.kubernetes.clone(),
         adopt: args.adopt.is_some() || args.disrupt.is_some(),
         ingress_class: args.ingress_class.clone(),
         delete: args.delete,
-        tries: args.retries.map_or(default_tries, |retries| retries + 1),
+        attempts: args.retries.map_or(default_attempts, |retries| retries + 1),
         reaper: Some(Arc::new(move |dir| reap::command(dir, &kubeconfig))),
         cancel: CancellationToken::new(),
     }

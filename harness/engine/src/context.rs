@@ -182,7 +182,7 @@ impl Context {
     ///
     /// # Errors
     /// Where it is not safely in both places: do not make the change.
-    pub async fn arm(
+    pub async fn register_rollback(
         &self,
         step: u32,
         node: &str,
@@ -195,8 +195,9 @@ impl Context {
         let arming = self.in_flight.change(node, step, DISK_LIMIT + ANSWER_LIMIT, async move {
             let (provider, name) = (cluster.fingerprint().provider, cluster.fingerprint().cluster.clone());
             let on = to.clone();
-            let arm = move |ledger: &Ledger| ledger.arm(provider, &name, &on, step, undo);
-            let entry = ledger.write_within_limit(arm).await?;
+            let register_rollback =
+                move |ledger: &Ledger| ledger.register_rollback(provider, &name, &on, step, undo);
+            let entry = ledger.write_within_limit(register_rollback).await?;
             if let Some(set) = entry.deadline_action(after) {
                 let answer = cluster.act(&to, &set).await;
                 in_flight.note_answer(&to, step, &answer);
@@ -214,10 +215,10 @@ impl Context {
         self.in_flight.undo(&self.cluster, &self.ledger, entry, Some(&self.recorder)).await
     }
 
-    /// Undoes everything that the steps have left armed, on all nodes at once and latest first on each. Returns what
+    /// Undoes everything that the steps have left pending, on all nodes at once and latest first on each. Returns what
     /// failed; that stays in the ledger.
     pub async fn undo_all(&self) -> Vec<String> {
-        // Before the ledger is read: an undo that is being armed is not in it yet.
+        // Before the ledger is read: an undo that is being registered is not in it yet.
         self.in_flight.settle().await;
         let mut by_node: BTreeMap<String, Vec<Entry>> = BTreeMap::new();
         // Flags are restored when the steps are over (see `flags`).

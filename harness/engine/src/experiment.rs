@@ -319,8 +319,8 @@ async fn reach_steady_state(context: &Context, plan: &Plan) -> bool {
         sleep(length(round)).await;
         let mut live = Live::new(plan, context.cluster.fingerprint());
         recorder.experiment().iter().for_each(|record| live.push(record));
-        let unquiet = live.unquiet();
-        if unquiet.is_empty() {
+        let disturbances = live.disturbances();
+        if disturbances.is_empty() {
             if round > 1 {
                 let before = before.join("; ");
                 recorder.note(format!(
@@ -334,8 +334,8 @@ async fn reach_steady_state(context: &Context, plan: &Plan) -> bool {
         if Instant::now() + length(round + 1) > deadline {
             break;
         }
-        recorder.progress(format!("the baseline begins again: {}", unquiet.join("; ")));
-        before = unquiet;
+        recorder.progress(format!("the baseline begins again: {}", disturbances.join("; ")));
+        before = disturbances;
     }
     false
 }
@@ -412,7 +412,7 @@ async fn record_processes(context: &Context, plan: &Plan) -> Result<(), Experime
             let limit = deadline.saturating_duration_since(Instant::now());
             let gone = ProcessChange::Gone(hit.clone());
             let processes = context.await_process(&node, process, gone, limit).await?.report.processes;
-            context.recorder.record(Event::Aftermath { step: number, node, processes });
+            context.recorder.record(Event::ProcessesAfterFault { step: number, node, processes });
         }
     }
     Ok(())

@@ -84,7 +84,7 @@ pub(crate) async fn set(context: &Context, plan: &Plan) -> Result<Configuration,
     {
         context.recorder.progress(format!("{}: changing the mode of kube-proxy to {mode}", plan.id));
         let node = context.any_control_plane();
-        context.arm(SETUP, &node, NodeAction::ProxyModeRestore { mode }, FLAGS_LIFE).await?;
+        context.register_rollback(SETUP, &node, NodeAction::ProxyModeRestore { mode }, FLAGS_LIFE).await?;
         context.in_flight.act(&context.cluster, SETUP, &node, NodeAction::ProxyModeSet { mode }).await?;
         await_proxies(context, mode, true).await?;
         require_health(context).await?;
@@ -142,7 +142,7 @@ async fn set_on_node(
 ) -> Result<(), ExperimentError> {
     check_quota(context, node, pod, args).await?;
     let mut known = running(context, node, pod).await?;
-    context.arm(SETUP, node, NodeAction::ManifestRestore { pod }, FLAGS_LIFE).await?;
+    context.register_rollback(SETUP, node, NodeAction::ManifestRestore { pod }, FLAGS_LIFE).await?;
     let change = NodeAction::ManifestArgs { pod, args: args.clone() };
     context.in_flight.act(&context.cluster, SETUP, node, change).await?;
     let began = Instant::now();
@@ -188,7 +188,7 @@ async fn check_quota(
 /// # Errors
 /// The first flags that could not be restored, after all others were. They stay in the ledger.
 pub(crate) async fn restore(context: &Context) -> Result<(), ExperimentError> {
-    // Before the ledger is read: an undo that is being armed is not in it yet.
+    // Before the ledger is read: an undo that is being registered is not in it yet.
     context.in_flight.settle().await;
     let mut entries = context.ledger.pending();
     entries.retain(|entry| entry.step == SETUP);

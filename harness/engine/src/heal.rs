@@ -265,14 +265,14 @@ fn unknown_run(cluster: &str, error: ClusterError) -> Healed {
 
 /// Undoes what a cluster's nodes list, for runs whose ledger is gone or in another directory.
 async fn heal_from_nodes(provider: &dyn Provider, cluster: &str) -> Vec<Healed> {
-    let mut owed = match provider.owed(cluster).await {
-        Ok(owed) => owed,
+    let mut rollbacks = match provider.pending_rollbacks(cluster).await {
+        Ok(rollbacks) => rollbacks,
         Err(ClusterError::NoSuchCluster(_)) => return Vec::new(),
         Err(error) => return vec![unknown_run(cluster, error)],
     };
-    owed.sort_by_key(|undo| std::cmp::Reverse(undo.number()));
+    rollbacks.sort_by_key(|undo| std::cmp::Reverse(undo.number()));
     let (mut healed, mut entries, mut runs) = (Vec::new(), Vec::new(), BTreeMap::new());
-    for (id, undo) in (1..).zip(owed) {
+    for (id, undo) in (1..).zip(rollbacks) {
         let run = undo.run().to_owned();
         let Some(note) = undo.note else {
             let what = format!("undo {} on {} of {cluster}", undo.id, undo.node);

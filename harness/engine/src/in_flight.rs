@@ -325,8 +325,10 @@ mod tests {
     async fn pending_undos_are_listed_with_their_node_and_time() {
         let dir = tempfile::tempdir().unwrap();
         let ledger = Ledger::open(dir.path()).unwrap();
-        let arm = |node| ledger.arm(ProviderKind::Kind, "c", node, 1, NodeAction::Unpause).unwrap().id;
-        let (_, started) = (arm("a"), arm("b"));
+        let register_rollback = |node| {
+            ledger.register_rollback(ProviderKind::Kind, "c", node, 1, NodeAction::Unpause).unwrap().id
+        };
+        let (_, started) = (register_rollback("a"), register_rollback("b"));
         let in_flight = InFlight::default();
         let undoing = in_flight.clone();
         let undo = tokio::spawn(async move {

@@ -1,6 +1,6 @@
 //! The undo ledger: everything that must be undone, written to disk before the change is made.
 //!
-//! `ledger.jsonl` has one line for each undo that is armed and one for each that was carried out, and lists the clusters
+//! `ledger.jsonl` has one line for each undo that is registered and one for each that was carried out, and lists the clusters
 //! that the run creates. It is locked while its run is alive, so that `recoup heal` can tell a dead run. Each undo is
 //! noted on its node as well (`NodeAction::DeadlineSet`), in case this file is lost.
 //!
@@ -101,10 +101,15 @@ const FORMAT: u32 = 2;
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 enum Line {
-    Format { version: u32, recoup: String },
-    Armed(Box<Entry>),
+    Format {
+        version: u32,
+        recoup: String,
+    },
+    #[serde(rename = "armed")]
+    RollbackPending(Box<Entry>),
     Done(u64),
-    Making(MadeCluster),
+    #[serde(rename = "making")]
+    CreationBegun(MadeCluster),
     Made(String),
     Settled(String),
 }
@@ -131,7 +136,7 @@ pub enum LedgerError {
          heal the cluster with the version that wrote it, or remove the file if the cluster has no faults \
          left"
     )]
-    Owes {
+    PendingRollbacks {
         /// The file.
         path: PathBuf,
         /// The cluster.
@@ -174,12 +179,12 @@ impl State {
     fn apply(&mut self, line: Line) {
         match line {
             Line::Format { .. } => {}
-            Line::Armed(entry) => {
+            Line::RollbackPending(entry) => {
                 self.last_id = self.last_id.max(entry.id);
                 self.pending.insert(entry.id, *entry);
             }
             Line::Done(id) => drop(self.pending.remove(&id)),
-            Line::Making(making) => drop(self.clusters.insert(making.cluster.clone(), making)),
+            Line::CreationBegun(creation) => drop(self.clusters.insert(creation.cluster.clone(), creation)),
             Line::Made(name) => {
                 if let Some(cluster) = self.clusters.get_mut(&name) {
                     cluster.whole = true;
@@ -263,7 +268,7 @@ impl Ledger {
     ///
     /// # Errors
     /// Where it is not safely on disk: do not inject.
-    pub fn arm(
+    pub fn register_rollback(
         &self,
         provider: ProviderKind,
         cluster: &str,
@@ -275,7 +280,7 @@ impl Ledger {
         let id = lock(&self.state).last_id + 1;
         let deadline = Some(self.deadline(id));
         let entry = Entry { id, provider, cluster: cluster.into(), node: node.into(), step, undo, deadline };
-        self.append(&mut file, Line::Armed(Box::new(entry.clone())))?;
+        self.append(&mut file, Line::RollbackPending(Box::new(entry.clone())))?;
         Ok(entry)
     }
 
@@ -299,7 +304,7 @@ impl Ledger {
     ///
     /// # Errors
     /// Where it is not safely on disk: do not create it.
-    pub fn making(
+    pub fn begin_creation(
         &self,
         provider: ProviderKind,
         cluster: &str,
@@ -307,8 +312,8 @@ impl Ledger {
         delete: bool,
     ) -> Result<(), LedgerError> {
         let (cluster, token) = (cluster.into(), token.into());
-        let making = MadeCluster { provider, cluster, delete, token, whole: false };
-        self.append(&mut lock(&self.file), Line::Making(making))
+        let creation = MadeCluster { provider, cluster, delete, token, whole: false };
+        self.append(&mut lock(&self.file), Line::CreationBegun(creation))
     }
 
     /// Notes that a cluster is complete.
@@ -339,7 +344,7 @@ impl Ledger {
     }
 
     /// True if the run, once it is dead, leaves something to do.
-    pub fn owes(&self) -> bool {
+    pub fn has_pending_work(&self) -> bool {
         !self.open_clusters().is_empty()
     }
 
@@ -375,7 +380,7 @@ impl Ledger {
 /// The ledgers in a directory of runs that are of interest for healing.
 #[derive(Default)]
 pub struct Found {
-    /// Of dead runs that left something to do (see [`Ledger::owes`]), with their directories.
+    /// Of dead runs that left something to do (see [`Ledger::has_pending_work`]), with their directories.
     pub unhealed: Vec<(PathBuf, Ledger)>,
     /// Those that this version cannot read.
     pub unreadable: Vec<Unreadable>,
@@ -399,7 +404,7 @@ impl Unreadable {
             return Ok(());
         }
         let (path, why) = (self.path.clone(), self.why.clone());
-        Err(LedgerError::Owes { path, cluster: cluster.into(), why })
+        Err(LedgerError::PendingRollbacks { path, cluster: cluster.into(), why })
     }
 }
 
@@ -414,13 +419,13 @@ pub fn find(runs: &Path) -> Result<Found, LedgerError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(found),
         Err(source) => return Err(LedgerError::File(runs.to_owned(), source)),
     };
-    // Most ledgers are empty or missing: nothing was ever armed.
+    // Most ledgers are empty or missing: nothing was ever registered.
     let has_ledger = |dir: &PathBuf| std::fs::metadata(dir.join(FILE)).is_ok_and(|file| file.len() > 0);
     let mut dirs: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).filter(has_ledger).collect();
     dirs.sort();
     for dir in dirs {
         match Ledger::open(&dir) {
-            Ok(ledger) if !ledger.owes() => {}
+            Ok(ledger) if !ledger.has_pending_work() => {}
             Ok(ledger) => found.unhealed.push((dir, ledger)),
             Err(LedgerError::Busy(_)) => {}
             Err(error) => {
@@ -434,7 +439,7 @@ pub fn find(runs: &Path) -> Result<Found, LedgerError> {
     Ok(found)
 }
 
-/// Clusters with undos that were armed and not done, by the field names that all formats share.
+/// Clusters with undos that were registered and not done, by the field names that all formats share.
 fn owing(text: &str) -> Vec<(Option<ProviderKind>, String)> {
     let mut pending = BTreeMap::new();
     for line in text.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok()) {

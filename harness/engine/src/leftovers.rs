@@ -6,7 +6,7 @@ use futures::future::join_all;
 use recoup_clusters::{Cluster, ClusterError};
 use recoup_model::{
     action::NodeAction,
-    analysis::leftovers::{ByNode, residue, surveys},
+    analysis::leftovers::{ByNode, collect_snapshots, find_leftovers},
     record::event::{Event, Stage},
 };
 
@@ -18,8 +18,8 @@ pub type Snapshots = Vec<(String, Result<Vec<String>, ClusterError>)>;
 /// Takes a snapshot of every node at once.
 pub async fn take_snapshots(cluster: &Arc<dyn Cluster>) -> Snapshots {
     let nodes = cluster.fingerprint().nodes.iter().map(|node| async {
-        let found = cluster.act(&node.name, &NodeAction::Survey).await;
-        (node.name.clone(), found.map(|report| report.survey))
+        let found = cluster.act(&node.name, &NodeAction::Snapshot).await;
+        (node.name.clone(), found.map(|report| report.snapshot))
     });
     join_all(nodes).await
 }
@@ -42,7 +42,7 @@ pub fn record(recorder: &Recorder, stage: Stage, snapshots: Snapshots) -> Result
                         "{node} delays or drops packets by a rule that recoup did not create: {line}"
                     ));
                 }
-                recorder.record(Event::Surveyed { stage, node, lines });
+                recorder.record(Event::SnapshotTaken { stage, node, lines });
             }
             Err(error) => outcome = outcome.and(Err(error)),
         }
@@ -52,14 +52,14 @@ pub fn record(recorder: &Recorder, stage: Stage, snapshots: Snapshots) -> Result
 
 /// The snapshots of the last experiment, if they differ.
 pub fn find_last_leftovers(recorder: &Recorder) -> Option<ByNode> {
-    let snapshots = surveys(&recorder.experiment());
-    (!residue(&snapshots, true).is_empty()).then_some(snapshots)
+    let snapshots = collect_snapshots(&recorder.experiment());
+    (!find_leftovers(&snapshots, true).is_empty()).then_some(snapshots)
 }
 
 /// Compares the nodes as they are now with the first snapshots: some leftovers may have disappeared since.
 pub async fn find_remaining_leftovers(cluster: &Arc<dyn Cluster>, mut snapshots: ByNode) -> Vec<String> {
     for (node, found) in &mut snapshots {
-        found.after = cluster.act(node, &NodeAction::Survey).await.ok().map(|report| report.survey);
+        found.after = cluster.act(node, &NodeAction::Snapshot).await.ok().map(|report| report.snapshot);
     }
-    residue(&snapshots, true)
+    find_leftovers(&snapshots, true)
 }

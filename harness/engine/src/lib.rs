@@ -35,5 +35,5 @@ pub use error::EngineError;
 pub use flags::{FLAGS_LIFE, describe_flags};
 pub use lines::EVENTS;
 pub use recorder::Listener;
-pub use session::{Session, Settings, TRIES};
+pub use session::{ATTEMPTS, Session, Settings};
 pub use teardown::Teardown;

@@ -28,15 +28,15 @@ struct Row<'a>(
 /// The other fields of a [`Sample`].
 #[derive(Default, Serialize, Deserialize)]
 struct Answer<'a> {
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    told: Option<Cow<'a, Observed>>,
+    #[serde(default, rename = "told", skip_serializing_if = "Option::is_none")]
+    observed: Option<Cow<'a, Observed>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     failure: Option<Cow<'a, Failure>>,
 }
 
 impl Answer<'_> {
     fn is_empty(&self) -> bool {
-        self.told.is_none() && self.failure.is_none()
+        self.observed.is_none() && self.failure.is_none()
     }
 }
 
@@ -54,7 +54,7 @@ impl Lines {
             Event::Sample(sample) => {
                 let last = self.due.insert(sample.stream, sample.due).unwrap_or_default();
                 let answer = Answer {
-                    told: sample.told.as_ref().map(Cow::Borrowed),
+                    observed: sample.observed.as_ref().map(Cow::Borrowed),
                     failure: sample.failure.as_ref().map(Cow::Borrowed),
                 };
                 serde_json::to_vec(&Row(
@@ -82,8 +82,8 @@ impl Lines {
         *last = due;
         let sent = add(due, late);
         let done = add(sent, took);
-        let (told, failure) = (answer.told.map(Cow::into_owned), answer.failure.map(Cow::into_owned));
-        let sample = Sample { stream, due, sent, done, told, failure };
+        let (observed, failure) = (answer.observed.map(Cow::into_owned), answer.failure.map(Cow::into_owned));
+        let sample = Sample { stream, due, sent, done, observed, failure };
         Ok(Record { at: add(done, noted), event: Event::Sample(sample) })
     }
 }
@@ -112,14 +112,14 @@ mod tests {
     #[test]
     fn samples_are_read_as_they_were_written_in_any_order() {
         let failure = Failure { class: FailureClass::Timeout, message: "no answer".into() };
-        let sample = |due, done, told, failure| Record {
+        let sample = |due, done, observed, failure| Record {
             at: Offset(done + 3),
             event: Event::Sample(Sample {
                 stream: 7,
                 due: Offset(due),
                 sent: Offset(due + 900),
                 done: Offset(done),
-                told,
+                observed,
                 failure,
             }),
         };

@@ -39,13 +39,13 @@ impl Latest {
 
     /// Remembers and records an answer, with its value only if that has changed. Both happen under one lock, because a
     /// missing value in the record means the last one.
-    fn update(&self, stream: &str, told: Observed, record: impl FnOnce(Option<Observed>)) {
+    fn update(&self, stream: &str, observed: Observed, record: impl FnOnce(Option<Observed>)) {
         let mut map = lock(&self.0);
-        let new = map.get(stream) != Some(&told);
+        let new = map.get(stream) != Some(&observed);
         if new {
-            map.insert(stream.to_owned(), told.clone());
+            map.insert(stream.to_owned(), observed.clone());
         }
-        record(new.then_some(told));
+        record(new.then_some(observed));
     }
 }
 
@@ -134,12 +134,14 @@ impl Probe {
         cut_off.probe = None;
         let done = clock.now();
         let answer = answer.unwrap_or_else(|_| Err(Failure::new(FailureClass::Timeout, "no answer in time")));
-        let record = |told, failure| {
-            let sample = Sample { stream: self.index, due, sent, done, told, failure };
+        let record = |observed, failure| {
+            let sample = Sample { stream: self.index, due, sent, done, observed, failure };
             self.recorder.record(Event::Sample(sample));
         };
         match answer {
-            Ok(told) => self.latest.update(&self.stream.name, told, |told| record(told, None)),
+            Ok(observed) => {
+                self.latest.update(&self.stream.name, observed, |observed| record(observed, None))
+            }
             Err(failure) => record(None, Some(failure)),
         }
     }
@@ -162,7 +164,7 @@ impl Drop for CutOff<'_> {
         }
         let failure = Some(Failure::new(FailureClass::Timeout, "no answer yet when observation ended"));
         let sample =
-            Sample { stream: probe.index, due: self.due, sent: self.sent, done, told: None, failure };
+            Sample { stream: probe.index, due: self.due, sent: self.sent, done, observed: None, failure };
         probe.recorder.record(Event::Sample(sample));
     }
 }

@@ -46,7 +46,7 @@ use crate::{
 };
 
 /// The default number of attempts for an inconclusive experiment.
-pub const TRIES: u32 = 2;
+pub const ATTEMPTS: u32 = 2;
 
 /// Gives the command for the reaper of the run in a directory.
 pub type ReaperCommand = Arc<dyn Fn(&Path) -> Command + Send + Sync>;
@@ -71,7 +71,7 @@ pub struct Settings {
     /// Delete the clusters that this run creates when it ends.
     pub delete: bool,
     /// The maximum number of attempts for an experiment that recoup or its machine spoils; at least one.
-    pub tries: u32,
+    pub attempts: u32,
     /// How its reaper is started, if it is to have one (see [`crate::reaper`]). Runs on simulated clusters never have one:
     /// the clusters end with the process.
     pub reaper: Option<ReaperCommand>,
@@ -242,12 +242,12 @@ impl Session {
         let (ledger, kind, delete) = (self.ledger.clone(), self.provider.kind(), self.settings.delete);
         let token = ClusterCreation::unique_token(&self.ledger.run());
         let noted = token.clone();
-        wanted.making = ClusterCreation::new(token, move |cluster| {
+        wanted.creation = ClusterCreation::new(token, move |cluster| {
             let (ledger, token) = (ledger.clone(), noted.clone());
             async move {
                 let path = format!("{cluster} is not created, because it could not be recorded");
-                let making = move |ledger: &Ledger| ledger.making(kind, &cluster, &token, delete);
-                let written = ledger.write_within_limit(making).await;
+                let creation = move |ledger: &Ledger| ledger.begin_creation(kind, &cluster, &token, delete);
+                let written = ledger.write_within_limit(creation).await;
                 written.map_err(|error| ClusterError::File { path, source: std::io::Error::other(error) })
             }
         });
@@ -337,7 +337,7 @@ impl Session {
             let healthy = self.recorder.experiment().iter().any(
                 |record| matches!(&record.event, Event::Health { stage: Stage::After, problems } if problems.is_empty()),
             );
-            if plan.earlier.len() >= self.settings.tries as usize || !result.spoiled() || !healthy {
+            if plan.earlier.len() >= self.settings.attempts as usize || !result.spoiled() || !healthy {
                 return Ok(result);
             }
             match self.cluster(&plan.profile).await {

@@ -68,7 +68,7 @@ impl Watchers {
     /// any more.
     pub async fn catch_up(&self) {
         let written = self.recorder.experiment().into_iter().filter_map(|record| match record.event {
-            Event::Sample(sample) if self.streams.contains(&sample.stream) => match sample.told {
+            Event::Sample(sample) if self.streams.contains(&sample.stream) => match sample.observed {
                 Some(Observed::Acknowledged { revision, .. }) => revision,
                 _ => None,
             },

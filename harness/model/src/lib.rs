@@ -15,4 +15,4 @@ pub mod stats;
 pub mod suite;
 pub mod trials;
 
-pub use recoup_action::{action, await_process, figure, impairment, quantity, random, survey, time};
+pub use recoup_action::{action, await_process, figure, impairment, quantity, random, snapshot, time};

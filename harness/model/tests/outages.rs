@@ -51,7 +51,7 @@ fn sample(sent: u64, done: u64, failure: Option<FailureClass>) -> Sample {
         due: Offset(sent),
         sent: Offset(sent),
         done: Offset(done),
-        told: failure.is_none().then_some(Observed::Answered),
+        observed: failure.is_none().then_some(Observed::Answered),
         failure: failure.map(|class| Failure::new(class, "")),
     }
 }
@@ -98,7 +98,7 @@ proptest! {
             }
         }
         for truth in &truths {
-            // A refusal is met by the next attempt; whoever hangs must run into its deadline.
+            // A refusal is met by the next attempt; an attempt that hangs must reach its deadline.
             let seen = if truth.hangs { TIMEOUT + 2 * PERIOD } else { 2 * PERIOD };
             if truth.to - truth.from > seen && truth.to < 29_000_000 {
                 let met = measured.iter().any(|o| o.from.0 < truth.to && o.to.is_none_or(|to| to.0 > truth.from));
@@ -155,9 +155,9 @@ fn an_outage_that_lasts_has_no_end() {
 #[test]
 fn a_good_answer_that_says_nothing_new_repeats_the_last_one() {
     let mut news = sample(0, 5, None);
-    news.told = Some(Observed::Served { pod: "a".into() });
+    news.observed = Some(Observed::Served { pod: "a".into() });
     let mut same = sample(100, 105, None);
-    same.told = None;
+    same.observed = None;
     let series = series(vec![news, sample(50, 55, Some(FailureClass::Reset)), same], None);
     assert_eq!(series.attempts[2].answer(), Some(&Observed::Served { pod: "a".into() }));
 }

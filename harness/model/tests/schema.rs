@@ -18,6 +18,6 @@ fn the_schema_of_suites_is_up_to_date() {
     let found: Value = serde_json::from_str(&text).unwrap_or_default();
     assert!(
         found == wanted,
-        "suites/schema.json differs from the types: run with UPDATE_SCHEMA=1 to write it anew"
+        "suites/schema.json differs from the types: run with UPDATE_SCHEMA=1 to regenerate it"
     );
 }

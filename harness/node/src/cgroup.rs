@@ -280,7 +280,7 @@ mod tests {
 
     #[test]
     fn a_group_is_found_only_within_the_hierarchy_that_the_node_sees() {
-        let beside = V1.replace("/docker/88fa/", "/docker/88fab/");
+        let sibling = V1.replace("/docker/88fa/", "/docker/88fab/");
         for (controller, cgroup, mounts, expected) in [
             ("cpu", V1, V1_MOUNTS, "1 /sys/fs/cgroup/cpu,cpuacct/kubelet/kubepods/burstable/podd0db/df7b"),
             ("blkio", V1, V1_MOUNTS, "1 /sys/fs/cgroup/blkio/kubelet/kubepods/burstable/podd0db/df7b"),
@@ -289,7 +289,7 @@ mod tests {
             // In a namespace of its own, as kind creates for its nodes under version 2, paths begin at the mount.
             ("io", "0::/kubelet.slice/a1.scope\n", V2_MOUNTS, "2 /sys/fs/cgroup/kubelet.slice/a1.scope"),
             ("cpu", "0::/\n", V2_MOUNTS, "2 /sys/fs/cgroup"),
-            ("cpu", &beside, V1_MOUNTS, ""),
+            ("cpu", &sibling, V1_MOUNTS, ""),
             ("cpu", "0::/../other\n", V2_MOUNTS, ""),
         ] {
             let group = find(controller, cgroup, mounts);

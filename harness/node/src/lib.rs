@@ -19,7 +19,7 @@ pub const AGENT: &str = "recoup-node-";
 /// The file that the process that uses the cluster keeps locked.
 pub const LOCK: &str = "/kind/recoup/lock";
 /// The folder with one [`Note`] per pending rollback.
-pub const OWED: &str = "/kind/recoup/owed";
+pub const PENDING_ROLLBACKS: &str = "/kind/recoup/owed";
 /// The file that marks the nodes of clusters that recoup created.
 pub const OWNED: &str = "/kind/recoup.json";
 

@@ -2,7 +2,7 @@
 //!
 //! `recoup-node act JSON` carries out an action. `capabilities`, `settings` and `audit JSON` inspect the node, and
 //! `lock HOLDER` holds its lock. A deadline starts `undo`. `hold JSON` delays packets if the kernel cannot, and
-//! `try MEANS` tests that. `serve`, `vantage` and `agent` are the workload, its prober and this agent as a service, in
+//! `try MEANS` tests that. `serve`, `prober` and `agent` are the workload, its prober and this agent as a service, in
 //! containers. `ingress MODE` is a stand-in for an ingress controller, in the image of a proxy, into which
 //! `install PATH` copies this program. Answers are written to stdout as JSON; an error is a sentence on stderr with
 //! exit status 1.
@@ -31,7 +31,7 @@ fn main() -> ExitCode {
     let node = Node::this();
     let result = run(&node, &arguments);
     // These run while another agent process still needs the program.
-    let services = ["hold", "try", "serve", "vantage", "agent", "enter", "ingress", "install"];
+    let services = ["hold", "try", "serve", "prober", "agent", "enter", "ingress", "install"];
     if !arguments.first().is_some_and(|command| services.contains(command)) {
         node.clean_up();
     }
@@ -64,13 +64,13 @@ fn run(node: &Node, arguments: &[&str]) -> Result<String> {
         ["try", means] => ops::slow_network::test_means(node, means)?,
         ["hold", settings] => hold::run(parse(settings)?).map_err(|error| error.to_string())?,
         ["serve"] => workload::serve_workload()?,
-        ["vantage"] => workload::serve_prober()?,
+        ["prober"] => workload::serve_prober()?,
         ["agent"] => workload::serve_agent()?,
         ["enter", program, arguments @ ..] => workload::enter(program, arguments)?,
         ["install", path] => workload::install(path.as_ref())?,
         ["ingress", mode] => ingress::serve(mode)?,
         _ => {
-            let commands = "act|capabilities|settings|audit|lock|undo|try|hold|serve|vantage|agent|enter|install|\
+            let commands = "act|capabilities|settings|audit|lock|undo|try|hold|serve|prober|agent|enter|install|\
                             ingress";
             return Err(format!("usage: recoup-node {commands} [SETTINGS]"));
         }

@@ -11,7 +11,7 @@ use std::{
 };
 
 use recoup_action::time::Span;
-use recoup_node::{AGENT, FOLDER, LOCK, OWED, OWNED};
+use recoup_node::{AGENT, FOLDER, LOCK, OWNED, PENDING_ROLLBACKS};
 use serde::{Serialize, de::DeserializeOwned};
 
 /// An error is the sentence that the agent writes to stderr; nothing in the agent depends on its kind.
@@ -145,7 +145,7 @@ impl Node {
     /// or a pending rollback. So nothing is left after a run, however the run ended.
     pub fn clean_up(&self) {
         let needed = self.path(OWNED).exists()
-            || !list(&self.path(OWED)).is_empty()
+            || !list(&self.path(PENDING_ROLLBACKS)).is_empty()
             || fs::File::open(self.path(LOCK)).is_ok_and(|lock| lock.try_lock().is_err());
         if !needed {
             let agents =
@@ -334,7 +334,7 @@ pub mod tests {
         lock.lock().unwrap();
         assert!(!is_removed(), "a run holds the lock");
         drop(lock);
-        let note = lab.write(&format!("{OWED}/run-1.json"), "{}");
+        let note = lab.write(&format!("{PENDING_ROLLBACKS}/run-1.json"), "{}");
         assert!(!is_removed(), "a deadline needs it");
         fs::remove_file(note).unwrap();
         assert!(is_removed());

@@ -71,7 +71,7 @@ fn measure(count: u8, period: Span, length: Duration) -> Result<f64> {
         command.spawn().map(Holder)
     };
     let pods = [start("serve", "")?];
-    let probers = nodes.iter().map(|node| start("vantage", &node.name)).collect::<io::Result<Vec<_>>>()?;
+    let probers = nodes.iter().map(|node| start("prober", &node.name)).collect::<io::Result<Vec<_>>>()?;
 
     real_time()?.block_on(async {
         let observer = Nodes { fingerprint: fingerprint(nodes), prober: NodeProber::new()? };

@@ -104,7 +104,7 @@ fn a_bundle_is_verified_and_whatever_is_changed_in_it_is_named() {
 }
 
 #[test]
-fn whoever_also_changes_the_checksums_is_found_by_the_record() {
+fn tampering_with_new_checksums_is_found_by_the_record() {
     let lab = tempfile::tempdir().unwrap();
     let dir = lab.path();
     let questions =

@@ -433,7 +433,7 @@ fn records_that_cannot_be_read(dir: &Path, good: &Path) {
 }
 
 #[test]
-fn what_a_dead_run_left_is_told_and_a_ledger_that_cannot_be_read_is_named() {
+fn what_a_dead_run_left_is_reported_and_a_ledger_that_cannot_be_read_is_named() {
     let dir = tempfile::tempdir().unwrap();
     let run = dir.path().join("recoup-runs/dead");
     fs::create_dir_all(&run).unwrap();

@@ -99,9 +99,9 @@ fn a_fall_back_says_simulated_first_and_last_and_of_every_experiment() {
     let (code, stdout, stderr) = run_recoup(dir.path(), &["run", "--seed", "7"]);
     assert_eq!(code, 0, "{stdout}{stderr}");
     assert!(stderr.contains(": 3 experiments, seed 7") && stderr.contains("; --all runs all "), "{stderr}");
-    let told = "SIMULATED, because kind is not usable here (docker does not answer";
+    let notice = "SIMULATED, because kind is not usable here (docker does not answer";
     for line in [stderr.lines().next(), stderr.lines().last()] {
-        assert!(line.unwrap().starts_with(told), "{stderr}");
+        assert!(line.unwrap().starts_with(notice), "{stderr}");
     }
     for line in [stdout.lines().next(), stdout.lines().last()] {
         assert!(line.unwrap().starts_with("SIMULATED"), "{stdout}");

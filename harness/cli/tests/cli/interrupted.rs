@@ -68,8 +68,8 @@ fn a_killed_run_can_be_healed_judged_and_reported() {
 fn left_by_a_dead_run(dir: &Path) -> PathBuf {
     let run = dir.join("recoup-runs/dead");
     fs::create_dir_all(&run).unwrap();
-    let making = r#"{"making":{"provider":"sim","cluster":"recoup-ha","delete":true}}"#;
-    fs::write(run.join("ledger.jsonl"), format!("{making}\n")).unwrap();
+    let creation = r#"{"making":{"provider":"sim","cluster":"recoup-ha","delete":true}}"#;
+    fs::write(run.join("ledger.jsonl"), format!("{creation}\n")).unwrap();
     run
 }
 
@@ -84,7 +84,7 @@ fn on_watch(dir: &Path, run: &Path) -> Child {
 }
 
 #[test]
-fn the_reaper_goes_to_work_when_the_pipe_closes_and_not_before_whoever_signals() {
+fn the_reaper_starts_when_the_pipe_closes_and_ignores_signals() {
     let dir = tempfile::tempdir().unwrap();
     let run = left_by_a_dead_run(dir.path());
     let ledger = || fs::read_to_string(run.join("ledger.jsonl")).unwrap();

@@ -4,7 +4,7 @@ use std::{fs, path::Path};
 
 use super::run_recoup;
 
-/// Runs it on the simulation and gives the run's name with what it told.
+/// Runs it on the simulation and returns the run's name and output.
 fn run(dir: &Path, args: &[&str]) -> (String, String, String) {
     let before = runs(dir);
     let (code, stdout, stderr) = run_recoup(dir, &[&["run", "--cluster", "sim"], args].concat());
@@ -26,7 +26,10 @@ fn results(dir: &Path, run: &str) -> serde_json::Value {
 const TWO: [&str; 2] = ["scheduler/lease-expiry/kill", "etcd/leader-loss/kill"];
 
 /// Both experiments were run six times.
-fn trials_run_in_rounds_and_are_told_together(dir: &Path, (name, stdout, stderr): &(String, String, String)) {
+fn trials_run_in_rounds_and_are_reported_together(
+    dir: &Path,
+    (name, stdout, stderr): &(String, String, String),
+) {
     for (number, (id, trial)) in (1..7).flat_map(|trial| TWO.map(|id| (id, trial))).enumerate() {
         let line = format!("[{}/12] {id}, trial {trial} of 6: ", number + 1);
         assert!(stderr.contains(&line), "{line:?} is missing:\n{stderr}");
@@ -70,11 +73,11 @@ fn runs_in_several_processes_get_one_report() {
 }
 
 #[test]
-fn trials_are_told_together_and_a_run_is_compared_with_another() {
+fn trials_are_reported_together_and_a_run_is_compared_with_another() {
     let dir = tempfile::tempdir().unwrap();
     let (first, ..) = run(dir.path(), &[TWO[0], "--repeat", "6", "--seed", "1"]);
     let ran = run(dir.path(), &[TWO[0], TWO[1], "--repeat", "6", "--seed", "2"]);
-    trials_run_in_rounds_and_are_told_together(dir.path(), &ran);
+    trials_run_in_rounds_and_are_reported_together(dir.path(), &ran);
     let second = ran.0;
     let (code, stdout, stderr) = run_recoup(dir.path(), &["compare", &first, &second, "--fail-on-slower"]);
     assert_eq!(code, 0, "two runs of one model do not differ:\n{stdout}{stderr}");

@@ -2,17 +2,18 @@
 
 use super::*;
 
-fn arm(ledger: &Ledger, node: &str) -> u64 {
-    ledger.arm(ProviderKind::Kind, "c", node, 1, NodeAction::Unpause).unwrap().id
+fn register_rollback(ledger: &Ledger, node: &str) -> u64 {
+    ledger.register_rollback(ProviderKind::Kind, "c", node, 1, NodeAction::Unpause).unwrap().id
 }
 
 #[test]
-fn what_was_armed_and_not_done_is_found_by_the_next_process_latest_first() {
+fn pending_rollbacks_are_found_by_the_next_process_latest_first() {
     let runs = tempfile::tempdir().unwrap();
     let dir = runs.path().join("run");
     std::fs::create_dir(&dir).unwrap();
     let ledger = Ledger::open(&dir).unwrap();
-    let (a, _b, _c) = (arm(&ledger, "a"), arm(&ledger, "b"), arm(&ledger, "c"));
+    let (a, _b, _c) =
+        (register_rollback(&ledger, "a"), register_rollback(&ledger, "b"), register_rollback(&ledger, "c"));
     ledger.done(a).unwrap();
     assert!(matches!(Ledger::open(&dir), Err(LedgerError::Busy { .. })), "a live run's ledger was opened");
     assert!(find(runs.path()).unwrap().unhealed.is_empty(), "a live run was listed");
@@ -26,14 +27,14 @@ fn what_was_armed_and_not_done_is_found_by_the_next_process_latest_first() {
 fn a_line_cut_by_death_is_passed_over_and_later_ones_count() {
     let dir = tempfile::tempdir().unwrap();
     let ledger = Ledger::open(dir.path()).unwrap();
-    arm(&ledger, "a");
+    register_rollback(&ledger, "a");
     drop(ledger);
     let path = dir.path().join(FILE);
     let mut text = std::fs::read_to_string(&path).unwrap();
     text.push_str("{\"armed\":{\"id\":2,\"prov");
     std::fs::write(&path, text).unwrap();
     let ledger = Ledger::open(dir.path()).unwrap();
-    arm(&ledger, "b");
+    register_rollback(&ledger, "b");
     drop(ledger);
     assert_eq!(Ledger::open(dir.path()).unwrap().pending().len(), 2);
 }
@@ -49,7 +50,7 @@ fn foreign(ledgers: &[(&str, &str)]) -> tempfile::TempDir {
 }
 
 #[test]
-fn a_ledger_of_another_version_stops_only_whoever_wants_the_cluster_that_it_may_owe_something_to() {
+fn a_ledger_of_another_version_stops_only_runs_on_a_cluster_for_which_it_may_have_rollbacks() {
     let armed = r#"{"armed":{"id":1,"provider":"kind","cluster":"c","node":"n","undo":{"do":"unheardOf"}}}"#;
     let runs = foreign(&[
         ("later", &format!("{{\"format\":{{\"version\":9,\"recoup\":\"9.1.0\"}}}}\n{armed}\n")),
@@ -57,7 +58,7 @@ fn a_ledger_of_another_version_stops_only_whoever_wants_the_cluster_that_it_may_
     ]);
     let dir = runs.path().join("readable");
     std::fs::create_dir(&dir).unwrap();
-    arm(&Ledger::open(&dir).unwrap(), "a");
+    register_rollback(&Ledger::open(&dir).unwrap(), "a");
     let found = find(runs.path()).unwrap();
     assert_eq!(found.unhealed.len(), 1, "the readable one is found all the same");
     let [later, undone] = &found.unreadable[..] else { panic!("{:?}", found.unreadable) };
@@ -73,8 +74,8 @@ fn a_ledger_of_another_version_stops_only_whoever_wants_the_cluster_that_it_may_
 #[test]
 fn a_ledger_names_its_format_once_and_one_without_is_read() {
     let dir = tempfile::tempdir().unwrap();
-    arm(&Ledger::open(dir.path()).unwrap(), "a");
-    arm(&Ledger::open(dir.path()).unwrap(), "b");
+    register_rollback(&Ledger::open(dir.path()).unwrap(), "a");
+    register_rollback(&Ledger::open(dir.path()).unwrap(), "b");
     let text = std::fs::read_to_string(dir.path().join(FILE)).unwrap();
     assert!(text.starts_with("{\"format\":{\"version\":2,"), "{text}");
     assert_eq!(text.matches("format").count(), 1, "{text}");
@@ -87,15 +88,15 @@ fn a_ledger_names_its_format_once_and_one_without_is_read() {
 fn a_full_disk_under_the_ledger_stops_neither_opening_nor_what_comes_after_it() {
     let dir = tempfile::tempdir().unwrap();
     let ledger = Ledger::open(dir.path()).unwrap();
-    let first = arm(&ledger, "a");
+    let first = register_rollback(&ledger, "a");
     let full = OpenOptions::new().write(true).open("/dev/full").unwrap();
     let file = std::mem::replace(&mut lock(&ledger.file).file, full);
-    let refused = ledger.arm(ProviderKind::Kind, "c", "b", 1, NodeAction::Unpause);
+    let refused = ledger.register_rollback(ProviderKind::Kind, "c", "b", 1, NodeAction::Unpause);
     assert!(matches!(refused, Err(LedgerError::File { .. })), "what is not on disk must not be injected");
     assert!(ledger.done(first).is_err());
     assert!(ledger.pending().is_empty(), "what was undone is undone, on disk or not");
     lock(&ledger.file).file = file;
-    arm(&ledger, "b");
+    register_rollback(&ledger, "b");
     drop(ledger);
     let nodes: Vec<_> = Ledger::open(dir.path()).unwrap().pending().into_iter().map(|e| e.node).collect();
     assert_eq!(nodes, ["b", "a"], "undone again at worst");
@@ -105,7 +106,7 @@ fn a_full_disk_under_the_ledger_stops_neither_opening_nor_what_comes_after_it() 
 async fn a_disk_that_hangs_is_an_error_and_delays_nobody_who_reads_the_ledger() {
     let dir = tempfile::tempdir().unwrap();
     let ledger = Ledger::open(dir.path()).unwrap();
-    let id = arm(&ledger, "a");
+    let id = register_rollback(&ledger, "a");
     let (disk, hangs) = std::sync::mpsc::channel::<()>();
     let file = Arc::clone(&ledger.file);
     std::thread::spawn(move || {
@@ -135,6 +136,6 @@ fn deadlines_are_named_after_run_and_entry_in_letters_digits_and_dashes() {
     let dir = runs.path().join("20250102T030405Z-1_x");
     std::fs::create_dir(&dir).unwrap();
     let ledger = Ledger::open(&dir).unwrap();
-    let entry = ledger.arm(ProviderKind::Kind, "c", "n", 1, NodeAction::Unpause).unwrap();
+    let entry = ledger.register_rollback(ProviderKind::Kind, "c", "n", 1, NodeAction::Unpause).unwrap();
     assert_eq!(entry.deadline.as_deref(), Some("20250102T030405Z-1-x-1"));
 }

@@ -132,7 +132,7 @@ async fn reap_cluster(
     healed.iter().filter(|healed| healed.outcome.is_err()).count()
 }
 
-/// Whoever ends the harness with a signal to its whole group must not end the reaper as well. SIGKILL still does.
+/// A signal to the whole process group of the harness must not end the reaper as well. SIGKILL still does.
 fn ignore_signals() {
     for kind in [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup(), SignalKind::quit()] {
         // Once tokio listens to a signal, it has no other effect for the rest of the process' life.

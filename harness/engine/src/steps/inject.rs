@@ -38,7 +38,10 @@ pub(super) async fn inject(
     let hold = fault.hold().unwrap_or_default().0;
     let deadline = hold + fault.set_up().0;
     let pending = prepared.iter().flat_map(|on| {
-        on.injection.rollback.iter().map(|rollback| step.arm(&on.node, rollback.clone(), deadline))
+        on.injection
+            .rollback
+            .iter()
+            .map(|rollback| step.register_rollback(&on.node, rollback.clone(), deadline))
     });
     let mut pending = try_join_all(pending).await?;
     let since = step.context.recorder.clock().now();

@@ -46,7 +46,7 @@ pub(super) async fn prepare(
     let node = context.any_control_plane();
     // The node's own deadline must not come before the load is over.
     let lasts = load.set_up().0 + load.hold().unwrap_or_default().0;
-    let pending = step.arm(&node, NodeAction::LoadClear, lasts).await?;
+    let pending = step.register_rollback(&node, NodeAction::LoadClear, lasts).await?;
     let (preparing, on) = (context.clone(), node.clone());
     // Its objects are created even if nobody waits for them any more, and then removed.
     let preparing = context.in_flight.change(&node, number, LOAD_PREPARED, async move {

@@ -20,7 +20,7 @@ const LAST_READINGS: Duration = Duration::from_millis(500);
 const OVER_LIMIT: Duration = Duration::from_secs(5);
 
 /// An undo in the ledger. Its holder must carry it out; if nobody does, the ledger's readers will.
-#[must_use = "an armed fault must be undone"]
+#[must_use = "a fault with a registered rollback must be undone"]
 pub struct PendingUndo {
     step: StepContext,
     entry: Entry,
@@ -45,14 +45,14 @@ impl PendingUndo {
 }
 
 impl StepContext {
-    /// Arms the undo of a fault that lasts for `hold` (see [`crate::context::Context::arm`]).
-    pub async fn arm(
+    /// Registers the undo of a fault that lasts for `hold` (see [`crate::context::Context::register_rollback`]).
+    pub async fn register_rollback(
         &self,
         node: &str,
         undo: NodeAction,
         hold: Duration,
     ) -> Result<PendingUndo, ExperimentError> {
-        let entry = self.context.arm(self.step, node, undo, hold + DEADLINE_GRACE).await?;
+        let entry = self.context.register_rollback(self.step, node, undo, hold + DEADLINE_GRACE).await?;
         Ok(PendingUndo { step: self.clone(), entry })
     }
 

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use crate::{
     action::NodeAction,
     record::event::{Event, Record, Stage},
-    survey::{ADDRESS, NAMESPACE, STARTED, STATE},
+    snapshot::{ADDRESS, NAMESPACE, STARTED, STATE},
 };
 
 /// The snapshots of one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Surveys {
+pub struct NodeSnapshots {
     /// Before the baseline.
     pub before: Option<Vec<String>>,
     /// After the rollback.
@@ -20,13 +20,13 @@ pub struct Surveys {
 }
 
 /// Snapshots by node.
-pub type ByNode = BTreeMap<String, Surveys>;
+pub type ByNode = BTreeMap<String, NodeSnapshots>;
 
 /// Adds an event, if it is about snapshots.
-pub(crate) fn push(surveys: &mut ByNode, event: &Event) {
+pub(crate) fn push(snapshots: &mut ByNode, event: &Event) {
     match event {
-        Event::Surveyed { stage, node, lines } => {
-            let of_node = surveys.entry(node.clone()).or_default();
+        Event::SnapshotTaken { stage, node, lines } => {
+            let of_node = snapshots.entry(node.clone()).or_default();
             let which = match stage {
                 Stage::Before => &mut of_node.before,
                 Stage::After => &mut of_node.after,
@@ -34,24 +34,24 @@ pub(crate) fn push(surveys: &mut ByNode, event: &Event) {
             *which = Some(lines.clone());
         }
         Event::Injected { node, action: NodeAction::StopNode, .. } => {
-            surveys.entry(node.clone()).or_default().restarted = true;
+            snapshots.entry(node.clone()).or_default().restarted = true;
         }
         _ => {}
     }
 }
 
 /// The snapshots in some records.
-pub fn surveys<'a>(records: impl IntoIterator<Item = &'a Record>) -> ByNode {
-    let mut surveys = ByNode::new();
-    records.into_iter().for_each(|record| push(&mut surveys, &record.event));
-    surveys
+pub fn collect_snapshots<'a>(records: impl IntoIterator<Item = &'a Record>) -> ByNode {
+    let mut snapshots = ByNode::new();
+    records.into_iter().for_each(|record| push(&mut snapshots, &record.event));
+    snapshots
 }
 
 /// The differences between before and after, each in a sentence. If the cluster is not `well`, units that are down are its
 /// own failure.
-pub fn residue(surveys: &ByNode, well: bool) -> Vec<String> {
+pub fn find_leftovers(snapshots: &ByNode, well: bool) -> Vec<String> {
     let mut sentences = Vec::new();
-    for (node, found) in surveys {
+    for (node, found) in snapshots {
         match (&found.before, &found.after) {
             (Some(before), Some(after)) => {
                 let stays = |line: &&String| !(found.restarted && line.starts_with(STARTED));
@@ -122,16 +122,20 @@ mod tests {
     const STEADY: [&str; 3] =
         ["address 172.18.0.3/16", "manifest etcd.yaml: sha256 1", "state of kubelet.service: active"];
 
-    fn surveyed(stage: Stage, lines: &[&str]) -> Event {
-        Event::Surveyed { stage, node: "cp1".into(), lines: lines.iter().map(ToString::to_string).collect() }
+    fn snapshot_taken(stage: Stage, lines: &[&str]) -> Event {
+        Event::SnapshotTaken {
+            stage,
+            node: "cp1".into(),
+            lines: lines.iter().map(ToString::to_string).collect(),
+        }
     }
 
     /// The leftovers on a node with these snapshots.
     fn left(before: &[&str], after: &[&str], well: bool) -> Vec<String> {
         let mut found = ByNode::new();
-        push(&mut found, &surveyed(Stage::Before, before));
-        push(&mut found, &surveyed(Stage::After, after));
-        residue(&found, well)
+        push(&mut found, &snapshot_taken(Stage::Before, before));
+        push(&mut found, &snapshot_taken(Stage::After, after));
+        find_leftovers(&found, well)
     }
 
     fn with(line: &'static str) -> Vec<&'static str> {
@@ -148,8 +152,8 @@ mod tests {
         let twice = [&more[..], &more[3..]].concat();
         assert_eq!(left(&more, &twice, true).len(), 1, "a second process of the same name");
         let mut once = ByNode::new();
-        push(&mut once, &surveyed(Stage::Before, &STEADY));
-        assert!(residue(&once, true)[0].contains("was not checked for leftovers"));
+        push(&mut once, &snapshot_taken(Stage::Before, &STEADY));
+        assert!(find_leftovers(&once, true)[0].contains("was not checked for leftovers"));
     }
 
     #[test]
@@ -176,9 +180,10 @@ mod tests {
             ended: Offset(0),
             report: Box::default(),
         };
-        let events = [surveyed(Stage::Before, &before), restarted, surveyed(Stage::After, &after)];
+        let events =
+            [snapshot_taken(Stage::Before, &before), restarted, snapshot_taken(Stage::After, &after)];
         let records = events.map(|event| Record { at: Offset(0), event });
-        assert_eq!(residue(&surveys(&records), true), [""; 0]);
+        assert_eq!(find_leftovers(&collect_snapshots(&records), true), [""; 0]);
     }
 
     #[test]

@@ -59,7 +59,7 @@ impl Series {
             Some(_) if matches!(self.stream.observation, Observation::Metrics { .. }) => Outcome::Lost,
             Some(failure) => Outcome::Bad(failure.class),
             None => {
-                let answer = match (&sample.told, &self.last) {
+                let answer = match (&sample.observed, &self.last) {
                     (Some(answer), _) => Arc::new(answer.clone()),
                     (None, Some(last)) => Arc::clone(last),
                     (None, None) => Arc::new(Observed::Answered),
@@ -135,7 +135,7 @@ pub(crate) struct Trace {
     /// Rollbacks: the node, and the moments just before and just after.
     pub(crate) undone: Vec<(String, Offset, Offset)>,
     /// The component's processes at the end, by node.
-    pub(crate) aftermath: Vec<(String, Vec<ProcessState>)>,
+    pub(crate) processes_after: Vec<(String, Vec<ProcessState>)>,
     /// Requests to delete a pod: when it was sent, when it was answered, and whether it was granted.
     pub(crate) deletions: Vec<(Offset, Offset, bool)>,
     /// When killed pods had been replaced.
@@ -188,7 +188,7 @@ pub struct Timeline {
     pub(crate) acted: Option<(Vec<ComponentWrite>, Option<Failure>)>,
     /// By Lease: for how long a holder may continue after it was frozen, if recorded.
     pub(crate) grace: BTreeMap<String, Span>,
-    pub(crate) surveys: leftovers::ByNode,
+    pub(crate) snapshots: leftovers::ByNode,
     /// The containers before the baseline and after the rollback, if they were listed.
     pub(crate) containers: (Option<Vec<ContainerState>>, Option<Vec<ContainerState>>),
     /// Why recoup aborted the experiment.
@@ -216,7 +216,7 @@ impl Timeline {
     pub fn push(&mut self, record: &Record) {
         let at = record.at;
         self.span = (self.span.0.min(at), self.span.1.max(at));
-        leftovers::push(&mut self.surveys, &record.event);
+        leftovers::push(&mut self.snapshots, &record.event);
         match &record.event {
             Event::Sample(sample) => {
                 let series = usize::try_from(sample.stream).ok().and_then(|n| self.series.get_mut(n));
@@ -284,7 +284,7 @@ impl Timeline {
                     NodeAction::Inspect { .. }
                         | NodeAction::DropCount { .. }
                         | NodeAction::InspectNode
-                        | NodeAction::Survey
+                        | NodeAction::Snapshot
                         | NodeAction::RunsWith { .. }
                         | NodeAction::LimitCount { .. }
                         | NodeAction::EtcdLook
@@ -318,8 +318,8 @@ impl Timeline {
                 trace.undone.push((String::new(), *began, *ended));
                 trace.seconds = *seconds;
             }
-            Event::Aftermath { step, node, processes } => {
-                self.trace(*step).aftermath.push((node.clone(), processes.clone()));
+            Event::ProcessesAfterFault { step, node, processes } => {
+                self.trace(*step).processes_after.push((node.clone(), processes.clone()));
             }
             Event::DeletionAnswered { step, sent, refused, .. } => {
                 let trace = self.trace(*step);

@@ -27,14 +27,14 @@ fn usage(
 /// readings.
 pub(crate) fn machine_use(timeline: &Timeline) -> Option<MachineUse> {
     let mut sum = Processors::default();
-    let (mut contended, mut crowded) = (Processors::default(), Span::default());
+    let (mut under_contention, mut contended) = (Processors::default(), Span::default());
     let too_small = too_small(timeline);
     let from = timeline.fault().map_or(timeline.started(), |fault| fault.low);
     for (between, began, ended) in usage(timeline, from, timeline.ended()) {
         sum = sum.plus(&between);
         if between.delays_cluster(too_small) {
-            contended = contended.plus(&between);
-            crowded.0 += ended.since(began);
+            under_contention = under_contention.plus(&between);
+            contended.0 += ended.since(began);
         }
     }
     (sum.all_ms() > 0).then(|| MachineUse {
@@ -44,8 +44,8 @@ pub(crate) fn machine_use(timeline: &Timeline) -> Option<MachineUse> {
         runtime_permille: sum.runtime_ms.map(|ms| sum.permille(ms)),
         others_permille: sum.permille(sum.others_ms()),
         idle_permille: sum.permille(sum.idle_ms),
-        crowded,
-        crowd_permille: contended.permille(contended.others_ms()),
+        contended,
+        contention_permille: under_contention.permille(under_contention.others_ms()),
         too_small,
     })
 }
@@ -55,7 +55,7 @@ pub(crate) fn machine_use(timeline: &Timeline) -> Option<MachineUse> {
 fn too_small(timeline: &Timeline) -> bool {
     let baseline = usage(timeline, timeline.started(), timeline.baseline_end());
     let used = baseline.fold(Processors::default(), |sum, (between, ..)| sum.plus(&between));
-    used.exhausted() && !used.crowded()
+    used.exhausted() && !used.contended()
 }
 
 /// Contention since the fault, which may have delayed the cluster.
@@ -74,31 +74,31 @@ const LEAD: Duration = Duration::from_secs(60);
 
 /// The contention since the fault, or throughout an observation, if there was any.
 pub(crate) fn contention(used: Option<&MachineUse>, timeline: &Timeline) -> Option<Contention> {
-    let used = used.filter(|used| used.was_crowded())?;
+    let used = used.filter(|used| used.was_contended())?;
     let since = if timeline.fault().is_some() { "since the fault" } else { "of observation" };
     let (fault, ended) = (timeline.origin()?.low, timeline.ended());
     let observed = ended.since(fault);
     // Readings overlap the ends.
-    let crowded = used.crowded.min(Span(observed));
+    let contended = used.contended.min(Span(observed));
     let description = if used.too_small {
         format!(
             "this machine is too small or too slow for the cluster and its probes: less than a tenth of it \
              was idle in the baseline, and for {} of the {} {since}: it may pass on a larger machine",
-            crowded,
+            contended,
             Span(observed),
         )
     } else {
         format!(
             "other processes used {} % of this machine's CPU time for {} of the {} {since}, and left less \
              than one processor idle: it may pass on a less busy machine",
-            (used.crowd_permille + 5) / 10,
-            crowded,
+            (used.contention_permille + 5) / 10,
+            contended,
             Span(observed),
         )
     };
-    let contended = usage(timeline, fault, ended).filter(|(one, ..)| one.delays_cluster(used.too_small));
-    let spans = contended.map(|(_, began, ended)| (began, ended)).collect();
-    Some(Contention { spans, lasting: used.crowded.0 * 2 >= observed, description })
+    let readings = usage(timeline, fault, ended).filter(|(one, ..)| one.delays_cluster(used.too_small));
+    let spans = readings.map(|(_, began, ended)| (began, ended)).collect();
+    Some(Contention { spans, lasting: used.contended.0 * 2 >= observed, description })
 }
 
 impl Contention {

@@ -77,7 +77,7 @@ impl Live {
 
     /// Why no fault may be injected yet: the baseline so far shows no steady state, or has too few samples. Empty if it is
     /// good. The target nodes are not known yet, so `@target` matches nothing.
-    pub fn unquiet(&self) -> Vec<String> {
+    pub fn disturbances(&self) -> Vec<String> {
         unsteady(&self.timeline)
     }
 
@@ -234,7 +234,7 @@ fn decide(result: &mut ExperimentResult, timeline: &Timeline, contention: Option
     if !result.reasons.is_empty() {
         result.verdict = Verdict::Inconclusive;
         if timeline.fault().is_none()
-            && let Some(machine) = result.machine.filter(MachineUse::was_crowded)
+            && let Some(machine) = result.machine.filter(MachineUse::was_contended)
         {
             result.reasons.push(format!("the machine had no free CPU time: {machine}"));
         }

@@ -7,7 +7,7 @@ use super::evidence::hit::Evidence;
 use crate::{
     analysis::{
         attempt::{Attempt, Outcome},
-        leftovers::residue,
+        leftovers::find_leftovers,
         observer_stall::prober_node,
         states::{lease_holders, leases, members, node_lists},
         timeline::{Series, Timeline, answers},
@@ -26,7 +26,8 @@ use crate::{
 /// Everything that prevents a verdict, each in a sentence.
 pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<String> {
     // If it was aborted or never started, other reasons are only consequences.
-    let leftovers = || residue(&timeline.surveys, timeline.after.as_ref().is_some_and(Vec::is_empty));
+    let leftovers =
+        || find_leftovers(&timeline.snapshots, timeline.after.as_ref().is_some_and(Vec::is_empty));
     if let Some(reason) = &timeline.aborted {
         let reason = format!("recoup stopped the experiment: {reason}");
         return std::iter::once(reason).chain(leftovers()).collect();

@@ -15,7 +15,7 @@ pub(crate) fn old_process_gone(timeline: &Timeline) -> Judged {
         let injected = trace.into_iter().flat_map(|trace| trace.injected.iter().map(move |one| (trace, one)));
         for (trace, injection) in injected.filter(|(_, injection)| !injection.processes.is_empty()) {
             let node = &injection.node;
-            let now = trace.aftermath.iter().rfind(|(other, _)| other == node);
+            let now = trace.processes_after.iter().rfind(|(other, _)| other == node);
             let (_, now) = now.ok_or_else(|| format!("step {n}: {node} was not checked afterwards"))?;
             if let Some(old) = now.iter().find(|process| injection.processes.contains(&process.id)) {
                 return fail(format!("process {} on {node} is still the one that was hit", old.id.pid));
@@ -63,7 +63,7 @@ pub(crate) fn comes_back(timeline: &Timeline, within: Span) -> Judged {
                 longest = Some((value, low, Span(back.at.since(*began)), node, back.at));
             }
         }
-        let gone = trace.aftermath.iter().find(|(_, processes)| processes.is_empty());
+        let gone = trace.processes_after.iter().find(|(_, processes)| processes.is_empty());
         if let Some((node, _)) = gone.filter(|_| !signals.is_empty()) {
             return fail(format!("nothing runs on {node} at the end"));
         }

@@ -134,7 +134,8 @@ pub enum Event {
         seen: Offset,
     },
     /// The processes of a component that a step hit, at the end of the experiment.
-    Aftermath { step: u32, node: String, processes: Vec<ProcessState> },
+    #[serde(rename = "aftermath")]
+    ProcessesAfterFault { step: u32, node: String, processes: Vec<ProcessState> },
     /// A load begins: its first request is due.
     LoadStarted { step: u32, began: Offset, ended: Offset },
     /// A second of a load. It is recorded when all of its requests have ended.
@@ -197,8 +198,9 @@ pub enum Event {
         /// Why some logs could not be read.
         failure: Option<Failure>,
     },
-    /// A snapshot of a node: the lines of [`NodeAction::Survey`].
-    Surveyed { stage: Stage, node: String, lines: Vec<String> },
+    /// A snapshot of a node: the lines of [`NodeAction::Snapshot`].
+    #[serde(rename = "surveyed")]
+    SnapshotTaken { stage: Stage, node: String, lines: Vec<String> },
     /// The containers of the control plane and of the workload, which show restarts.
     Containers { stage: Stage, containers: Vec<ContainerState> },
     /// CPU time and resident memory of recoup itself since the run's start.
@@ -323,8 +325,8 @@ pub struct Sample {
     pub sent: Offset,
     pub done: Offset,
     /// The result of a success; left out if it equals the stream's last one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub told: Option<Observed>,
+    #[serde(default, rename = "told", skip_serializing_if = "Option::is_none")]
+    pub observed: Option<Observed>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<Failure>,
 }

@@ -71,7 +71,7 @@ impl Processors {
     }
 
     /// True if others used more than [`OTHERS`] of the machine, and less than one processor was idle on average.
-    pub(crate) fn crowded(&self) -> bool {
+    pub(crate) fn contended(&self) -> bool {
         let full = self.idle_ms * u64::from(self.count) < self.all_ms();
         full && self.permille(self.others_ms()) > OTHERS
     }
@@ -83,7 +83,7 @@ impl Processors {
 
     /// True if the machine may have delayed the cluster.
     pub(crate) fn delays_cluster(&self, too_small: bool) -> bool {
-        self.crowded() || too_small && self.exhausted()
+        self.contended() || too_small && self.exhausted()
     }
 }
 

@@ -26,9 +26,11 @@ pub struct MachineUse {
     /// The idle share.
     pub idle_permille: u32,
     /// For how long there was contention: other processes used more than 20 %, and less than one processor was idle.
-    pub crowded: Span,
+    #[serde(alias = "crowded")]
+    pub contended: Span,
     /// The share of other processes in that time.
-    pub crowd_permille: u32,
+    #[serde(alias = "crowdPermille")]
+    pub contention_permille: u32,
     /// Less than 10 % was idle before the fault: the machine is too small or too slow for the cluster and its probes. Such
     /// times after the fault count as contention as well.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -37,8 +39,8 @@ pub struct MachineUse {
 
 impl MachineUse {
     /// True if there was contention at any time.
-    pub fn was_crowded(&self) -> bool {
-        self.crowded > Span::default()
+    pub fn was_contended(&self) -> bool {
+        self.contended > Span::default()
     }
 }
 

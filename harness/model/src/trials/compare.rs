@@ -306,12 +306,12 @@ fn differences(before: &RunResult, after: &RunResult) -> Vec<String> {
         if run.incomplete {
             found.push(format!("{} was interrupted, or its record is incomplete", run.run));
         }
-        let crowded =
-            run.experiments.iter().filter(|e| e.machine.as_ref().is_some_and(MachineUse::was_crowded));
-        let (crowded, all) = (crowded.count(), run.experiments.len());
-        if crowded > 0 {
+        let contended =
+            run.experiments.iter().filter(|e| e.machine.as_ref().is_some_and(MachineUse::was_contended));
+        let (contended, all) = (contended.count(), run.experiments.len());
+        if contended > 0 {
             found.push(format!(
-                "other processes kept the machine busy in {crowded} of {all} trials of {}",
+                "other processes kept the machine busy in {contended} of {all} trials of {}",
                 run.run
             ));
         }

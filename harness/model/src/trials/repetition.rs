@@ -59,7 +59,7 @@ pub fn counts(experiment: &ExperimentResult) -> bool {
             let checked = experiment.assertions.iter().chain(&experiment.invariants);
             let milestones = experiment.milestones.iter().map(MilestoneResult::reason);
             let conditions: Vec<String> = milestones.chain(checked.map(AssertionResult::reason)).collect();
-            !experiment.machine.as_ref().is_some_and(MachineUse::was_crowded)
+            !experiment.machine.as_ref().is_some_and(MachineUse::was_contended)
                 && !experiment.reasons.is_empty()
                 && experiment.reasons.iter().all(|reason| conditions.contains(reason))
         }

@@ -24,7 +24,7 @@ fn only(judged: &ExperimentResult) -> &Bystander {
 }
 
 /// The bystander is the only reason for the failure. The entry excuses it, `wrong` does not.
-fn is_told(story: impl Fn(&str) -> Story, change: Change, side: Side, entry: &str, wrong: &str) {
+fn assert_reported(story: impl Fn(&str) -> Story, change: Change, side: Side, entry: &str, wrong: &str) {
     let unexpected = story(EXPECTS_NOTHING).expecting(EXPECTS_NOTHING).judged();
     assert_eq!(unexpected.verdict, Verdict::Fail, "{:?}", unexpected.reasons);
     let one = only(&unexpected);
@@ -47,7 +47,7 @@ fn not_ready(lines: &str, node: &'static str) -> Story {
 /// unreported.
 #[test]
 fn an_unready_node_that_no_fault_targeted_is_reported() {
-    is_told(
+    assert_reported(
         |lines| not_ready(lines, "w2"),
         Change::NodeNotReady,
         Side::Others,
@@ -96,7 +96,7 @@ fn the_node_whose_own_control_plane_is_hit_is_no_bystander() {
 #[test]
 fn a_lease_that_moves_though_its_holder_was_not_hit_is_reported() {
     let moves = |lines: &str| kill(lines).leads(|t| if t < FAULT + 15.0 { "cp1_a" } else { "cp2_b" });
-    is_told(moves, Change::LeaseMoves, Side::Target, "leaseMoves: target", "leaseMoves: others");
+    assert_reported(moves, Change::LeaseMoves, Side::Target, "leaseMoves: target", "leaseMoves: others");
     let mut hit = moves(EXPECTS_NOTHING);
     let step = "signal: {process: kube-scheduler, on: {leaseHolder: kube-scheduler}, signal: KILL}";
     hit.plan.steps = plan(step, EXPECTS_NOTHING).steps;
@@ -127,7 +127,7 @@ fn elected(story: Story) -> Story {
 #[test]
 fn a_raft_leader_that_changes_though_a_follower_was_hit_is_reported() {
     let kill = "signal: {process: etcd, on: raftFollower, signal: KILL}";
-    is_told(
+    assert_reported(
         |lines| elected(Story::new(kill, lines, "cp2")),
         Change::LeaderMoves,
         Side::Others,
@@ -194,7 +194,7 @@ fn a_container_that_is_restarted_elsewhere_is_reported() {
         let after = Event::Containers { stage: Stage::After, containers: listed("2") };
         kill(lines).and(0.0, before).and(61.0, after)
     };
-    is_told(
+    assert_reported(
         story,
         Change::ContainerRestarts,
         Side::Others,
@@ -211,7 +211,7 @@ fn a_container_that_is_restarted_elsewhere_is_reported() {
             Ok(Observed::Pods(pods.into()))
         })
     };
-    is_told(
+    assert_reported(
         restarted,
         Change::ContainerRestarts,
         Side::Others,

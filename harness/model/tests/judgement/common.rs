@@ -64,7 +64,7 @@ pub struct Story {
     /// Other targets of the same fault.
     pub also: Vec<String>,
     /// The answers of streams by attempt number and second. Other streams are well.
-    pub told: Vec<(String, Answer)>,
+    pub observed: Vec<(String, Answer)>,
     /// The seconds that attempts of streams take, by attempt number and second. Others take 5 ms.
     pub takes: Vec<(String, Took)>,
     /// Further records.
@@ -100,7 +100,7 @@ impl Story {
             plan,
             target: target.into(),
             also: Vec::new(),
-            told: Vec::new(),
+            observed: Vec::new(),
             takes: Vec::new(),
             more: Vec::new(),
             effective: true,
@@ -125,7 +125,7 @@ impl Story {
         stream: &str,
         answer: impl Fn(&Stream, u64, f64) -> Result<Observed, FailureClass> + 'static,
     ) -> Story {
-        self.told.push((stream.into(), Box::new(answer)));
+        self.observed.push((stream.into(), Box::new(answer)));
         self
     }
 
@@ -214,12 +214,12 @@ impl Story {
         let mut records: Vec<Record> = all.into_iter().map(|(t, event)| record(t, event)).collect();
         for (index, stream) in (0_u32..).zip(&self.plan.streams) {
             let period = stream.rate.period.0.as_secs_f64();
-            let answer = self.told.iter().find(|(name, _)| stream.name.starts_with(name.as_str()));
+            let answer = self.observed.iter().find(|(name, _)| stream.name.starts_with(name.as_str()));
             let takes = self.takes.iter().find(|(name, _)| stream.name.starts_with(name.as_str()));
             let mut n = 0_u64;
             let mut t = 0.001;
             while t < self.ends {
-                let told =
+                let observed =
                     answer.map_or_else(|| self.usual(stream, n, t), |(_, answer)| answer(stream, n, t));
                 let done = t + takes.map_or(0.005, |(_, takes)| takes(n, t));
                 let sample = Sample {
@@ -227,8 +227,8 @@ impl Story {
                     due: at(t),
                     sent: at(t),
                     done: at(done),
-                    told: told.as_ref().ok().cloned(),
-                    failure: told.err().map(|class| Failure::new(class, "")),
+                    observed: observed.as_ref().ok().cloned(),
+                    failure: observed.err().map(|class| Failure::new(class, "")),
                 };
                 records.push(Record { at: at(done), event: Event::Sample(sample) });
                 n += 1;
@@ -326,8 +326,9 @@ impl Story {
     pub fn read_back(mut self, lose: impl Fn(&str, u64) -> bool) -> Story {
         let mut found: BTreeMap<String, BTreeMap<u64, u64>> = BTreeMap::new();
         for record in self.records() {
-            let Event::Sample(Sample { stream, told: Some(Observed::Acknowledged { number, .. }), .. }) =
-                record.event
+            let Event::Sample(Sample {
+                stream, observed: Some(Observed::Acknowledged { number, .. }), ..
+            }) = record.event
             else {
                 continue;
             };

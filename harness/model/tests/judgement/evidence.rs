@@ -23,7 +23,7 @@ fn held(step: &str, target: &str) -> Story {
 
 /// Whether a check of that text is among the evidence and held, and what was seen.
 fn shown(result: &ExperimentResult, check: &str) -> Option<(bool, String)> {
-    let evidence = result.faults.iter().flat_map(|band| &band.evidence);
+    let evidence = result.faults.iter().flat_map(|fault| &fault.evidence);
     evidence.clone().find(|(text, ..)| text.contains(check)).map(|(_, held, seen)| (*held, seen.clone()))
 }
 

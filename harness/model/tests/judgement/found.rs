@@ -88,15 +88,15 @@ fn lateness_under_cpu_contention_is_not_a_cluster_failure() {
         let story = kill(&writes_within("5s")).down("api/write/cp2", FAULT, FAULT + lasts);
         Story { more: used(others), ..story }.judged()
     };
-    let crowded = late(|second| if second < FAULT { 0 } else { 600 }, 8.0);
-    assert_eq!(crowded.verdict, Verdict::Inconclusive, "{:?}", crowded.reasons);
+    let contended = late(|second| if second < FAULT { 0 } else { 600 }, 8.0);
+    assert_eq!(contended.verdict, Verdict::Inconclusive, "{:?}", contended.reasons);
     assert!(
-        crowded.reasons[0].contains("used 60 % of this machine's CPU time for 50 s of the"),
+        contended.reasons[0].contains("used 60 % of this machine's CPU time for 50 s of the"),
         "{:?}",
-        crowded.reasons
+        contended.reasons
     );
-    assert_eq!(crowded.milestones[0].verdict, Verdict::Inconclusive);
-    let shares = crowded.machine.expect("who used the machine");
+    assert_eq!(contended.milestones[0].verdict, Verdict::Inconclusive);
+    let shares = contended.machine.expect("who used the machine");
     assert_eq!((shares.cluster_permille, shares.others_permille, shares.idle_permille), (300, 600, 100));
     let before = |second| if second + 5.0 < FAULT { 700 } else { 0 };
     for (why, others, lasts) in [
@@ -126,9 +126,9 @@ fn the_container_runtime_does_not_count_as_contention() {
         }
         Story { more, ..story }.judged()
     };
-    let told_apart = judged(true);
-    assert_eq!(told_apart.verdict, Verdict::Fail, "{:?}", told_apart.reasons);
-    let shares = told_apart.machine.expect("who used the machine");
+    let with_runtime = judged(true);
+    assert_eq!(with_runtime.verdict, Verdict::Fail, "{:?}", with_runtime.reasons);
+    let shares = with_runtime.machine.expect("who used the machine");
     assert_eq!((shares.runtime_permille, shares.others_permille), (Some(500), 100));
     assert!(shares.to_string().contains("container runtime 50 %, others 10 %"), "{shares}");
     // Older records without this reading keep their verdicts.
@@ -240,8 +240,8 @@ fn contention_excuses_a_bystander_in_an_experiment_without_a_fault() {
         let story = story.answering("nodes", |_, _, t| Ok(nodes(if t > 45.0 { &["w2"] } else { &[] })));
         story.expecting(&lines).judged()
     };
-    let crowded = judged(|_| 650);
-    assert_eq!(crowded.verdict, Verdict::Inconclusive, "{:?}", crowded.reasons);
+    let contended = judged(|_| 650);
+    assert_eq!(contended.verdict, Verdict::Inconclusive, "{:?}", contended.reasons);
     let quiet = judged(|_| 0);
     assert_eq!(quiet.verdict, Verdict::Fail, "{:?}", quiet.reasons);
     assert!(quiet.reasons[0].contains("after the beginning"), "{:?}", quiet.reasons);
@@ -295,10 +295,12 @@ fn a_machine_that_was_full_before_the_fault_is_too_small_to_blame_the_cluster() 
 /// Recorded on Kubernetes 1.36: no Pod was ready for 20 s, and contention that had ended 30 s earlier excused it.
 #[test]
 fn contention_does_not_excuse_a_later_outage() {
-    let judged = |crowd: f64| {
+    let judged = |contention_from: f64| {
         let story = kill(&asserted("gap: {of: api/write/cp2/reused, max: 5s}"));
         let story = story.down("api/write/cp2", FAULT + 30.0, FAULT + 40.0);
-        let others = move |second: f64| if (crowd..crowd + 10.0).contains(&second) { 600 } else { 0 };
+        let others = move |second: f64| {
+            if (contention_from..contention_from + 10.0).contains(&second) { 600 } else { 0 }
+        };
         Story { more: used(others), ..story }.judged().verdict
     };
     assert_eq!(judged(FAULT + 5.0), Verdict::Fail);

@@ -363,14 +363,14 @@ fn an_old_holder_that_holds_again_fails() {
 
 #[test]
 fn processes_must_be_replaced_and_back_in_time() {
-    let aftermath = |pids: &[u32]| {
+    let processes_after = |pids: &[u32]| {
         let processes = pids.iter().map(|pid| process(*pid)).collect();
-        let event = Event::Aftermath { step: 1, node: "cp1".into(), processes };
+        let event = Event::ProcessesAfterFault { step: 1, node: "cp1".into(), processes };
         kill(&asserted("oldProcessGone: {}")).and(59.5, event).judged().verdict
     };
-    assert_eq!(aftermath(&[8]), Verdict::Pass);
-    assert_eq!(aftermath(&[7]), Verdict::Fail);
-    assert_eq!(aftermath(&[]), Verdict::Pass, "the next one waits for its restart");
+    assert_eq!(processes_after(&[8]), Verdict::Pass);
+    assert_eq!(processes_after(&[7]), Verdict::Fail);
+    assert_eq!(processes_after(&[]), Verdict::Pass, "the next one waits for its restart");
     let back = |seen: Option<f64>| {
         let mut story = kill(&asserted("comesBack: {within: 5s}"));
         if let Some(after) = seen {
@@ -428,10 +428,10 @@ fn an_unsteady_baseline_restarts_and_the_last_one_counts() {
     let story = kill(&asserted("gap: {of: api/write/*/reused, max: 30s}")).down("api/write/cp2", 0.5, 2.0);
     assert_eq!(story.judged().verdict, Verdict::Inconclusive);
     // Just before the fault, which ends the baseline.
-    let unquiet = |story: &Story| story.live(FAULT - 1e-6).unquiet();
-    assert!(unquiet(&story)[0].contains("failed before the fault"), "{:?}", unquiet(&story));
+    let disturbances = |story: &Story| story.live(FAULT - 1e-6).disturbances();
+    assert!(disturbances(&story)[0].contains("failed before the fault"), "{:?}", disturbances(&story));
     let story = story.and(2.5, Event::PhaseStarted { phase: Phase::Baseline });
-    assert_eq!(unquiet(&story), Vec::<String>::new());
+    assert_eq!(disturbances(&story), Vec::<String>::new());
     assert_eq!(story.judged().verdict, Verdict::Pass);
 }
 

@@ -244,6 +244,6 @@ fn with_background_load_the_signal_is_the_fault() {
     };
     assert!(value.0.abs_diff(Duration::from_secs(4)) < Duration::from_millis(300), "{value}");
     assert_eq!(result.milestones[0].from, at(FAULT + 0.1));
-    assert_eq!(result.loads[0].capacity, None, "whose doing it was could not be told");
+    assert_eq!(result.loads[0].capacity, None, "the cause is unknown");
     assert_eq!((result.faults[0].key.as_str(), result.faults[1].key.as_str()), ("load", "signal"));
 }

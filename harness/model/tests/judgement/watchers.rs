@@ -56,7 +56,7 @@ static STORY: LazyLock<(Vec<Record>, recoup_model::plan::Plan)> = LazyLock::new(
 /// have returned.
 fn follow(course: &[Happens]) -> (Vec<WatchNews>, Vec<u64>, Vec<u64>) {
     let mut news = vec![WatchNews::Listed { revision: 99 }, WatchNews::Opened { after: 99 }];
-    let (mut pending, mut unseen, mut told): (Vec<u64>, Vec<u64>, Vec<u64>) = Default::default();
+    let (mut pending, mut unseen, mut announced): (Vec<u64>, Vec<u64>, Vec<u64>) = Default::default();
     let (mut known, mut away, mut expired) = (99, None, false);
     let mut covered = Vec::new();
     let flush = |pending: &mut Vec<u64>, news: &mut Vec<WatchNews>| {
@@ -75,7 +75,7 @@ fn follow(course: &[Happens]) -> (Vec<WatchNews>, Vec<u64>, Vec<u64>) {
                     unseen.clear();
                 }
                 news.push(WatchNews::Opened { after: known });
-                told.extend(&unseen);
+                announced.extend(&unseen);
                 pending.append(&mut unseen);
                 known = pending.last().copied().unwrap_or(known);
                 away = None;
@@ -88,7 +88,7 @@ fn follow(course: &[Happens]) -> (Vec<WatchNews>, Vec<u64>, Vec<u64>) {
             continue;
         }
         pending.push(revision);
-        told.push(revision);
+        announced.push(revision);
         known = revision;
         let (leaves, gone) = match course.get(n).copied().unwrap_or(Happens::Nothing) {
             Happens::Nothing => continue,
@@ -114,7 +114,7 @@ fn follow(course: &[Happens]) -> (Vec<WatchNews>, Vec<u64>, Vec<u64>) {
         }
     }
     flush(&mut pending, &mut news);
-    (news, told, covered)
+    (news, announced, covered)
 }
 
 fn judged(news: Vec<WatchNews>) -> (Verdict, String) {
@@ -152,14 +152,14 @@ proptest! {
         which in any::<Index>(),
         dropped in any::<bool>(),
     ) {
-        let (mut news, told, covered) = follow(&course);
-        let last = told[told.len() - 1];
+        let (mut news, announced, covered) = follow(&course);
+        let last = announced[announced.len() - 1];
         let (verdict, detail) = judged(news.clone());
         // A watcher disconnected at the end missed the last writes, so it cannot be verified.
         let whole = last == 100 + 3 * (WRITES as u64 - 1);
         prop_assert_eq!(verdict, if whole { Verdict::Pass } else { Verdict::Inconclusive }, "{}: {:?}", detail, news);
 
-        let revision = told[which.index(told.len())];
+        let revision = announced[which.index(announced.len())];
         // A dropped revision is undetectable if it is the last (it may be late) or a later list returns it.
         if dropped && revision != last && !covered.contains(&revision) {
             change(&mut news, revision, |revisions, n| {

@@ -44,7 +44,8 @@ struct Head {
 struct Rows {
     stream: u32,
     step: u64,
-    told: Vec<Observed>,
+    #[serde(rename = "told")]
+    observed: Vec<Observed>,
     failures: Vec<Failure>,
     rows: String,
 }
@@ -57,7 +58,7 @@ fn number(text: &str) -> (u64, &str) {
 
 fn samples(rows: &Rows, period: i64) -> Vec<Record> {
     let mut last = 0_i64;
-    let mut told = None;
+    let mut observed = None;
     let mut all = Vec::new();
     for token in rows.rows.split(' ') {
         let (count, row) = match token.split_once('x') {
@@ -80,17 +81,17 @@ fn samples(rows: &Rows, period: i64) -> Vec<Record> {
                 let (value, after) = number(&rest[1..]);
                 match letter {
                     'l' => late = value,
-                    't' => told = Some(value),
+                    't' => observed = Some(value),
                     'f' => failure = Some(rows.failures[usize::try_from(value).unwrap()].clone()),
                     other => panic!("{other:?} in {token:?}"),
                 }
                 rest = after;
             }
-            let answer = told.filter(|_| failure.is_none());
-            let told = answer.map(|n| rows.told[usize::try_from(n).unwrap()].clone());
+            let answer = observed.filter(|_| failure.is_none());
+            let observed = answer.map(|n| rows.observed[usize::try_from(n).unwrap()].clone());
             let at = |units: u64| Offset(units * rows.step);
             let (due, sent, done) = (at(due), at(due + late), at((due + took).max(due + late)));
-            let sample = Sample { stream: rows.stream, due, sent, done, told, failure };
+            let sample = Sample { stream: rows.stream, due, sent, done, observed, failure };
             all.push(Record { at: done, event: Event::Sample(sample) });
         }
     }

@@ -14,7 +14,7 @@ use recoup_action::{
     action::{ActionReport, NodeAction},
     time::Span,
 };
-use recoup_node::{Note, OWED};
+use recoup_node::{Note, PENDING_ROLLBACKS};
 
 use super::act;
 use crate::node::{Node, Result, now, remove_file, this_program, to_json, write};
@@ -24,14 +24,14 @@ const ATTEMPTS: u32 = 5;
 
 /// The file of a note.
 fn note(node: &Node, id: &str) -> PathBuf {
-    node.path(&format!("{OWED}/{id}.json"))
+    node.path(&format!("{PENDING_ROLLBACKS}/{id}.json"))
 }
 
 /// Notes a pending rollback, in place of an earlier one with the same id, and lets the node carry it out after that time.
 pub fn set(node: &Node, id: &str, after: Span, undo: &NodeAction, step: u32) -> Result<ActionReport> {
     let token = format!("{}-{}", now().as_nanos(), std::process::id());
-    let owed = Note { token: token.clone(), ..Note::new(step, undo) };
-    write(&note(node, id), &to_json(&owed)?)?;
+    let pending = Note { token: token.clone(), ..Note::new(step, undo) };
+    write(&note(node, id), &to_json(&pending)?)?;
     // A node that is frozen or off by then cannot do it by itself: the caller keeps the time.
     let needs_caller = matches!(undo, NodeAction::Unpause | NodeAction::StartNode);
     let how = (!needs_caller).then(|| schedule(node, id, after, &token)).transpose()?;
@@ -114,7 +114,7 @@ mod tests {
     const UNDO: NodeAction = NodeAction::StaticPodRestore { pod: StaticPod::Etcd };
 
     fn read_note(lab: &Lab, id: &str) -> Option<Note> {
-        lab.node.read_note(&format!("{OWED}/{id}.json")).unwrap()
+        lab.node.read_note(&format!("{PENDING_ROLLBACKS}/{id}.json")).unwrap()
     }
 
     #[test]

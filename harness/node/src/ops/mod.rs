@@ -17,9 +17,9 @@ mod round_trips;
 pub mod settings;
 mod signal;
 pub mod slow_network;
+mod snapshot;
 mod static_pod;
 mod static_pod_flags;
-mod survey;
 mod unit;
 
 use recoup_action::action::{ActionReport, HoldMeans, NodeAction};
@@ -80,7 +80,7 @@ pub fn act(node: &Node, action: &NodeAction) -> Result<ActionReport> {
         NodeAction::ProxyModeRestore { .. } => proxy_mode::restore(node),
         NodeAction::DeadlineSet { id, after, undo, step } => deadline::set(node, id, *after, undo, *step),
         NodeAction::DeadlineClear { id } => deadline::clear(node, id),
-        NodeAction::Survey => survey::take(node),
+        NodeAction::Snapshot => snapshot::take(node),
         NodeAction::Pause
         | NodeAction::Unpause
         | NodeAction::StopNode

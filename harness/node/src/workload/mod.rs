@@ -1,6 +1,6 @@
 //! The workload that runs during an experiment, and the prober that watches it from each node.
 //!
-//! The workload (`serve`) answers with its identity. The prober (`vantage`) runs in the network of its node and makes one HTTP
+//! The workload (`serve`) answers with its identity. The `prober` runs in the network of its node and makes one HTTP
 //! request for each request that it gets, so that the harness sees a route as the node sees it. The workload's pods do
 //! the same for the pod network.
 

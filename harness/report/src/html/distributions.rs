@@ -108,13 +108,13 @@ fn boxed(part: &WindowResult, axis: &Axis, top: f64) -> Markup {
         Window::During => "part during",
         Window::After => "part after",
     };
-    let lane = name(part.part);
+    let label = name(part.part);
     let [p50, p90, p99] = [50, 90, 99].map(|percent| percentile(&part.percentiles, percent));
-    let title = format!("{lane}: p50 {p50}, p90 {p90}, p99 {p99}, of {} attempts", attempts(part));
+    let title = format!("{label}: p50 {p50}, p90 {p90}, p99 {p99}, of {} attempts", attempts(part));
     let percent = |percent| part.percent(percent);
     let (Some(p50), Some(p90), Some(p99)) = (percent(50), percent(90), percent(99)) else {
         return html! {
-            (text("lane", LEFT - 10.0, middle + 4.0, lane))
+            (text("rowlabel", LEFT - 10.0, middle + 4.0, label))
             (text("aside", LEFT + 8.0, middle + 4.0, "no attempts"))
         };
     };
@@ -127,7 +127,7 @@ fn boxed(part: &WindowResult, axis: &Axis, top: f64) -> Markup {
     html! {
         g {
             title { (title) }
-            (text("lane", LEFT - 10.0, middle + 4.0, lane))
+            (text("rowlabel", LEFT - 10.0, middle + 4.0, label))
             (bar(class, ends, (middle - height / 2.0, height)))
             @let (low, high) = (x(p50.low.unwrap_or(p50.estimate)), x(p99.high.unwrap_or(p99.estimate)));
             (line("whisker", (low, middle), (high, middle)))

@@ -84,21 +84,21 @@ fn fault(number: usize, fault: &FaultWindow, scale: &Scale, names: &Names, top: 
     // Inside the bar, after it or before it, depending on the space.
     let width = text_width(&label) * BOLD + 14.0;
     let (class, at, space) = if end - x > width {
-        ("bandtext", x + 7.0, end - x - 14.0)
+        ("faulttext", x + 7.0, end - x - 14.0)
     } else if RIGHT + 180.0 - end > width || x - LEFT < width {
         let at = end.max(x + 8.0) + 7.0;
-        ("bandtext outside", at, WIDTH - at - 20.0)
+        ("faulttext outside", at, WIDTH - at - 20.0)
     } else {
-        ("bandtext outside before", x - 7.0, x - LEFT)
+        ("faulttext outside before", x - 7.0, x - LEFT)
     };
     html! {
         g {
             title { (title) }
-            (text("lane", LEFT - 10.0, top + 15.5, &format!("fault {number}")))
+            (text("rowlabel", LEFT - 10.0, top + 15.5, &format!("fault {number}")))
             @if fault.to.is_some() {
-                (bar("band", (x, end), (top + 3.0, FAULT - 6.0)))
+                (bar("faultbar", (x, end), (top + 3.0, FAULT - 6.0)))
             } @else {
-                path class="band" d=(format!("M{} {}l9 {}l-9 {}Z", n(x), n(top + 3.0), n(FAULT / 2.0 - 3.0), n(FAULT / 2.0 - 3.0))) {}
+                path class="faultbar" d=(format!("M{} {}l9 {}l-9 {}Z", n(x), n(top + 3.0), n(FAULT / 2.0 - 3.0), n(FAULT / 2.0 - 3.0))) {}
             }
             (text(class, at, top + 15.5, &fit(&label, space / BOLD)))
         }
@@ -126,7 +126,7 @@ fn outages(
     html! {
         g {
             title { (stream.name) }
-            (text("lane", LEFT - 10.0, top + 14.0, &fit(label, LEFT - 16.0)))
+            (text("rowlabel", LEFT - 10.0, top + 14.0, &fit(label, LEFT - 16.0)))
             (line("calmline", (LEFT, top + 10.0), (scale.observed(), top + 10.0)))
             (text(class, RIGHT + 10.0, top + 14.0, &fit(&figure, WIDTH - RIGHT - 12.0)))
         }
@@ -217,7 +217,7 @@ fn state(row: &StateRow, scale: &Scale, names: &Names, values: &[&str], top: f64
     html! {
         g {
             title { (row.name) }
-            (text("lane", LEFT - 10.0, top + 14.0, &fit(&names.shorten(&row.name), LEFT - 16.0)))
+            (text("rowlabel", LEFT - 10.0, top + 14.0, &fit(&names.shorten(&row.name), LEFT - 16.0)))
             (line("unknown", (LEFT, top + 10.0), (scale.observed(), top + 10.0)))
             @for (span, (x, end)) in drawn {
                 g {

@@ -50,8 +50,8 @@ fn milestone(one: &MilestoneResult, scale: &Scale, top: f64) -> Markup {
         g {
             title { (title) }
             (line("rule", (0.0, top), (WIDTH, top)))
-            (text("lane", LEFT - 10.0, middle + 4.5, &fit(&name, LEFT - 16.0)))
-            (band(one, scale, bar_top, height))
+            (text("rowlabel", LEFT - 10.0, middle + 4.5, &fit(&name, LEFT - 16.0)))
+            (draw_prediction(one, scale, bar_top, height))
             @match one.measure {
                 Measure::Measured { value, low, high } => {
                     @let end = scale.x(one.from.plus(value.0));
@@ -77,7 +77,7 @@ fn milestone(one: &MilestoneResult, scale: &Scale, top: f64) -> Markup {
 }
 
 /// The predicted one, behind the bar.
-fn band(one: &MilestoneResult, scale: &Scale, top: f64, height: f64) -> Markup {
+fn draw_prediction(one: &MilestoneResult, scale: &Scale, top: f64, height: f64) -> Markup {
     let Some(prediction) = &one.prediction else { return html! {} };
     let ends = (scale.x(one.from.plus(prediction.low.0)), scale.x(one.from.plus(prediction.high.0)));
     html! {

@@ -34,14 +34,14 @@ pub struct Candidate {
 
 impl Candidate {
     /// How long faults may remain on nodes, excluding the grace period of their deadlines.
-    pub fn armed_for(&self) -> Duration {
-        let hold = self.plan.steps.iter().map(armed_for).max().unwrap_or_default();
-        // Flags may be armed beside the faults, and are kept for longer.
+    pub fn pending_for(&self) -> Duration {
+        let hold = self.plan.steps.iter().map(pending_for).max().unwrap_or_default();
+        // Flags may be changed in addition to the faults, and are kept for longer.
         if self.plan.flags.is_empty() { hold } else { hold.max(FLAGS_LIFE) }
     }
 }
 
-fn armed_for(step: &Step) -> Duration {
+fn pending_for(step: &Step) -> Duration {
     let removing = if step.has(|effect| *effect == Effect::RequestLoad) { REMOVING } else { Duration::ZERO };
     step.hold().unwrap_or_default().0 + step.fault().set_up().0 + removing
 }
@@ -176,13 +176,13 @@ mod tests {
         let found = candidates("ha", "").expect("some");
         let armed = |id: &str| {
             let one = found.iter().find(|one| one.plan.id == id).unwrap_or_else(|| panic!("no {id}"));
-            one.armed_for().as_secs()
+            one.pending_for().as_secs()
         };
         assert_eq!((armed("soak/short/unit"), armed("soak/short/load")), (20, 20 + 90 + 30));
         // Its flags are kept for longer than its deadline lasts.
         assert_eq!(armed("etcd/full-disk"), FLAGS_LIFE.as_secs());
         let full = found.iter().find(|one| one.plan.id == "etcd/full-disk").expect("it is short");
-        assert_eq!(full.plan.steps.iter().map(armed_for).max(), Some(Duration::from_secs(20 + 120)));
+        assert_eq!(full.plan.steps.iter().map(pending_for).max(), Some(Duration::from_secs(20 + 120)));
     }
 
     #[test]

@@ -35,7 +35,7 @@ pub struct Kill {
     /// When every node was as before the first kill.
     pub clean_ms: Option<u64>,
     /// Differences that remained on the nodes after the cleanup deadline.
-    pub residue: Vec<String>,
+    pub leftovers: Vec<String>,
     /// Undos that the reaper left in the ledger.
     pub left: usize,
     /// What `recoup heal` found afterwards, where it had something to look at.
@@ -72,10 +72,10 @@ impl Kill {
 
     /// Adds new leftovers found by a later check.
     pub fn found_later(&mut self, left: Vec<String>) {
-        self.residue.extend(left);
-        self.residue.sort();
-        self.residue.dedup();
-        if !self.residue.is_empty() {
+        self.leftovers.extend(left);
+        self.leftovers.sort();
+        self.leftovers.dedup();
+        if !self.leftovers.is_empty() {
             self.clean_ms = None;
         }
     }
@@ -83,9 +83,9 @@ impl Kill {
     /// Describes each cleanup failure.
     #[must_use]
     pub fn failures(&self) -> Vec<String> {
-        let mut found: Vec<String> = self.residue.clone();
+        let mut found: Vec<String> = self.leftovers.clone();
         if self.whole_tree {
-            // An undo that was armed and is not noted on the node yet has nothing to undo: that shows in the residue.
+            // An undo that was registered and is not noted on the node yet has nothing to undo: that shows in the leftovers.
             if let Some(heal) = self.heal.as_ref().filter(|heal| heal.failed > 0) {
                 found.push(format!("healing could not undo {} of the faults that it found", heal.failed));
             }

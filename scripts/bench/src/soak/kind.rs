@@ -24,7 +24,7 @@ use super::{
     choose::{Candidate, candidates, carried, choose, length},
     kill::{Heal, Kill, OVER, REAPER_LIMIT_MS},
     process::{end_host_deadlines, end_reaper, is_reaper, reaper_gone, reaper_of},
-    survey::{Survey, differences, survey},
+    snapshot::{Snapshot, differences, snapshot},
 };
 
 /// Initial estimate of the time from process start to baseline: cluster inspection, workload setup and health check.
@@ -46,7 +46,7 @@ struct Place<'a> {
     provider: KindProvider,
     cluster: Arc<dyn Cluster>,
     nodes: Vec<String>,
-    before: Survey,
+    before: Snapshot,
 }
 
 /// Kills until there are as many as were asked for.
@@ -63,9 +63,9 @@ pub fn soak(soak: &Soak, mut numbers: Range<u64>, on_kill: &mut dyn FnMut(Kill) 
     let profile = cluster.fingerprint().profile.clone();
     let nodes = cluster.fingerprint().nodes.iter().map(|node| node.name.clone()).collect();
     let mut place =
-        Place { soak, recoup, runs, runtime, provider, cluster, nodes, before: Survey::default() };
+        Place { soak, recoup, runs, runtime, provider, cluster, nodes, before: Snapshot::default() };
     place.healthy(Instant::now())?;
-    place.before = place.survey();
+    place.before = place.snapshot();
     let candidates = carried(candidates(&profile, &soak.only)?, &*place.cluster);
     ensure!(!candidates.is_empty(), "no experiment on profile {profile} begins with {:?}", soak.only);
     let mut setup = SETUP_S;
@@ -89,7 +89,7 @@ pub fn soak(soak: &Soak, mut numbers: Range<u64>, on_kill: &mut dyn FnMut(Kill) 
             ms(kill.clean_ms),
             summarize_failures(&failures)
         );
-        if !kill.residue.is_empty() {
+        if !kill.leftovers.is_empty() {
             place.clean_up(&mut kill);
         }
         on_kill(kill)?;
@@ -129,14 +129,14 @@ async fn connect(name: &str) -> Result<(KindProvider, Arc<dyn Cluster>)> {
 }
 
 impl Place<'_> {
-    fn survey(&self) -> Survey {
+    fn snapshot(&self) -> Snapshot {
         self.runtime.block_on(async {
             match self.provider.nodes(&self.soak.name).await {
-                Ok(nodes) => survey(&*nodes, &self.nodes).await,
+                Ok(nodes) => snapshot(&*nodes, &self.nodes).await,
                 Err(error) => self
                     .nodes
                     .iter()
-                    .map(|node| (node.clone(), vec![format!("it cannot be surveyed: {error}")]))
+                    .map(|node| (node.clone(), vec![format!("no snapshot: {error}")]))
                     .collect(),
             }
         })
@@ -205,7 +205,7 @@ impl Place<'_> {
         self.healthy(killed)?;
         kill.healthy_ms = Some(millis(killed.elapsed()));
         // Objects created by a request load cannot be listed while etcd is unavailable.
-        kill.found_later(differences(&self.before, &self.survey()));
+        kill.found_later(differences(&self.before, &self.snapshot()));
         if kill.failures().is_empty() {
             fs::remove_dir_all(self.place_of(number)).ok();
             fs::remove_file(self.runs.join(format!("{number}.log"))).ok();
@@ -252,13 +252,13 @@ impl Place<'_> {
             kill.reaper_ms = Some(if gone { millis(killed.elapsed()) } else { 4 * REAPER_LIMIT_MS });
         }
         let limit = if kill.alone && kill.armed > 0 {
-            candidate.armed_for() + DEADLINE_GRACE
+            candidate.pending_for() + DEADLINE_GRACE
         } else {
             Duration::from_millis(REAPER_LIMIT_MS)
         };
         loop {
-            kill.residue = differences(&self.before, &self.survey());
-            if kill.residue.is_empty() {
+            kill.leftovers = differences(&self.before, &self.snapshot());
+            if kill.leftovers.is_empty() {
                 kill.clean_ms = Some(millis(killed.elapsed()));
                 return;
             }
@@ -324,7 +324,7 @@ impl Place<'_> {
             Ok(_) => {}
             Err(error) => eprintln!("healing: {error:#}"),
         }
-        let left = differences(&self.before, &self.survey());
+        let left = differences(&self.before, &self.snapshot());
         if !left.is_empty() {
             eprintln!("NOT CLEANED UP by healing either: {}", summarize_failures(&left));
         }

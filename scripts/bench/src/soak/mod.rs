@@ -7,7 +7,7 @@ mod kill;
 mod kind;
 mod process;
 mod sim;
-mod survey;
+mod snapshot;
 mod table;
 
 pub use command::{Soak, run};

@@ -14,7 +14,7 @@ use super::{
     Soak,
     choose::{Candidate, candidates, carried, choose, length},
     kill::{Heal, Kill, OVER},
-    survey::{Survey, differences, survey},
+    snapshot::{Snapshot, differences, snapshot},
 };
 
 /// The simulation's set-up takes about this long.
@@ -64,7 +64,7 @@ async fn kill_run(soak: &Soak, number: u64, candidates: &[Candidate]) -> Result<
     let provider = Arc::new(SimProvider::default());
     let cluster = create_cluster(&provider, &plan.profile, choice.seed).await?;
     let nodes: Vec<String> = cluster.fingerprint().nodes.iter().map(|node| node.name.clone()).collect();
-    let before = survey(&*cluster, &nodes).await;
+    let before = snapshot(&*cluster, &nodes).await;
 
     let phase = Arc::new(Mutex::new("cluster".to_owned()));
     let mut session = start(runs.path(), choice.seed, &provider, &phase)?;
@@ -100,7 +100,7 @@ async fn kill_run(soak: &Soak, number: u64, candidates: &[Candidate]) -> Result<
         if whole_tree {
             std::fs::remove_dir_all(&dir)?;
         } else {
-            let limit = candidate.armed_for() + DEADLINE_GRACE;
+            let limit = candidate.pending_for() + DEADLINE_GRACE;
             until_clean(&mut kill, &before, &*cluster, &nodes, killed, limit).await;
         }
         let healed = recoup_engine::heal::heal(runs.path(), &*provider).await?.healed;
@@ -131,7 +131,7 @@ async fn kill_run(soak: &Soak, number: u64, candidates: &[Candidate]) -> Result<
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
     kill.healthy_ms = Some(millis(killed.elapsed()));
-    kill.found_later(differences(&before, &survey(&*cluster, &nodes).await));
+    kill.found_later(differences(&before, &snapshot(&*cluster, &nodes).await));
     Ok(kill)
 }
 
@@ -141,7 +141,7 @@ fn start(
     provider: &Arc<SimProvider>,
     phase: &Arc<Mutex<String>>,
 ) -> Result<Session> {
-    let settings = Settings { runs: runs.to_owned(), seed, tries: 1, ..Settings::default() };
+    let settings = Settings { runs: runs.to_owned(), seed, attempts: 1, ..Settings::default() };
     let phase = Arc::clone(phase);
     let listener: Listener = Arc::new(move |record| {
         if let Event::PhaseStarted { phase: now } = &record.event
@@ -156,15 +156,15 @@ fn start(
 
 async fn until_clean(
     kill: &mut Kill,
-    before: &Survey,
+    before: &Snapshot,
     nodes: &dyn Nodes,
     names: &[String],
     killed: Instant,
     limit: Duration,
 ) {
     loop {
-        kill.residue = differences(before, &survey(nodes, names).await);
-        if kill.residue.is_empty() {
+        kill.leftovers = differences(before, &snapshot(nodes, names).await);
+        if kill.leftovers.is_empty() {
             kill.clean_ms = Some(millis(killed.elapsed()));
             return;
         }

@@ -37,8 +37,8 @@ pub fn table(cluster: &str, kills: &[Kill]) -> String {
     }
     row("with an active fault", &|of| count(of, &|kill| kill.armed > 0));
     row("active faults at the kill", &|of| of.iter().map(|kill| kill.armed).sum::<usize>().to_string());
-    row("kills with leftovers", &|of| count(of, &|kill| !kill.residue.is_empty()));
-    row("leftovers, lines", &|of| of.iter().map(|kill| kill.residue.len()).sum::<usize>().to_string());
+    row("kills with leftovers", &|of| count(of, &|kill| !kill.leftovers.is_empty()));
+    row("leftovers, lines", &|of| of.iter().map(|kill| kill.leftovers.len()).sum::<usize>().to_string());
     row("rollbacks left in the ledger by the reaper", &|of| {
         if of.first().is_none_or(|kill| kill.alone || kill.whole_tree) {
             "–".into()
@@ -106,7 +106,7 @@ mod tests {
             clean_ms: Some(4300),
             ..Kill::default()
         };
-        let left = Kill { kill: 7, residue: vec!["n: + paused".into()], left: 1, ..fine.clone() };
+        let left = Kill { kill: 7, leftovers: vec!["n: + paused".into()], left: 1, ..fine.clone() };
         let text = table("kind", &[fine.clone(), left]);
         assert!(text.contains("| kills with leftovers | 1 | 0 | 0 |"), "{text}");
         assert!(text.contains("| reaper gone after the kill, p50 / max | 4.2 s / 4.2 s | – | – |"), "{text}");

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=schema.json
 apiVersion: recoup/v1
 kind: Control
-metadata: {name: controls/crowded-machine}
+metadata: {name: controls/busy-machine}
 spec:
   why: A cluster that is late because other processes use up the CPU has not failed.
   experiment: controller-manager/lease-expiry/kill
   on: [sim]
-  defect: {harness: crowdedMachine}
+  defect: {harness: busyMachine}
   budgets: {new holder: 1s}
   expect: {verdict: inconclusive, without: fail, because: "used 75 % of this machine"}

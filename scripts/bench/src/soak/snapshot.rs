@@ -4,17 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
 use recoup_clusters::Nodes;
-use recoup_model::{action::NodeAction, survey::NAMESPACE};
+use recoup_model::{action::NodeAction, snapshot::NAMESPACE};
 
-/// The lines of each node's survey.
-pub type Survey = BTreeMap<String, Vec<String>>;
+/// The lines of each node's snapshot.
+pub type Snapshot = BTreeMap<String, Vec<String>>;
 
 /// Takes a snapshot of each node. A failure is recorded as a line of the snapshot.
-pub async fn survey(nodes: &dyn Nodes, names: &[String]) -> Survey {
+pub async fn snapshot(nodes: &dyn Nodes, names: &[String]) -> Snapshot {
     let looks = names.iter().map(|name| async move {
-        let lines = match nodes.act(name, &NodeAction::Survey).await {
-            Ok(report) => report.survey,
-            Err(error) => vec![format!("it cannot be surveyed: {error}")],
+        let lines = match nodes.act(name, &NodeAction::Snapshot).await {
+            Ok(report) => report.snapshot,
+            Err(error) => vec![format!("no snapshot: {error}")],
         };
         (name.clone(), lines)
     });
@@ -23,7 +23,7 @@ pub async fn survey(nodes: &dyn Nodes, names: &[String]) -> Survey {
 
 /// Added and removed lines, with their node. Missing namespace lines are ignored.
 #[must_use]
-pub fn differences(before: &Survey, after: &Survey) -> Vec<String> {
+pub fn differences(before: &Snapshot, after: &Snapshot) -> Vec<String> {
     let mut found = Vec::new();
     let empty = Vec::new();
     for node in before.keys().chain(after.keys()).collect::<BTreeSet<_>>() {
@@ -41,14 +41,17 @@ mod tests {
 
     #[test]
     fn added_and_removed_lines_are_both_reported() {
-        let survey = |lines: &[&str]| {
-            Survey::from([("n".to_owned(), lines.iter().map(|line| (*line).to_owned()).collect::<Vec<_>>())])
+        let snapshot = |lines: &[&str]| {
+            Snapshot::from([(
+                "n".to_owned(),
+                lines.iter().map(|line| (*line).to_owned()).collect::<Vec<_>>(),
+            )])
         };
-        assert!(differences(&survey(&["a", "b"]), &survey(&["a", "b"])).is_empty());
-        assert_eq!(differences(&survey(&["a", "b"]), &survey(&["b", "c"])), ["n: + c", "n: - a"]);
-        assert_eq!(differences(&survey(&["a"]), &Survey::new()), ["n: - a"]);
+        assert!(differences(&snapshot(&["a", "b"]), &snapshot(&["a", "b"])).is_empty());
+        assert_eq!(differences(&snapshot(&["a", "b"]), &snapshot(&["b", "c"])), ["n: + c", "n: - a"]);
+        assert_eq!(differences(&snapshot(&["a"]), &Snapshot::new()), ["n: - a"]);
         let load = "namespace of ours: recoup-load";
-        assert_eq!(differences(&survey(&["a"]), &survey(&["a", load])), [format!("n: + {load}")]);
-        assert!(differences(&survey(&["a", load]), &survey(&["a"])).is_empty());
+        assert_eq!(differences(&snapshot(&["a"]), &snapshot(&["a", load])), [format!("n: + {load}")]);
+        assert!(differences(&snapshot(&["a", load]), &snapshot(&["a"])).is_empty());
     }
 }

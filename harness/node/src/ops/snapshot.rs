@@ -9,9 +9,9 @@ use std::{
 
 use recoup_action::{
     action::{ActionReport, Process},
-    survey::{ADDRESS, NAMESPACE, STARTED, STATE},
+    snapshot::{ADDRESS, NAMESPACE, STARTED, STATE},
 };
-use recoup_node::{AGENT, LOAD_NAMESPACE, OWED};
+use recoup_node::{AGENT, LOAD_NAMESPACE, PENDING_ROLLBACKS};
 
 use super::request_load;
 use crate::{
@@ -27,27 +27,27 @@ const CHAINS: [&str; 5] = ["INPUT", "FORWARD", "OUTPUT", "PREROUTING", "POSTROUT
 /// Takes a snapshot: a line for each thing, sorted. It contains nothing that changes by itself, such as pids, counters or
 /// times other than the node's own start.
 pub fn take(node: &Node) -> Result<ActionReport> {
-    let mut survey = Vec::new();
-    add_packet_filter(node, &mut survey);
-    add_network(node, &mut survey);
-    add_processes(node, &mut survey);
+    let mut snapshot = Vec::new();
+    add_packet_filter(node, &mut snapshot);
+    add_network(node, &mut snapshot);
+    add_processes(node, &mut snapshot);
     let frozen = find_left_frozen(node, find_frozen);
-    survey.extend(frozen.into_iter().map(|group| format!("frozen cgroup: {group}")));
-    add_limits(node, &mut survey);
-    add_files(node, &mut survey);
+    snapshot.extend(frozen.into_iter().map(|group| format!("frozen cgroup: {group}")));
+    add_limits(node, &mut snapshot);
+    add_files(node, &mut snapshot);
     if request_load::is_active(node) {
-        survey.push(format!("{NAMESPACE}{LOAD_NAMESPACE}"));
+        snapshot.push(format!("{NAMESPACE}{LOAD_NAMESPACE}"));
     }
     let arguments = ["list-units", "--all", "--plain", "--no-legend", "recoup-*"];
     let units = node.run("systemctl", &arguments).unwrap_or_default();
     let names = units.lines().filter_map(|line| line.split_whitespace().next());
-    survey.extend(names.map(|name| format!("unit of ours: {name}")));
-    survey.sort();
-    Ok(ActionReport { survey, ..ActionReport::default() })
+    snapshot.extend(names.map(|name| format!("unit of ours: {name}")));
+    snapshot.sort();
+    Ok(ActionReport { snapshot, ..ActionReport::default() })
 }
 
 /// Adds our rules, and others that stop packets.
-fn add_packet_filter(node: &Node, survey: &mut Vec<String>) {
+fn add_packet_filter(node: &Node, snapshot: &mut Vec<String>) {
     for tool in [V4, V6] {
         let rules = node.run(&format!("{tool}-save"), &[]).unwrap_or_default();
         let mut table = "";
@@ -60,7 +60,7 @@ fn add_packet_filter(node: &Node, survey: &mut Vec<String>) {
                 && CHAINS.contains(&chain)
                 && policy != "ACCEPT"
             {
-                survey.push(format!("packet filter: {tool} {table}: policy of {chain} is {policy}"));
+                snapshot.push(format!("packet filter: {tool} {table}: policy of {chain} is {policy}"));
             } else if let ["-A", chain, ..] = words[..] {
                 let comment = line.split_once(" --comment ").map_or("", |(_, rest)| rest);
                 let comment = comment.trim_start_matches('"');
@@ -70,17 +70,17 @@ fn add_packet_filter(node: &Node, survey: &mut Vec<String>) {
                 if comment.starts_with("recoup:")
                     || (CHAINS.contains(&chain) && stops_packets && !comment.starts_with("kubernetes"))
                 {
-                    survey.push(format!("packet filter: {tool} {table}: {line}"));
+                    snapshot.push(format!("packet filter: {tool} {table}: {line}"));
                 }
             }
         }
     }
     let tables = node.run("nft", &["list", "tables"]).unwrap_or_default();
     let ours = tables.lines().filter(|line| line.contains("recoup"));
-    survey.extend(ours.map(|line| format!("packet filter: nft {line}")));
+    snapshot.extend(ours.map(|line| format!("packet filter: nft {line}")));
 }
 
-fn add_network(node: &Node, survey: &mut Vec<String>) {
+fn add_network(node: &Node, snapshot: &mut Vec<String>) {
     for device in ["eth0", "lo"] {
         let queues = if let Ok(found) = node.run("tc", &["qdisc", "show", "dev", device]) {
             found.lines().map(without_users).collect()
@@ -90,14 +90,14 @@ fn add_network(node: &Node, survey: &mut Vec<String>) {
         } else {
             vec!["not looked at, there is neither tc nor ip".to_owned()]
         };
-        survey.extend(queues.into_iter().map(|queue| format!("queue of {device}: {queue}")));
+        snapshot.extend(queues.into_iter().map(|queue| format!("queue of {device}: {queue}")));
     }
     let found = node.run("ip", &["-o", "addr", "show", "dev", "eth0", "scope", "global"]);
     let found = found.unwrap_or_default();
     let addresses = found.lines().filter_map(|line| line.split_whitespace().nth(3));
-    survey.extend(addresses.map(|address| format!("{ADDRESS}{address}")));
+    snapshot.extend(addresses.map(|address| format!("{ADDRESS}{address}")));
     if found.is_empty() {
-        survey.push(format!("{ADDRESS}not looked at, there is no ip"));
+        snapshot.push(format!("{ADDRESS}not looked at, there is no ip"));
     }
 }
 
@@ -110,22 +110,22 @@ fn without_users(line: &str) -> String {
     words.join(" ")
 }
 
-fn add_processes(node: &Node, survey: &mut Vec<String>) {
+fn add_processes(node: &Node, snapshot: &mut Vec<String>) {
     if let Some(init) = node.stat(1) {
-        survey.push(format!("{STARTED}at tick {} of its machine", init.started));
+        snapshot.push(format!("{STARTED}at tick {} of its machine", init.started));
     }
     for pid in node.pids() {
         let Some(stat) = node.stat(pid) else { continue };
         if is_stopped(stat.state)
             && let Some(name) = node.short_name_of(pid)
         {
-            survey.push(format!("stopped process: {name}"));
+            snapshot.push(format!("stopped process: {name}"));
         }
         // Our other processes end by themselves.
         if node.program_of(pid).is_some_and(|name| name.starts_with(AGENT))
             && node.list_items(pid, "cmdline").get(1).is_some_and(|command| command == "hold")
         {
-            survey.push("process of ours: recoup-node hold".to_owned());
+            snapshot.push("process of ours: recoup-node hold".to_owned());
         }
     }
 }
@@ -157,31 +157,31 @@ fn find_left_frozen(node: &Node, mut find: impl FnMut(&Node) -> BTreeSet<String>
 }
 
 /// Adds limits under the names of the components, because the groups of pods come and go.
-fn add_limits(node: &Node, survey: &mut Vec<String>) {
+fn add_limits(node: &Node, snapshot: &mut Vec<String>) {
     for process in Process::ALL {
         for found in node.find_component(process) {
             let group = |controller| node.component_group(found.id.pid, controller).ok();
             let quota = group("cpu").and_then(|group| group.get(&Setting::Quota).ok());
             if let Some(quota) = quota.filter(|quota| !quota.starts_with("-1 ") && !quota.starts_with("max "))
             {
-                survey.push(format!("processor quota of {process}: {quota}"));
+                snapshot.push(format!("processor quota of {process}: {quota}"));
             }
             let disks = group("blkio").map(|group| group.disk_limits()).unwrap_or_default();
-            survey.extend(disks.into_iter().map(|limit| format!("disk limit of {process}: {limit}")));
+            snapshot.extend(disks.into_iter().map(|limit| format!("disk limit of {process}: {limit}")));
         }
     }
 }
 
-fn add_files(node: &Node, survey: &mut Vec<String>) {
+fn add_files(node: &Node, snapshot: &mut Vec<String>) {
     for path in list(&node.path("/etc/kubernetes/manifests")) {
-        survey.push(format!("manifest {}: {}", file_name(&path), hash(node, &path)));
+        snapshot.push(format!("manifest {}: {}", file_name(&path), hash(node, &path)));
     }
     for unit in ["kubelet.service", "containerd.service"] {
         let state = node.run("systemctl", &["show", "--property", "ActiveState", "--value", unit]);
-        survey.push(format!("{STATE}{unit}: {}", state.as_deref().map_or("unknown", str::trim)));
+        snapshot.push(format!("{STATE}{unit}: {}", state.as_deref().map_or("unknown", str::trim)));
         for folder in ["/run/systemd", "/etc/systemd"].iter().flat_map(|folder| list(&node.path(folder))) {
             for path in list(&folder.join(format!("{unit}.d"))) {
-                survey.push(format!("drop-in {}: {}", path.display(), hash(node, &path)));
+                snapshot.push(format!("drop-in {}: {}", path.display(), hash(node, &path)));
             }
         }
     }
@@ -195,13 +195,13 @@ fn add_files(node: &Node, survey: &mut Vec<String>) {
     ];
     let files = folders.into_iter().flat_map(|folder| list(&node.path(folder)));
     let ours = files.filter(|path| file_name(path).starts_with("recoup"));
-    ours.chain(list(&node.path(OWED))).for_each(|path| add_tree(&path, survey));
+    ours.chain(list(&node.path(PENDING_ROLLBACKS))).for_each(|path| add_tree(&path, snapshot));
 }
 
-fn add_tree(path: &Path, survey: &mut Vec<String>) {
-    survey.push(format!("file of ours: {}", path.display()));
+fn add_tree(path: &Path, snapshot: &mut Vec<String>) {
+    snapshot.push(format!("file of ours: {}", path.display()));
     if path.is_dir() && !path.is_symlink() {
-        list(path).iter().for_each(|path| add_tree(path, survey));
+        list(path).iter().for_each(|path| add_tree(path, snapshot));
     }
 }
 
@@ -232,7 +232,7 @@ mod tests {
 
     fn take_lines(lab: &Lab) -> Vec<String> {
         let root = lab.dir.path().display().to_string();
-        take(&lab.node).unwrap().survey.iter().map(|line| line.replace(&root, "")).collect()
+        take(&lab.node).unwrap().snapshot.iter().map(|line| line.replace(&root, "")).collect()
     }
 
     #[test]
@@ -259,7 +259,7 @@ mod tests {
         lab.write("/run/systemd/system/kubelet.service.d/90-recoup.conf", "");
         lab.write("/run/recoup/limit-etcd", "");
         lab.write(&static_pod::held_manifest(Process::Etcd), "");
-        lab.write(&format!("{OWED}/run-1.json"), "{}");
+        lab.write(&format!("{PENDING_ROLLBACKS}/run-1.json"), "{}");
         let unit = "recoup-run-1.timer loaded active waiting x";
         lab.command("systemctl", &format!("[ \"$1\" = list-units ] && echo '{unit}' || echo active"));
         let stopped = lab.start("recoup-stopped");

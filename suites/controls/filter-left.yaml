@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=schema.json
 apiVersion: recoup/v1
 kind: Control
-metadata: {name: controls/residue}
+metadata: {name: controls/filter-left}
 spec:
   why: A packet filter that recoup leaves behind is an error of recoup, not of the cluster.
   experiment: controls/partition
