@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
 use futures::future::{join_all, try_join_all};
 use k8s_openapi::api::{apps::v1::DaemonSet, core::v1::Pod, discovery::v1::EndpointSlice};
 use recoup_model::{
+    action::NodeAction,
     cluster::{
         observation::Failure,
         topology::{Node, NodeRole, next_worker},
@@ -23,17 +24,23 @@ use super::{
     objects::{deleting, idle, name},
     waiting::wait_for,
 };
-use crate::{ClusterError, Fixture};
+use crate::{ClusterError, Fixture, Nodes as _};
 
 /// Requests per pod in one check. A fair choice misses one pod of two in 20 requests once in a million checks.
 const REQUESTS: usize = 10;
-/// kube-proxy follows a Service within a second or two; a node that does not in this time is repaired.
+/// kube-proxy follows a Service within a second or two; a node that does not in this time is repaired, unless its
+/// kube-proxy is busy.
 const FOLLOW_LIMIT: Duration = Duration::from_secs(10);
 /// The same on clusters of others, where kube-proxy may change its rules less often: every 10 s at most in GKE
 /// (`--iptables-min-sync-period`).
 const OTHERS_FOLLOW_LIMIT: Duration = Duration::from_secs(30);
 /// A new kube-proxy starts and programs its rules within this time, or the node is left out.
 const REPAIR_LIMIT: Duration = Duration::from_secs(40);
+/// Between two readings of kube-proxy's CPU time.
+const ROUND: Duration = Duration::from_secs(5);
+/// A kube-proxy that uses this much CPU time in a [`ROUND`] is busy: 5 % of a core. One that writes thousands of rules on
+/// a machine without idle time gets 10 to 20 %. Its metrics do not show a sync until that has ended.
+const BUSY: Duration = Duration::from_millis(250);
 
 /// A node whose route does not follow the Service.
 struct Finding {
@@ -219,16 +226,28 @@ impl KubernetesCluster {
         pods: &BTreeSet<String>,
         deadline: Instant,
     ) -> Result<Option<Finding>, ClusterError> {
-        let what = format!("the Service's route on {}", node.name);
-        let began = Instant::now();
+        let (name, began) = (&node.name, Instant::now());
         let limit = deadline.min(began + if self.own { FOLLOW_LIMIT } else { OTHERS_FOLLOW_LIMIT });
-        let Err(ClusterError::TimedOut { last, .. }) =
-            self.wait_for_routes(node, services, pods, limit).await
-        else {
-            return Ok(None);
+        let mut earlier_cpu = None;
+        let (last, is_busy) = loop {
+            let routed = self.wait_for_routes(node, services, pods, deadline.min(Instant::now() + ROUND));
+            let Err(ClusterError::TimedOut { last, .. }) = routed.await else { return Ok(None) };
+            let cpu = self.read_proxy_cpu(name).await;
+            let is_busy = cpu.zip(earlier_cpu).is_some_and(|(now, earlier)| now >= earlier + BUSY);
+            let may_catch_up = is_busy && Instant::now() + REPAIR_LIMIT < deadline;
+            if Instant::now() >= limit && !may_catch_up {
+                break (last, is_busy);
+            }
+            earlier_cpu = cpu;
         };
-        let finding = format!("{what} was not updated within {}: {last}", Span(began.elapsed()));
-        let name = &node.name;
+        let waited = Span(began.elapsed());
+        let finding = format!("the Service's route on {name} was not updated within {waited}: {last}");
+        if is_busy {
+            // A new one would have to write all rules again.
+            let remedy =
+                format!("kube-proxy is slow, not stuck: the Service's route on {name} is not measured");
+            return Ok(Some(Finding { finding, remedy, left_out: true }));
+        }
         if !self.own {
             let advice = advise_owner(&self.api.lb, name).await;
             let remedy = format!("the Service's route on {name} is not measured; {advice}");
@@ -247,6 +266,11 @@ impl KubernetesCluster {
         Ok(Some(Finding { finding, remedy, left_out }))
     }
 
+    /// The CPU time of a node's kube-proxy so far. None if it is frozen, or if the node cannot be reached.
+    async fn read_proxy_cpu(&self, node: &str) -> Option<Duration> {
+        Some(self.act(node, &NodeAction::ProxyLook).await.ok()?.proxy?.cpu.0)
+    }
+
     /// Waits until a node's routes lead to every pod.
     async fn wait_for_routes(
         &self,
@@ -262,7 +286,7 @@ impl KubernetesCluster {
         Ok(())
     }
 
-    /// Sends a number of requests at once, none of which may fail or reach a stranger.
+    /// Sends a number of requests at once, none of which may fail or reach another pod.
     async fn try_route(
         &self,
         node: &Node,
@@ -311,6 +335,13 @@ impl KubernetesCluster {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use async_trait::async_trait;
+    use recoup_model::{
+        action::{ActionReport, ProxyWork},
+        cluster::configuration::Configuration,
+    };
     use serde_json::{Value, json};
     use wiremock::{
         Mock, MockServer, ResponseTemplate,
@@ -318,7 +349,13 @@ mod tests {
     };
 
     use super::*;
-    use crate::kubernetes::example::{cluster, server};
+    use crate::{
+        Nodes,
+        kubernetes::{
+            example::{cluster, server},
+            host::Hosts,
+        },
+    };
 
     /// Otherwise its experiments are inconclusive instead of skipped.
     #[tokio::test]
@@ -383,6 +420,45 @@ mod tests {
         assert!(remedy.contains("`kubectl -n kube-system delete pod kube-proxy-abcde`"), "{remedy}");
         // It never goes here, which is an error.
         assert!(deleted_own > 0 && repaired.is_err());
+    }
+
+    /// A node whose kube-proxy has used that percentage of a core since a moment.
+    struct Proxy(u32, Instant);
+
+    #[async_trait]
+    impl Nodes for Proxy {
+        async fn act(&self, _: &str, _: &NodeAction) -> Result<ActionReport, ClusterError> {
+            let work = ProxyWork { cpu: Span(self.1.elapsed() * self.0 / 100), ..ProxyWork::default() };
+            Ok(ActionReport { proxy: Some(work), ..ActionReport::default() })
+        }
+    }
+
+    #[async_trait]
+    impl Hosts for Proxy {
+        async fn shell(&self, _: &str, _: &str) -> Result<String, ClusterError> {
+            unreachable!("a route's check runs no script")
+        }
+
+        async fn configuration(&self) -> Result<Configuration, ClusterError> {
+            unreachable!("a route's check reads no settings")
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_kube_proxy_is_not_deleted_for_being_slow() {
+        let check = async |percent| {
+            let (began, pods) = (Instant::now(), BTreeSet::from(["workload-x".to_owned()]));
+            let mut cluster = cluster("http://127.0.0.1:1", true);
+            cluster.hosts = Some(Arc::new(Proxy(percent, began)));
+            let (node, service) = (&cluster.fingerprint.nodes[0], ([127, 0, 0, 1], 1).into());
+            let found = cluster.check_route(node, &[service], &pods, began + Duration::from_secs(120)).await;
+            (found, began.elapsed().as_secs())
+        };
+        let (slow, waited) = check(10).await;
+        assert!(slow.unwrap().unwrap().remedy.starts_with("kube-proxy is slow") && waited >= 80, "{waited}");
+        // There is no API server to delete it.
+        let (stuck, waited) = check(1).await;
+        assert!(stuck.err().unwrap().to_string().contains("replace kube-proxy") && waited < 30, "{waited}");
     }
 
     #[tokio::test(start_paused = true)]

@@ -38,11 +38,11 @@ pub fn read(node: &Node, port: u16) -> Result<ActionReport> {
     } else {
         Some(rules.iter().sum::<f64>() as u64)
     };
-    let processes = node.find_component(Process::KubeProxy);
-    let cpu = processes.iter().filter_map(|process| cpu_time(node, process.id.pid)).sum();
+    let pids: Vec<u32> =
+        node.find_component(Process::KubeProxy).iter().map(|process| process.id.pid).collect();
     let work = ProxyWork {
         mode,
-        cpu: Span(cpu),
+        cpu: Span(cpu_time_with_children(node, &pids)),
         syncs: total("kubeproxy_sync_proxy_rules_duration_seconds_count") as u64,
         syncing: span(total("kubeproxy_sync_proxy_rules_duration_seconds_sum")),
         changes: total("kubeproxy_network_programming_duration_seconds_count") as u64,
@@ -95,6 +95,13 @@ fn values(metrics: &str, name: &str) -> impl Iterator<Item = f64> {
         let labelled = || Some(rest.strip_prefix('{')?.rsplit_once("} ")?.1);
         rest.strip_prefix(' ').or_else(labelled)?.parse().ok()
     })
+}
+
+/// The CPU time of processes and of their children. A single `iptables-restore` can run for many seconds.
+fn cpu_time_with_children(node: &Node, pids: &[u32]) -> Duration {
+    let counts =
+        |pid: &u32| pids.contains(pid) || node.stat(*pid).is_some_and(|stat| pids.contains(&stat.parent));
+    node.pids().into_iter().filter(counts).filter_map(|pid| cpu_time(node, pid)).sum()
 }
 
 /// The CPU time of a process and of its children that have ended: fields 14 to 17 of `/proc/PID/stat`.
@@ -164,9 +171,14 @@ mod tests {
     }
 
     #[test]
-    fn cpu_time_includes_programs_that_have_ended() {
+    fn cpu_time_includes_programs_that_have_ended_or_still_run() {
         let lab = Lab::new();
         lab.write("/proc/7/stat", "7 (kube-proxy) S 1 7 7 0 -1 0 0 0 0 0 100 50 30 20 20 0 9 0 1000 0 0\n");
-        assert_eq!(cpu_time(&lab.node, 7), Some(Duration::from_secs(2)));
+        lab.write(
+            "/proc/8/stat",
+            "8 (iptables-restor) R 7 7 7 0 -1 0 0 0 0 0 200 100 0 0 20 0 1 0 1000 0 0\n",
+        );
+        lab.write("/proc/9/stat", "9 (kubelet) R 1 9 9 0 -1 0 0 0 0 0 700 100 0 0 20 0 1 0 1000 0 0\n");
+        assert_eq!(cpu_time_with_children(&lab.node, &[7]), Duration::from_secs(5));
     }
 }
