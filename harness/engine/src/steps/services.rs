@@ -34,10 +34,12 @@ pub(super) async fn run(context: &Context, number: u32, wanted: ServicesStep) ->
     context.recorder.record(Event::LoadStarted { step: number, began, ended: began });
     context.spawn(async move {
         let limit = begin + wanted.hold.0;
-        let (effective, seen) = match timeout_at(limit, create(&step, wanted, &*target)).await {
+        let mut measured_with = None;
+        let created = timeout_at(limit, create(&step, wanted, &*target, &mut measured_with)).await;
+        let (effective, seen) = match created {
             Ok(Ok(seen)) => (true, seen),
             Ok(Err(error)) => (false, error.to_string()),
-            Err(_) => (false, format!("not all within {}", wanted.hold)),
+            Err(_) => (false, describe_timeout(wanted, measured_with)),
         };
         step.record_evidence("the API servers", "the Services were created", effective, seen);
         let ended = clock.now();
@@ -61,11 +63,22 @@ pub(super) async fn run(context: &Context, number: u32, wanted: ServicesStep) ->
     Ok(())
 }
 
-/// Creates all Services. Ends early if two in a row do not answer the same node.
+fn describe_timeout(ServicesStep { count, hold, .. }: ServicesStep, measured_with: Option<u32>) -> String {
+    match measured_with {
+        Some(services) => format!(
+            "after the time limit of {hold}, new Services had been measured next to {services} of {count}"
+        ),
+        None => format!("after the time limit of {hold}, the first measurements had not ended"),
+    }
+}
+
+/// Creates all Services, and notes in `measured_with` next to how many of them new ones have been measured. Ends early if
+/// two in a row do not answer the same node.
 async fn create(
     step: &StepContext,
     wanted: ServicesStep,
     target: &dyn LoadTarget,
+    measured_with: &mut Option<u32>,
 ) -> Result<String, ExperimentError> {
     let no_pod = || ExperimentError::NoTarget("there is no pod of the workload for new Services".to_owned());
     let target = target.services().ok_or_else(no_pod)?;
@@ -102,6 +115,7 @@ async fn create(
                 break;
             }
         }
+        *measured_with = Some(services);
         read_proxies(step, services).await;
         if stuck {
             break;
