@@ -1,4 +1,4 @@
-//! Numbers in reports are formatted for human readers.
+//! Reports show the figures that matter, formatted for human readers.
 
 use crate::experiments::results;
 
@@ -89,4 +89,13 @@ fn every_report_writes_lengths_of_time_as_people_do() {
         assert!(text.len() > 1000, "{name} says nothing");
         assert_eq!(ugly(&text), [""; 0], "{name}");
     }
+}
+
+/// Regression: it said when the pod had been deleted and replaced, which kube-proxy has no part in.
+#[test]
+fn the_summary_of_a_stopped_kube_proxy_says_when_its_routes_were_right_again() {
+    let run = results(&["kube-proxy/down/frozen", "kube-proxy/down/address-reused"]);
+    let summaries: Vec<String> = run.experiments.iter().map(recoup_report::summarize).collect();
+    assert!(summaries[0].contains("routes right again"), "{summaries:?}");
+    assert!(summaries[1].contains("last response of another Service's pod"), "{summaries:?}");
 }

@@ -109,9 +109,9 @@ fn key_milestones(experiment: &ExperimentResult) -> Vec<&MilestoneResult> {
     let rank = |milestone: &&MilestoneResult| match milestone.milestone.when {
         _ if milestone.verdict == Verdict::Fail => 0,
         When::NewLeader | When::NewHolder(_) | When::Replaced | When::CaughtUp => 1,
-        When::NotReady | When::Ready | When::StaleGone | When::Deleted => 2,
-        When::Stable(_) | When::LastWrongAnswer(_) => 3,
-        When::Tainted | When::Evicted | When::Succeeds(_) | When::NoLeader => 4,
+        When::NotReady | When::Ready | When::StaleGone | When::LastWrongAnswer(_) => 2,
+        When::Stable(_) => 3,
+        When::Tainted | When::Evicted | When::Deleted | When::Succeeds(_) | When::NoLeader => 4,
         When::Fails(_) => 5,
     };
     let is_key = |one: &&MilestoneResult| {
