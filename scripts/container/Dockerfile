@@ -2,16 +2,21 @@
 # docs/where-it-runs.md. To build it, in the root of the repository:
 #   docker build --tag recoup --file scripts/container/Dockerfile .
 FROM rust:1.95-trixie AS build
+# kind runs Docker's command. The timer that wakes a paused node is a shell script, which BusyBox runs.
+RUN apt-get update && apt-get install --yes --no-install-recommends busybox docker-cli
 WORKDIR /src
 COPY . .
-RUN cargo build --locked --release --bin recoup
+RUN scripts/setup --kind
+RUN cargo install --locked --path harness/cli
+# The programs, the libraries that they load, and the certificates of public authorities.
+RUN mkdir -p /image/usr/bin /image/tmp /image/root && chmod 1777 /image/tmp && ln -s usr/bin /image/bin && \
+    for name in busybox docker kind recoup; do cp "$(command -v $name)" /image/usr/bin || exit; done && \
+    cp --parents --dereference $(ldd /image/usr/bin/* | grep -o '/lib[^ ]*' | sort -u) \
+        /etc/ssl/certs/ca-certificates.crt /image && \
+    busybox --install -s /image/usr/bin
 
-# Not an empty image, because kind runs Docker's command.
-FROM debian:trixie-slim
-RUN apt-get update && apt-get install --yes --no-install-recommends ca-certificates curl docker-cli
-COPY scripts/setup /src/scripts/
-COPY clusters/versions.yaml /src/clusters/
-RUN /src/scripts/setup --kind
-COPY --from=build /src/target/release/recoup /usr/local/bin/
+FROM scratch
+COPY --from=build /image /
+ENV HOME=/root
 WORKDIR /data
 ENTRYPOINT ["recoup"]
