@@ -38,9 +38,9 @@ const OTHERS_FOLLOW_LIMIT: Duration = Duration::from_secs(30);
 const REPAIR_LIMIT: Duration = Duration::from_secs(40);
 /// Between two readings of kube-proxy's CPU time.
 const ROUND: Duration = Duration::from_secs(5);
-/// A kube-proxy that uses this much CPU time in a [`ROUND`] is busy: 5 % of a core. One that writes thousands of rules on
-/// a machine without idle time gets 10 to 20 %. Its metrics do not show a sync until that has ended.
-const BUSY: Duration = Duration::from_millis(250);
+/// A kube-proxy that uses this much CPU time in a [`ROUND`] is busy: 2 % of a core. On a machine without idle time, one
+/// that needed 30 s for each sync got 7 %. Its metrics do not show a sync until that has ended.
+const BUSY: Duration = Duration::from_millis(100);
 
 /// A node whose route does not follow the Service.
 struct Finding {
