@@ -7,4 +7,4 @@ spec:
   experiment: kube-proxy/down/disconnected
   on: [kind, sim]
   defect: {harness: {endsEarly: 10s}}
-  expect: {verdict: inconclusive, because: "step 1 (disconnect) had no effect"}
+  expect: {verdict: inconclusive, because: "and the API server were dropped; found: 0 packets dropped"}

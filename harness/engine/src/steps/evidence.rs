@@ -123,7 +123,8 @@ fn describe(look: &NodeAction, report: &ActionReport) -> String {
     );
     parts.extend(report.paused.then(|| "node paused".to_owned()));
     parts.extend(report.stopped.then(|| "node switched off".to_owned()));
-    parts.extend((report.packets > 0).then(|| format!("{} packets dropped", report.packets)));
+    let counts_packets = report.packets > 0 || matches!(look, NodeAction::DropCount { .. });
+    parts.extend(counts_packets.then(|| format!("{} packets dropped", report.packets)));
     if parts.is_empty() && matches!(look, NodeAction::Inspect { .. } | NodeAction::AwaitProcess(_)) {
         parts.push("no such process".into());
     }
