@@ -62,12 +62,12 @@ impl Http2 {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let base = format!("http://{}", listener.local_addr().unwrap());
         let asked = Arc::<Mutex<Vec<Asked>>>::default();
-        let (report_closed, pings) = unbounded_channel();
+        let (report_ping, pings) = unbounded_channel();
         let noted = Arc::clone(&asked);
         thread::spawn(move || {
             for (number, stream) in listener.incoming().flatten().enumerate() {
-                let (noted, report_closed) = (Arc::clone(&noted), report_closed.clone());
-                thread::spawn(move || serve(stream, number, &noted, answer, &report_closed));
+                let (noted, report_ping) = (Arc::clone(&noted), report_ping.clone());
+                thread::spawn(move || serve(stream, number, &noted, answer, &report_ping));
             }
         });
         Http2 { base, asked, pings }

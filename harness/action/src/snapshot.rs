@@ -1,4 +1,4 @@
-//! How those lines of a node snapshot ([`NodeAction::Snapshot`](crate::action::NodeAction::Survey)) begin that the judgement
+//! How those lines of a node snapshot ([`NodeAction::Snapshot`](crate::action::NodeAction::Snapshot)) begin that the judgement
 //! treats in a special way.
 
 /// The node's own address.
