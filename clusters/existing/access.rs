@@ -22,9 +22,8 @@ use recoup_model::{
         observation::{Conn, Endpoint, FailureClass, Freshness, LEASES, Observation, Observed as Answer},
         topology::{Fingerprint, Node, NodeRole, ProviderKind},
     },
-    plan::Stream,
+    probes::{Rate, Stream},
     remedy::Remedy,
-    suite::Rate,
     time::Span,
 };
 use tokio_util::sync::CancellationToken;

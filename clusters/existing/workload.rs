@@ -10,8 +10,8 @@ use std::{
 use k8s_openapi::api::core::v1::Pod;
 use recoup_model::{
     cluster::observation::{Failure, NodeState, Observation, Observed, Route},
-    plan::Stream,
-    suite::{ProbeSpecs, Rate, RateSpec, WorkloadSpec},
+    probes::{ProbeSpecs, Rate, RateSpec, Stream},
+    suite::WorkloadSpec,
 };
 use tokio_util::sync::CancellationToken;
 

@@ -2,7 +2,7 @@
 //! rollbacks, and what is left behind.
 //!
 //! Needs Docker and kind, and in RECOUP_TEST_CLUSTER the name of a healthy kind cluster that recoup did not create:
-//! `cargo test -p recoup-clusters --test kind_live -- --ignored --nocapture --test-threads 1`
+//! `cargo test --test providers kind_live -- --ignored --nocapture --test-threads 1`
 
 use std::{
     path::Path,

@@ -1,5 +1,4 @@
 //! The provider with a Docker engine and a `kind` of the test's own: its calls, and their order.
-#![cfg(target_os = "linux")]
 
 use std::{env, fs, os::unix::fs::PermissionsExt as _, path::Path, process::Command};
 
@@ -57,7 +56,7 @@ async fn run_inside(test: &str, prepare: fn(&Path)) -> (Vec<String>, String) {
     let engine = engine().await;
     let mut command = Command::new(env::current_exe().expect("this program"));
     command
-        .args(["--exact", test, "--nocapture"])
+        .args(["--exact", &format!("kind_stand_ins::{test}"), "--nocapture"])
         .env("LAB", lab.path())
         .env("TMPDIR", lab.path())
         .env("PATH", format!("{}:{}", bin.display(), env::var("PATH").unwrap_or_default()))

@@ -29,7 +29,7 @@ use recoup_clusters::{
 };
 use recoup_model::{
     cluster::observation::{Conn, Endpoint, FailureClass, Freshness, Observation},
-    suite::Rate,
+    probes::Rate,
     time::Span,
 };
 use rustls::{
@@ -292,7 +292,7 @@ async fn without_a_certificate_authority_those_of_the_system_are_trusted() {
     let kubeconfig = lab.write(&lab.server(), &format!("token: {TOKEN}")).unwrap();
     observe_with(&kubeconfig, None).await.err().expect("an unknown authority");
     let mut child = Command::new(env::current_exe().unwrap());
-    child.args(["--exact", "without_a_certificate_authority_those_of_the_system_are_trusted"]);
+    child.args(["--exact", "kubeconfigs::without_a_certificate_authority_those_of_the_system_are_trusted"]);
     child.env("SSL_CERT_FILE", authorities).env_remove("SSL_CERT_DIR").env(KUBECONFIG, kubeconfig);
     let output = child.output().await.unwrap();
     let text = String::from_utf8_lossy(&output.stdout);

@@ -2,7 +2,7 @@
 //! what does not work must be said.
 //!
 //! Needs Docker and kind, and in KIND_NODE_IMAGE a node image of Kubernetes 1.33 or newer:
-//! `cargo test -p recoup-clusters --test shapes -- --ignored --nocapture --test-threads 1`
+//! `cargo test --test providers shapes -- --ignored --nocapture --test-threads 1`
 
 use std::{env, fs, process::Command, sync::Arc};
 

@@ -8,9 +8,8 @@ use recoup_model::{
         observation::{Conn, Endpoint, FailureClass, Observation, Observed, SLOTS, holder_node},
         topology::NodeRole,
     },
-    plan::streams::streams,
+    probes::{ProbeSpecs, RateSpec},
     record::exposition,
-    suite::{ProbeSpecs, RateSpec},
 };
 use std::time::Duration;
 
@@ -41,7 +40,7 @@ pub async fn members_are_listed(cluster: &dyn Cluster) {
 pub async fn every_probe_is_answered(cluster: &dyn Cluster, fixture: &Fixture) {
     let fingerprint = cluster.fingerprint().clone();
     let open = cluster.capabilities().contains(&Capability::Metrics);
-    for stream in streams(&all_probes(), &fingerprint.nodes, &fixture.unrouted) {
+    for stream in all_probes().streams(&fingerprint.nodes, &fixture.unrouted) {
         if let Observation::Metrics { component, .. } = &stream.observation
             && !open
             && matches!(component, StaticPod::KubeControllerManager | StaticPod::KubeScheduler)

@@ -1,15 +1,13 @@
 //! The HTML report in a browser.
 
-#[path = "../../harness/report/tests/fixtures/degraded.rs"]
-mod degraded;
-#[path = "../../harness/report/tests/fixtures/load.rs"]
-mod load;
-
 use std::{fs, process::Command};
 
 use recoup_model::{quantity::Frequency, result::ExperimentResult, trials::repetition::repetitions};
 
-use crate::{experiments::results, fixtures};
+use crate::{
+    experiments::results,
+    fixtures::{self, degraded, load},
+};
 
 #[test]
 fn a_report_fits_a_phone_and_paper_and_its_labels_do_not_overlap() {

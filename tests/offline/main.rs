@@ -5,6 +5,7 @@ mod adopted;
 mod browser;
 mod crash_recovery;
 mod experiments;
+mod fallback;
 mod figures;
 #[expect(dead_code, reason = "the test in a browser needs only some experiments")]
 #[path = "../../harness/report/tests/fixtures/mod.rs"]

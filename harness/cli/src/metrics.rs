@@ -17,7 +17,7 @@ use hyper::{
 use hyper_util::rt::TokioIo;
 use recoup_model::{
     cluster::observation::FailureClass,
-    plan::Stream,
+    probes::Stream,
     record::event::{Event, Record},
     time::Offset,
 };
@@ -129,8 +129,8 @@ impl Metrics {
 mod tests {
     use recoup_model::{
         cluster::observation::{Failure, Observation},
+        probes::Rate,
         record::event::Sample,
-        suite::Rate,
         time::Span,
     };
     use tokio::{

@@ -1,8 +1,7 @@
 use recoup_model::{
     action::{NodeAction, StaticPod},
     cluster::observation::{Conn, Endpoint, Failure, Observation},
-    plan::Stream,
-    suite::Rate,
+    probes::{Rate, Stream},
     time::Span,
 };
 

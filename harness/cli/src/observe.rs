@@ -16,8 +16,9 @@ use recoup_clusters::existing::{self, ExistingCluster, KubeconfigOptions, Observ
 use recoup_engine::{EngineError, observe, recorder::Recorder, runtime::real_time, signals::Signals};
 use recoup_model::{
     figure,
-    plan::{Plan, Stream},
-    suite::{Assertion, Gap, Pattern, Rate, yaml},
+    plan::Plan,
+    probes::{Rate, Stream},
+    suite::{Assertion, Gap, Pattern, yaml},
     time::Span,
 };
 use recoup_report::{observation, write_all};

@@ -17,7 +17,6 @@ use recoup_model::{
     plan::{
         Plan, majority,
         predict::{predict, unpredicted},
-        streams::{baseline, streams},
     },
     record::event::{Event, Phase, Stage, read_back_name},
     result::ExperimentResult,
@@ -89,9 +88,9 @@ pub async fn run(context: &Context, plan: &Plan) -> Result<ExperimentResult, Eng
         plan.probes = plan.probes.halved();
     }
     let unrouted = ready.as_ref().map(|(fixture, _)| fixture.unrouted.clone()).unwrap_or_default();
-    plan.streams = streams(&plan.probes, &cluster.fingerprint().nodes, &unrouted);
+    plan.streams = plan.probes.streams(&cluster.fingerprint().nodes, &unrouted);
     plan.streams.retain(|stream| cluster.observes(&stream.observation));
-    plan.baseline = baseline(&plan, &cluster.fingerprint().nodes);
+    plan.baseline = plan.probes.baseline(plan.baseline, &cluster.fingerprint().nodes);
     plan.predictions = predict(&plan, &configuration);
     plan.grace = audit::grace(&configuration);
     recorder.record(Event::ExperimentStarted { plan: Box::new(plan.clone()) });

@@ -9,7 +9,7 @@ use std::{
 use recoup_clusters::{Attempt, Observer};
 use recoup_model::{
     cluster::observation::{Failure, FailureClass, Observed},
-    plan::Stream,
+    probes::Stream,
     record::event::{Event, Sample},
     time::Offset,
 };

@@ -8,7 +8,7 @@ use std::{
 use recoup_clusters::Cluster;
 use recoup_model::{
     cluster::observation::{Endpoint, Failure, Observation, Observed},
-    plan::Stream,
+    probes::Stream,
     record::event::{Event, WatchNews, read_back_name},
 };
 use tokio::{

@@ -8,6 +8,7 @@ mod defaults;
 pub mod faults;
 pub mod judge;
 pub mod plan;
+pub mod probes;
 pub mod record;
 pub mod remedy;
 pub mod result;

@@ -8,9 +8,8 @@ use recoup_model::{
         timeline::Series,
     },
     cluster::observation::{Failure, FailureClass, Observation, Observed},
-    plan::Stream,
+    probes::{Rate, Stream},
     record::event::Sample,
-    suite::Rate,
     time::{Offset, Span},
 };
 

@@ -14,8 +14,6 @@
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
-mod runs;
-
 use std::fmt::Write as _;
 
 use recoup_model::result::{ExperimentResult, Verdict};

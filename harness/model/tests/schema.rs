@@ -3,7 +3,7 @@
 use recoup_model::suite::ExperimentFile;
 use serde_json::Value;
 
-/// `UPDATE_SCHEMA=1 cargo test --test schema` writes it.
+/// `UPDATE_SCHEMA=1 cargo test schema` writes it.
 #[test]
 fn the_schema_of_suites_is_up_to_date() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../suites/schema.json");

@@ -1,13 +1,10 @@
 //! Slow experiments: response times, metrics, and variants with different flags.
 
-#[path = "fixtures/degraded.rs"]
-mod cases;
-#[expect(dead_code, reason = "these tests make experiments of their own")]
-mod fixtures;
-
 use quick_junit::Report;
 use recoup_model::result::RunResult;
 use recoup_report::{html, junit, summary, terminal};
+
+use crate::fixtures::{self, degraded as cases};
 
 const TITLE: &str = "and Lease writes by flags";
 

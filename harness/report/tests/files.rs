@@ -1,11 +1,11 @@
 //! The files on disk, and the schema of results.json.
 
-mod fixtures;
-
 use std::{collections::BTreeSet, fs, path::Path};
 
 use recoup_model::result::RunResult;
 use recoup_report::{FILES, html, json, schema, write_all};
+
+use crate::fixtures;
 
 const SCHEMA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/results.schema.json");
 

@@ -1,7 +1,5 @@
 //! The structure of the page.
 
-mod fixtures;
-
 use recoup_model::{
     cluster::configuration::Certificate,
     result::{Length, Percentile, ProxyUse, ServiceGrowth, ServiceStage, StreamResult, WindowResult},
@@ -9,6 +7,8 @@ use recoup_model::{
     time::Span,
 };
 use recoup_report::html;
+
+use crate::fixtures;
 
 #[test]
 fn texts_from_a_record_are_escaped() {

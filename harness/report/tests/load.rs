@@ -1,11 +1,8 @@
 //! Request load in every report.
 
-#[expect(dead_code, reason = "these tests make experiments of their own")]
-mod fixtures;
-#[path = "fixtures/load.rs"]
-mod loads;
-
 use recoup_report::{html, json, summary, terminal};
+
+use crate::fixtures::load as loads;
 
 #[test]
 fn texts_of_a_load() {

@@ -1,13 +1,10 @@
 //! Reports of recorded runs: how long they are.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
-#[expect(dead_code, reason = "these tests make experiments of their own")]
-mod fixtures;
-#[path = "../../model/tests/runs/mod.rs"]
-mod runs;
-
 use recoup_model::result::{ExperimentResult, Verdict};
 use recoup_report::{html, json, summary};
+
+use crate::{fixtures, runs};
 
 #[test]
 fn reports_of_real_runs_are_short() {

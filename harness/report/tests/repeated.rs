@@ -1,10 +1,5 @@
 //! Repeated experiments, and comparisons of two runs, in every report.
 
-#[expect(dead_code, reason = "these tests need two of its experiments")]
-mod fixtures;
-#[path = "fixtures/repeated.rs"]
-mod trials;
-
 use quick_junit::Report;
 use recoup_model::{
     cluster::topology::ProviderKind,
@@ -17,6 +12,8 @@ use recoup_model::{
 use recoup_report::{
     comparison_json, comparison_markdown, comparison_terminal, html, json, junit, summary, terminal,
 };
+
+use crate::fixtures::{self, repeated as trials};
 
 /// A run whose lease holders change later by that much.
 fn shifted(by: f64, count: u32) -> RunResult {

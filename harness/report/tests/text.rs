@@ -1,9 +1,9 @@
 //! JUnit, Markdown and terminal text, as snapshots.
 
-mod fixtures;
-
 use quick_junit::{NonSuccessKind, Report, TestCaseStatus};
 use recoup_report::{junit, observation, summarize, summary, terminal};
+
+use crate::fixtures;
 
 #[test]
 fn texts_of_a_run() {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use recoup_model::{cluster::observation::Conn, suite::Rate, time::Span};
+use recoup_model::{cluster::observation::Conn, probes::Rate, time::Span};
 
 use super::script::{Mode, seeds};
 

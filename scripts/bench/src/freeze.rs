@@ -14,7 +14,7 @@ use recoup_clusters::{Cluster, ClusterRequest, Provider as _, kind::KindProvider
 use recoup_engine::{recorder::Clock, runtime::real_time};
 use recoup_model::{
     cluster::{observation::Conn, topology::NodeRole},
-    plan::Stream,
+    probes::Stream,
     remedy::Remedy,
     suite::WorkloadSpec,
     time::{Offset, Span},

@@ -15,7 +15,8 @@ use recoup_model::{
         timeline::Timeline,
     },
     cluster::observation::{Conn, Endpoint, Freshness, Observation},
-    plan::{Plan, Stream, builtin::builtin},
+    plan::{Plan, builtin::builtin},
+    probes::Stream,
 };
 use tokio::{runtime::Runtime, sync::mpsc, task::JoinSet, time::sleep};
 

@@ -18,8 +18,7 @@ use recoup_model::{
         observation::{Failure, FailureClass, Observation, Observed},
         topology::{Fingerprint, Node, NodeRole},
     },
-    plan::streams::streams,
-    suite::{ProbeSpecs, RateSpec},
+    probes::{ProbeSpecs, RateSpec},
     time::Span,
 };
 use recoup_node::{PROBER_PORT, WORKLOAD_PORT};
@@ -58,7 +57,7 @@ fn measure(count: u8, period: Span, length: Duration) -> Result<f64> {
     };
     let nodes: Vec<Node> = (1..=count).map(node).collect();
     let mesh = RateSpec { enabled: Some(true), period: Some(period), ..RateSpec::default() };
-    let mut streams = streams(&ProbeSpecs { mesh, ..ProbeSpecs::default() }, &nodes, &[]);
+    let mut streams = ProbeSpecs { mesh, ..ProbeSpecs::default() }.streams(&nodes, &[]);
     streams.retain(|one| matches!(one.observation, Observation::Mesh { .. } | Observation::PodMesh { .. }));
     let period = streams.first().context("a mesh has at least two nodes")?.rate.period;
 

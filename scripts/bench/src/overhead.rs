@@ -10,7 +10,11 @@ use std::{
 
 use anyhow::{Context as _, Result, bail};
 use recoup_engine::{overhead, recorder::Clock, runtime::real_time};
-use recoup_model::{cluster::observation::Conn, plan::Stream, suite::Rate, time::Span};
+use recoup_model::{
+    cluster::observation::Conn,
+    probes::{Rate, Stream},
+    time::Span,
+};
 use serde::Serialize;
 use tokio::time::sleep;
 

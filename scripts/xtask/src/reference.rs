@@ -6,10 +6,8 @@ use anyhow::{Context as _, Result, bail};
 use recoup_model::{
     cluster::metrics::{CATALOGUE, Kind, Metric},
     faults::{Step, Target},
-    suite::{
-        Assertion, ContainerRestarts, Expected, ExperimentSpec, Milestone, ProbeSpecs, RateSpec, Variant,
-        When, WorkloadSpec,
-    },
+    probes::{ProbeSpecs, RateSpec},
+    suite::{Assertion, ContainerRestarts, Expected, ExperimentSpec, Milestone, Variant, When, WorkloadSpec},
 };
 use schemars::{JsonSchema, schema_for};
 use serde_json::Value;

@@ -1,5 +1,4 @@
 //! scripts/github-run, the main step of action.yml, with a stand-in for recoup.
-#![cfg(unix)]
 
 use std::{env, fs, os::unix::fs::PermissionsExt, path::Path, process::Command};
 

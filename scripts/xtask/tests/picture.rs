@@ -1,5 +1,4 @@
 //! `cargo xtask picture`, with a stand-in for the browser.
-#![cfg(unix)]
 
 use std::{fs, os::unix::fs::PermissionsExt, process::Command};
 

@@ -1,5 +1,4 @@
 //! scripts/setup where something is missing or old, with stand-ins for everything that would change this machine.
-#![cfg(unix)]
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 use std::{

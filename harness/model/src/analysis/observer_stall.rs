@@ -11,8 +11,8 @@ use super::{
 };
 use crate::{
     cluster::observation::{FailureClass, Observation},
+    probes::Rate,
     result::Outage,
-    suite::Rate,
     time::{Offset, Span},
 };
 

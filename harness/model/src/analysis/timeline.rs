@@ -15,7 +15,8 @@ use crate::{
         topology::{Fingerprint, Node, NodeRole},
     },
     faults::{Effect, Step, counts},
-    plan::{Plan, Stream},
+    plan::Plan,
+    probes::Stream,
     record::{
         event::{ComponentWrite, Event, Phase, Record, RouteTime, Sample, SlowRequests, Stage, WatchNews},
         load_slice::Slice,

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use super::{Stream, streams::streams};
 use crate::{
     cluster::{
         metrics,
@@ -10,6 +9,7 @@ use crate::{
         topology::{Node, NodeRole},
     },
     faults::{Effect, LoadStep, Step, Target, counts},
+    probes::Stream,
     suite::{
         Assertion, ExperimentSpec, Flags, HoldsUpTo, Mesh, MeshChange, Milestone, Pattern, Variant, When,
         Window, Within, variant_key,
@@ -29,13 +29,15 @@ pub(crate) fn name(name: &str, path: &str, found: &mut Findings<'_>) {
 /// Rates are above zero, and the baseline is long enough.
 pub(crate) fn probes(spec: &ExperimentSpec, found: &mut Findings<'_>) {
     let probes = spec.probes.all();
-    for (key, given, _) in &probes {
+    for (probe, given) in &probes {
         for (field, span) in [("period", given.period), ("timeout", given.timeout), ("slow", given.slow)] {
             let zero = span.is_some_and(|span| span.0.is_zero());
-            found.refuse(zero, format!("spec.probes.{key}.{field}"), ZERO);
+            found.refuse(zero, format!("spec.probes.{}.{field}", probe.key), ZERO);
         }
     }
-    let Some(fastest) = probes.iter().filter_map(|(_, _, rate)| Some((*rate)?.period)).min() else {
+    let Some(fastest) =
+        probes.iter().filter_map(|(probe, given)| Some(probe.rate_with(*given)?.period)).min()
+    else {
         return found.add("spec.probes", "all probes are off, so nothing can be measured");
     };
     let (baseline, needed) = (spec.baseline, Span(fastest.0 * 30));
@@ -251,10 +253,10 @@ fn matches_something(pattern: &Pattern, spec: &ExperimentSpec, at: &str, found: 
     let nodes =
         NODES.map(|(name, role)| Node { name: name.into(), role, zone: None, address: [0, 0, 0, 0].into() });
     let matched = |stream: &Stream| could_match(pattern, &stream.name);
-    if streams(&spec.probes, &nodes, &[]).iter().any(matched) {
+    if spec.probes.streams(&nodes, &[]).iter().any(matched) {
         return;
     }
-    let every = streams(&spec.probes.all_on(), &nodes, &[]);
+    let every = spec.probes.all_on().streams(&nodes, &[]);
     if every.iter().any(matched) {
         let message = format!("the probe of {:?} is off: switch it on under spec.probes", pattern.0);
         return found.add(at, message);

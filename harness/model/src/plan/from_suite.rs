@@ -6,9 +6,9 @@ use super::{Plan, check, predict};
 use crate::{
     cluster::{configuration::Configuration, topology::PROFILES},
     faults::Step,
+    probes::ProbeSpecs,
     suite::{
-        self, Assertion, Expected, ExperimentFile, Flags, Metadata, Milestone, ProbeSpecs, Variant, Within,
-        WorkloadSpec,
+        self, Assertion, Expected, ExperimentFile, Flags, Metadata, Milestone, Variant, Within, WorkloadSpec,
         yaml::{self, Findings, Places, Problem, SuiteError},
     },
     time::Span,

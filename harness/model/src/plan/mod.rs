@@ -7,7 +7,6 @@ pub mod load_schedule;
 pub mod majority;
 pub mod predict;
 pub mod requirements;
-pub mod streams;
 
 use std::collections::BTreeMap;
 
@@ -16,11 +15,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     action::KubeProxyMode,
-    cluster::observation::Observation,
     defaults::{is_one, number},
     faults::{Count, ManifestFault, Step},
     plan::predict::Prediction,
-    suite::{Assertion, Expected, Flags, Milestone, ProbeSpecs, Rate, Within, WorkloadSpec},
+    probes::{ProbeSpecs, Stream},
+    suite::{Assertion, Expected, Flags, Milestone, Within, WorkloadSpec},
     time::{Offset, Span},
 };
 
@@ -112,22 +111,4 @@ pub struct Earlier {
     /// Violations in spite of that ([`crate::result::ExperimentResult::seen`]).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub seen: Vec<String>,
-}
-
-/// A probe with its rate.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[expect(missing_docs, reason = "the probe and its rate")]
-pub struct Stream {
-    /// [`Observation::stream`]
-    pub name: String,
-    pub observation: Observation,
-    pub rate: Rate,
-}
-
-impl Stream {
-    /// The stream of an observation.
-    pub fn new(observation: Observation, rate: Rate) -> Stream {
-        Stream { name: observation.stream(), observation, rate }
-    }
 }

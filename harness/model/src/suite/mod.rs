@@ -2,7 +2,6 @@
 
 mod assertion;
 mod expects;
-mod probes;
 pub mod yaml;
 
 pub use assertion::{
@@ -11,7 +10,6 @@ pub use assertion::{
 };
 pub(crate) use expects::check;
 pub use expects::{CONTAINERS, ContainerRestarts, Expected};
-pub use probes::{ProbeSpecs, Rate, RateSpec};
 
 use std::collections::BTreeMap;
 
@@ -22,6 +20,7 @@ use crate::{
     action::{KubeProxyMode, StaticPod},
     defaults::{number, seconds},
     faults::Step,
+    probes::ProbeSpecs,
     time::Span,
 };
 

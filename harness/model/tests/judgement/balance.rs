@@ -5,7 +5,7 @@ use recoup_model::{
     result::{AssertionResult, Verdict},
 };
 
-use crate::common::{FAULT, Story, pod};
+use super::common::{FAULT, Story, pod};
 
 /// 600 connections from each worker to four pods, chosen by a number from 0 to 23.
 fn judged(ends: f64, pod: fn(u64) -> u64) -> AssertionResult {

@@ -1,6 +1,6 @@
 //! Bystanders: changes that no fault caused directly.
 
-use crate::{
+use super::{
     common::{FAULT, Story, at, nodes, plan, pod, status},
     judge::kill,
 };

@@ -10,7 +10,8 @@ use recoup_model::{
     },
     faults::{Effect, Step},
     judge::{Live, judge},
-    plan::{Plan, Stream, from_suite::load, streams::streams},
+    plan::{Plan, from_suite::load},
+    probes::Stream,
     record::event::{Event, Phase, Record, Sample, Stage},
     result::ExperimentResult,
     time::{Offset, Span},
@@ -95,7 +96,7 @@ impl Story {
     pub fn new(step: &str, lines: &str, target: &str) -> Story {
         // Bystanders are judged only in tests that are about them.
         let plan = plan(step, lines);
-        let plan = Plan { expects: None, streams: streams(&plan.probes, &cluster().nodes, &[]), ..plan };
+        let plan = Plan { expects: None, streams: plan.probes.streams(&cluster().nodes, &[]), ..plan };
         Story {
             plan,
             target: target.into(),

@@ -1,9 +1,9 @@
 //! Evidence in the record that a fault took effect. Each kind is tested present and absent.
 
-use crate::common::{FAULT, Story, at, renewed, status, well};
+use super::common::{FAULT, Story, at, renewed, status, well};
 use recoup_model::{
     cluster::observation::{FailureClass, Observed},
-    plan::{Stream, streams::streams},
+    probes::Stream,
     record::event::{Event, Phase, Record},
     result::{ExperimentResult, Verdict},
     time::Offset,
@@ -225,8 +225,8 @@ fn an_unrouted_node_is_left_out_where_it_is_not_needed() {
         let lines = format!("  assertions:\n    - gap: {{of: {pattern}, max: 5s}}");
         let mut story = Story::new(&KUBELET.replace("30s", "15s"), &lines, "w1");
         story.undo = Some(FAULT + 15.0);
-        let nodes = crate::common::cluster().nodes;
-        story.plan.streams = streams(&story.plan.probes, &nodes, &["w1".to_owned()]);
+        let nodes = super::common::cluster().nodes;
+        story.plan.streams = story.plan.probes.streams(&nodes, &["w1".to_owned()]);
         story.judged()
     };
     assert_eq!(

@@ -1,6 +1,6 @@
 //! False verdicts that occurred on real clusters, each fixed.
 
-use crate::{
+use super::{
     common::{FAULT, Story, at, nodes, record},
     judge::{STOP, assert_bounds, asserted, kill, within},
 };

@@ -9,7 +9,7 @@ use recoup_model::{
     time::Span,
 };
 
-use crate::common::{FAULT, Story};
+use super::common::{FAULT, Story};
 
 /// Ten new Services next to each of 0, 1000 and 2000 others; `answers` gives the milliseconds until the number-th of these 30
 /// answers w1. It answers the other nodes after 80 ms.

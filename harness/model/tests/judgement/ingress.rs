@@ -7,7 +7,7 @@ use recoup_model::{
     time::Span,
 };
 
-use crate::common::{FAULT, Story};
+use super::common::{FAULT, Story};
 
 const SERVICES: &str = "services: {count: 20, parts: 1, for: 54s}";
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::common::{FAULT, Story, at, nodes};
+use super::common::{FAULT, Story, at, nodes};
 use recoup_model::{
     cluster::observation::{Failure, FailureClass, Observed},
     record::event::{ComponentWrite, Event, WatchNews},

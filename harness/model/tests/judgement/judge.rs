@@ -1,11 +1,12 @@
 //! Each rule of the judgement, on a synthetic record.
 
-use crate::common::{FAULT, Story, at, cluster, nodes, pod, process, status, well};
+use super::common::{FAULT, Story, at, cluster, nodes, pod, process, status, well};
 use recoup_model::{
     action::{DriverCommand, NodeAction, ProviderOperation},
     cluster::observation::{ContainerState, FailureClass, Observation, Observed},
     judge::{Live, judge},
-    plan::{Stream, from_suite::load, predict::Prediction},
+    plan::{from_suite::load, predict::Prediction},
+    probes::Stream,
     record::event::{Event, Phase, Record},
     result::{ExperimentResult, Measure, Verdict},
     suite::Within,
@@ -77,7 +78,7 @@ fn an_unreached_milestone_is_censored_and_fails_once_over_budget() {
 fn sooner_than_possible_fails() {
     let lines = "  milestones:\n    - {name: m, when: {newHolder: kube-scheduler}, atLeast: 8s, within: 30s}";
     let mut story = lease(2.0);
-    story.plan.milestones = crate::common::plan(KILL, lines).milestones;
+    story.plan.milestones = super::common::plan(KILL, lines).milestones;
     assert_eq!(story.judged().verdict, Verdict::Fail);
 }
 
@@ -439,7 +440,7 @@ fn an_unsteady_baseline_restarts_and_the_last_one_counts() {
 fn predicted(from: f64) -> ExperimentResult {
     let mut story = lease(from);
     story.plan.milestones =
-        crate::common::plan(LEASE_KILL, "  milestones:\n    - {name: m, when: {newHolder: kube-scheduler}}")
+        super::common::plan(LEASE_KILL, "  milestones:\n    - {name: m, when: {newHolder: kube-scheduler}}")
             .milestones;
     assert_eq!(story.plan.milestones[0].within, Some(Within::Predicted), "it has a formula");
     let prediction = Prediction { low: Span::seconds(4), high: Span::seconds(8), arithmetic: Vec::new() };

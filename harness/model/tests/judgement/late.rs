@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use crate::{
+use super::{
     common::{FAULT, Story, at, well},
     judge::{STOP, assert_bounds, asserted, kill, within},
 };

@@ -14,7 +14,7 @@ use recoup_model::{
     time::Span,
 };
 
-use crate::common::{BEFORE, FAULT, Story, at};
+use super::common::{BEFORE, FAULT, Story, at};
 
 /// Ten seconds at each of 100/s, 200/s, 300/s and 400/s.
 const RAMP: &str = "load: {mix: {get: 1}, ramp: {from: 100/s, to: 400/s, steps: 4}, for: 40s}";

@@ -9,7 +9,7 @@ use recoup_model::{
     result::Verdict,
 };
 
-use crate::common::Story;
+use super::common::Story;
 
 const ETCD: &str = "signal: {process: etcd, on: raftLeader, signal: KILL}";
 const KUBELET: &str = "signal: {process: kubelet, on: worker, signal: KILL}";

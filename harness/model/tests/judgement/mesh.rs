@@ -6,7 +6,7 @@ use recoup_model::{
     result::{AssertionResult, Verdict},
 };
 
-use crate::common::{FAULT, Story, at};
+use super::common::{FAULT, Story, at};
 
 /// The assertion, if requests between these nodes fail during the fault, by the number of the attempt.
 fn judged(fails: fn(&str, &str, u64) -> bool) -> AssertionResult {

@@ -8,7 +8,7 @@ use recoup_model::{
     result::{AssertionResult, ExperimentResult, Statistic, Verdict},
 };
 
-use crate::common::{FAULT, Story};
+use super::common::{FAULT, Story};
 
 const STEP: &str = "slow: {on: raftFollower, delay: 50ms, for: 40s}";
 const UNDO: f64 = 50.0;

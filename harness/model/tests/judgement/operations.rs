@@ -1,6 +1,6 @@
 //! Long operations, such as a change that must converge, are not completed for as long as they run.
 
-use crate::common::{FAULT, Story, at};
+use super::common::{FAULT, Story, at};
 use recoup_model::{
     result::{ExperimentResult, Measure, Verdict},
     time::Span,

@@ -1,6 +1,6 @@
 //! Whole records: complete, cut off, of another format.
 
-use crate::common::{FAULT, Story, cluster, record};
+use super::common::{FAULT, Story, cluster, record};
 use recoup_model::{
     cluster::{
         configuration::{Certificate, Configuration},

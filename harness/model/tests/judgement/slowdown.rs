@@ -6,9 +6,9 @@ use recoup_model::{
     suite::Window,
 };
 
-use crate::judge::{kill, within};
+use super::judge::{kill, within};
 
-use crate::common::{FAULT, Story};
+use super::common::{FAULT, Story};
 
 const STEP: &str = "slow: {on: raftFollower, delay: 50ms, for: 60s}";
 /// The rollback: 60 s after the fault.

@@ -1,12 +1,12 @@
 //! The cause of an inconclusive experiment: it is retried only if recoup or its machine spoiled it.
 
-use crate::{
+use super::{
     common::{FAULT, Story, nodes, status},
     judge::{asserted, kill, within},
 };
 use recoup_model::{
     cluster::observation::{FailureClass, Observed},
-    plan::Stream,
+    probes::Stream,
     result::{Cause, ExperimentResult, Verdict},
 };
 

@@ -1,6 +1,6 @@
 //! Times in which recoup itself was stalled: neither a failure of the cluster nor proof of its health.
 
-use crate::{
+use super::{
     common::{Story, at, record},
     judge::{asserted, kill},
 };

@@ -10,7 +10,7 @@ use recoup_model::{
     result::Verdict,
 };
 
-use crate::common::{FAULT, Story, cluster, record};
+use super::common::{FAULT, Story, cluster, record};
 
 /// What happens between two writes.
 #[derive(Clone, Copy, Debug)]

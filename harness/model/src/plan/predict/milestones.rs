@@ -111,23 +111,8 @@ fn detection(plan: &Plan, milestone: &Milestone) -> (Duration, String) {
     let Some(pattern) = milestone.pattern() else {
         return (Duration::from_secs(4), "step `deletePods`: every 2s, 2s each".into());
     };
-    let probe = match pattern.0.split('/').collect::<Vec<_>>()[..] {
-        ["api", _, _, "reused"] => "api",
-        ["api", ..] => "newConnections",
-        ["etcd", ..] => "etcd",
-        ["workload", ..] => "workload",
-        ["ingress", ..] => "ingress",
-        ["health", ..] => "health",
-        ["lease", ..] => "leases",
-        ["mesh" | "podmesh", ..] => "mesh",
-        ["converge"] => "convergence",
-        ["schedule"] => "scheduling",
-        _ => "nodes",
-    };
-    let probes = plan.probes.all();
-    let known = probes.into_iter().find(|(key, ..)| *key == probe);
-    assert!(known.is_some(), "there is no probe {probe:?}");
-    let rate = known.and_then(|(.., rate)| rate).unwrap_or_default();
+    let (probe, rate) = plan.probes.find(&pattern.0);
+    let rate = rate.unwrap_or_default();
     // The formulas for slow operations already include their duration.
     let operation = matches!(probe, "convergence" | "scheduling");
     let response = if operation { Duration::ZERO } else { rate.patience() };

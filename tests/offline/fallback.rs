@@ -1,7 +1,6 @@
 //! Without a cluster, the experiment tests fail in CI. Elsewhere they use the simulation and print SIMULATED.
 //!
 //! Each test runs in a child process, because environment variables are process-wide.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 use std::{env, process::Command};
 
@@ -12,7 +11,7 @@ use recoup_tests::live::{Ended, Live};
 fn run_without_docker(test: &str, variables: &[(&str, &str)]) -> String {
     let runs = tempfile::tempdir().unwrap();
     let output = Command::new(env::current_exe().unwrap())
-        .args(["--exact", test, "--ignored", "--nocapture"])
+        .args(["--exact", &format!("fallback::{test}"), "--ignored", "--nocapture"])
         .env_clear()
         .env("DOCKER_HOST", "unix:///nonexistent/docker.sock")
         .env("RECOUP_RUNS", runs.path())

@@ -1,0 +1,7 @@
+//! Tests of the providers through their public interface.
+
+mod kind_live;
+#[cfg(target_os = "linux")]
+mod kind_stand_ins;
+mod kubeconfigs;
+mod shapes;

@@ -1,0 +1,137 @@
+//! The parts of a probe: its rate, and the streams that it has on a cluster.
+
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    cluster::{
+        observation::{Endpoint, Observation},
+        topology::{Node, NodeRole},
+    },
+    time::Span,
+};
+
+/// The definition of a probe.
+pub(crate) struct Probe {
+    /// Its key in YAML.
+    pub key: &'static str,
+    /// Whether it runs by default.
+    pub enabled: bool,
+    /// Its default rate.
+    pub rate: Rate,
+    /// Whether a stream's name or pattern, split at `/`, belongs to this probe.
+    pub has_stream: fn(&[&str]) -> bool,
+    /// Its streams on a cluster.
+    pub streams: fn(&Layout, Rate) -> Vec<Stream>,
+}
+
+impl Probe {
+    /// Its rate with a suite's changes; none if it is off.
+    pub fn rate_with(&self, spec: RateSpec) -> Option<Rate> {
+        spec.enabled.unwrap_or(self.enabled).then(|| Rate {
+            period: spec.period.unwrap_or(self.rate.period),
+            timeout: spec.timeout.unwrap_or(self.rate.timeout),
+            slow: spec.slow.or(self.rate.slow),
+        })
+    }
+}
+
+/// The nodes of the cluster that is probed.
+pub(crate) struct Layout<'a> {
+    pub nodes: &'a [Node],
+    /// Workers whose route to the Service did not work before the experiment.
+    pub unrouted: &'a [String],
+}
+
+impl Layout<'_> {
+    pub fn all(&self) -> impl Iterator<Item = String> {
+        self.nodes.iter().map(|node| node.name.clone())
+    }
+
+    pub fn control_planes(&self) -> impl Iterator<Item = String> {
+        self.with_role(NodeRole::ControlPlane)
+    }
+
+    pub fn workers(&self) -> impl Iterator<Item = String> {
+        self.with_role(NodeRole::Worker)
+    }
+
+    /// The load balancer and each API server.
+    pub fn endpoints(&self) -> impl Iterator<Item = Endpoint> {
+        std::iter::once(Endpoint::Lb).chain(self.control_planes().map(Endpoint::Node))
+    }
+
+    fn with_role(&self, role: NodeRole) -> impl Iterator<Item = String> {
+        self.nodes.iter().filter(move |node| node.role == role).map(|node| node.name.clone())
+    }
+}
+
+/// Changes to the rate of a probe.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct RateSpec {
+    /// Whether the probe runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub enabled: Option<bool>,
+    /// Time from the start of an attempt to the start of the next.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub period: Option<Span>,
+    /// Time limit of an attempt.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeout: Option<Span>,
+    /// A slower response counts as an outage from the request to the response.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub slow: Option<Span>,
+}
+
+/// The rate of a probe, with defaults filled in.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Rate {
+    /// See [`RateSpec::period`].
+    pub period: Span,
+    /// See [`RateSpec::timeout`].
+    pub timeout: Span,
+    /// See [`RateSpec::slow`].
+    pub slow: Option<Span>,
+}
+
+impl Rate {
+    pub(super) const fn millis(period: u64, timeout: u64) -> Rate {
+        Rate { period: Span::millis(period), timeout: Span::millis(timeout), slow: None }
+    }
+
+    pub(super) const fn slow_after(self, millis: u64) -> Rate {
+        Rate { slow: Some(Span::millis(millis)), ..self }
+    }
+
+    /// A stream at this rate for each observation.
+    pub(super) fn streams(self, observations: impl IntoIterator<Item = Observation>) -> Vec<Stream> {
+        observations.into_iter().map(|observation| Stream::new(observation, self)).collect()
+    }
+
+    /// After this long without a response, an attempt counts as an outage.
+    pub fn patience(&self) -> Duration {
+        self.slow.map_or(self.timeout.0, |slow| slow.0.min(self.timeout.0))
+    }
+}
+
+/// An observation that is repeated at a rate.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[expect(missing_docs, reason = "the observation and its rate")]
+pub struct Stream {
+    /// [`Observation::stream`]
+    pub name: String,
+    pub observation: Observation,
+    pub rate: Rate,
+}
+
+impl Stream {
+    /// The stream of an observation.
+    pub fn new(observation: Observation, rate: Rate) -> Stream {
+        Stream { name: observation.stream(), observation, rate }
+    }
+}

@@ -1,0 +1,10 @@
+//! Tests of the model through its public interface.
+
+mod bad_suites;
+mod judgement;
+mod outages;
+mod predictions;
+mod recorded;
+mod runs;
+mod schema;
+mod statistics;

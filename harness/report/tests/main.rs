@@ -1,0 +1,12 @@
+//! Tests of the reports.
+
+mod degraded;
+mod files;
+mod fixtures;
+mod html;
+mod load;
+mod recorded;
+mod repeated;
+#[path = "../../model/tests/runs/mod.rs"]
+mod runs;
+mod text;

@@ -1,0 +1,6 @@
+//! Tests of the shell scripts.
+#![cfg(unix)]
+
+mod action;
+mod picture;
+mod setup;
