@@ -7,8 +7,8 @@ use std::{
     process::Command,
 };
 
-/// Variables of this build that its own cargo must not have: flags for another target, and the wrappers of clippy and
-/// editors, which compile nothing.
+/// Variables that the nested cargo must not inherit: flags for another target, and the wrappers of clippy and editors,
+/// which compile nothing.
 const REMOVED_VARIABLES: [&str; 6] = [
     "CARGO_BUILD_TARGET",
     "CARGO_ENCODED_RUSTFLAGS",
@@ -61,11 +61,11 @@ fn variable(name: &str) -> io::Result<String> {
     env::var(name).map_err(|error| io::Error::other(format!("{name}: {error}")))
 }
 
-/// The path of the program, or the first error.
+/// Returns the path of the compiled agent, or the first error.
 fn compile(root: &Path, to: &Path, target: &str, flags: &[&str]) -> Result<PathBuf, String> {
     let mut flags: Vec<String> = flags.iter().map(ToString::to_string).collect();
     flags.push("-Ctarget-feature=+crt-static".into());
-    // Its name on a node has its hash, which must not depend on the folder of the sources.
+    // The agent's file name on a node contains its hash, which must not depend on the source folder.
     let homes = [root.canonicalize().ok(), env::var_os("CARGO_HOME").map(PathBuf::from)];
     flags.extend(homes.iter().flatten().map(|home| format!("--remap-path-prefix={}=", home.display())));
     let run = |offline: bool| {

@@ -28,7 +28,7 @@ pub(crate) use recoup_node::LOAD_NAMESPACE;
 /// One attempt at an observation.
 #[derive(Clone, Copy, Debug)]
 pub struct Attempt {
-    /// Counts the attempts of a stream from 0. It is what a write writes, and chooses the API server.
+    /// Counts the attempts of a stream from 0. Write probes write this number, and it selects the API server.
     pub number: u64,
     /// Time limit of the attempt.
     pub timeout: Duration,
@@ -37,7 +37,7 @@ pub struct Attempt {
 /// The workload and probe helpers that an experiment finds in place.
 #[derive(Clone, Debug, Default)]
 pub struct Fixture {
-    /// Findings with what was done about each (see `Event::Precondition`).
+    /// Problems found beforehand, each with the action taken (see `Event::Precondition`).
     pub preconditions: Vec<(String, String)>,
     /// Nodes whose route through the Service is left out of the probes.
     pub unrouted: Vec<String>,
@@ -46,7 +46,7 @@ pub struct Fixture {
 /// Acknowledged writes as they are found afterwards: the highest number by stream and slot.
 pub type ReadBack = BTreeMap<String, BTreeMap<u64, u64>>;
 
-/// Receives the news of a watcher; must not block.
+/// Receives the events of a watcher; must not block.
 pub type ReportNews<'a> = &'a (dyn Fn(WatchNews) + Send + Sync);
 
 /// A write of an instance of a lease-holding component; see [`recoup_model::record::event::ComponentWrite`].
@@ -64,17 +64,16 @@ pub struct AuditedWrite {
     pub object: String,
 }
 
-/// What a request load needs.
+/// The settings of a request load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LoadSettings {
-    /// Kept connections, to the API servers' own addresses in turn.
+    /// The number of persistent connections, distributed round-robin over the API servers' own addresses.
     pub connections: u32,
     /// The size of each object, in bytes.
     pub size: u64,
 }
 
-/// Time limit of [`Cluster::load`]: a namespace takes some seconds to be removed, with a busy controller-manager
-/// longer.
+/// Time limit of [`Cluster::load`]: removing a namespace takes seconds, or longer with a busy controller-manager.
 pub const LOAD_PREPARED: Duration = Duration::from_secs(90);
 
 /// One request of a load.
@@ -106,7 +105,7 @@ pub trait LoadTarget: Send + Sync {
     }
 }
 
-/// Creates Services by numbers.
+/// Creates and deletes numbered Services.
 #[async_trait]
 pub trait ServiceTarget: Send + Sync {
     /// Creates Services, many at a time, each with this number of endpoints: a pod of the workload, or several
@@ -118,22 +117,22 @@ pub trait ServiceTarget: Send + Sync {
         Ok(())
     }
 
-    /// Does everything for [`ServiceTarget::time`] with these numbers that is not measured.
+    /// Does the unmeasured preparation for [`ServiceTarget::time`] with these numbers.
     async fn prepare(&self, _numbers: Range<u32>) -> Result<(), ClusterError> {
         Ok(())
     }
 
-    /// Creates one more with a pod as its endpoint, and requests it from every node until it answers, for at most
-    /// `limit`. Leaves out nodes that cannot reach its pod directly either.
+    /// Creates another Service with a pod as its endpoint, and requests it from every node until it answers, for at
+    /// most `limit`. Leaves out nodes that cannot reach the pod directly either.
     async fn time(&self, number: u32, limit: Duration) -> Result<BTreeMap<String, RouteTime>, ClusterError>;
 
-    /// Requests a Service that [`ServiceTarget::time`] has created again, and returns the nodes that get no answer within
-    /// `limit`.
+    /// Repeats the requests to a Service that [`ServiceTarget::time`] has created, and returns the nodes that get no
+    /// answer within `limit`.
     async fn unanswered(&self, _number: u32, _limit: Duration) -> Result<Vec<String>, ClusterError> {
         Ok(Vec::new())
     }
 
-    /// How long after the first change connections from before it may still be closed because of it.
+    /// How long after the first change older connections may still be closed because of that change.
     fn draining(&self) -> Duration {
         Duration::ZERO
     }
@@ -148,7 +147,7 @@ pub trait Observer: Send + Sync {
     /// One attempt at one observation.
     ///
     /// # Errors
-    /// The observation's failure; the observer's if it is not the cluster's.
+    /// The failure of the observation; it has the class `Observer` if the cluster is not to blame.
     async fn observe(&self, observation: &Observation, attempt: Attempt) -> Result<Observed, Failure>;
 }
 
@@ -156,8 +155,8 @@ pub trait Observer: Send + Sync {
 ///
 /// All methods may be called from many tasks at once. None of them retries. Only [`Cluster::fixture`],
 /// [`Cluster::reuse_address`], [`Cluster::load`], [`Cluster::request_slowly`], [`Cluster::read_back_api`],
-/// [`Cluster::read_back_etcd`] and [`Cluster::health`] may take longer than a few seconds. Where a method says nothing
-/// about errors, it fails if nobody answers or the API refuses.
+/// [`Cluster::read_back_etcd`] and [`Cluster::health`] may take longer than a few seconds. Unless documented otherwise,
+/// a method fails if there is no response or the API rejects the request.
 #[async_trait]
 pub trait Cluster: Observer + Nodes {
     /// What can be done to its nodes.
@@ -176,11 +175,11 @@ pub trait Cluster: Observer + Nodes {
         true
     }
 
-    /// The pods of a selection; without one, the workload's.
+    /// The pods that match a selector; without a selector, the workload's pods.
     async fn pods(&self, of: Option<&PodSelector>, timeout: Duration) -> Result<Vec<PodState>, Failure>;
 
-    /// Deletes pods of a selection through the API. They respond for `grace`, in whole seconds; without it, they have no
-    /// time to end.
+    /// Deletes selected pods through the API. They keep responding for `grace`, in whole seconds; without it, they get
+    /// no grace period.
     async fn delete_pods(
         &self,
         of: Option<&PodSelector>,
@@ -219,14 +218,14 @@ pub trait Cluster: Observer + Nodes {
     /// The current settings: flags may have been changed since.
     ///
     /// # Errors
-    /// If the nodes cannot be found; a setting that cannot be read is a doubt in the result.
+    /// If the nodes cannot be found. A setting that cannot be read is listed in the result's `doubts`.
     async fn configuration_now(&self) -> Result<Configuration, ClusterError>;
 
-    /// Watches the write probes' objects through one API server, from the revision given or from a list of its own,
+    /// Watches the write probes' objects through one API server, from the given revision or after an initial list,
     /// until the watch ends. Reports everything except [`WatchNews::Closed`].
     ///
     /// # Errors
-    /// Why it ended, unless the server ended it in order.
+    /// Why the watch ended, unless the server closed it normally.
     async fn watch(
         &self,
         through: &Endpoint,
@@ -234,14 +233,14 @@ pub trait Cluster: Observer + Nodes {
         tell: ReportNews<'_>,
     ) -> Result<(), Failure>;
 
-    /// What instances of lease-holding components wrote through any API server, except for leader election, from the
-    /// API servers' own logs on the nodes; in the order in which it arrived.
+    /// The writes of lease-holding components through any API server, except for leader election, in order of arrival.
+    /// They are read from the API servers' audit logs on the nodes.
     ///
     /// # Errors
     /// If the logs cannot be read, or there are none ([`Capability::AuditLog`]).
     async fn component_writes(&self, last: Duration) -> Result<Vec<AuditedWrite>, Failure>;
 
-    /// Who has used the processors that the nodes run on; the engine fills in `harness_ms`. None if there is no such
+    /// CPU usage of the machine that the nodes run on; the engine fills in `harness_ms`. None if there is no such
     /// machine, or this process runs on another.
     async fn processors(&self) -> Result<Option<Processors>, ClusterError>;
 
@@ -252,8 +251,8 @@ pub trait Cluster: Observer + Nodes {
     /// The current containers of static pods, of kube-system's other pods and of the workload.
     async fn containers(&self) -> Result<Vec<ContainerState>, Failure>;
 
-    /// Removes what fixtures and loads have put into a cluster that recoup did not create; leaves one that it created
-    /// as it is. Returns what could not be removed, each in a sentence.
+    /// Removes what fixtures and loads have put into a cluster that recoup did not create; does nothing on recoup's own
+    /// clusters. Returns a message for each thing that could not be removed.
     async fn remove_own_objects(&self) -> Vec<String>;
 
     /// etcd's member list, from the first member that answers.
@@ -279,9 +278,9 @@ pub enum ClusterError {
     /// The kubeconfig cannot be used.
     #[error("{why}")]
     Kubeconfig {
-        /// Where it is, why it cannot be used, and what would do.
+        /// Where the kubeconfig is, why it cannot be used, and how to fix it.
         why: String,
-        /// The cause, if it is an error of its own.
+        /// The underlying error, if any.
         source: Option<Box<dyn std::error::Error + Send + Sync>>,
     },
     #[error("kubernetes: {doing}: {source}")]
@@ -295,9 +294,9 @@ pub enum ClusterError {
     #[error("cluster {cluster:?} is in use by {by}")]
     InUse {
         cluster: String,
-        /// Who, since when, from where.
+        /// The holder, since when it holds the lock, and where it runs.
         by: String,
-        /// Only to undo what a killed run left.
+        /// The holder is only rolling back what a killed run left.
         briefly: bool,
     },
     #[error("cluster {name:?} exists, but {what}: {remedy}")]

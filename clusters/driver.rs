@@ -14,16 +14,16 @@ use crate::{
     subprocess::{self, command_line},
 };
 
-/// Time limit of a question.
+/// Time limit of `describe` and `evidence`.
 const ANSWER_LIMIT: Duration = Duration::from_secs(30);
-/// The last lines of a driver that go into an error.
+/// How many of the driver's last output lines go into an error.
 const KEPT_LINES: usize = 10;
 
-/// Carries out what concerns the provider itself rather than a node that recoup can reach; none for everything else.
+/// Carries out an action that concerns the provider rather than a reachable node; none for any other action.
 pub async fn act(node: &str, action: &NodeAction) -> Option<Result<ActionReport, ClusterError>> {
     match action {
         NodeAction::Operate(operation) => Some(operate(operation).await),
-        // The provider keeps no notes: only this machine can end its operations.
+        // The provider records no pending rollbacks: only this machine can end its operations.
         NodeAction::DeadlineSet { .. } | NodeAction::DeadlineClear { .. } if node == NodeAction::PROVIDER => {
             Some(Ok(ActionReport::default()))
         }
@@ -47,7 +47,7 @@ async fn operate(operation: &ProviderOperation) -> Result<ActionReport, ClusterE
         DriverCommand::Inject => succeed(driver, &["inject", name], within.0).await.map(|_| true)?,
         DriverCommand::Evidence => run(driver, &evidence, ANSWER_LIMIT).await?.status.success(),
         DriverCommand::Undo => {
-            // It is undone even if the driver cannot say whether it is in effect.
+            // The operation is rolled back even if the driver cannot say whether it is in effect.
             let answer = run(driver, &evidence, ANSWER_LIMIT).await;
             let in_effect = answer.is_ok_and(|ended| ended.status.success());
             succeed(driver, &["undo", name], within.0).await?;
@@ -64,7 +64,7 @@ async fn run(driver: &str, arguments: &[&str], limit: Duration) -> Result<subpro
     subprocess::run(command, &line, limit, &mut |_| ()).await
 }
 
-/// The same, but another exit status than 0 is an error. Returns what the driver printed.
+/// Like [`run`], but a non-zero exit status is an error. Returns what the driver printed.
 async fn succeed(driver: &str, arguments: &[&str], limit: Duration) -> Result<Vec<u8>, ClusterError> {
     let ended = run(driver, arguments, limit).await?;
     if ended.status.success() {
@@ -95,7 +95,7 @@ esac
 "#;
 
     #[tokio::test]
-    async fn operations_are_carried_out_shown_and_undone_once_and_a_driver_that_fails_or_hangs_is_an_error() {
+    async fn operations_are_injected_and_undone_once_and_a_failing_or_hanging_driver_is_an_error() {
         let dir = tempfile::tempdir().unwrap();
         let driver = dir.path().join("driver");
         write_program(&driver, DRIVER);

@@ -110,20 +110,20 @@ fn this_scope() -> String {
 /// A cluster's lock, held until it is dropped.
 #[async_trait]
 pub trait ClusterLock: Send + Sync {
-    /// Whether every running node still holds it for this process: a restarted one has lost it.
+    /// Whether this process still holds the lock on every running node: a node loses it when it restarts.
     fn is_held(&self) -> bool;
 
-    /// Takes it again on nodes that have lost it or were created since.
+    /// Takes the lock again on nodes that have lost it or were created since.
     ///
     /// # Errors
     /// [`ClusterError::InUse`] or [`ClusterError::Missing`] if another process was quicker.
     async fn renew(&self) -> Result<(), ClusterError>;
 
-    /// When the previous holder released it, whose last commands may still arrive at nodes for a moment. None if no
-    /// holder is known.
+    /// When the previous holder released the lock; its last commands may still reach nodes shortly after. None if no
+    /// previous holder is known.
     fn free_since(&self) -> Option<tokio::time::Instant>;
 
-    /// Removes what taking it has created on the cluster. Only for a cluster that was not used.
+    /// Removes the objects that taking the lock created. Only for a cluster that was not used.
     async fn clean_up(&self) {}
 }
 
@@ -161,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_holder_is_described_with_its_beginning_process_and_folder() {
+    fn a_holder_is_described_with_its_start_time_process_and_folder() {
         let dir = tempfile::tempdir().unwrap();
         let holder = Holder::this_process(Role::Run, dir.path());
         let text = holder.to_string();
@@ -175,7 +175,7 @@ mod tests {
 
     #[cfg(target_os = "linux")]
     #[test]
-    fn a_holder_is_dead_or_alive_here_and_neither_elsewhere() {
+    fn liveness_of_a_holder_is_known_only_on_its_own_machine() {
         let holder = Holder::this_process(Role::Heal, Path::new("."));
         assert_eq!(holder.is_dead(), Some(false));
         let mut child = std::process::Command::new("true").spawn().unwrap();

@@ -17,7 +17,7 @@ use crate::{
     ownership::{ClusterLock, Holder, PendingRollback},
 };
 
-/// Receives a message for people at each step.
+/// Receives a progress message for the user at each step.
 pub type Progress<'a> = &'a (dyn Fn(String) + Send + Sync);
 
 type Announce = dyn Fn(String) -> BoxFuture<'static, Result<(), ClusterError>> + Send + Sync;
@@ -53,7 +53,7 @@ impl ClusterCreation {
     /// Announces the cluster, right before the provider creates it.
     ///
     /// # Errors
-    /// If it could not be noted: create nothing.
+    /// If the announcement could not be recorded. The provider must then create nothing.
     pub async fn begins(&self, cluster: &str) -> Result<(), ClusterError> {
         (self.announce)(cluster.to_owned()).await
     }
@@ -95,7 +95,7 @@ pub struct ClusterRequest {
     pub ingress_class: Option<String>,
     /// Seed of a simulated cluster's randomness.
     pub seed: u64,
-    /// Its creation, if there is none.
+    /// How the cluster is created if it does not exist.
     pub creation: ClusterCreation,
 }
 
@@ -126,11 +126,11 @@ pub struct ListedCluster {
     pub nodes: Vec<String>,
 }
 
-/// Creates, adopts, lists and deletes clusters, and reaches the nodes of one whose API is down. Where a method says
-/// nothing about errors, it fails if the provider does not answer or has no such cluster.
+/// Creates, adopts, lists and deletes clusters, and reaches their nodes even if the API is down. Unless documented
+/// otherwise, a method fails if the provider does not answer or has no such cluster.
 #[async_trait]
 pub trait Provider: Send + Sync {
-    /// Which it is.
+    /// Which provider this is.
     fn kind(&self) -> ProviderKind;
 
     /// Checks that it can create clusters here and now. For kind: Docker answers, `kind` runs, there is a node image.
@@ -146,7 +146,7 @@ pub trait Provider: Send + Sync {
     /// new.
     ///
     /// # Errors
-    /// Why there is none. The message has kind's own words, and says where the node logs are.
+    /// Why there is no such cluster. The message quotes kind's output, and says where the node logs are.
     async fn obtain(
         &self,
         wanted: &ClusterRequest,
@@ -159,8 +159,8 @@ pub trait Provider: Send + Sync {
     /// [`ClusterError::Foreign`] if recoup did not create it.
     async fn delete(&self, name: &str, progress: Progress<'_>) -> Result<(), ClusterError>;
 
-    /// Deletes a cluster that was created with this token by a process that died, and ends what still creates it. A
-    /// cluster with another token or none stays, and a complete one does unless `even_complete` is set.
+    /// Deletes a cluster that a dead process created with this token, and kills processes that are still creating it.
+    /// Keeps a cluster with another token or none, and a complete one unless `even_complete` is set.
     ///
     /// # Errors
     /// If some of it is still there.

@@ -13,7 +13,7 @@ use crate::{
 pub fn provider(kind: ProviderKind) -> Arc<dyn Provider> {
     match kind {
         ProviderKind::Kind => Arc::new(KindProvider),
-        // Without its kubeconfig, which is enough to end operations of its provider.
+        // Without a kubeconfig: that is enough to roll back provider operations.
         ProviderKind::Existing => Arc::new(ExistingProvider::default()),
         ProviderKind::Sim => Arc::new(SimProvider::default()),
     }
@@ -91,8 +91,8 @@ pub async fn select_provider(
     usable.map(|()| SelectedProvider { kind: ProviderKind::Kind, why, fell_back: false })
 }
 
-/// The simulation replaces kind only if something is missing for it and a person will read that. In CI, a model must not
-/// make the check green.
+/// Falls back to the simulation only if a prerequisite of kind is missing and a person will see the warning. In CI, a
+/// simulation must not make the check pass.
 fn select_automatically(
     usable: Result<(), ClusterError>,
     is_ci: bool,

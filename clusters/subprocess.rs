@@ -22,7 +22,7 @@ const LAST_LINES: usize = 10;
 /// How many of the processes that the program started are named in the error, and how long each name may be.
 const NAMED: usize = 3;
 const NAME_LENGTH: usize = 120;
-/// A killed process is collected by its parent within milliseconds.
+/// A killed process is reaped by its parent within milliseconds.
 const COLLECT_LIMIT: Duration = Duration::from_secs(2);
 
 pub struct Ended {
@@ -53,7 +53,7 @@ pub async fn run(
     match ended {
         Ok(ended) => {
             let (status, stdout) = ended.map_err(failed)?;
-            // It was collected: from now on its number may be another process'.
+            // The process was reaped: its PID may now be reused.
             group.pid = None;
             Ok(Ended { status, stdout, lines })
         }
@@ -84,13 +84,13 @@ fn describe_killed(started: &[String], lines: &[String]) -> String {
 
 /// A program and its process group. Killed on drop, unless it has ended.
 struct Group {
-    /// The program's number, which is also the group's; none once it has ended.
+    /// The program's PID, which is also the group ID; none once it has ended.
     pid: Option<u32>,
     child: Child,
 }
 
 impl Group {
-    /// Reads both streams to their end, then collects the program.
+    /// Reads both streams to their end, then reaps the program.
     async fn read(
         &mut self,
         lines: &mut Vec<String>,
@@ -146,7 +146,7 @@ pub fn command_line(words: &[impl AsRef<str>]) -> String {
     words.join(" ")
 }
 
-/// The numbers of all processes; none if there is no such process table.
+/// The PIDs of all processes; empty if there is no such process table.
 pub fn pids(proc: &Path) -> Vec<u32> {
     let Ok(entries) = fs::read_dir(proc) else { return Vec::new() };
     let mut pids: Vec<u32> =
@@ -155,7 +155,7 @@ pub fn pids(proc: &Path) -> Vec<u32> {
     pids
 }
 
-/// Whether a process lives. A dead one is still listed until its parent collects it.
+/// Whether a process is alive. A zombie is still listed until its parent reaps it.
 pub fn is_alive(pid: u32) -> bool {
     fs::read_to_string(format!("/proc/{pid}/stat")).is_ok_and(|stat| {
         !stat.rsplit_once(')').is_some_and(|(_, rest)| rest.trim_start().starts_with(['Z', 'X']))

@@ -161,7 +161,7 @@ pub enum Meddling {
     Refuse,
 }
 
-/// Decides on each action by itself.
+/// An interceptor that handles each action independently.
 struct Meddler<F>(F);
 
 #[async_trait]

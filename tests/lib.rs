@@ -1,5 +1,5 @@
-//! What the test programs share: a run on a simulated cluster, a cluster that misbehaves on purpose,
-//! and the one session of all experiments in `suites.rs`.
+//! Shared test code: runs on simulated clusters, a cluster that misbehaves on purpose, and the session that all
+//! experiments in `suites.rs` share.
 
 pub mod faulty;
 pub mod live;

@@ -1,4 +1,4 @@
-//! The one session that all experiments of `suites.rs` share, on the cluster that the environment asks for.
+//! The session that all experiments of `suites.rs` share, on the cluster that environment variables select.
 
 use std::{
     env,
@@ -43,7 +43,7 @@ pub enum Ended {
 /// The session, started with the first experiment.
 pub struct Live {
     settings: Settings,
-    /// RECOUP_BUSY=ignore: an experiment that a busy machine spoiled in every attempt does not fail the test.
+    /// RECOUP_BUSY=ignore: the test does not fail if every attempt was inconclusive because the machine was busy.
     ignore_busy: bool,
     chosen: Result<SelectedProvider, String>,
     plans: Vec<Plan>,
@@ -117,7 +117,7 @@ impl Live {
         Ok(Live { settings, ignore_busy, chosen, plans: plans.to_vec(), active_run: None })
     }
 
-    /// How runs are to be started.
+    /// The settings for new runs.
     #[must_use]
     pub fn settings(&self) -> &Settings {
         &self.settings
@@ -185,8 +185,8 @@ impl Live {
         Ok(ActiveRun { session, signals, provider, dir, runtime })
     }
 
-    /// Ends the run: reports are written, a cluster that it made is deleted unless it is to be kept.
-    /// Returns the lines to show.
+    /// Ends the run: writes the reports, and deletes a cluster that it created unless it is to be kept. Returns the
+    /// lines to show.
     ///
     /// # Errors
     /// If reports cannot be written, faults are left, or a cluster cannot be deleted.
@@ -255,7 +255,7 @@ fn spawn_stderr_writer() -> impl Fn(&str) + Send + Sync + 'static {
     move |line| drop(sender.send(line.to_owned()))
 }
 
-/// Why an experiment did not pass: reasons, then every figure, then where to look.
+/// Explains why an experiment did not pass: the reasons, all figures, and the location of the record.
 #[must_use]
 pub fn explain(result: &ExperimentResult, dir: &Path) -> String {
     let mut text = format!("{}: {}\n", result.verdict, result.hypothesis);

@@ -33,10 +33,10 @@ pub fn thoroughness() -> u32 {
     std::env::var("RECOUP_THOROUGH").ok().and_then(|value| value.parse().ok()).unwrap_or(1).max(1)
 }
 
-/// The built-in experiments whose id begins with one of these, and which simulated clusters can run.
+/// The built-in experiments that the simulation can run and whose id has one of these prefixes.
 ///
 /// # Errors
-/// If a suite file is wrong, or none fits.
+/// If a suite file is invalid, or no experiment matches.
 pub fn plans(prefixes: &[&str]) -> Result<Vec<Plan>> {
     let mut plans = BUILTIN.as_ref()?.clone();
     plans.retain(|plan| prefixes.iter().any(|prefix| plan.id.starts_with(prefix)));
@@ -54,7 +54,7 @@ pub fn plan(id: &str) -> Result<Plan> {
     found.cloned().with_context(|| format!("no experiment {id}"))
 }
 
-/// A temporary folder, in memory if there is one for that: on a disk, these tests would mostly wait for `fsync`.
+/// A temporary folder, in memory if possible: on a disk, these tests would mostly wait for `fsync`.
 fn folder() -> std::io::Result<TempDir> {
     let memory = Path::new("/dev/shm");
     if memory.is_dir() { tempfile::tempdir_in(memory) } else { tempfile::tempdir() }
@@ -87,7 +87,7 @@ pub struct FinishedRun {
 }
 
 impl Lab {
-    /// An empty one.
+    /// Creates an empty lab.
     ///
     /// # Errors
     /// If the temporary directory cannot be created.
@@ -103,10 +103,10 @@ impl Lab {
         })
     }
 
-    /// Makes the cluster [`CLUSTER`].
+    /// Creates the cluster [`CLUSTER`].
     ///
     /// # Errors
-    /// If it cannot be made.
+    /// If it cannot be created.
     pub async fn make(&self, creation: ClusterCreation) -> Result<()> {
         let wanted = ClusterRequest { seed: 1, creation, ..ClusterRequest::new("ha", None)? };
         self.sim.obtain(&wanted, &|_| ()).await?;
@@ -116,7 +116,7 @@ impl Lab {
     /// A snapshot of each node of [`CLUSTER`], covering everything that a fault may leave behind.
     ///
     /// # Errors
-    /// If there is no such cluster, or a node cannot be asked.
+    /// If there is no such cluster, or a node does not answer.
     pub async fn snapshots(&self) -> Result<Vec<Vec<String>>> {
         let cluster = self.sim.cluster(CLUSTER).context("no cluster")?;
         let mut found = Vec::new();

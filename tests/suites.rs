@@ -1,10 +1,9 @@
 //! Every built-in experiment as a test: `cargo test -p recoup-tests --test suites -- --include-ignored`.
 //!
-//! The quick set runs by default. `RECOUP_CLUSTER=kind|sim|auto` chooses the cluster (in a CI `auto` is never the
-//! simulation, and the tests fail where no cluster is available), `RECOUP_NAME` or
-//! `RECOUP_ADOPT` names it, `RECOUP_KEEP=1` keeps one that was made, `RECOUP_RUNS` is where the record goes,
-//! `RECOUP_RETRIES` how often a spoiled experiment is retried. With
-//! `RECOUP_REAP` this program is the reaper of such a run: it sets that variable itself.
+//! The quick set runs by default. `RECOUP_CLUSTER=kind|sim|auto` chooses the cluster; in CI, `auto` never simulates,
+//! and the tests fail if no cluster is available. `RECOUP_NAME` or `RECOUP_ADOPT` names the cluster, `RECOUP_KEEP=1`
+//! keeps a cluster that the tests created, `RECOUP_RUNS` is the directory for the record, and `RECOUP_RETRIES` is how
+//! often an inconclusive experiment is retried. This program sets `RECOUP_REAP` to start itself as the run's reaper.
 
 use std::{
     process::ExitCode,
@@ -78,7 +77,7 @@ fn trial(plan: Plan, live: Arc<Mutex<Option<Live>>>, simulated: bool) -> Trial {
     let name = plan.id.replace('/', "::");
     let slow = !plan.smoke;
     let trial = Trial::ignorable_test(name, move || {
-        // A panic in an earlier test poisons nothing that matters: the session heals before it is used.
+        // A poisoned lock is harmless: the session heals the cluster before it uses it.
         let mut live = live.lock().unwrap_or_else(PoisonError::into_inner);
         match live.as_mut().map(|live| live.run(&plan)) {
             Some(Ended::Passed) => Ok(Completion::Completed),

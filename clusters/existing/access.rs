@@ -45,12 +45,12 @@ use crate::{
     },
 };
 
-/// A first question that takes longer counts as not answered.
+/// Time limit of the first request of each kind.
 const FIRST: Duration = Duration::from_secs(10);
-/// With a round-robin balancer, these reach each of up to nine API servers.
+/// With a round-robin balancer, this many connections reach each of up to nine API servers.
 const FIRST_CONNECTIONS: usize = 9;
-/// The shortest time between two requests for a state, and between two changes through one of several API servers:
-/// recoup is to take less than a tenth of a processor.
+/// The shortest time between two state queries, and between two writes through one of several API servers: recoup
+/// should use less than a tenth of a CPU core.
 const SLOW_PERIOD: Duration = Duration::from_secs(1);
 
 /// What is to be observed.
@@ -64,9 +64,9 @@ pub struct ObservationOptions {
     pub read_only: bool,
     /// Addresses outside of the Kubernetes API, as of an application's ingress.
     pub urls: Vec<String>,
-    /// The image of a workload of recoup's, which the nodes can pull; without one there is no workload.
+    /// The image of recoup's workload, which the nodes must be able to pull; without it there is no workload.
     pub workload_image: Option<String>,
-    /// How often each stream asks, and how long it waits.
+    /// How often each probe stream sends a request, and its time limit.
     pub rate: Rate,
 }
 
@@ -74,18 +74,18 @@ pub struct ObservationOptions {
 pub struct Observed {
     /// The cluster.
     pub cluster: ExistingCluster,
-    /// What will be asked.
+    /// The probe streams that will run.
     pub streams: Vec<Stream>,
     /// What cannot be observed, each with the reason.
     pub not_testable: Vec<String>,
-    /// What a reader of the figures should know.
+    /// Caveats about the results.
     pub notes: Vec<String>,
 }
 
-/// Connects, and tries each question once. If it is interrupted, less is observed.
+/// Connects, and tries each probe once. If interrupted, returns fewer streams.
 ///
 /// # Errors
-/// Where the kubeconfig cannot be used, the server does not answer, or a workload is wanted and cannot be put in place.
+/// If the kubeconfig cannot be used, the server does not answer, or a requested workload cannot be deployed.
 pub async fn observe(
     options: &ObservationOptions,
     interrupted: &CancellationToken,
@@ -139,14 +139,14 @@ pub async fn read_certificates(options: &KubeconfigOptions) -> Result<Vec<Certif
     let is_expired = own.iter().chain(&served).any(|one| one.days_left < 0);
     let nodes = match connect(options, None).await {
         Ok(found) => found.cluster.fingerprint.nodes,
-        // The expired certificate is the reason, and what the user looks for.
+        // The expired certificate is the cause, and it is what the user is looking for.
         Err(_) if is_expired => Vec::new(),
         Err(error) => return Err(error),
     };
     Ok(own.into_iter().chain(served).chain(read_ports(&nodes, now).await).collect())
 }
 
-/// Connects to the server and, where they can be reached, to each API server behind it.
+/// Connects to the server and to each reachable API server behind it.
 pub(super) async fn connect(
     options: &KubeconfigOptions,
     namespace: Option<String>,
@@ -165,7 +165,7 @@ pub(super) async fn connect(
     };
     match cluster.api.lb.read::<Info>("/version", FIRST).await {
         Ok(version) => cluster.fingerprint.kubernetes = version.git_version,
-        // Some offerings hide it from ordinary users; the server answers all the same.
+        // Some managed clusters hide the version from ordinary users; the server has still answered.
         Err(failure) if failure.class == FailureClass::Rejected => {}
         Err(failure) => return Err(target.unreachable(&failure)),
     }
@@ -226,7 +226,7 @@ fn notes(target: &Target) -> Vec<String> {
 }
 
 impl Observed {
-    /// Fills in what the user may see of the cluster.
+    /// Fills in the cluster details that the user is allowed to read.
     async fn describe(&mut self) {
         if let Ok(system) =
             self.cluster.api.lb.read::<Namespace>("/api/v1/namespaces/kube-system", FIRST).await
@@ -253,7 +253,7 @@ impl Observed {
         }
     }
 
-    /// The API servers behind the kubeconfig's address, where they can be reached from here.
+    /// Adds the API servers behind the kubeconfig's address, if they can be reached from here.
     async fn add_servers(&mut self, target: &Target, client: &ApiClient) {
         let path = "/api/v1/namespaces/default/endpoints/kubernetes";
         let known = match self.cluster.api.lb.read::<Endpoints>(path, FIRST).await {
@@ -270,7 +270,7 @@ impl Observed {
         });
         let given = &target.config.cluster_url;
         let others: Vec<(String, i32)> = addresses.filter(|(ip, port)| !leads_to(given, ip, *port)).collect();
-        // All at once: where none can be reached, each takes the whole time limit.
+        // Concurrently: each unreachable server takes the whole time limit.
         let tried = others.iter().map(|(ip, port)| self.find_server(target, client, ip, *port));
         let tried = join_all(tried).await;
         let mut unreachable = Vec::new();
@@ -325,7 +325,7 @@ impl Observed {
             if self.cluster.urls.contains_key(&name) {
                 name = format!("{name}-{}", self.cluster.urls.len() + 1);
             }
-            // Not earlier: it fails on machines without CA certificates.
+            // The client is not built earlier, because that fails on machines without CA certificates.
             self.cluster.urls.insert(name, (web()?, url));
         }
         Ok(())
@@ -355,7 +355,7 @@ impl Observed {
             wanted.push(Observation::Nodes);
         }
         wanted.push(Observation::ControlPlane);
-        // The certificates of all API servers behind one address are seen first, so that only later ones are news.
+        // First collect the certificates of all API servers behind the address, so that only later ones count as new.
         let read = Observation::ApiRead { via: Endpoint::Lb, conn: Conn::New, from: Freshness::Linearizable };
         let first = Attempt { number: 0, timeout: FIRST };
         let certificates = (0..FIRST_CONNECTIONS).map(|_| self.cluster.observe(&read, first));
@@ -364,7 +364,7 @@ impl Observed {
         for (observation, answer) in wanted.into_iter().zip(answers) {
             let stream = observation.stream();
             match answer {
-                // A refusal would only be repeated. Anything else may pass: it is what is to be observed.
+                // A rejection is permanent. Other failures may be transient, and observing them is the point.
                 Err(failure) if failure.class == FailureClass::Rejected => {
                     self.not_testable.push(format!("{stream}: {}", failure.message));
                     continue;
@@ -397,7 +397,7 @@ impl Observed {
         }
     }
 
-    /// The Leases of the components with a leader, and those by which API servers make themselves known.
+    /// The leader election Leases of the components, and the identity Leases of the API servers.
     async fn leases(&mut self) -> Vec<String> {
         let path = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases?resourceVersion=0";
         match self.cluster.api.lb.list::<Lease>(path, FIRST).await {

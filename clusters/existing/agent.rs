@@ -39,7 +39,7 @@ use crate::{
 };
 
 const COMMAND_LIMIT: Duration = Duration::from_secs(60);
-/// A node that has to pull the image takes its time.
+/// Long enough for a node to pull the image.
 const START_LIMIT: Duration = Duration::from_secs(90);
 
 /// Prints the name and, in the next line, the content of each note about a pending rollback.
@@ -50,13 +50,13 @@ done"#;
 pub struct AgentHosts {
     client: Http1Client,
     key: hmac::Key,
-    /// The nodes that the cluster had when they were last waited for.
+    /// The cluster's nodes as of the last wait for the agents.
     pub nodes: Vec<Node>,
     minor: u32,
 }
 
 impl AgentHosts {
-    /// The agents that a killed run left on the nodes; none if it left no key to them.
+    /// Finds the agents that a killed run left on the nodes; none if their key is missing.
     pub async fn find(lb: &Server, nodes: Vec<Node>, minor: u32) -> Result<Option<AgentHosts>, ClusterError> {
         read_key(lb).await?.map(|key| AgentHosts::new(&key, nodes, minor)).transpose()
     }
@@ -66,13 +66,13 @@ impl AgentHosts {
         Ok(AgentHosts { client, key: hmac::Key::new(hmac::HMAC_SHA256, key.as_bytes()), nodes, minor })
     }
 
-    /// Whether at least one of them answers.
+    /// Whether at least one agent answers.
     pub async fn answer(&self) -> bool {
         let asked = self.nodes.iter().map(|node| self.run(&node.name, &["true"]));
         join_all(asked).await.iter().any(Result::is_ok)
     }
 
-    /// Removes them from the cluster.
+    /// Removes the agents from the cluster.
     pub async fn remove(lb: &Server) -> Result<(), Failure> {
         lb.delete(manifests::apps("daemonsets", manifests::AGENT), PATIENCE).await?;
         lb.delete(manifests::agent_key_path(), PATIENCE).await
@@ -81,7 +81,7 @@ impl AgentHosts {
     /// Puts an agent on every node, in place of those that a killed run left, and waits until all of them answer.
     ///
     /// # Errors
-    /// What admission, the kubelets or the network say, within seconds.
+    /// Within seconds, with the error from admission, the kubelets or the network.
     pub async fn start(
         lb: &Server,
         image: &Image,
@@ -106,7 +106,7 @@ impl AgentHosts {
         hosts.wait(Refusals::begin(lb).await, Instant::now() + START_LIMIT).await
     }
 
-    /// Waits until all of them answer.
+    /// Waits until all agents answer.
     async fn wait(self, mut refusals: Refusals<'_>, deadline: Instant) -> Result<AgentHosts, ClusterError> {
         let waiting = Waiting::new("recoup's agents on the nodes to answer", deadline);
         loop {
@@ -147,7 +147,7 @@ impl AgentHosts {
         parse(text.as_bytes()).map_err(while_doing(format!("read what the agent on {node} says")))
     }
 
-    /// The pending rollbacks that the nodes note. Fails if one of them cannot be asked.
+    /// The pending rollbacks recorded on the nodes. Fails if a node cannot be asked.
     pub async fn pending_rollbacks(&self) -> Result<Vec<PendingRollback>, ClusterError> {
         let read = self.nodes.iter().map(|node| async move {
             let text = self.run(&node.name, &["sh", "-c", NOTES, "notes", PENDING_ROLLBACKS]).await?;
@@ -162,7 +162,7 @@ impl AgentHosts {
         let found = try_join_all(asked).await?;
         let mut common = found.first().cloned().unwrap_or_default();
         common.retain(|capability| found.iter().all(|of_node| of_node.contains(capability)));
-        // A node that stands still cannot wake itself.
+        // A paused node cannot unpause itself.
         common.retain(|capability| *capability != Capability::Pause);
         // Some distributions run a control plane without static pods.
         let planes = self.nodes.iter().filter(|node| node.role == NodeRole::ControlPlane);
@@ -191,7 +191,7 @@ impl AgentHosts {
     }
 }
 
-/// What [`NOTES`] printed on a node.
+/// Parses the output of [`NOTES`] from a node.
 fn parse_notes(node: &str, text: &str) -> Vec<PendingRollback> {
     let lines: Vec<&str> = text.lines().filter(|line| !line.is_empty()).collect();
     let notes = lines.chunks_exact(2);

@@ -79,7 +79,7 @@ impl ApiClient {
     pub fn new(target: &Target) -> Result<ApiClient, AnyError> {
         let credentials = Credentials::new(&target.config)?;
         let mut config = target.config.clone();
-        // kube would run the credential plugin again to get a client certificate. One that gives a token gives none.
+        // kube would run the credential plugin again for a client certificate, but a token plugin returns none.
         if credentials.has_header() {
             config.auth_info.exec = None;
         }
@@ -93,7 +93,7 @@ impl ApiClient {
         // Every API server's certificate is for this name, whatever its address.
         target.config.tls_server_name = Some("kubernetes.default.svc".to_owned());
         let mut tls = self.tls.clone();
-        // Sessions are kept by that name, and no server resumes those of another.
+        // TLS sessions are cached by that name, and no server resumes another server's sessions.
         tls.resumption = Resumption::default();
         ApiClient::open(&target, tls, self.credentials.clone())
     }
@@ -136,7 +136,7 @@ impl Requests for ApiClient {
         }
         let service = if conn == Conn::New { self.new.clone() } else { self.kept.clone() };
         let answer = service.oneshot(request).await.map_err(|error| of_chain(&*error))?;
-        // Credentials that ran out are this side's matter: the server works.
+        // Expired credentials are the observer's failure: the server works.
         match answer.status() {
             StatusCode::UNAUTHORIZED => Err(observer("401 Unauthorized: the credentials are not accepted")),
             _ => Ok(answer),
@@ -152,8 +152,8 @@ impl Requests for ApiClient {
     }
 }
 
-/// The same requests on kept connections (HTTP/2 where the server has it), each on a new one with HTTP/1.1, and on other
-/// kept connections.
+/// Three request services: on persistent connections (HTTP/2 if the server supports it), on a new HTTP/1.1 connection
+/// per request, and on a second set of persistent connections.
 fn services<C>(
     config: &Config,
     tls: &ClientConfig,

@@ -1,4 +1,4 @@
-//! What can be asked of a cluster with nothing but a kubeconfig.
+//! Observations of a cluster that need only a kubeconfig.
 
 use std::{
     collections::BTreeMap,
@@ -51,9 +51,9 @@ pub struct ExistingCluster {
     pub(super) api: Api,
     /// Addresses outside of the Kubernetes API, by name, each with a client that opens a connection for every request.
     pub(super) urls: BTreeMap<String, (reqwest::Client, reqwest::Url)>,
-    /// Through each server; opened at the first question.
+    /// One watch per server, opened on first use.
     pub(super) watches: Mutex<BTreeMap<Endpoint, Arc<KeptWatch>>>,
-    /// If it is wanted.
+    /// None unless a workload was requested.
     pub(super) workload: Option<OwnWorkload>,
 }
 
@@ -64,7 +64,7 @@ impl ExistingCluster {
         Call::get(format!("{}/{READ}{query}", self.config_maps()))
     }
 
-    /// Writes the attempt's number. Returns the answer: the write is acknowledged, whatever that says.
+    /// Writes the attempt's number and returns the response body. The write is acknowledged whatever the body contains.
     async fn write(
         &self,
         via: &Endpoint,
@@ -84,7 +84,7 @@ impl ExistingCluster {
         self.api.at(via)?.call(conn, call, attempt.timeout).await
     }
 
-    /// A change, until a kept watch shows it.
+    /// Writes, and waits until a long-lived watch delivers the change.
     async fn watched_write(&self, via: &Endpoint, stream: &str, attempt: Attempt) -> Result<(), Failure> {
         let server = self.api.at(via)?;
         let selected = || format!("{}?labelSelector={STREAM}%3D{stream}", self.config_maps());
@@ -110,7 +110,7 @@ impl ExistingCluster {
         let status = answer.status();
         let target = answer.headers().get(reqwest::header::LOCATION).and_then(|to| to.to_str().ok());
         let target = target.and_then(|to| reqwest::Url::parse(to).ok());
-        // A load balancer does this even while the application is down.
+        // A load balancer redirects to HTTPS even while the application is down.
         let is_upgrade = |to: reqwest::Url| to.scheme() == "https" && to.host_str() == url.host_str();
         if status.is_redirection() && url.scheme() == "http" && target.is_some_and(is_upgrade) {
             let why = "it only redirects to HTTPS: give the URL with https://";
@@ -122,14 +122,14 @@ impl ExistingCluster {
         if is_answered { Ok(Observed::Answered) } else { Err(of_status(status.as_u16(), &body)) }
     }
 
-    /// Which version of HTTP kept connections use.
+    /// Whether persistent connections use HTTP/2.
     pub(super) async fn speaks_http2(&self, limit: Duration) -> Result<bool, Failure> {
         let asked = self.api.lb.requests.send(Conn::Reused, self.probe(Freshness::Cache));
         let answer = timeout(limit, asked).await.map_err(|_| timed_out(limit))??;
         Ok(answer.version() == Version::HTTP_2)
     }
 
-    /// Removes what write probes wrote, and the workload. Returns what is left, each in a sentence.
+    /// Removes the write probes' objects and the workload. Returns a message for each leftover.
     pub async fn clean_up(&self) -> Vec<String> {
         let call = Call::delete(format!("{}?labelSelector={STREAM}", self.config_maps()));
         let mut left = Vec::new();
@@ -153,7 +153,7 @@ impl Observer for ExistingCluster {
     async fn observe(&self, observation: &Observation, attempt: Attempt) -> Result<Observed, Failure> {
         let limit = attempt.timeout;
         let acknowledged = |()| Observed::Acknowledged { number: attempt.number, revision: None };
-        // With a number for the server: a label's value has at most 63 characters, and so may the name of a node.
+        // Servers are numbered, because a label value has at most 63 characters and a node name may need them all.
         let stream = |via: &Endpoint| {
             let number = self.api.all().position(|server| server.endpoint == *via).unwrap_or_default();
             observation.stream().replace(&format!("/{via}/"), &format!("-{number}-")).replace('/', "-")

@@ -1,7 +1,7 @@
 //! The `Authorization` header of a kubeconfig's user, renewed in the background.
 //!
-//! kube renews a token while a request waits for it. A credential plugin may take longer than a probe waits: each probe would
-//! start it again and give it up, and the cluster would seem not to answer.
+//! kube renews a token while a request waits for it. A credential plugin may take longer than a probe's time limit:
+//! each probe would restart the plugin and abandon it, and the cluster would appear to be down.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ use crate::kubernetes::failure::observer;
 /// Time between two renewals. kube asks a credential plugin again when its token is valid for less than a minute.
 const PERIOD: Duration = Duration::from_secs(5);
 
-/// Why there is no header, or the newest one.
+/// The newest header, or why there is none.
 type Header = Result<HeaderValue, String>;
 
 /// None for users that have only a client certificate, or nothing.
@@ -33,7 +33,7 @@ impl Credentials {
     /// Runs the user's credential plugin, and waits for it. The header is renewed until the last clone is dropped.
     pub fn new(config: &Config) -> Result<Credentials, AnyError> {
         let Some(layer) = config.auth_layer()? else { return Ok(Credentials(None)) };
-        // kube adds the header to requests only, so this one never leaves.
+        // kube adds the header only to requests, so it gets a dummy request that is never sent.
         let kept = service_fn(|request: Request<Full<Bytes>>| async move {
             Ok::<_, AnyError>(Response::new(request.headers().get(AUTHORIZATION).cloned()))
         });
@@ -80,7 +80,7 @@ where
                 Err(format!("the credential plugin did not answer within {}", Span(PLUGIN_LIMIT)))
             });
             match renewed {
-                // The old one may be valid for a minute. If it is not, the server says so.
+                // The old header may be valid for another minute. If not, the server rejects it.
                 Err(why) if matches!(*sender.borrow(), Some(Ok(_))) => {
                     tracing::warn!(why, "the credentials could not be renewed");
                 }

@@ -1,4 +1,4 @@
-//! Which cluster, as which user: the kubeconfig, read as kubectl reads it.
+//! Reads the kubeconfig as kubectl does, to find the cluster and the user.
 
 use std::{env, error::Error, ffi::OsStr, net::IpAddr, path::PathBuf, time::Duration};
 
@@ -20,7 +20,7 @@ use crate::{
     kubernetes::{certificates::first_expiry, http::authority},
 };
 
-/// A credential plugin that takes longer is given up.
+/// Time limit of a credential plugin.
 pub(super) const PLUGIN_LIMIT: Duration = Duration::from_secs(30);
 
 /// Where a pod has the files of its service account.
@@ -36,7 +36,7 @@ pub struct KubeconfigOptions {
     pub context: Option<String>,
 }
 
-/// A context of a kubeconfig that was found to be complete.
+/// A validated context of a kubeconfig.
 #[derive(Clone, Debug)]
 pub(super) struct Target {
     pub context: String,
@@ -59,7 +59,7 @@ impl KubeconfigOptions {
         }
     }
 
-    /// Reads and checks it. Runs no credential plugin yet.
+    /// Reads and validates the kubeconfig. Runs no credential plugin yet.
     pub(super) async fn read(&self) -> Result<Target, ClusterError> {
         let mut place = self.place();
         let kubeconfig = match &self.file {
@@ -179,8 +179,8 @@ impl KubeconfigOptions {
 }
 
 impl Target {
-    /// A client of the server. It is made on a thread of its own, because that may run the credential plugin: one that
-    /// hangs must neither keep the runtime from running nor this process from ending.
+    /// Builds a client on a separate thread, because that may run the credential plugin: a hanging plugin must block
+    /// neither the runtime nor the exit of this process.
     pub async fn client(&self) -> Result<ApiClient, ClusterError> {
         let (done, made) = tokio::sync::oneshot::channel();
         let target = self.clone();
@@ -263,7 +263,7 @@ fn unusable(why: String) -> ClusterError {
     ClusterError::Kubeconfig { why, source: None }
 }
 
-/// What came of reading the kubeconfig at that place, or of using it.
+/// The error for a kubeconfig at `place` that could not be read or used.
 fn failed(place: &str, error: impl Into<Box<dyn Error + Send + Sync>>) -> ClusterError {
     let source = error.into();
     ClusterError::Kubeconfig { why: format!("{place}: {source}"), source: Some(source) }
@@ -274,7 +274,7 @@ fn names<'a>(all: impl Iterator<Item = &'a str>) -> String {
     if all.is_empty() { "none".to_owned() } else { all.join(", ") }
 }
 
-/// A shell would find the command.
+/// Whether a shell would find the command.
 fn on_path(command: &str) -> bool {
     if command.contains('/') {
         return std::path::Path::new(command).is_file();

@@ -35,7 +35,7 @@ use crate::{
 
 /// The holder has died if it does not renew the Lease for this long.
 const DURATION: Duration = Duration::from_secs(30);
-/// Between two renewals. While the API is down, they fail and do no harm: then nobody else can take the Lease either.
+/// Time between renewals. They fail while the API is down, which is harmless: nobody else can take the Lease then.
 const RENEWAL: Duration = Duration::from_secs(10);
 /// Between two reads of another process's Lease.
 const LOOK: Duration = Duration::from_secs(2);
@@ -68,7 +68,7 @@ pub async fn take(
             Ok(()) => break,
             Err(failure) if status(&failure) == Some(409) => {}
             Err(failure) => {
-                // Without the lock, no run gets as far as removing it.
+                // Without the lock, no run reaches the clean-up that removes the namespace.
                 if new_namespace {
                     remove_namespace(&lb).await;
                 }
@@ -86,7 +86,7 @@ pub async fn take(
             return Err(ClusterError::in_use(cluster, holder));
         }
         if Instant::now() >= deadline {
-            // Its holder has died. Another waiting process may be quicker, and have a Lease of that name by now.
+            // The holder has died. The preconditions protect a new Lease that a faster process may have created since.
             let seen =
                 json!({ "uid": lease.metadata.uid, "resourceVersion": lease.metadata.resource_version });
             let options = json!({ "apiVersion": "v1", "kind": "DeleteOptions", "preconditions": seen });
@@ -114,7 +114,7 @@ async fn remove_namespace(lb: &Server) {
     }
 }
 
-/// Without Docker, the Lease has to be enough.
+/// Ignores every error except `InUse`: without Docker, the Lease alone is the lock.
 fn unless_in_use<T>(locked: Result<T, ClusterError>) -> Result<Option<T>, ClusterError> {
     match locked {
         Ok(lock) => Ok(Some(lock)),
@@ -165,7 +165,7 @@ async fn keep_renewed(lb: Arc<Server>, identity: String, held: Arc<AtomicBool>) 
 
 struct Lock {
     lb: Arc<Server>,
-    /// What the Lease names as its holder.
+    /// The Lease's `holderIdentity`.
     identity: String,
     held: Arc<AtomicBool>,
     renewing: AbortHandle,
@@ -185,7 +185,7 @@ impl ClusterLock for Lock {
         if let Some(lock) = &self.on_nodes {
             unless_in_use(lock.renew().await)?;
         }
-        // It may have expired unnoticed, while this process' machine was asleep.
+        // The Lease may have expired unnoticed while this machine was asleep.
         if self.held.load(Ordering::Relaxed) && renew(&self.lb, &self.identity).await {
             return Ok(());
         }
@@ -246,7 +246,7 @@ mod tests {
         assert!(deleted.any(|request| request.url.path() == "/api/v1/namespaces/recoup"));
     }
 
-    /// A lock that this process believes to hold, or not.
+    /// A lock whose `held` flag has this value.
     fn lock(mock: &MockServer, held: bool) -> Lock {
         Lock {
             lb: Arc::new(server(&mock.uri())),
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_lock_that_somebody_else_has_taken_is_left_to_them() {
+    async fn a_lock_taken_over_by_another_process_is_not_removed() {
         let (theirs, ours) = (MockServer::start().await, MockServer::start().await);
         for (mock, held) in [(&theirs, false), (&ours, true)] {
             drop(lock(mock, held));

@@ -47,9 +47,9 @@ pub struct ExistingProvider {
     kubeconfig: KubeconfigOptions,
     image: Option<String>,
     node_agent: bool,
-    /// Once they are started.
+    /// Set once the agents are started.
     agents: Arc<Mutex<Option<Arc<AgentHosts>>>>,
-    /// Those for undos, or why there are none, once they were looked for.
+    /// The agents for rollbacks, or why there are none; set by the first lookup.
     left: Arc<OnceCell<Result<Option<Arc<AgentHosts>>, NoAgents>>>,
 }
 
@@ -63,8 +63,8 @@ impl ExistingProvider {
         ExistingProvider { kubeconfig, image, node_agent, agents: Arc::default(), left: Arc::default() }
     }
 
-    /// The agents on these nodes, which are all that the cluster has; starts them at the first call. None if they are not
-    /// wanted.
+    /// The agents on `nodes`, which must be all of the cluster's nodes; starts them at the first call. None if agents
+    /// are disabled.
     async fn agents(
         &self,
         lb: &Server,
@@ -74,7 +74,7 @@ impl ExistingProvider {
         let Some(name) = self.image.clone().filter(|_| self.node_agent) else { return Ok(None) };
         let mut agents = self.agents.lock().await;
         let started = match &*agents {
-            // An API that does not list its nodes still has them.
+            // An empty list only means that the API did not list the nodes.
             Some(known) if nodes.is_empty() || known.nodes == nodes => return Ok(Some(Arc::clone(known))),
             Some(known) => known.follow(lb, nodes.to_vec()).await?,
             None => {
@@ -97,21 +97,21 @@ impl ExistingProvider {
         if is_named { Ok(()) } else { Err(ClusterError::NoSuchCluster(cluster.to_owned())) }
     }
 
-    /// Connects to the cluster of that context, and to no other one that the kubeconfig may lead to by itself.
+    /// Connects to the cluster of that context, even if the kubeconfig's current context is another one.
     async fn reach(&self, cluster: &str) -> Result<access::Observed, ClusterError> {
         self.check_name(cluster)?;
         access::connect(&self.kubeconfig, None).await
     }
 
-    /// The agents of this process or, before it has any, those that a killed run left. A node whose kubelet that run
-    /// stopped has no other one.
+    /// The agents of this process or, before it has any, those that a killed run left. No new agent can start on a node
+    /// whose kubelet that run stopped.
     async fn agents_for_undos(&self, cluster: &str) -> Result<Option<Arc<AgentHosts>>, ClusterError> {
         self.check_name(cluster)?;
         let started = self.agents.lock().await.clone();
         if started.is_some() {
             return Ok(started);
         }
-        // Every undo asks, and another attempt may take minutes.
+        // Cached: every rollback needs the agents, and a lookup may take minutes.
         let found = self.left.get_or_init(|| self.find_agents(cluster)).await.clone();
         found.map_err(|(why, remedy)| ClusterError::Missing {
             missing: format!("access to the nodes of {cluster} ({why})"),
@@ -123,7 +123,7 @@ impl ExistingProvider {
         let again = |error: ClusterError| (error.to_string(), AGENTS_AGAIN.to_owned());
         let ExistingCluster { api, fingerprint, .. } = self.reach(cluster).await.map_err(again)?.cluster;
         let (nodes, minor) = (fingerprint.nodes, parse_minor(&fingerprint.kubernetes));
-        // An undo on a node that does not exist counts as done.
+        // Without this check, every rollback would count as done because its node seems not to exist.
         if nodes.is_empty() {
             let remedy =
                 "try again when the API answers; the kubeconfig's user must be allowed to list nodes";
@@ -132,7 +132,7 @@ impl ExistingProvider {
         match AgentHosts::find(&api.lb, nodes.clone(), minor).await.map_err(again)? {
             Some(left) if !self.node_agent || left.answer().await => Ok(Some(Arc::new(left))),
             Some(_) => self.agents(&api.lb, &nodes, minor).await.map_err(again),
-            // No run has left an agent, so these are for faults to come.
+            // No run has left an agent, so new ones are started for later faults.
             None => self.agents(&api.lb, &nodes, minor).await.map_err(|error| {
                 let remedy = format!(
                     "the nodes must be able to pull the image of --workload-image (`{}` writes it for your \
@@ -172,7 +172,7 @@ impl ExistingProvider {
                 (Vec::new(), Vec::new(), Configuration::documented(minor, planes))
             }
         };
-        // Some experiments need it, but no access to the nodes.
+        // Some experiments need kube-proxy, but no access to the nodes.
         if has_kube_proxy(&api.lb).await? {
             capabilities.push(Capability::KubeProxy);
         }
@@ -212,7 +212,7 @@ impl ExistingProvider {
     }
 }
 
-/// Puts in the durations of the Leases, and leaves out those that cannot be read.
+/// Fills in the durations of the Leases, and omits Leases that cannot be read.
 async fn read_leases(lb: &Server, configuration: &mut Configuration) {
     for name in LEASES {
         let lease = lb.read::<Lease>(lease_path(name), PATIENCE).await;
@@ -237,7 +237,7 @@ impl Provider for ExistingProvider {
         self.kubeconfig.read().await.map(drop)
     }
 
-    /// The one that was named.
+    /// Lists only the cluster of the selected context.
     async fn list(&self) -> Result<Vec<ListedCluster>, ClusterError> {
         let named = self.kubeconfig.context.iter();
         Ok(named.map(|name| ListedCluster { name: name.clone(), profile: None, nodes: Vec::new() }).collect())
@@ -280,7 +280,7 @@ impl Provider for ExistingProvider {
         lock::take(api.lb, cluster, &fingerprint.nodes, holder).await
     }
 
-    /// Only an agent can have noted something on a node.
+    /// Pending rollbacks exist only on nodes that have had an agent.
     async fn pending_rollbacks(&self, cluster: &str) -> Result<Vec<PendingRollback>, ClusterError> {
         // Nodes may have joined or left since this process has started its agents.
         let are_started = self.agents.lock().await.is_some();
@@ -297,10 +297,10 @@ impl Provider for ExistingProvider {
         }
     }
 
-    /// There is always something: at least the lock that `recoup heal` holds.
+    /// Never none: there is at least the lock that `recoup heal` holds.
     async fn remove_leftover_objects(&self, cluster: &str) -> Result<Option<Vec<String>>, ClusterError> {
         let reached = self.reach(cluster).await?;
-        // What a killed `observe` wrote. Most users who may not delete it could not write it either.
+        // Leftovers of a killed `observe`. Most users who may not delete them could not have written them either.
         for left in reached.cluster.clean_up().await {
             tracing::warn!("{left}");
         }
@@ -313,8 +313,8 @@ impl Provider for ExistingProvider {
     }
 }
 
-/// The nodes of a cluster for undos. Without agents, operations of the cluster's provider can be undone, and nodes undo
-/// their own faults after their deadlines.
+/// Access to the nodes for rollbacks. Without agents, only provider operations can be rolled back; nodes roll back
+/// their own faults at their deadlines.
 struct ReachableNodes {
     provider: ExistingProvider,
     cluster: String,
@@ -368,7 +368,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_a_killed_observation_wrote_is_removed() {
+    async fn leftovers_of_a_killed_observation_are_removed() {
         let server = MockServer::start().await;
         let (provider, _dir) = provider(&server);
         assert_eq!(provider.remove_leftover_objects("it").await.unwrap(), Some(Vec::new()));
@@ -377,7 +377,7 @@ mod tests {
         assert!(deleted.any(|request| request.url.path() == "/api/v1/namespaces/default/configmaps"));
     }
 
-    /// After a machine was replaced, no further experiment of the run could begin.
+    /// Regression: after a machine was replaced, no further experiment of the run could begin.
     #[cfg(target_os = "linux")]
     #[tokio::test]
     async fn agents_are_asked_on_the_nodes_that_the_cluster_has_now() {
@@ -424,7 +424,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn every_report_says_what_was_not_testable_and_who_was_not_verified() {
+    async fn every_report_lists_untestable_parts_and_unverified_servers() {
         let server = MockServer::start().await;
         let (provider, _dir) = provider(&server);
         let cluster = provider.connect(&|_| ()).await.unwrap();

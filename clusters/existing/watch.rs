@@ -1,4 +1,4 @@
-//! A kept watch, as every controller has one, and when it shows a change.
+//! A long-lived watch, like a controller's, used to measure when a change is delivered.
 
 use std::{io, sync::Arc, time::Duration};
 
@@ -93,7 +93,7 @@ async fn watch_once(
             continue;
         };
         let revision = object.revision()?;
-        // The first events show what there is, in any order.
+        // The initial events list the existing objects, in any order.
         state.send_modify(|state| *state = Ok(revision.max(*state.as_ref().unwrap_or(&0))));
     }
     Ok(())
@@ -108,7 +108,7 @@ mod tests {
     use crate::kubernetes::example::server;
 
     #[tokio::test]
-    async fn a_change_counts_once_the_watch_shows_it_and_a_refusal_at_once() {
+    async fn a_change_counts_once_the_watch_delivers_it_and_a_refusal_fails_at_once() {
         let mock = MockServer::start().await;
         let event = json!({ "type": "MODIFIED", "object": { "metadata": { "resourceVersion": "7" } } });
         for (namespace, answer) in [

@@ -40,8 +40,8 @@ pub(super) struct OwnWorkload {
 }
 
 impl OwnWorkload {
-    /// Puts it in place, from an image that the nodes can pull. Also returns what there is to observe, and what is not:
-    /// nothing if this is interrupted.
+    /// Deploys the workload from an image that the nodes can pull. Also returns the streams to observe and what is not
+    /// testable; both are empty if this is interrupted.
     pub(super) async fn place(
         kubeconfig: &KubeconfigOptions,
         image: &str,
@@ -87,8 +87,8 @@ impl OwnWorkload {
         Ok((own, streams, missing.collect()))
     }
 
-    /// Looks for substitutes for the nodes that have left. In the background, because the time that the list of nodes takes
-    /// is measured. A node that is only not ready stays: whether it still reaches the workload is what users want to know.
+    /// Finds substitutes for nodes that have left, in the background because the latency of the node list is measured.
+    /// A node that is merely not ready stays: users want to know whether it still reaches the workload.
     pub(super) fn follow(&self, nodes: &[NodeState]) {
         let routed = |name: &String| !self.unrouted.contains(name);
         let names = |is: fn(&NodeState) -> bool| -> Vec<String> {
@@ -122,8 +122,8 @@ impl OwnWorkload {
     }
 }
 
-/// For each of the `first` nodes that is not among the `staying` ones, the address of another node that sends its requests.
-/// Only `able` ones are taken, new nodes first, each for one that has left.
+/// For each of the `first` nodes that is not in `staying`, the address of a substitute that sends its requests.
+/// Substitutes come from `able`, new nodes first, and each replaces one node.
 async fn find_substitutes(
     lb: &Server,
     first: &[String],

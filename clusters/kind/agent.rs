@@ -1,4 +1,4 @@
-//! The node agent (`harness/node`), which is part of this program: puts it on nodes and asks it there.
+//! The node agent (`harness/node`), which is embedded in this program: copies it to nodes and runs it there.
 
 use std::{borrow::Cow, env, fs, sync::OnceLock, time::Duration};
 
@@ -16,7 +16,7 @@ const OVERRIDE: &str = "RECOUP_NODE_BIN";
 
 /// The exit status of a command that Docker cannot start; the agent itself returns neither.
 pub const NOT_STARTED: [i64; 2] = [126, 127];
-/// How often the agent is copied to a node for one question: another process may remove it at that moment.
+/// How often the agent is copied to a node for one request: another process may remove it at that moment.
 const COPIES: usize = 3;
 /// PATH SIZE: writes stdin to PATH by rename, if all of it arrives: Docker ends the stdin of a command whose caller has
 /// died. Removes other versions, unless a deadline may need them.
@@ -72,7 +72,7 @@ pub fn path() -> Result<&'static str, ClusterError> {
 }
 
 impl Docker {
-    /// Asks the agent on a node and reads its answer, within `limit`. Its stdin stays open for as long as somebody
+    /// Runs the agent on a node and reads its answer, within `limit`. Its stdin stays open for as long as the caller
     /// waits.
     pub async fn ask_agent<T: DeserializeOwned>(
         &self,
@@ -113,9 +113,9 @@ mod tests {
 
     use super::*;
 
-    /// The program of this build, as a node runs it.
+    /// Runs this build's agent as a node would.
     #[test]
-    fn the_program_is_copied_whole_answers_in_json_and_refuses_in_a_sentence() {
+    fn the_agent_is_copied_atomically_answers_in_json_and_reports_errors_as_text() {
         assert!(PROGRAM.starts_with(b"\x7fELF"), "{} bytes", PROGRAM.len());
         assert!(path().unwrap().starts_with("/kind/recoup/recoup-node-"));
         let dir = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! What instances of lease-holding components wrote, from the audit logs that API servers keep on their nodes.
+//! The writes of lease-holding components, from the API servers' audit logs on the nodes.
 //!
 //! In kubeadm's layout controller-manager and scheduler use their own node's API server, in Kubernetes 1.20 as in 1.36,
 //! so that the address of a request identifies the instance. A line is written when its request ends, without a buffer
@@ -36,7 +36,7 @@ const LOGS: &str = "/var/log/kubernetes/audit";
 const LOG: &str = "/var/log/kubernetes/audit/audit.log";
 /// Size at which a new file is begun, in MiB: some 15,000 writes.
 const FILE_MIB: u32 = 16;
-/// Old files that are kept.
+/// The number of rotated files that are kept.
 const KEPT: usize = 2;
 /// Time limit for a node's answer. All are asked at once.
 const READ_LIMIT: Duration = Duration::from_secs(15);
@@ -60,7 +60,7 @@ pub fn api_server_settings() -> Value {
 
 /// Writes the policy into control planes, before their API servers first start.
 ///
-/// Not as a mount of kind's: a file of this machine could be deleted while the cluster lives on, and an engine on
+/// A kind mount is not used: a file on this machine could be deleted while the cluster lives on, and a Docker engine on
 /// another machine does not have it.
 pub async fn install_policy(docker: &Docker, containers: &[Container]) -> Result<(), ClusterError> {
     let writes = control_planes(containers).map(|node| async move {
@@ -70,7 +70,7 @@ pub async fn install_policy(docker: &Docker, containers: &[Container]) -> Result
     try_join_all(writes).await.map(drop)
 }
 
-/// Whether all API servers log by this very policy.
+/// Whether all API servers use exactly this audit policy.
 pub async fn is_enabled(docker: &Docker, containers: &[Container]) -> bool {
     let script = format!(
         "grep -qF -e --audit-log-path={LOG} {API_SERVER_MANIFEST} && test -d {LOGS} && cat {POLICY_FILE}"
@@ -85,7 +85,7 @@ pub async fn is_enabled(docker: &Docker, containers: &[Container]) -> bool {
     }
 }
 
-/// What components wrote within the last while, by the time at which an API server received it.
+/// The components' recent writes, ordered by the time at which an API server received them.
 ///
 /// # Errors
 /// If a log cannot be read, does not go back so far, or has a write of an unknown instance.
@@ -108,7 +108,7 @@ pub async fn read_writes(
         Log::new(answer, began.elapsed()).map_err(failed)
     });
     let logs = try_join_all(read).await?;
-    // The nodes are containers on one kernel with one clock: the quickest answer dates all.
+    // The nodes share one kernel and thus one clock: the fastest answer gives the most accurate time for all.
     let now = logs.iter().min_by_key(|log| log.uncertainty).map(|log| log.asked).unwrap_or_default();
     let mut writes = Vec::new();
     for (log, node) in logs.iter().zip(&planes) {
@@ -131,7 +131,7 @@ pub async fn read_writes(
 /// The recent lines of one API server's log.
 #[derive(Debug, PartialEq)]
 struct Log {
-    /// The node's clock when the question was sent …
+    /// The node's clock when the request was sent …
     asked: Timestamp,
     /// … plus or minus this.
     uncertainty: Duration,
@@ -141,11 +141,11 @@ struct Log {
 }
 
 impl Log {
-    /// The node's answer, which took that long.
+    /// Parses the node's answer; `took` is the duration of the request.
     fn new(answer: AuditLines, took: Duration) -> Result<Log, String> {
         let time = |micros| Timestamp::from_microsecond(micros).map_err(|error| error.to_string());
         let (began, ended) = (time(answer.began)?, time(answer.ended)?);
-        // The rest was the way there and back; half of it is as good a guess as any.
+        // The rest is the round trip; assume that each direction took half.
         let uncertainty = took.saturating_sub(elapsed(began, ended)) / 2;
         let asked = began.checked_sub(uncertainty).map_err(|error| error.to_string())?;
         let oldest = answer.oldest.map(|line| parse_line(&line)).transpose()?.map(|(_, received)| received);
@@ -165,7 +165,7 @@ fn parse_line(line: &str) -> Result<(Value, Timestamp), String> {
     Ok((line, received.ok_or("a line has no time")?))
 }
 
-/// The successful write of a line and when it was received; none if it is no component's.
+/// Parses a successful write and the time it was received; none if it is not a component's write.
 fn parse_write(
     line: &str,
     nodes: &[Node],
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn the_way_there_and_back_is_taken_from_the_clock() {
+    fn the_nodes_clock_is_corrected_for_the_round_trip() {
         let old = line("kube-scheduler/v1", "172.18.0.4", 201);
         let found = AuditLines {
             began: 1_795_280_430_100_000,

@@ -5,7 +5,7 @@ use std::{env, fs};
 
 /// The repositories of the images that kind has used since 0.27 (pkg/cluster/internal/loadbalancer/const.go).
 const REPOSITORIES: [&str; 2] = ["kindest/haproxy:", "envoyproxy/envoy:"];
-/// No tag is longer.
+/// The maximum length of a tag.
 const LONGEST: usize = 60;
 /// A larger program is not kind (11 MiB today) and is not read.
 const LARGEST: u64 = 256 << 20;
@@ -18,7 +18,7 @@ pub fn load_balancer_image() -> Option<String> {
     find_image(&fs::read(program).ok().filter(|_| small)?)
 }
 
-/// The image that a program names. Go puts its texts one behind the other, so only the tag's own form shows where it
+/// Finds the image name in a binary. Go stores strings without separators, so only the tag's format shows where it
 /// ends.
 fn find_image(program: &[u8]) -> Option<String> {
     REPOSITORIES.iter().find_map(|repository| {
@@ -32,7 +32,7 @@ fn find_image(program: &[u8]) -> Option<String> {
     })
 }
 
-/// A version (`v1.36.2`), or a date with a commit (`v20230606-42a2262b`), between which a version may be
+/// Accepts a version (`v1.36.2`), or a date and a commit (`v20230606-42a2262b`), optionally with a version in between
 /// (`v20251211-v0.29.0-alpha-100-g82a92c5d`).
 fn is_tag(text: &str) -> bool {
     let is_number = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());

@@ -17,7 +17,7 @@ use crate::{
     subprocess::{arguments, kill_group, pids},
 };
 
-/// No container of the cluster may appear for this long: Docker starts one within a second of being asked.
+/// Done when no new container appears for this long: Docker starts one within a second of the request.
 const QUIET: Duration = Duration::from_millis(1500);
 /// Time limit, also if kind hangs; a reaper or `recoup heal` tries again.
 pub const LIMIT: Duration = Duration::from_secs(60);
@@ -30,8 +30,8 @@ const PERIOD: Duration = Duration::from_millis(250);
 /// container, whose processes are not visible here; after that its creator has the cluster's lock.
 const YOUNG: Duration = Duration::from_secs(20);
 
-/// Deletes the cluster of that name if it was created with the token, until nothing more appears. A complete one stays
-/// unless `even_complete` is set; one with another token, or none, always stays. `kind` gets what is left of `limit`.
+/// Deletes the named cluster if it was created with the token, until no more containers appear. Keeps a complete
+/// cluster unless `even_complete` is set, and always one with another token or none. `kind` gets the rest of `limit`.
 pub async fn discard(
     docker: &Docker,
     name: &str,
@@ -52,7 +52,7 @@ pub async fn discard(
     loop {
         for pid in creators(Path::new("/proc"), name, token) {
             progress(format!("stopping kind (process {pid}), which is still creating cluster {name}"));
-            // With the docker commands that it has started: recoup gives it a process group of its own.
+            // Also kills the docker commands that kind has started: recoup gives kind its own process group.
             kill_group(pid);
             (result, quiet_since) = (Discarded::Deleted, Instant::now());
         }
@@ -93,15 +93,15 @@ pub async fn discard(
     }
 }
 
-/// Somebody may still be creating the cluster: its kind runs on this machine, or its containers are young.
+/// Whether the cluster may still be being created: its kind process runs here, or its containers are new.
 pub fn is_being_created(containers: &[Container], token: &str) -> bool {
     let name = containers.first().map(|container| container.cluster.as_str()).unwrap_or_default();
     let is_young = |container: &Container| container.created.elapsed().is_ok_and(|age| age < YOUNG);
     !creators(Path::new("/proc"), name, token).is_empty() || containers.iter().any(is_young)
 }
 
-/// Waits while an unfinished cluster is so young that its creator may be at work on another machine, without its lock.
-/// The first process to lock it may delete it.
+/// Waits while an unfinished cluster is so new that its creator may be working on another machine, without the lock
+/// yet. The first process to lock the cluster may delete it.
 pub async fn give_precedence_to_creator(docker: &Docker, name: &str) -> Result<(), ClusterError> {
     let containers = docker.containers(name).await?;
     let Some(token) = containers::token(&containers) else { return Ok(()) };
@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_kind_that_recoup_started_for_that_very_cluster_is_its_creator() {
+    fn only_the_kind_process_that_recoup_started_for_this_cluster_is_its_creator() {
         let words = |line: &str| line.split(' ').map(str::to_owned).collect::<Vec<_>>();
         let ours =
             "kind create cluster --name c --image i --config /tmp/recoup-kind-t1-a1/kind.yaml --retain";

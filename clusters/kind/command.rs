@@ -19,14 +19,14 @@ use crate::{
 
 /// Lines of a failed command that go into its error.
 const KEPT_LINES: usize = 40;
-/// Commands that only read.
+/// Time limit of read-only commands.
 const READ_LIMIT: Duration = Duration::from_secs(30);
 /// Five nodes took two minutes on two cores; kind itself waits four for kubeadm in each of three steps.
 const CREATE_LIMIT: Duration = Duration::from_secs(15 * 60);
-/// It takes seconds, or a minute if Docker is busy.
+/// Deleting a cluster takes seconds, or a minute if Docker is busy.
 const DELETE_LIMIT: Duration = Duration::from_secs(3 * 60);
 const EXPORT_LIMIT: Duration = Duration::from_secs(2 * 60);
-/// The beginning of the names of folders with files for kind.
+/// The name prefix of temporary folders for kind.
 pub const SCRATCH: &str = "recoup-kind-";
 
 pub struct Kind {
@@ -50,7 +50,7 @@ impl Kind {
     /// kind's version, as in `v0.27.0`.
     ///
     /// # Errors
-    /// [`ClusterError::Missing`] if there is no `kind` in the PATH, or if it is to use something else than Docker.
+    /// [`ClusterError::Missing`] if there is no `kind` in the PATH, or if it is set to use another engine than Docker.
     pub async fn version(&self) -> Result<String, ClusterError> {
         check_engine()?;
         let text = self.run(READ_LIMIT, &["version"], &mut |_| ()).await?;
@@ -99,7 +99,7 @@ impl Kind {
     }
 
     pub async fn delete(&self, cluster: &str) -> Result<(), ClusterError> {
-        // kind edits a kubeconfig when it deletes: one of our own, not the user's.
+        // kind edits a kubeconfig when it deletes a cluster: give it a temporary one instead of the user's.
         let scratch = scratch("delete")?;
         let kubeconfig = scratch.path().join("kubeconfig").display().to_string();
         let arguments = ["delete", "cluster", "--name", cluster, "--kubeconfig", &kubeconfig];
@@ -110,7 +110,7 @@ impl Kind {
     pub async fn export_logs(&self, cluster: &str, logs: &Path) -> String {
         let arguments = ["export", "logs", &logs.to_string_lossy(), "--name", cluster];
         let exported = self.run(EXPORT_LIMIT, &arguments, &mut |_| ()).await;
-        // For kind it is a failure if one of many commands fails in one node, which is to be expected in a broken node.
+        // kind fails if any of its many commands fails on any node, which is to be expected with a broken node.
         let any = std::fs::read_dir(logs).is_ok_and(|mut entries| entries.next().is_some());
         match exported {
             Ok(_) => format!("node logs: {}", logs.display()),
@@ -171,7 +171,7 @@ pub fn scratch(token: &str) -> Result<TempDir, ClusterError> {
         .map_err(|source| ClusterError::File { path: std::env::temp_dir().display().to_string(), source })
 }
 
-/// Refuses podman and the like by name, if kind is to use them or if podman's socket is used as Docker's.
+/// Rejects podman and similar engines, if kind is set to use them or podman's socket is used as Docker's.
 pub fn check_engine() -> Result<(), ClusterError> {
     match env::var("KIND_EXPERIMENTAL_PROVIDER") {
         Ok(other) if !["", "docker"].contains(&&*other) => Err(ClusterError::Missing {
@@ -206,7 +206,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_error_has_kinds_own_words() {
+    fn an_error_quotes_the_output_of_kind() {
         let mut lines: Vec<String> =
             vec![" ✓ Preparing nodes".into(), "ERROR: failed to create cluster: no".into()];
         assert_eq!(summarize(&lines), "ERROR: failed to create cluster: no");

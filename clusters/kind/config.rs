@@ -15,8 +15,7 @@ const PROFILE_LABEL: &str = "recoup.dev/profile";
 /// same), and more than the longest request load writes before the API servers compact (some 130 MB).
 const ETCD_QUOTA: u64 = 256 << 20;
 
-/// The text for `kind create cluster --config`. Every node has the token from its first moment on, as the name of a
-/// mount.
+/// The text for `kind create cluster --config`. Every node carries the token from the start, as the name of a mount.
 pub fn render(profile: &Profile, token: &str) -> String {
     let nodes = profile.nodes.iter().map(|node| {
         let mut labels = Map::from_iter([(PROFILE_LABEL.to_owned(), json!(profile.name))]);
@@ -43,12 +42,12 @@ pub fn render(profile: &Profile, token: &str) -> String {
 /// extraArgs is a map; kind from 0.32 on, which writes v1beta4 for Kubernetes 1.36 and newer,
 /// turns the map of an unversioned patch into v1beta4's list. A versioned one would fit only some of them.
 fn patch(election: Option<&LeaderElection>) -> Value {
-    // Both components listen on their node's address, too, and serve metrics without authentication: a reading then
-    // needs neither a secret nor the API server, which would have to check who asks. kubeadm leaves the probes' address to
-    // the kubelet if the bind address stands for all.
+    // Both components also listen on their node's address, and serve metrics without authentication: a scrape then
+    // needs neither a secret nor the API server, which would have to authenticate it. With a wildcard bind address,
+    // kubeadm leaves the probes' address to the kubelet.
     let mut arguments = json!({
         "bind-address": "0.0.0.0",
-        // The default of the flag, and the metrics.
+        // The flag's default value, plus /metrics.
         "authorization-always-allow-paths": "/healthz,/readyz,/livez,/metrics",
     });
     if let Some(election) = election {

@@ -1,4 +1,4 @@
-//! Reads what a kind cluster is set to: the static pods' flags, the kubelets' files and units, kube-proxy's ConfigMap,
+//! Reads the settings of a kind cluster: the static pods' flags, the kubelets' files and units, kube-proxy's ConfigMap,
 //! and the load balancer's own configuration.
 
 use std::time::Duration;
@@ -33,7 +33,7 @@ const HAPROXY: &str = "/usr/local/etc/haproxy/haproxy.cfg";
 /// The files that may describe Envoy's clusters.
 const ENVOY: [&str; 2] = ["/home/envoy/cds.yaml", "/home/envoy/envoy.yaml"];
 
-/// Reads everything. What cannot be read has its documented default, and is a doubt.
+/// Reads all settings. One that cannot be read gets its documented default and an entry in `doubts`.
 pub async fn read(docker: &Docker, lb: &Server, containers: &[Container], kubernetes: &str) -> Configuration {
     let read_nodes = join_all(nodes(containers).map(|node| async move {
         let settings = docker.ask_agent(EXEC_LIMIT, &node.name, &["settings"]).await;
@@ -100,7 +100,7 @@ async fn read_balancer(docker: &Docker, container: &str) -> Result<Balancer, Str
     Err(last)
 }
 
-/// A file of a container by Docker's own copy: the load balancer's image need not contain a single command.
+/// Reads a container's file through Docker's copy API: the load balancer's image may contain no commands.
 async fn read_file(docker: &Docker, container: &str, path: &str) -> Result<String, String> {
     let copied = timeout(PATIENCE, docker.copy_files(container, path)).await;
     let files = copied.map_err(|_| format!("{path} was not copied within {}", Span(PATIENCE)))?;
@@ -167,7 +167,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kube_proxys_period_is_its_modes() {
+    fn the_sync_period_of_kube_proxy_depends_on_its_mode() {
         let period = |text| parse_proxy_sync(text).expect("YAML").map(|period| period.as_secs());
         assert_eq!(period("mode: iptables\niptables: {minSyncPeriod: 1s}\n"), Some(1));
         let ipvs = "mode: ipvs\niptables: {minSyncPeriod: 1s}\nipvs: {minSyncPeriod: 5s}\n";
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn kinds_haproxy_checks_by_defaults() {
+    fn the_haproxy_of_kind_uses_default_health_checks() {
         let read = read_haproxy(include_str!("../tests/settings/haproxy.cfg"));
         assert_eq!((read.interval.value, read.timeout.value), (Span::seconds(2), Span::seconds(2)));
         assert_eq!((read.fall.value, read.rise.value, read.connect.value), (3, 2, Span::seconds(5)));

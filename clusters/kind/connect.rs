@@ -146,7 +146,7 @@ fn choose_addresses(
     Ok(())
 }
 
-/// Removes the access to etcd, and returns the reason. Somebody else's cluster may have its etcd elsewhere.
+/// Removes the etcd capability, and returns the reason. An adopted cluster may have an external etcd.
 fn restrict_etcd(capabilities: &mut Vec<Capability>, error: &ClusterError) -> String {
     capabilities.retain(|capability| *capability != Capability::EtcdAccess);
     format!("recoup has no access to etcd, perhaps because etcd runs outside of the nodes: {error}")
@@ -249,7 +249,7 @@ pub async fn connect(
     if meters.open {
         capabilities.push(Capability::Metrics);
     }
-    // The proxy for a stand-in, which is only for clusters that recoup created.
+    // The proxy image for the stand-in ingress controller, which only clusters that recoup created get.
     let balancer = Some(&*fingerprint.load_balancer).filter(|image| owned && *image != "none");
     let ingress = ingress::find(&lb, ingress_class, balancer).await?;
     if ingress.is_some() {
@@ -299,7 +299,7 @@ mod tests {
         from_value(json!({ "metadata": { "name": "w" }, "status": { "addresses": addresses } })).unwrap()
     }
 
-    /// The address of a worker on two Docker networks that Kubernetes reaches by these addresses.
+    /// The address chosen for a worker on two Docker networks, given its internal addresses in Kubernetes.
     fn choose(internal: &[&str]) -> Result<IpAddr, String> {
         let node = Container::example("w", Some(NodeRole::Worker), [172, 18, 0, 2]);
         let mut containers = [Container { other_addresses: vec![[10, 5, 0, 2].into()], ..node }];
@@ -307,7 +307,7 @@ mod tests {
         chosen.map(|()| containers[0].address).map_err(|error| error.to_string())
     }
 
-    /// Such a cluster was refused if the name of the other network came first.
+    /// Regression: such a cluster was refused if the name of the other network sorted first.
     #[test]
     fn a_node_on_two_networks_has_the_address_that_kubernetes_uses() {
         for address in ["172.18.0.2", "10.5.0.2"] {
@@ -317,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_with_other_addresses_or_ipv6_alone_is_refused_in_a_sentence() {
+    fn a_cluster_with_unknown_addresses_or_only_ipv6_is_refused_with_the_reason() {
         let moved = choose(&["172.18.0.9"]).unwrap_err();
         assert!(moved.contains("reaches by 172.18.0.9, and recoup by 172.18.0.2"), "{moved}");
         assert!(!moved.contains("IPv6"), "{moved}");

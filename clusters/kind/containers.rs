@@ -112,7 +112,7 @@ impl Container {
         let networks = summary.network_settings.and_then(|settings| settings.networks).unwrap_or_default();
         let mut networks: Vec<_> = networks.into_iter().collect();
         let named = network_name();
-        // The cluster may have been created on another one; always in the same order, or its nodes would seem to move.
+        // The cluster may have been created on another network. The order must be stable, or nodes would seem to move.
         networks.sort_by(|(a, _), (b, _)| (*a != named, a).cmp(&(*b != named, b)));
         let mut addresses = networks.into_iter().filter_map(|(_, endpoint)| {
             let parse = |text: Option<String>| text.and_then(|text| text.parse::<IpAddr>().ok());

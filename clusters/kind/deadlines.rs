@@ -42,7 +42,7 @@ pub struct HostDeadlines {
 }
 
 impl HostDeadlines {
-    /// This user's, below the cache folder: a runtime folder is removed with the user's last session.
+    /// The current user's folder, in the cache folder: a runtime folder is removed when the last session ends.
     pub fn of_this_user() -> io::Result<HostDeadlines> {
         let variable =
             |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
@@ -130,7 +130,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let [docker, woken, cleared, file] =
             ["docker", "woken", "cleared", "deadline"].map(|name| dir.path().join(name));
-        // Notes what it is asked to do.
+        // A fake that logs its arguments.
         let fake = format!(
             "#!/bin/sh\ncase $1 in\ninspect) [ -e {0} ] && echo true false || echo true true ;;\n\
              unpause) echo \"$2\" > {0} ;;\nexec) echo \"$*\" > {1} ;;\nesac\n",

@@ -35,9 +35,9 @@ const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 pub enum Stdin {
     Closed,
     Bytes(Vec<u8>),
-    /// An image of this machine, as `docker save` writes it. It passes through in parts: some have hundreds of megabytes.
+    /// A local image, as `docker save` writes it. It is streamed, because some have hundreds of megabytes.
     Image(String),
-    /// Empty, and open until nobody waits for the command any more: then its end tells the command to stop.
+    /// Empty, and open for as long as the caller waits; end of input then tells the command to stop.
     Open,
 }
 
@@ -174,7 +174,7 @@ impl Docker {
         let Attached { exec_id, mut output, mut input } =
             self.attach(container, argv, stdin != Stdin::Closed).await?;
         let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
-        // At the same time as reading: a command that answers while it is fed would block on a full pipe otherwise.
+        // Writes while reading: otherwise a command that produces output during its input would block on a full pipe.
         let feed = async {
             // An open stdin is closed with `input`, when the command has ended or nobody waits for it.
             // A command may end without reading everything: its exit status counts, not the broken pipe.
@@ -299,7 +299,7 @@ impl Docker {
     }
 }
 
-/// The error of something that was asked of Docker.
+/// Wraps the error of a Docker request.
 pub fn failed<E: Into<Box<dyn StdError + Send + Sync>>>(
     doing: impl Into<String>,
 ) -> impl FnOnce(E) -> ClusterError {

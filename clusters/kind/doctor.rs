@@ -1,4 +1,4 @@
-//! Checks what this machine has and lacks for kind clusters, each with a remedy.
+//! Checks whether this machine can run kind clusters, and suggests a remedy for each problem.
 
 use std::{fs, path::Path};
 
@@ -22,7 +22,7 @@ const INSTANCES_PER_NODE: u64 = 21;
 const INSTANCES_BESIDE: u64 = 64;
 /// Watches are counted per file; kind's own advice is 524288, a stock kernel's least is 8192.
 const WATCHES: u64 = 65_536;
-/// A probe's connection is a file of recoup's; a stock limit is 1024.
+/// Each probe connection needs a file descriptor; the usual limit is 1024.
 const OPEN_FILES: u64 = 1024;
 /// Memory of an idle node (5 nodes took 1.9 GiB), rounded up.
 const MEMORY_PER_NODE: u64 = 512 << 20;
@@ -68,7 +68,7 @@ impl Check {
     }
 }
 
-/// Checks everything that a kind cluster as wanted needs. Changes nothing.
+/// Checks everything that the requested kind cluster needs. Changes nothing.
 pub async fn doctor(wanted: &ClusterRequest) -> Vec<Check> {
     let version = Kind::default().version().await;
     let kind = match &version {
@@ -117,7 +117,7 @@ pub async fn doctor(wanted: &ClusterRequest) -> Vec<Check> {
     checks
 }
 
-/// What a new cluster of that profile would have too little of, each with a remedy.
+/// Warnings about resources that are too low for a new cluster of that profile, each with a remedy.
 pub async fn resource_warnings(docker: &Docker, profile: &Profile) -> Vec<String> {
     let Ok(info) = docker.info().await else { return Vec::new() };
     let checks = Machine::find(docker, info).await.check_resources(profile).await;
@@ -144,16 +144,16 @@ async fn check_load_balancer(docker: &Docker, version: &str) -> Check {
     }
 }
 
-/// The machine that runs the nodes, seen from a node if there is one, else from here if it is this machine.
+/// The machine that runs the nodes. It is inspected from a node if there is one, else directly if it is local.
 struct Machine<'a> {
     docker: &'a Docker,
     info: SystemInfo,
     node: Option<Container>,
-    /// It is this machine.
+    /// The nodes run on this machine.
     here: bool,
 }
 
-/// What a kernel can do to packets.
+/// A kernel feature for filtering or delaying packets.
 struct Ability {
     name: &'static str,
     /// Tried in a network namespace of its own, which ends with the command.
@@ -291,7 +291,7 @@ impl<'a> Machine<'a> {
         checks
     }
 
-    /// Whether it works, and how that is known; none if it is not.
+    /// Whether the feature works, and how that was determined; none if unknown.
     async fn try_ability(&self, ability: &Ability) -> Option<(bool, String)> {
         let Some(Container { name, .. }) = &self.node else {
             let module = ability.module;
@@ -335,7 +335,7 @@ async fn check_clusters(docker: &Docker) -> Check {
         }
     }
     let list = |names: &[String]| if names.is_empty() { "none".to_owned() } else { names.join(", ") };
-    // What others created is not for recoup to delete.
+    // recoup must not delete clusters that it did not create.
     let delete = ours
         .first()
         .map(|ours| format!(": delete those that are not needed (`{}`)", Remedy::cluster_down(ours)));
@@ -345,7 +345,7 @@ async fn check_clusters(docker: &Docker) -> Check {
     )
 }
 
-/// The first number of the line that begins with `key`; `unlimited` is the largest one.
+/// The first number of the line that begins with `key`; `unlimited` counts as the maximum value.
 fn read_number(text: &str, key: &str) -> Option<u64> {
     let value = text.lines().find_map(|line| line.strip_prefix(key))?.split_whitespace().next()?;
     if value == "unlimited" { Some(u64::MAX) } else { value.parse().ok() }

@@ -5,7 +5,7 @@ use wiremock::{Mock, MockServer, ResponseTemplate, matchers::any};
 
 use super::{containers::TOKENS, docker::Docker};
 
-/// An engine with one container, the worker `c-worker`, that carries out nothing.
+/// A mock engine with one container, the worker `c-worker`. It executes nothing.
 pub async fn engine() -> (MockServer, Docker) {
     let mock = MockServer::start().await;
     let labels = json!({ "io.x-k8s.kind.cluster": "c", "io.x-k8s.kind.role": "worker" });

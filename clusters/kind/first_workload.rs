@@ -26,8 +26,8 @@ use crate::{
 };
 
 /// Does what needs no Ready node: clears restart back-off, loads the image, and starts the probers, which use the
-/// nodes' network. Returns the other objects, to be applied when all nodes are Ready: earlier, all pods would be on the
-/// first worker that is.
+/// nodes' network. Returns the other objects, to be applied when all nodes are Ready: otherwise all pods would land on
+/// the first Ready worker.
 pub async fn begin(docker: &Docker, cluster: &str) -> Result<(Server, Vec<Manifest>), ClusterError> {
     let containers = docker.containers(cluster).await?;
     let hosts = KindNodes::connect(docker.clone(), cluster).await?;

@@ -1,8 +1,8 @@
 //! A cluster's lock: a file on each of its nodes, locked by a process in the node that lives as long as the connection
 //! to it. The kernel frees it when the harness dies, also by SIGKILL, without heartbeats or clocks.
 //!
-//! Every node has one because a fault may freeze or restart any of them. Everybody takes them in the same order, so
-//! that of two who come at once one gets the first node and the other is refused.
+//! Every node has a lock because a fault may freeze or restart any of them. All processes lock the nodes in the same
+//! order, so if two start at once, one gets the first node and the other is refused.
 
 use std::{
     collections::BTreeMap,
@@ -76,7 +76,7 @@ struct Lock {
 /// file.
 struct NodeLock {
     _input: Pin<Box<dyn AsyncWrite + Send>>,
-    /// Has the other half of the connection.
+    /// The task that owns the read half of the connection.
     reader: AbortHandle,
 }
 
@@ -120,7 +120,7 @@ impl ClusterLock for Lock {
                     self.held().clear();
                     return Err(error);
                 }
-                // A node that is just going down or coming up; the others decide.
+                // This node is stopping or starting; the other nodes decide.
                 Err(error) => failure = Some(error),
             }
         }
@@ -193,7 +193,7 @@ impl Lock {
         }
     }
 
-    /// Nothing can be locked on nodes that are all paused or stopped, and the file that a holder left there counts as
+    /// If all nodes are paused or stopped, nothing can be locked. A holder's file there then counts as the lock for as
     /// long as its process may be alive.
     async fn check_paused_nodes(&self, containers: &[Container]) -> Result<(), ClusterError> {
         for node in nodes(containers).filter(|node| node.paused) {

@@ -34,8 +34,8 @@ pub(crate) use lock::take_by_nodes;
 pub use provider::KindProvider;
 pub use workload_image::Archive;
 
-/// Writes a program for a test. It is copied by another process: this one may still have it open for writing in a child
-/// that another test's thread is starting, and "text file busy" then.
+/// Writes an executable for a test. Another process copies it into place: a child that another test's thread is
+/// starting could inherit the open file, and running it would fail with "text file busy".
 #[cfg(test)]
 pub(crate) fn write_program(path: &std::path::Path, text: &str) {
     use std::os::unix::fs::PermissionsExt as _;

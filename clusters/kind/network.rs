@@ -1,5 +1,5 @@
-//! Whether this process reaches the nodes' addresses. Where Docker runs in a virtual machine (Docker Desktop, Rancher Desktop,
-//! Colima) or without root, only containers do, so recoup must be one.
+//! Whether this process reaches the nodes' addresses. If Docker runs in a virtual machine (Docker Desktop, Rancher
+//! Desktop, Colima) or without root, only containers reach them, so recoup must run in a container.
 
 use std::{
     collections::BTreeSet,
@@ -94,7 +94,7 @@ async fn answers(address: IpAddr) -> bool {
     }
 }
 
-/// Whether the gateway of Docker's default network is this machine, or answers it. True if there is no such network.
+/// Whether the gateway of Docker's default network is this machine or is reachable. True if there is no such network.
 async fn reaches_gateway(docker: &Docker) -> bool {
     let network = docker.engine.inspect_network("bridge", None).await.ok();
     let settings = network.and_then(|network| network.ipam?.config).unwrap_or_default();
@@ -109,8 +109,8 @@ async fn reaches_gateway(docker: &Docker) -> bool {
     answers(gateway).await
 }
 
-/// The identifier of the container that has these mounts: Docker keeps its `/etc/hosts` in a folder of that name. The engine's
-/// machine has mounts from these folders, too, but not there.
+/// The ID of the container that has these mounts: Docker keeps its `/etc/hosts` in a folder of that name. The engine's
+/// host also has mounts from these folders, but not at `/etc/hosts`.
 fn container_id(mounts: &str) -> Option<&str> {
     let source = mounts.lines().find_map(|line| {
         let mut fields = line.split(' ').skip(3);
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_engine_whose_containers_are_out_of_reach_is_reported_with_the_way_out() {
+    async fn an_engine_with_unreachable_containers_is_reported_with_a_remedy() {
         let debian = || json!({ "OperatingSystem": "Debian GNU/Linux 12" });
         assert_eq!(check_reach(debian(), json!({})).await, Ok(()));
         // No host answers or refuses at a multicast address.
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_container_is_known_by_its_mounts() {
+    fn a_container_is_identified_by_its_mounts() {
         let id = "4f".repeat(32);
         let mount = |target| {
             format!("640 632 254:1 /var/lib/docker/containers/{id}/{target} rw - ext4 /dev/root rw\n")

@@ -78,9 +78,9 @@ impl Versions {
 pub struct Choice {
     /// Its name, as `kind create cluster --image` takes it.
     pub image: String,
-    /// For people, as in `--image`.
+    /// The reason for the choice, as shown to the user, such as `--image`.
     pub because: String,
-    /// It is on this machine. If not, the user named it, and kind may fetch it.
+    /// The image is on this machine. If not, the user named it, and kind may pull it.
     pub local: bool,
 }
 
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn the_list_of_versions_is_whole() {
+    fn the_list_of_versions_is_complete() {
         let versions = Versions::load().expect("versions.yaml is right");
         let names: Vec<&str> = versions.versions.iter().map(|version| version.kubernetes.as_str()).collect();
         assert_eq!(names, ["1.33", "1.34", "1.35", "1.36", "1.37"]);

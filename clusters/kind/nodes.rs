@@ -17,8 +17,8 @@ use super::{
 };
 use crate::{ClusterError, Nodes, driver};
 
-/// Time limit for actions on much data: 256 MiB through three members on one busy machine and a defragmentation of
-/// each, or some thousand objects of a request load.
+/// Time limit for data-heavy actions: writing 256 MiB through three members on one busy machine and defragmenting each,
+/// or deleting thousands of objects of a request load.
 const DATA_LIMIT: Duration = Duration::from_secs(120);
 /// An uptime is read in hundredths of a second.
 const UPTIME_RESOLUTION: Duration = Duration::from_millis(10);
@@ -41,13 +41,13 @@ impl KindNodes {
         Ok(KindNodes { docker, names })
     }
 
-    /// What can be done to all of these nodes. Each tries that out without disturbing anything.
+    /// The capabilities common to all nodes. Each node tests its own without side effects.
     pub async fn capabilities(&self) -> Result<Vec<Capability>, ClusterError> {
         let asked = self.names.iter().map(|node| self.docker.ask_agent(EXEC_LIMIT, node, &["capabilities"]));
         let found: Vec<Vec<Capability>> = try_join_all(asked).await?;
         let mut common = found.first().cloned().unwrap_or_default();
         common.retain(|capability| found.iter().all(|of_node| of_node.contains(capability)));
-        // Docker starts what it has killed; the others need nothing of a node.
+        // Docker can always restart a node that it has killed; the other capabilities need nothing from a node.
         common.extend([
             Capability::StopNode,
             Capability::EtcdQuota,
@@ -70,7 +70,7 @@ impl KindNodes {
         Ok(answer.report)
     }
 
-    /// The node's own snapshot with the deadlines on this machine; Docker answers for a node that cannot.
+    /// The node's snapshot plus the deadlines on this machine. For a node that cannot answer, Docker's state is used.
     async fn snapshot(&self, node: &str) -> Result<ActionReport, ClusterError> {
         let state = self.docker.state(node).await?;
         let mut report = match state {
@@ -82,7 +82,7 @@ impl KindNodes {
                 ActionReport { snapshot: vec![format!("the node is {how}")], ..report_state(state) }
             }
         };
-        // Without a folder for them there are none.
+        // Without the deadline folder there are no deadlines.
         let deadlines = HostDeadlines::of_this_user().map(|host| host.of_node(node)).unwrap_or_default();
         let deadlines = deadlines.iter().map(|id| format!("deadline on the harness's machine: {id}"));
         report.snapshot.extend(deadlines);
@@ -114,7 +114,7 @@ impl KindNodes {
         id: &str,
         action: &NodeAction,
     ) -> Result<ActionReport, ClusterError> {
-        // Without a folder for them there is none on this machine.
+        // Without the deadline folder there is no deadline on this machine.
         let on_host = HostDeadlines::of_this_user().map_or(Ok(false), |host| host.clear(id, node))?;
         // A node that is paused or off keeps its note until it runs again.
         let state = self.docker.state(node).await?;

@@ -1,4 +1,4 @@
-//! What the nodes themselves say about their cluster: whether recoup created it, and which rollbacks are pending.
+//! What the nodes record about their cluster: whether recoup created it, and which rollbacks are pending.
 //!
 //! These are files in the nodes, because kind cannot label containers. They are read by copying them out, which works
 //! on paused and stopped nodes.
@@ -55,7 +55,7 @@ impl ClusterOwner {
     ) -> Result<Option<ClusterOwner>, ClusterError> {
         for node in nodes(containers) {
             for (_, text) in docker.copy_files(&node.name, OWNED).await? {
-                // What cannot be read was not written by recoup: somebody else's cluster.
+                // An unparsable file was not written by recoup: this is somebody else's cluster.
                 if let Ok(owner) = serde_json::from_slice(&text) {
                     return Ok(Some(owner));
                 }
@@ -80,9 +80,9 @@ pub async fn certified_addresses(
     Ok(addresses)
 }
 
-/// The running nodes that have another address than when the cluster was created, in a sentence. Docker assigns
-/// addresses in the order in which containers start, so they may be exchanged after its own restart; a control plane's
-/// certificates and etcd's peers still name the old ones.
+/// Describes the running nodes whose address has changed since the cluster was created. Docker assigns addresses in the
+/// order in which containers start, so a Docker restart may swap them; a control plane's certificates and etcd's peers
+/// still name the old ones.
 pub fn describe_moved_nodes(created: &BTreeMap<String, IpAddr>, containers: &[Container]) -> Option<String> {
     let moved = nodes(containers).filter(|node| node.running).filter_map(|node| {
         let old = created.get(&node.name).filter(|old| !node.has_address(**old))?;
@@ -106,7 +106,7 @@ pub async fn keep(docker: &Docker, cluster: &str) -> Result<(), ClusterError> {
     }
 }
 
-/// What to write so that the cluster counts as complete; none if it does, or if recoup did not create it.
+/// The owner record that marks the cluster as complete; none if it already is, or if recoup did not create it.
 fn complete_owner(found: Option<ClusterOwner>, containers: &[Container]) -> Option<ClusterOwner> {
     token(containers)?;
     let owner = found.unwrap_or_else(|| ClusterOwner::new("", false, containers));
@@ -155,7 +155,7 @@ mod tests {
         assert_eq!(describe_moved_nodes(&older.addresses, &created), None);
     }
 
-    /// `recoup heal` has deleted a cluster that somebody had adopted.
+    /// Regression: `recoup heal` deleted an adopted cluster.
     #[test]
     fn an_adopted_cluster_whose_creation_was_interrupted_counts_as_complete() {
         let node = Container::example("a", Some(NodeRole::ControlPlane), [172, 18, 0, 2]);

@@ -1,4 +1,4 @@
-//! Who uses the processors that a cluster's nodes run on, as far as this machine knows.
+//! CPU usage of the machine that a cluster's nodes run on, as far as it is visible from here.
 
 use std::{fs, path::Path};
 
@@ -18,7 +18,7 @@ const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 /// A kernel counts its processors' time in hundredths of a second (`USER_HZ`).
 pub const TICK_MS: u64 = 10;
 
-/// The containers whose use of processors is the cluster's.
+/// Measures the CPU time of the containers that count as the cluster.
 pub struct ProcessorMeter {
     containers: Vec<String>,
     runtime: RuntimeMeter,

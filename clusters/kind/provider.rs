@@ -182,7 +182,7 @@ impl Provider for KindProvider {
             return Ok(None);
         }
         let connected = connect::connect(docker, cluster, "", "", "", None).await?;
-        // By the killed run, if not by this process.
+        // The killed run loaded the image, so it must be removed although this process did not load it.
         *connected.loaded.lock().await = true;
         Ok(Some(connected.delete_own_objects().await))
     }
@@ -216,7 +216,7 @@ async fn find_existing(docker: &Docker, wanted: &ClusterRequest) -> Result<Exist
         },
     };
     if wanted.adopt {
-        // No matter how it was created and which nodes it has. It is never deleted, so nothing of that kind is advised.
+        // An adopted cluster may have any origin and nodes. It is never deleted, so the remedy does not suggest that.
         if let Some(what) = unusable {
             let remedy = waking.unwrap_or_else(|| "adopt another cluster".to_owned());
             return Err(ClusterError::Unfit { name: wanted.name.clone(), what, remedy });
@@ -238,7 +238,7 @@ async fn find_existing(docker: &Docker, wanted: &ClusterRequest) -> Result<Exist
         }
         return Ok(Existing::Broken { why: "its creation was interrupted".to_owned() });
     }
-    // Only what the user named must fit: the newest image on this machine may have changed since.
+    // Only an image that the user named must match: the newest image on this machine may have changed since.
     if let Some(choice) = node_image::find_named(docker, wanted).await? {
         let tag = |image: &str| {
             image.split('@').next().unwrap_or_default().trim_start_matches("docker.io/").to_owned()
@@ -250,7 +250,7 @@ async fn find_existing(docker: &Docker, wanted: &ClusterRequest) -> Result<Exist
     Ok(Existing::Usable { image: node.image.clone() })
 }
 
-/// The containers that do not run, in a sentence, and the commands that wake them.
+/// Describes the containers that are not running, and the commands that start them again.
 fn describe_down(containers: &[Container]) -> (Option<String>, Option<String>) {
     let down = containers.iter().filter(|container| !container.running || container.paused);
     let (mut names, mut commands) = (Vec::new(), Vec::new());
@@ -302,7 +302,7 @@ async fn create(
         choice.because
     ));
     resource_warnings(docker, &wanted.profile).await.into_iter().for_each(progress);
-    // Its name identifies this cluster's kind, should this process die.
+    // The folder's name identifies this cluster's kind process, in case this process dies.
     let folder = scratch(&wanted.creation.token)?;
     wanted.creation.begins(&wanted.name).await?;
     match try_create(docker, wanted, &choice, &folder, progress).await {
@@ -324,7 +324,7 @@ async fn try_create(
     let (prepared, are_prepared) = oneshot::channel();
     let kind = Kind::default();
     let creating = kind.create(&wanted.name, &choice.image, folder.path(), progress, prepared);
-    // As early as possible, so that an interrupted creation leaves a cluster of recoup's.
+    // As early as possible, so that the cluster is marked as recoup's even if its creation is interrupted.
     let marking = async {
         if are_prepared.await.is_ok() {
             let containers = docker.containers(&wanted.name).await?;
@@ -363,8 +363,8 @@ async fn clean_up_failed(
     // Kept, so that the command in the message can be pasted.
     let folder = folder.keep();
     let mut notes = format!("\nconfiguration: {}", folder.join("kind.yaml").display());
-    // Nothing to delete if there is not even a container, for an unknown image for instance, or if the cluster of that
-    // name is somebody else's, who was quicker.
+    // Nothing to delete if there is no container (with an unknown image, for instance), or if another process created a
+    // cluster of that name first.
     let containers = docker.containers(&wanted.name).await.unwrap_or_default();
     if token(&containers) == Some(wanted.creation.token.as_str()) {
         progress(format!(
@@ -391,9 +391,9 @@ mod tests {
 
     use super::{super::example::engine, *};
 
-    /// Such a cluster was waited for until a time limit, and then it was "not Ready".
+    /// Regression: recoup waited for such a cluster until the time limit, and then reported "not Ready".
     #[tokio::test]
-    async fn an_adopted_cluster_whose_nodes_have_exchanged_addresses_is_refused_with_both() {
+    async fn an_adopted_cluster_with_swapped_node_addresses_is_refused_and_the_error_names_both() {
         let (mock, docker) = engine().await;
         let labels = json!({ "io.x-k8s.kind.cluster": "c", "io.x-k8s.kind.role": "control-plane" });
         let networks = json!({ "Networks": { "kind": { "IPAddress": "172.18.0.3" } } });

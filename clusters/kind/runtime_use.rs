@@ -19,8 +19,8 @@ const DAEMONS: [&str; 3] = ["dockerd", "containerd", "docker-proxy"];
 /// milliseconds is little compared with the runtime that starts it.
 const SHIM: &str = "containerd-shim";
 
-/// Adds up what the runtime's processes use. Processes start and end, so the sum of their counters is no counter
-/// itself: what each has used since the last reading is added to one that only grows.
+/// Adds up the CPU time of the runtime's processes. Processes start and end, so the sum of their counters is not
+/// monotonic: instead, each one's usage since the last reading is added to a running total.
 pub struct RuntimeMeter {
     /// Identifiers of the nodes' containers.
     containers: Vec<String>,
@@ -48,8 +48,8 @@ impl RuntimeMeter {
         RuntimeMeter { containers, known: Mutex::default() }
     }
 
-    /// Milliseconds since some beginning: only differences are meaningful. None if the process table has no engine,
-    /// which then counts with the others.
+    /// Milliseconds since an arbitrary start: only differences are meaningful. None if the engine is not in the process
+    /// table; its usage then counts as that of other processes.
     pub fn read(&self, proc: &Path) -> Option<u64> {
         let now = self.processes(proc);
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
@@ -57,7 +57,7 @@ impl RuntimeMeter {
             return None;
         }
         let grown: u64 = match known.sum {
-            // What they used before is not counted.
+            // Usage before the first reading is not counted.
             None => 0,
             Some(_) => now
                 .iter()
@@ -81,7 +81,7 @@ impl RuntimeMeter {
         if !shim && !DAEMONS.contains(&comm.trim_end()) {
             return None;
         }
-        // A node's own containerd and shims are the cluster's: they are processes of another namespace, too.
+        // A node's own containerd and shims count as the cluster; they are in a nested PID namespace.
         let of_node = !in_this_namespace(&file("status")?);
         let is_ours = |argument: &String| self.containers.iter().any(|id| argument.contains(id));
         if of_node || (shim && !arguments(proc, pid).iter().any(is_ours)) {
@@ -92,7 +92,7 @@ impl RuntimeMeter {
     }
 }
 
-/// The process has one number: a container's process has another one inside it.
+/// Whether the process has a single PID: a container's process has a second one in its own namespace.
 fn in_this_namespace(status: &str) -> bool {
     let numbers = status.lines().find_map(|line| line.strip_prefix("NSpid:"));
     numbers.is_none_or(|numbers| numbers.split_whitespace().count() == 1)
@@ -136,14 +136,14 @@ mod tests {
     }
 
     #[test]
-    fn ended_children_are_read_from_behind_a_name_that_looks_like_fields() {
+    fn cpu_time_of_children_is_parsed_even_if_the_program_name_looks_like_fields() {
         let text = line("containerd) S 1 (x", [120, 30, 400, 50], 69_308);
         assert_eq!(parse_stat(&text), Some(Stat { own: 150, children: 450, started: 69_308 }));
         assert_eq!(parse_stat("7 (short) S 1 2"), None);
     }
 
     #[test]
-    fn the_runtime_of_the_nodes_is_told_from_their_own_and_from_other_containers() {
+    fn only_the_runtime_that_runs_the_nodes_is_counted() {
         let table = Table::new();
         let shim = format!("/usr/bin/containerd-shim-runc-v2 -namespace moby -id {CONTAINER}aa -address x");
         let meter = RuntimeMeter::new(vec![format!("{CONTAINER}aa"), format!("{CONTAINER}bb")]);
@@ -163,7 +163,7 @@ mod tests {
             table.set(pid, comm.trim(), "containerd-shim-runc-v2 -id 99", numbers, [5_000, 0, 5_000, 0]);
         }
         assert_eq!(meter.read(table.0.path()), Some(120), "5 + 7 hundredths of a second");
-        // A shim that ends takes its counters along, and a new one brings its own.
+        // The counters of a shim disappear when it ends, and a new shim starts with its own.
         fs::remove_dir_all(table.0.path().join("11")).expect("removed");
         table.set(15, "containerd-shim", &shim, "15", [4, 0, 0, 0]);
         assert_eq!(meter.read(table.0.path()), Some(160), "it only grows");

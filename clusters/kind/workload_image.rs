@@ -1,5 +1,5 @@
-//! The workload's image: the node agent, which can serve as well, packed here and loaded into the nodes. Nothing is
-//! pulled.
+//! The workload's image: the node agent, which is also an HTTP server, packed here and loaded into the nodes. Nothing
+//! is pulled.
 
 use std::{env, io, time::Duration};
 
@@ -37,7 +37,7 @@ impl Archive {
         pack(&agent::program()?).map_err(|source| ClusterError::File { path, source })
     }
 
-    /// Loads it into a node that does not have it.
+    /// Loads the image into a node, unless the node has it.
     pub(super) async fn load(&self, docker: &Docker, node: &str) -> Result<(), ClusterError> {
         if is_loaded(docker, node, &self.name).await {
             Ok(())
@@ -46,7 +46,7 @@ impl Archive {
         }
     }
 
-    /// Removes it from a node that has it.
+    /// Removes the image from a node, if the node has it.
     pub(super) async fn remove(&self, docker: &Docker, node: &str) {
         let remove = ["ctr", "--namespace=k8s.io", "images", "rm", &self.name];
         let removed = docker.run(node, &remove, Stdin::Closed).await;

@@ -22,7 +22,7 @@ use crate::ClusterError;
 
 /// Where kubeadm has API servers listen.
 pub const API_PORT: u16 = 6443;
-/// What is asked outside the measured path may take this long.
+/// Time limit of requests that are not measured.
 pub const PATIENCE: Duration = Duration::from_secs(5);
 /// Time limit of the first request on a new kept connection.
 const RECONNECT_LIMIT: Duration = Duration::from_secs(2);
@@ -46,7 +46,7 @@ pub trait Requests: Send + Sync {
         None
     }
 
-    /// The same server on connections apart from these.
+    /// A client of the same server with separate connections.
     fn apart(&self) -> Arc<dyn Requests>;
 }
 
@@ -85,13 +85,13 @@ impl Requests for Certified {
         }
     }
 
-    /// One right after the other: after an API server's loss all of them may be with the others, and a round-robin
-    /// balancer gives three in a row to three servers.
+    /// Reconnects sequentially: after the loss of an API server all connections may go to the other servers, and a
+    /// round-robin balancer spreads three consecutive connections over three servers.
     async fn reconnect(&self) {
         for connection in &self.kept {
             let answer = async {
                 connection.disconnect().await;
-                // Whether it answers is for the probes to find out.
+                // The result is ignored: the probes find out whether the server answers.
                 connection.exchange_and_discard(Call::get("/readyz")).await
             };
             let answer = timeout(RECONNECT_LIMIT, answer).await;
@@ -113,7 +113,7 @@ struct List<T> {
 pub struct Server {
     pub endpoint: Endpoint,
     pub requests: Arc<dyn Requests>,
-    /// Between two requests for something that is waited for.
+    /// The polling interval of waits.
     pub period: Duration,
 }
 

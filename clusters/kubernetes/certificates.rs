@@ -1,4 +1,4 @@
-//! When the certificates on a node expire, and for which addresses they are.
+//! The expiry dates and addresses of the certificates on a node.
 
 use std::{
     io,
@@ -40,7 +40,7 @@ pub fn describe(node: &str, file: String, expires: Timestamp, now: Timestamp) ->
     }
 }
 
-/// The certificates that the agent has found on a node. One that cannot be read is a doubt.
+/// Parses the certificates that the agent found on a node. Unreadable ones are reported in `doubts`.
 pub fn read(node: &str, settings: &Settings, now: Timestamp, doubts: &mut Vec<String>) -> Vec<Certificate> {
     let mut found = Vec::new();
     for (name, text) in settings {
@@ -58,8 +58,8 @@ pub fn read(node: &str, settings: &Settings, now: Timestamp, doubts: &mut Vec<St
     found
 }
 
-/// Adds the certificates that the nodes' ports serve: a process may still use one that was replaced in its file. It is
-/// a doubt if such a certificate expires soon.
+/// Adds the certificates that the nodes' ports serve: a process may still use one that was replaced in its file. Those
+/// that expire soon are reported in `doubts`.
 pub async fn add_served(nodes: &[Node], config: &mut Configuration) {
     for served in read_ports(nodes, Timestamp::now()).await {
         let is_same = |one: &Certificate| one.node == served.node && one.expires == served.expires;
@@ -101,7 +101,7 @@ pub async fn read_port(node: &str, host: &str, port: u16, now: Timestamp) -> Opt
     Some(describe(node, format!("of port {port}"), expires, now))
 }
 
-/// The earliest end of all certificates in a text: PEM, or PEM in base64, as in kubeconfigs.
+/// The earliest expiry of all certificates in a text: PEM, or PEM in base64, as in kubeconfigs.
 pub fn first_expiry(text: &str) -> Option<Timestamp> {
     let decoded = serde_json::from_value::<ByteString>(Value::from(text.trim()));
     let pem = decoded.map_or_else(|_| text.as_bytes().to_vec(), |bytes| bytes.0);
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn certificates_are_read_with_their_days_left_and_reported_if_they_are_few() {
+    fn certificates_are_read_with_their_days_left_and_reported_if_they_expire_soon() {
         let encoded = serde_json::to_value(ByteString(pem(2030).into_bytes())).unwrap();
         let settings: Settings = [
             ("certificate /pki/apiserver.crt", pem(2027)),

@@ -1,4 +1,4 @@
-//! A cluster: what it is, and the clients of everything that is asked of it.
+//! A cluster: its description, and the clients for all requests to it.
 
 use std::{
     collections::BTreeMap,
@@ -52,7 +52,7 @@ pub struct Placed {
     /// By node: a pod of the workload that ran there, and its address.
     pub pods: BTreeMap<String, (String, SocketAddr)>,
     pub service: SocketAddr,
-    /// The ingress controller's, if the workload has an Ingress.
+    /// The ingress controller's address, if the workload has an Ingress.
     pub ingress: OnceLock<SocketAddr>,
     /// The Service's port on every node, if it is requested there instead.
     pub node_port: Option<u16>,
@@ -62,7 +62,7 @@ pub struct Placed {
 pub struct KubernetesCluster {
     /// None if only its API can be used.
     pub hosts: Option<Arc<dyn Hosts>>,
-    /// recoup created it. In others only recoup's own objects are ever deleted.
+    /// recoup created the cluster. In other clusters, only recoup's own objects are ever deleted.
     pub own: bool,
     /// Found by trial.
     pub capabilities: Vec<Capability>,
@@ -74,7 +74,7 @@ pub struct KubernetesCluster {
     pub members: Vec<Member>,
     pub meters: Meters,
     pub prober: NodeProber,
-    /// The workload's; without one there is no workload.
+    /// The workload's image; without it there is no workload.
     pub image: Option<Image>,
     /// None if nobody serves Ingresses.
     pub ingress: Option<IngressController>,
@@ -103,8 +103,8 @@ impl KubernetesCluster {
         self.placed.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Remembers where the workload's pods are. One that is no longer ready keeps its address, so that requests to it
-    /// fail if it does not come back.
+    /// Records the addresses of the workload's pods. A pod that is no longer ready keeps its address, so that requests
+    /// to it fail if it does not recover.
     pub fn note_pods(&self, pods: &[PodState]) {
         let mut running = self.running.write().unwrap_or_else(PoisonError::into_inner);
         let old = mem::take(&mut *running);
@@ -117,7 +117,7 @@ impl KubernetesCluster {
         }
     }
 
-    /// One of the workload's pods on a node, another one for each number.
+    /// One of the workload's pods on a node; `number` rotates through them.
     pub fn pod_on(&self, node: &str, number: u64) -> Result<SocketAddr, Failure> {
         let running = self.running.read().unwrap_or_else(PoisonError::into_inner);
         let on_node = running.values().filter(|(on, _)| on == node).map(|(_, address)| *address);
@@ -145,7 +145,7 @@ impl Nodes for KubernetesCluster {
         }
         match &self.hosts {
             Some(hosts) => hosts.act(node, action).await,
-            // Nothing of recoup's can be there.
+            // Without access to the node, recoup cannot have left anything there.
             None if *action == NodeAction::Snapshot => Ok(ActionReport::default()),
             None => Err(ClusterError::Missing {
                 missing: format!("access to the machine of {node}"),
@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn machines_that_the_provider_has_replaced_are_no_problem() {
+    async fn machines_that_the_provider_has_replaced_do_not_make_the_cluster_unhealthy() {
         let api = MockServer::start().await;
         let show = |nodes: Value| {
             let answer = ResponseTemplate::new(200).set_body_json(json!({ "items": nodes }));

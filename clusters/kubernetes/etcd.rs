@@ -31,8 +31,8 @@ const PORT: u16 = 2379;
 const PREFIX: &str = "/recoup/";
 /// The keys of put streams begin like this.
 const PUTS: &str = "/recoup/put/";
-/// Pairs in one answer. gRPC clients refuse an answer of more than 4 MiB; a pair of ours takes about 100 bytes, and 200
-/// if its node's name is as long as possible.
+/// Key-value pairs per page. gRPC clients reject responses over 4 MiB; one of recoup's pairs takes about 100 bytes, or
+/// 200 with the longest possible node name.
 const PAGE: u16 = 5000;
 /// A member that lets attempts time out is asked on a new connection after this long: a handshake that hung while
 /// packets were dropped would otherwise wait for TCP's back-off, and hide that the member is back.
@@ -111,7 +111,7 @@ impl Member {
         self.client.lock().unwrap_or_else(PoisonError::into_inner).0.clone()
     }
 
-    /// Waits for a call; after a time-out a connection that is not young is replaced.
+    /// Waits for a call. After a timeout, replaces the connection unless it was opened recently.
     async fn within<T>(
         &self,
         limit: Duration,
@@ -131,7 +131,7 @@ impl Member {
         self.within(limit, self.client().status()).await
     }
 
-    /// Puts a number under a key of this stream that only it has, and returns the new revision.
+    /// Puts a number under its own key in this stream, and returns the new revision.
     pub async fn put(&self, number: u64, limit: Duration) -> Result<Option<u64>, Failure> {
         let key = format!("{PUTS}{}/{number}", self.node);
         let answer = self.within(limit, self.client().put(key, number.to_string(), None)).await?;
@@ -178,7 +178,7 @@ impl Member {
     }
 }
 
-/// The beginning of the keys of the nodes' Leases, by the API server's manifest.
+/// The key prefix of the nodes' Leases, according to the API server's manifest.
 fn find_node_leases(manifest: &str) -> String {
     let prefix = manifest.lines().find_map(|line| Some(line.split_once("--etcd-prefix=")?.1));
     let prefix = prefix.unwrap_or("/registry").trim_matches(['"', '\'', ' ', '/']);
@@ -188,11 +188,11 @@ fn find_node_leases(manifest: &str) -> String {
 /// Some pairs of a range, in the order of their keys.
 struct Page {
     pairs: Vec<(Vec<u8>, Vec<u8>)>,
-    /// Others follow.
+    /// More pairs follow.
     more: bool,
 }
 
-/// The next key after one.
+/// The smallest key greater than `key`.
 fn after(key: &[u8]) -> Vec<u8> {
     [key, &[0]].concat()
 }
@@ -294,7 +294,7 @@ mod tests {
         assert_eq!(fail(drop).await, FailureClass::Reset);
     }
 
-    /// Every node lease was reported as missing.
+    /// Regression: every node lease was reported as missing.
     #[test]
     fn node_leases_are_found_below_the_prefix_of_the_api_server() {
         let found =
@@ -315,7 +315,7 @@ mod tests {
             puts.map(|(key, number)| (key.into(), number.to_string().into())).collect();
         stored.insert(b"/recoup/pus/x".to_vec(), b"not ours".to_vec());
         stored.insert(b"/recoup/put0".to_vec(), b"not ours".to_vec());
-        // A message of protobuf has some 50 bytes beside key and value: revisions, tags, lengths.
+        // A protobuf message has about 50 bytes in addition to key and value: revisions, tags, lengths.
         let size = |pairs: &[(Vec<u8>, Vec<u8>)]| {
             pairs.iter().map(|(key, value)| key.len() + value.len() + 50).sum::<usize>()
         };

@@ -1,4 +1,4 @@
-//! A cluster for tests, whose API server is one of the test's own.
+//! A cluster for tests, with a mock API server.
 
 use std::{
     sync::{Arc, RwLock},

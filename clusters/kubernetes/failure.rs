@@ -1,7 +1,7 @@
 //! Classifies the errors of clients into the failure classes that users see.
 //!
-//! A client's own words ("client error") say nothing: the cause is at the end of the chain of sources, and some links
-//! hide the next one.
+//! A client's top-level message ("client error") is useless: the cause is at the end of the chain of sources, and some
+//! links hide the next one.
 
 use std::{error::Error, io, time::Duration};
 
@@ -17,7 +17,7 @@ pub fn of_transport(error: impl Error + 'static) -> Failure {
     of_chain(&error)
 }
 
-/// The same of an error that is only borrowed.
+/// Like [`of_transport`], for a borrowed error.
 pub fn of_chain(error: &(dyn Error + 'static)) -> Failure {
     let chain: Vec<&(dyn Error + 'static)> =
         std::iter::successors(Some(error), |link: &&(dyn Error + 'static)| (*link).source()).collect();
@@ -33,8 +33,8 @@ pub fn of_chain(error: &(dyn Error + 'static)) -> Failure {
     }
 }
 
-/// What this process or its machine has run out of, by Linux' numbers: the process' and the system's open files,
-/// memory, addresses, buffers. Nobody was asked.
+/// Linux error numbers for exhausted local resources: open files (of the process, of the system), memory, addresses,
+/// buffers. The request was never sent.
 const RUN_OUT: [i32; 5] = [24, 23, 12, 99, 105];
 
 fn classify(error: &(dyn Error + 'static)) -> Option<FailureClass> {
@@ -42,7 +42,7 @@ fn classify(error: &(dyn Error + 'static)) -> Option<FailureClass> {
         if error.raw_os_error().is_some_and(|number| RUN_OUT.contains(&number)) {
             return Some(FailureClass::Observer);
         }
-        // An io::Error's source is that of the error within, which is left out.
+        // `io::Error::source` skips the wrapped error and returns that error's source.
         return error
             .get_ref()
             .and_then(|inner| classify(inner).or_else(|| inner.source().and_then(classify)))
@@ -68,7 +68,7 @@ fn classify(error: &(dyn Error + 'static)) -> Option<FailureClass> {
 fn of_io(kind: io::ErrorKind) -> Option<FailureClass> {
     use io::ErrorKind as Kind;
     Some(match kind {
-        // An address that cannot be reached: somebody refused at once.
+        // An unreachable address counts as refused, because the failure is immediate.
         Kind::ConnectionRefused | Kind::HostUnreachable | Kind::NetworkUnreachable => FailureClass::Refused,
         Kind::ConnectionReset
         | Kind::ConnectionAborted
@@ -101,8 +101,8 @@ pub fn status(failure: &Failure) -> Option<u16> {
     failure.message.split(' ').next()?.parse().ok()
 }
 
-/// Whether asking again changes nothing: a refusal by validation, authorisation or admission. False if the object or
-/// its namespace is not known yet or is being removed, on a conflict, and if the server asks for a pause.
+/// Whether a retry is pointless: a rejection by validation, authorisation or admission. False if the object or its
+/// namespace is not known yet or is being removed, on a conflict, and if the server throttles the client.
 pub fn is_final(failure: &Failure) -> bool {
     let passes = ["being terminated", "error looking up service account"];
     failure.class == FailureClass::Rejected
@@ -113,7 +113,7 @@ pub fn is_final(failure: &Failure) -> bool {
 pub fn of_etcd(error: etcd_client::Error) -> Failure {
     match error {
         etcd_client::Error::GRpcStatus(status) => match status.source() {
-            // The client made this status out of what happened to the connection.
+            // The client derived this status from a connection error.
             Some(source) => of_chain(source),
             None => Failure::new(of_grpc(i32::from(status.code())), status.message()),
         },
@@ -145,7 +145,7 @@ pub fn observer(message: impl std::fmt::Display) -> Failure {
     Failure::new(FailureClass::Observer, message)
 }
 
-/// The error of a preparation, whose failure is no sample.
+/// For `map_err`: turns the failure of a preparation step, which is not a probe sample, into an error.
 pub fn while_doing(doing: impl Into<String>) -> impl FnOnce(Failure) -> ClusterError {
     let doing = doing.into();
     move |failure| ClusterError::Kubernetes { doing, source: Box::new(failure) }
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_is_final_and_what_may_pass_is_not() {
+    fn a_refusal_is_final_and_a_transient_failure_is_not() {
         let of = |status, message: &str| is_final(&of_status(status, message.as_bytes()));
         assert!(of(403, r#"pods "x" is forbidden: violates PodSecurity "baseline:latest": host namespaces"#));
         assert!(of(400, "admission webhook \"w\" denied the request: no") && of(422, "Invalid value"));

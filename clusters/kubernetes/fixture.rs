@@ -39,7 +39,7 @@ use super::{
 };
 use crate::{ClusterError, Fixture};
 
-/// All of it, as [`crate::Cluster::fixture`] promises.
+/// Time limit of the whole fixture, as [`crate::Cluster::fixture`] promises.
 const LIMIT: Duration = Duration::from_secs(120);
 /// A pod that is being deleted for this long is removed by force: its kubelet was away, or still is.
 const STUCK: Duration = Duration::from_secs(10);
@@ -87,7 +87,7 @@ impl KubernetesCluster {
         let lb = &self.api.lb;
         self.load_image().await?;
         namespace::manifest(NAMESPACE).apply(lb, deadline).await?;
-        // Without it no pod is admitted; a controller creates it a moment after the namespace.
+        // No pod is admitted without the default ServiceAccount; a controller creates it shortly after the namespace.
         let account = format!("{}/default", core("serviceaccounts"));
         wait_for("the namespace's service account", deadline, || {
             lb.call(Conn::Reused, Call::get(&account), PATIENCE)
@@ -118,12 +118,12 @@ impl KubernetesCluster {
             wait_for("the ConfigMap for reads", deadline, || lb.read::<ConfigMap>(&probe, PATIENCE)).await?;
         *self.schedule_pod.write().unwrap_or_else(PoisonError::into_inner) =
             manifests::schedule_pod(image, self.has_workers(), &taints, probe.metadata.uid);
-        self.remove_worn_pods().await.map_err(while_doing("remove what earlier experiments left"))?;
+        self.remove_used_pods().await.map_err(while_doing("remove what earlier experiments left"))?;
         let (spread, cleared) =
             tokio::join!(self.spread(workload, deadline, &mut refusals), self.clear_writes(deadline));
         cleared?;
         let pods = spread?;
-        // Otherwise it would be observed where the last experiment had it.
+        // Otherwise the workload would be probed at its addresses from the last experiment.
         *self.placed.write().unwrap_or_else(PoisonError::into_inner) = None;
         let unobserved = |finding: String, remedy: &str| Fixture {
             preconditions: vec![(finding, remedy.to_owned())],
@@ -193,7 +193,7 @@ impl KubernetesCluster {
     }
 
     /// Removes pods of scheduling probes, and pods that would restart with a longer back-off each time.
-    async fn remove_worn_pods(&self) -> Result<(), Failure> {
+    async fn remove_used_pods(&self) -> Result<(), Failure> {
         let pods = self.api.lb.list::<Pod>(core("pods"), PATIENCE).await?;
         let removals = pods.iter().filter_map(|pod| {
             let app = label(&pod.metadata, "app");
@@ -231,12 +231,12 @@ impl KubernetesCluster {
             rebalances += 1;
             let removed = self.remove_pod(&pod, 1).await;
             removed.map_err(while_doing("spread the workload over the workers"))?;
-            // Its Deployment must have seen it before the next check.
+            // The Deployment controller must see the deletion before the next check.
             sleep(PERIOD).await;
         }
     }
 
-    /// A pod on a worker that has two more than another one.
+    /// A pod on a worker that has at least two more pods than another worker.
     fn find_crowded_pod(&self, pods: &[PodState]) -> Option<String> {
         let on_node = |node: &Node| pods.iter().filter(|pod| pod.node.as_ref() == Some(&node.name)).collect();
         let mut workers: Vec<Vec<&PodState>> =
@@ -268,11 +268,11 @@ impl KubernetesCluster {
         }
     }
 
-    /// The workload's pods, or what is missing. Removes pods that are being deleted once they no longer run, or with
+    /// The workload's pods, or what is missing. Removes terminating pods once they no longer run, or at once with
     /// `force`.
     async fn check_workload(&self, replicas: u32, force: bool) -> Result<Vec<PodState>, String> {
         let lb = &self.api.lb;
-        // There are none if they cannot be in the nodes' network.
+        // There are no probers if the cluster forbids pods in the nodes' network.
         let probers = async {
             match lb.read::<DaemonSet>(apps("daemonsets", PROBER), PATIENCE).await {
                 Err(failure) if status(&failure) == Some(404) => Ok(None),
@@ -314,7 +314,7 @@ impl KubernetesCluster {
         Ok(pods.map(pod_state).collect())
     }
 
-    /// Where the workload is, for as long as the experiment lasts.
+    /// Finds the workload's addresses, which are used for the whole experiment.
     async fn locate(&self, pods: Vec<PodState>) -> Result<Placed, ClusterError> {
         let service = self.read_service(WORKLOAD).await?;
         let mut ports = service.ports.iter().flatten();
@@ -331,7 +331,7 @@ impl KubernetesCluster {
         Ok(Placed { pods: by_node, service, node_port, ingress: OnceLock::new() })
     }
 
-    /// A Service of recoup's.
+    /// Reads one of recoup's Services.
     pub async fn read_service(&self, name: &str) -> Result<ServiceSpec, ClusterError> {
         let read = self.api.lb.read::<Service>(format!("{}/{name}", core("services")), PATIENCE).await;
         let service = read.map_err(while_doing(format!("read the Service {name}")))?;

@@ -57,7 +57,7 @@ impl H2Connection {
         self.sender().await.map(drop)
     }
 
-    /// Leaves the open connection to the requests that are under way on it. The next one opens another.
+    /// Lets in-flight requests finish on the open connection. The next request opens a new one.
     pub async fn disconnect(&self) {
         *self.open.lock().await = None;
     }
@@ -115,7 +115,7 @@ async fn handshake(
         .keep_alive_timeout(PING_TIMEOUT)
         .keep_alive_while_idle(true);
     let (sender, connection) = builder.handshake(TokioIo::new(stream)).await.map_err(of_transport)?;
-    // It ends with its last handle; the requests that it carries get its error.
+    // The connection ends when its last handle is dropped; its requests receive its error.
     tokio::spawn(async move { drop(connection.await) });
     Ok(sender)
 }

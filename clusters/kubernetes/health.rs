@@ -63,7 +63,7 @@ impl KubernetesCluster {
         let not_ready = states.iter().filter(|state| state.ready != "True");
         let not_ready =
             not_ready.map(|state| format!("node {} is not ready (Ready is {})", state.name, state.ready));
-        // Without access to the nodes, no fault can have removed one. The record shows that it left.
+        // Without access to the nodes, no fault can have removed a node. The record shows that it left.
         let expected = self.fingerprint.nodes.iter().filter(|_| self.hosts.is_some());
         let missing = expected.filter(|node| states.iter().all(|state| state.name != node.name));
         not_ready.chain(missing.map(|node| format!("node {} is not in the API", node.name))).collect()
@@ -132,7 +132,7 @@ impl KubernetesCluster {
         }
     }
 
-    /// An instance that holds no lease shows nowhere else; its pod in the API is written by its own kubelet.
+    /// A standby holds no lease, so it is visible only as a pod, whose status its own kubelet writes.
     async fn standbys_missing(&self) -> Vec<String> {
         if !self.capabilities.contains(&Capability::StaticPods) {
             return Vec::new();
@@ -144,7 +144,7 @@ impl KubernetesCluster {
         };
         let mut problems = Vec::new();
         for node in self.fingerprint.with_role(NodeRole::ControlPlane) {
-            // The components are named as their leases.
+            // Each component has the same name as its lease.
             for component in LEASES {
                 let name = format!("{component}-{}", node.name);
                 if !pods.iter().any(|pod| self::name(&pod.metadata) == name && runs(pod)) {

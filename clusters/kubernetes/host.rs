@@ -24,7 +24,7 @@ pub trait Hosts: Nodes + Sync {
         Ok(())
     }
 
-    /// Puts another image into a node, which this machine has.
+    /// Copies another image from this machine into a node.
     async fn copy_image(&self, _node: &str, _image: &str) -> Result<(), ClusterError> {
         Ok(())
     }

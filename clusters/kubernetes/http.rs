@@ -54,7 +54,7 @@ impl Call {
         Call { method: Method::GET, path: path.into(), accept: JSON, body: None }
     }
 
-    /// The deleted object itself is not answered.
+    /// A DELETE request whose response contains only metadata.
     pub fn delete(path: impl Into<String>) -> Call {
         Call { method: Method::DELETE, accept: METADATA_ONLY, ..Call::get(path) }
     }

@@ -42,7 +42,7 @@ const DEFAULT: &str = "ingressclass.kubernetes.io/is-default-class";
 /// Where controllers listen for HTTP.
 const HTTP: u16 = 80;
 
-/// Who serves Ingresses.
+/// The controller that serves Ingresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum IngressController {
     /// The cluster's own controller of that IngressClass.
@@ -60,8 +60,8 @@ impl IngressController {
     }
 }
 
-/// Finds out who serves Ingresses: the controller of the `wanted` IngressClass, or of the only or the default one. If there
-/// is none, a stand-in in the image `proxy`.
+/// Finds the controller of the `wanted` IngressClass, or of the only or the default one. If there is none, returns a
+/// stand-in in the image `proxy`.
 ///
 /// # Errors
 /// If the wanted IngressClass does not exist.
@@ -193,7 +193,7 @@ impl KubernetesCluster {
         let controller = *placed.ingress.get().ok_or_else(|| observer("the workload has no Ingress"))?;
         let before = self.count_slow_requests().await?;
         let path = &format!("/slow/{}", takes.as_millis());
-        // Retries may take it several times as long.
+        // With retries, a request may take several times as long.
         let limit = takes * 3;
         let nodes = self.fingerprint.nodes.iter().cycle().take(count as usize);
         let answers = nodes.map(|node| async move {
@@ -274,7 +274,7 @@ mod tests {
     use crate::kubernetes::example::cluster;
 
     #[test]
-    fn the_users_controller_is_used_and_a_stand_in_only_where_there_is_none() {
+    fn the_users_controller_is_used_and_a_stand_in_only_if_there_is_none() {
         let class = |name: &str| Some(IngressController::Class(name.to_owned()));
         let proxy = Some("kindest/haproxy:v1");
         let choose = |wanted, classes: &[&str]| {
@@ -318,7 +318,7 @@ mod tests {
         apply.respond_with(ResponseTemplate::new(200)).expect(1).mount(&api).await;
         let mut cluster = cluster(&api.uri(), false);
         cluster.ingress = Some(IngressController::Class("nginx".to_owned()));
-        // Nobody serves it.
+        // No controller serves the Ingress.
         let placed = cluster.place_ingress(ProxyMode::Reload, Instant::now()).await;
         assert!(matches!(placed, Err(ClusterError::TimedOut { .. })), "{placed:?}");
     }

@@ -34,7 +34,7 @@ use crate::{
     cluster::LOAD_NAMESPACE,
 };
 
-/// Objects that exist before the first request: what is read, listed, watched and updated.
+/// The number of objects created in advance, which the load reads, lists, watches and updates.
 const STANDING: u64 = 32;
 /// Requests under way at a time while they are created.
 const AT_ONCE: usize = 8;
@@ -43,8 +43,8 @@ const WATCH_SECONDS: u32 = 1;
 /// A watch that its server does not end is given up.
 const WATCH_LIMIT: Duration = Duration::from_secs(5);
 
-/// The kept connections of a load. They have no pool, so that a request costs the machine, which it shares with the
-/// cluster, as little as possible, and which connection it takes is known.
+/// The persistent connections of a load. They have no pool, which minimises the CPU cost of a request on the machine
+/// shared with the cluster, and fixes which connection a request uses.
 pub struct LoadConnections(Vec<H2Connection>);
 
 impl LoadConnections {
@@ -133,13 +133,13 @@ impl LoadTarget for ApiLoad {
             LoadVerb::List => Call::get(config_maps()),
             LoadVerb::Get => Call::get(path_of(&standing)),
             LoadVerb::Watch => {
-                // From the cache and of one object: every version answers it alike.
+                // A watch of one object from the cache, which every Kubernetes version handles alike.
                 let path = format!(
                     "{}?watch=true&resourceVersion=0&timeoutSeconds={WATCH_SECONDS}&fieldSelector=metadata.name%3D{standing}",
                     config_maps(),
                 );
                 let mut body = successful(connection.send(Call::get(path)).await?).await?;
-                // Open for as long as its server likes; how it ends is not measured.
+                // The watch stays open until the server closes it; how it ends is not measured.
                 tokio::spawn(tokio::time::timeout(WATCH_LIMIT, async move {
                     while let Some(Ok(_)) = body.frame().await {}
                 }));

@@ -34,7 +34,7 @@ pub const AGENT: &str = "agent";
 pub const INGRESS: &str = "ingress";
 /// The `app` label of the pods that scheduling probes create, and of the one behind [`OTHER`].
 pub const SCHEDULE: &str = "schedule";
-/// Another Service than the workload's, and its only pod.
+/// A second Service, unrelated to the workload, and its only pod.
 pub const OTHER: &str = "other";
 /// The ConfigMap that reads ask for.
 pub const PROBE: &str = "probe";
@@ -134,7 +134,7 @@ fn without_sidecar(mut metadata: Value) -> Value {
     metadata
 }
 
-/// What reads ask for.
+/// The ConfigMap that read probes request.
 pub fn probe() -> Manifest {
     let object = json!({
         "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata(PROBE), "data": { "read": "me" },
@@ -490,7 +490,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_may_pass_is_asked_for_again() {
+    async fn transient_failures_are_retried() {
         let mock = MockServer::start().await;
         for status in [403, 409, 429, 404, 503] {
             answer(&mock, status, "no", 1).await;

@@ -1,4 +1,4 @@
-//! One configuration from the settings of every node: instances that differ give an interval and a doubt.
+//! Merges the settings of all nodes. If instances differ, the result is a range and an entry in `doubts`.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -31,7 +31,7 @@ struct Instance<'a> {
 
 type ParseFlag = fn(&str) -> Option<Duration>;
 
-/// Settings that are flags of static pods. One that is two flags covers both values.
+/// Settings that are flags of static pods. A setting with two flags covers both values.
 const FLAGS: [(&str, &str, &str, ParseFlag); 6] = [
     (names::ETCD_HEARTBEAT, "etcd", names::flags::ETCD_HEARTBEAT, parse_millis),
     (names::ETCD_ELECTION, "etcd", names::flags::ETCD_ELECTION, parse_millis),
@@ -49,8 +49,8 @@ fn parse_seconds(text: &str) -> Option<Duration> {
     text.parse().ok().map(Duration::from_secs)
 }
 
-/// The configuration of a cluster without its kube-proxy and load balancer. What could not be read has its documented
-/// default, and is a doubt.
+/// The configuration of a cluster without its kube-proxy and load balancer. A setting that could not be read gets its
+/// documented default and an entry in `doubts`.
 pub fn merge(nodes: &[NodeSettings], minor: u32) -> Configuration {
     let planes = nodes.iter().filter(|node| node.control_plane).count();
     let documented = Configuration::documented(minor, u32::try_from(planes).unwrap_or(u32::MAX));
@@ -203,7 +203,7 @@ fn merge_elections(
     }
 }
 
-/// What a node's kubelet is set to, and how systemd restarts it and containerd.
+/// Reads a node's kubelet settings, and how systemd restarts the kubelet and containerd.
 fn read_kubelet(
     node: &str,
     settings: &Settings,
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_is_a_doubt_with_the_documented_default() {
+    fn an_unreadable_setting_is_reported_and_gets_the_documented_default() {
         let dead = NodeSettings { settings: Err("no answer".into()), ..node("b", "") };
         let config = merge(&[node("a", NODE), dead], 20);
         assert_eq!(config.doubts.len(), 1, "{:?}", config.doubts);
@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn a_unit_that_nothing_restarts_is_a_doubt() {
+    fn a_unit_without_automatic_restart_is_reported() {
         let text = NODE.replacen("Restart=always", "Restart=no", 1);
         let config = merge(&[node("a", &text)], 20);
         assert!(config.doubts[0].contains("Restart=no"), "{:?}", config.doubts);

@@ -1,4 +1,4 @@
-//! The components' own metrics, each read on a connection apart from the probes'.
+//! The components' own metrics, each read on a connection that the probes do not use.
 //!
 //! A member is asked on its client port with its health check's certificate, an API server with the administrator's.
 //! kubeadm has controller-managers and schedulers listen on their node's loopback address alone; in clusters that
@@ -29,8 +29,8 @@ use super::{
 };
 use crate::ClusterError;
 
-/// Components that may listen on their node's loopback address alone, with their `--secure-port`. They sign their own
-/// certificates at every start; nothing is sent to them but the question.
+/// Components that may listen only on their node's loopback address, with their `--secure-port`. They generate
+/// self-signed certificates at every start; no credentials are sent to them.
 const LOCAL: [(StaticPod, u16); 2] =
     [(StaticPod::KubeControllerManager, 10257), (StaticPod::KubeScheduler, 10259)];
 /// Time limit of the first reading, when the cluster is connected to.

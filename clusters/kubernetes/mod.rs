@@ -1,5 +1,5 @@
-//! A Kubernetes cluster as its API and recoup's own pods show it, whatever it runs on. What a provider can do to the nodes'
-//! machines beside that is [`host::Hosts`].
+//! A Kubernetes cluster as seen through its API and recoup's own pods, whatever it runs on. For a provider's direct
+//! access to the nodes' machines, see [`host::Hosts`].
 
 pub(crate) mod api;
 pub(crate) mod certificates;

@@ -1,5 +1,5 @@
-//! The namespaces that recoup creates. One that has its label is used and removed again; any other one of that name
-//! belongs to somebody else and is refused.
+//! The namespaces that recoup creates. A namespace with recoup's label is used and later removed; one with the same
+//! name but without the label belongs to somebody else and is refused.
 
 use k8s_openapi::api::core::v1::Namespace;
 use recoup_model::cluster::observation::Failure;
@@ -50,7 +50,7 @@ async fn find(lb: &Server, name: &str) -> Result<Found, Failure> {
     }
 }
 
-/// Waits until there is no namespace of that name, or one of recoup's. True if there is one.
+/// Waits until the namespace either does not exist or is a usable one of recoup's. True if it exists.
 ///
 /// # Errors
 /// If somebody else has created it, the API server keeps refusing to show it, or the deadline passes.
@@ -118,7 +118,7 @@ mod tests {
         terminating
     }
 
-    /// An API server that shows the namespace in one state after the other; the last one stays. Null: not there.
+    /// An API server that returns these states of the namespace in order, and then repeats the last. Null means 404.
     async fn shows(states: Vec<Value>) -> MockServer {
         let mock = MockServer::start().await;
         let shown = AtomicUsize::new(0);
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_namespace_of_recoups_is_removed_and_its_end_is_waited_for() {
+    async fn removing_recoups_namespace_waits_until_it_is_gone() {
         let mock = shows(vec![manifest("recoup").object, terminating(), terminating(), Value::Null]).await;
         assert!(remove(&server(&mock.uri()), "recoup", soon()).await.unwrap());
         assert_eq!(deletions(&mock).await, 1);
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_that_is_being_removed_is_waited_for_before_it_is_created_again() {
+    async fn a_terminating_namespace_is_awaited_before_it_is_created_again() {
         let mock = shows(vec![terminating(), Value::Null]).await;
         claim(&server(&mock.uri()), "recoup", soon()).await.unwrap();
         assert_eq!(mock.received_requests().await.unwrap().len(), 2);

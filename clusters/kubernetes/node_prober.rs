@@ -19,16 +19,15 @@ use super::{
 };
 use crate::ClusterError;
 
-/// How long after the attempt's limit the prober's answer may still come; the engine waits for 250 ms. The prober itself gives
-/// up after nine tenths of the limit. On a busy machine, its answer about a request that hangs came more than 50 ms later,
-/// and most of a real outage counted as recoup's own loss.
+/// How long after the attempt's limit the prober's answer may still arrive; the engine waits for 250 ms. The prober
+/// gives up after 90 % of the limit. On a busy machine its report of a hanging request came over 50 ms late, so most of
+/// a real outage was counted as observer failures.
 const LATE: Duration = Duration::from_millis(200);
-/// If the way to the prober and back takes this long, and longer than the request itself, the answer was not
-/// necessarily slow: the node was starved in a part that belongs to neither route nor pod. A failure counts however
-/// late it is reported.
+/// If the round trip to the prober takes this long, and longer than the request itself, the sample is an observer
+/// failure: the node was starved outside of the route and the pod. A failed request counts however late it is reported.
 const DETOUR: Duration = Duration::from_millis(500);
 
-/// What the workload answers.
+/// The workload's response.
 #[derive(Debug, PartialEq, Eq, Deserialize)]
 pub struct Identity {
     pub pod: String,
@@ -139,7 +138,7 @@ impl NodeProber {
     }
 }
 
-/// The result of a request; `took` is the time of prober and request together.
+/// Classifies the result of a request; `took` includes the round trip to the prober.
 fn judge(fetched: Fetched, took: Duration) -> Result<Fetched, Failure> {
     if !fetched.ok {
         let class = match fetched.class.as_str() {
@@ -180,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_prober_saw_is_the_clusters() {
+    fn failures_that_the_prober_reports_count_against_the_cluster() {
         assert_eq!(judged(answer(200, 1), 2), Ok("b".into()));
         assert_eq!(judged(answer(503, 1), 2), Err(FailureClass::Unavailable));
         assert_eq!(judged(answer(404, 1), 2), Err(FailureClass::Rejected));
@@ -192,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn the_time_of_the_way_to_the_prober_is_not_the_clusters() {
+    fn a_slow_round_trip_to_the_prober_does_not_count_against_the_cluster() {
         assert_eq!(judged(answer(200, 1_500_000), 1600), Ok("b".into()));
         assert_eq!(judged(answer(200, 900_000), 1600), Ok("b".into()));
         assert_eq!(judged(answer(200, 2_000), 1600), Err(FailureClass::Observer));
@@ -200,7 +199,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_prober_that_does_not_answer_is_no_failure_of_the_cluster() {
+    async fn an_unreachable_prober_is_not_a_failure_of_the_cluster() {
         // TEST-NET-1 leads nowhere, and the loopback address has no prober.
         for from in [[127, 0, 0, 1], [192, 0, 2, 1]] {
             let target = SocketAddr::from(([127, 0, 0, 1], 80));

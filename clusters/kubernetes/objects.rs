@@ -55,14 +55,14 @@ pub fn running_containers(pod: &Pod) -> impl Iterator<Item = ContainerState> {
     })
 }
 
-/// All of its containers run, as its kubelet says. After a kubelet's restart this is known sooner than whether the pod
-/// is ready, which waits for the next startup probe.
+/// Whether the kubelet reports all of the pod's containers as running. After a kubelet restart this is known sooner
+/// than readiness, which waits for the next startup probe.
 pub fn runs(pod: &Pod) -> bool {
     !containers(pod).is_empty() && containers(pod).iter().all(is_running)
 }
 
-/// None of its containers runs, as its kubelet says. (Kubernetes 1.20 calls those of a pod that it has ended
-/// `terminated`, or `waiting` once their sandbox is gone.)
+/// Whether the kubelet reports none of the pod's containers as running. (Kubernetes 1.20 reports the containers of a
+/// stopped pod as `terminated`, or as `waiting` once their sandbox is gone.)
 pub fn idle(pod: &Pod) -> bool {
     !containers(pod).is_empty() && !containers(pod).iter().any(is_running)
 }
@@ -154,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn versions_name_their_minor() {
+    fn the_minor_version_is_parsed() {
         assert_eq!(["v1.20.2", "v1.33.1", "v1.36+", "strange"].map(parse_minor), [20, 33, 36, 0]);
     }
 

@@ -35,7 +35,7 @@ use super::{
 };
 use crate::Attempt;
 
-/// Between two checks of something that is being waited for.
+/// The polling interval of waits.
 const PERIOD: Duration = Duration::from_millis(75);
 /// One check, or one try at a change, takes at most this long: another API server is asked then.
 const TRY_LIMIT: Duration = Duration::from_secs(1);
@@ -53,8 +53,8 @@ pub async fn read_lease(
     Ok(Observed::Lease { holder, renewed: renewed.unwrap_or_default() })
 }
 
-/// The holder with the name of its node. A component writes the name of its host, which may have another domain or none, as
-/// on AWS, and upper-case letters.
+/// The holder identity, with the name of its node. A component writes its host name, which may have another domain or
+/// none (as on AWS), and upper-case letters.
 fn name_node(holder: &str, nodes: &[topology::Node]) -> String {
     let (host, id) = holder.split_once('_').unwrap_or((holder, ""));
     let short = |name: &str| name.split('.').next().unwrap_or_default().to_lowercase();
@@ -76,7 +76,7 @@ fn connected(fetched: Fetched) -> Result<Observed, Failure> {
     Ok(Observed::Connected { after: Span(Duration::from_micros(fetched.connected)) })
 }
 
-/// The answer of a pod of the workload, or of the `wanted` one.
+/// Checks that the response is from a pod of the workload, or from the `wanted` pod.
 pub fn served(identity: Identity, target: SocketAddr, wanted: Option<&String>) -> Result<Observed, Failure> {
     if identity.app == WORKLOAD && wanted.is_none_or(|pod| *pod == identity.pod) {
         return Ok(Observed::Served { pod: identity.pod });
@@ -207,7 +207,7 @@ impl KubernetesCluster {
         pod["metadata"]["name"] = json!(name);
         let path = format!("{}/{name}", core("pods"));
         let scheduled = async {
-            // A conflict is our own: an earlier try succeeded, and its answer was lost.
+            // A conflict means that an earlier attempt succeeded and its response was lost.
             wait.change::<Value>(Call::post(core("pods"), &pod), Some(409)).await?;
             wait.until(&path, |pod: &Pod| node_of(pod).map(str::to_owned)).await
         };
@@ -217,7 +217,7 @@ impl KubernetesCluster {
     }
 }
 
-/// Tries a few times; what is left is removed by the next fixture.
+/// Tries a few times; the next fixture removes any leftover pod.
 async fn remove_pod(api: Arc<Api>, name: String) {
     for turn in 0..5 {
         if api.in_turn(turn).delete_pod(&core("pods"), &name, 0, TRY_LIMIT).await.is_ok() {
@@ -227,7 +227,7 @@ async fn remove_pod(api: Arc<Api>, name: String) {
     }
 }
 
-/// Changes and waits within one attempt's time limit. That the API is away for a time is part of what is measured.
+/// Makes changes and waits within one attempt's time limit. API outages are part of the measured time.
 struct Wait<'a> {
     api: &'a Api,
     attempt: Attempt,
@@ -253,7 +253,7 @@ impl<'a> Wait<'a> {
         Ok(())
     }
 
-    /// Makes a change through the load balancer, again and again. The status `done` means that it was made already.
+    /// Makes a change through the load balancer, with retries. The status `done` means that it was already made.
     async fn change<T: DeserializeOwned>(&self, call: Call, done: Option<u16>) -> Result<Option<T>, Failure> {
         loop {
             let limit = self.left().min(2 * TRY_LIMIT);
@@ -309,7 +309,7 @@ mod tests {
         assert_eq!(answer.unwrap(), Observed::Renewed { revision: 42 });
     }
 
-    /// Otherwise a Lease that moves away from a hit node would fail the experiment.
+    /// Otherwise a Lease that moves away from a faulted node would fail the experiment.
     #[test]
     fn the_holder_of_a_lease_is_named_as_its_node() {
         let node = |name: &str| topology::Node {

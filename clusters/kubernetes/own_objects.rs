@@ -64,7 +64,7 @@ impl KubernetesCluster {
         last.map_err(|failure| format!("keys of recoup are still in etcd: {failure}"))
     }
 
-    /// If this process has loaded it.
+    /// Removes the workload's image from the nodes, if this process has loaded it.
     async fn remove_image(&self) {
         let mut loaded = self.loaded.lock().await;
         if let Some(hosts) = self.hosts.as_ref().filter(|_| *loaded) {
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn where_no_pod_may_use_the_hosts_network_pods_are_still_started() {
+    async fn pods_are_still_started_if_the_host_network_is_forbidden() {
         let (api, _) = api(apps("daemonsets", PROBER)).await;
         let cluster = cluster(&api.uri(), false);
         let fixture = cluster.fixture(&WorkloadSpec::default()).await.unwrap();

@@ -17,19 +17,19 @@ use super::{
 };
 use crate::ClusterError;
 
-/// Controllers retry by themselves what admission refuses for a moment, as in a new namespace.
+/// Controllers retry pods that admission rejects briefly, as happens in a new namespace.
 const ADMISSION_GRACE: Duration = Duration::from_secs(3);
 /// Kubelets retry by themselves to pull an image.
 const IMAGE_GRACE: Duration = Duration::from_secs(8);
 /// Between two checks.
 const PERIOD: Duration = Duration::from_secs(1);
-/// Why a container waits for an image that does not come.
+/// The `waiting` reasons of a container whose image cannot be pulled.
 const WITHOUT_IMAGE: [&str; 4] =
     ["ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName"];
-/// Why it waits although it has its image.
+/// The `waiting` reason of a container that has its image but cannot be created.
 const MISCONFIGURED: &str = "CreateContainerConfigError";
 
-/// Looks for them while the workload is waited for.
+/// Detects pods that will not start, while recoup waits for the workload.
 pub struct Refusals<'a> {
     lb: &'a Server,
     began: Instant,
@@ -39,7 +39,7 @@ pub struct Refusals<'a> {
 }
 
 impl<'a> Refusals<'a> {
-    /// Notes what was refused before, right before the pods are created.
+    /// Records earlier refusals. Call this right before the pods are created.
     pub async fn begin(lb: &'a Server) -> Refusals<'a> {
         let before = failed_creations(lb).await.ok().map(versions);
         Refusals { lb, began: Instant::now(), before, checked: Instant::now() }
@@ -49,14 +49,14 @@ impl<'a> Refusals<'a> {
     /// first seconds.
     ///
     /// # Errors
-    /// With admission's own words, or the container's reason and image.
+    /// With the admission message, or the container's reason and image.
     pub async fn check(&mut self) -> Result<(), ClusterError> {
         let waited = self.began.elapsed();
         if waited < ADMISSION_GRACE || self.checked.elapsed() < PERIOD {
             return Ok(());
         }
         self.checked = Instant::now();
-        // Whether anything can be read is for others to report.
+        // Read errors are reported elsewhere.
         let events = failed_creations(self.lb).await.unwrap_or_default();
         let Some(before) = &self.before else {
             self.before = Some(versions(events));
@@ -83,10 +83,10 @@ async fn failed_creations(lb: &Server) -> Result<Vec<Event>, Failure> {
     lb.list(path, PATIENCE).await
 }
 
-/// What is refused by an event that was not there before, unless it may pass by itself.
+/// The refusal in an event that is new since `before`, unless the refusal may be transient.
 fn find_refusal(event: &Event, before: &BTreeMap<String, String>) -> Option<(String, String)> {
     let version = event.metadata.resource_version.as_ref();
-    // The controller's words around the server's are "Error creating: ".
+    // The controller prefixes the server's message with "Error creating: ".
     let message = event.message.as_ref()?;
     let denied =
         ["is forbidden", "denied the request", "is invalid"].iter().any(|words| message.contains(words));
@@ -99,7 +99,7 @@ fn find_refusal(event: &Event, before: &BTreeMap<String, String>) -> Option<(Str
     Some((format!("start the pods of {kind} {name}"), message.clone()))
 }
 
-/// What a pod waits for that does not come.
+/// Why a pod is stuck waiting, if it is.
 fn find_stuck(pod: &Pod) -> Option<(String, String)> {
     if deleting(&pod.metadata) {
         return None;
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_refusal_is_reported_in_its_own_words_unless_it_may_pass() {
+    fn a_new_refusal_is_quoted_unless_it_may_be_transient() {
         let before = BTreeMap::from([("a".to_owned(), "1".to_owned())]);
         let refusal = |version: &str, message: &str| {
             let event = json!({
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_container_that_cannot_start_is_reported_with_its_reason_its_image_and_the_way_out() {
+    fn a_container_that_cannot_start_is_reported_with_its_reason_its_image_and_a_remedy() {
         let waits = |reason: &str, deleted: Option<&str>| {
             let state = json!({ "waiting": { "reason": reason, "message": "not there" } });
             let pod = json!({

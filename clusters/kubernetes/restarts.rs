@@ -22,7 +22,7 @@ use super::{
 const REMEMBERED: Duration = Duration::from_secs(600);
 /// Static pods' containers that start so soon after their kubelet were started at boot.
 const BOOT: SignedDuration = SignedDuration::from_secs(90);
-/// How the API shows a static pod.
+/// The annotation that marks the mirror pod of a static pod.
 const MIRROR: &str = "kubernetes.io/config.mirror";
 /// Prints the seconds since 1970 at which the kubelet's process began.
 const KUBELET_SINCE: &str =
@@ -72,7 +72,7 @@ struct Restart {
 }
 
 impl Restart {
-    /// Whether a kubelet that began then knows of it. The API's times are cut to seconds, and so is that one.
+    /// Whether a kubelet that started at `since` remembers this restart. All times are truncated to seconds.
     fn is_remembered_by(&self, since: Timestamp) -> bool {
         if self.started { self.at.duration_since(since) > BOOT } else { self.at >= since }
     }
@@ -84,10 +84,10 @@ impl Restart {
     }
 }
 
-/// When a pod's container ended last. For a static pod otherwise when one started: a static pod that is taken away and
-/// put back keeps its identity, and so its kubelet's memory, while the API forgets how its container ended.
+/// When a container of the pod last ended or, for a static pod, else when one started: if its manifest is removed and
+/// put back, the kubelet keeps its back-off, but the API forgets how the container ended.
 fn last_restart(pod: &Pod, now: Timestamp) -> Option<Restart> {
-    // Nobody starts the containers of a Job's pod again that has ended.
+    // The containers of a finished Job pod are never restarted.
     let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
     if matches!(phase, Some("Succeeded" | "Failed")) {
         return None;
@@ -98,7 +98,7 @@ fn last_restart(pod: &Pod, now: Timestamp) -> Option<Restart> {
         let states = [&container.last_state, &container.state].into_iter().flatten();
         let ended =
             states.filter_map(|state| Some(state.terminated.as_ref()?.finished_at.as_ref()?.0)).max()?;
-        // If its node restarted, it ended before the kubelet began, and the kubelet remembers that it started it again.
+        // After a node restart, the container ended before the kubelet began, but the kubelet remembers restarting it.
         Some(started_at(container).map_or(ended, |started| started.max(ended)))
     });
     let started = containers(pod).iter().filter_map(started_at);
@@ -123,7 +123,7 @@ mod tests {
         format!("2026-01-01T{time}Z").parse().unwrap()
     }
 
-    /// What is known of a pod at 12:00.
+    /// The last restart of such a pod, as seen at 12:00.
     fn restart(annotations: Value, containers: Value) -> Option<Restart> {
         let metadata = json!({ "name": "etcd-cp1", "annotations": annotations });
         let pod = json!({ "metadata": metadata, "status": { "containerStatuses": containers } });
@@ -146,7 +146,7 @@ mod tests {
         assert_eq!(restart(json!({}), json!([{ "state": { "waiting": {} } }])), None);
     }
 
-    /// A killed etcd was back only after 11 s, because its node had been restarted before.
+    /// Regression: a killed etcd took 11 s to return, because its node had been restarted before.
     #[test]
     fn a_container_that_was_started_again_after_its_node_is_remembered() {
         let ended = json!({ "terminated": { "finishedAt": "2026-01-01T11:57:00Z" } });
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn a_static_pod_that_was_put_back_is_known_by_its_start() {
+    fn a_restored_static_pod_is_recognised_by_its_start_time() {
         let running = json!([{ "state": { "running": { "startedAt": "2026-01-01T11:58:00Z" } } }]);
         let back = restart(json!({ (MIRROR): "x" }), running.clone()).unwrap();
         assert!(back.started && back.is_remembered_by(at("11:30:00")));

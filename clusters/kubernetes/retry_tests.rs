@@ -109,9 +109,9 @@ fn serve(
 }
 
 #[tokio::test]
-async fn a_request_on_a_kept_connection_that_its_server_leaves_is_not_sent_again() {
-    // Its first connection is shutting down while a request on it is still under way, as an API server's is that ends
-    // in order: the third request is not answered, and no other may follow.
+async fn a_request_on_a_kept_connection_that_the_server_shuts_down_is_not_sent_again() {
+    // The first connection shuts down with a request still in flight, as in an API server's graceful shutdown: the
+    // third request is not answered, and no other may follow.
     let mut leaving = Http2::start(|asked| match asked {
         (0, 5) => [goaway(5), frame(PING, 0, 0, &[0; 8])].concat(),
         (_, id) => frame(HEADERS, WHOLE, id, OK),
@@ -195,9 +195,9 @@ impl Closing {
     }
 }
 
-/// The client's runtime has one thread. It is kept from running while the server closes the connection; after that it
-/// learns of both events at once, and the test goes on first: so the request is under way when the pool learns that its
-/// connection is closed.
+/// The client's runtime has one thread, which is blocked while the server closes the connection. It then sees both
+/// events at once, and the test continues first: so the request is in flight when the pool learns that its connection
+/// is closed.
 #[tokio::test]
 async fn a_request_on_a_kept_http1_connection_that_is_closed_is_not_sent_again() {
     let mut closing = Closing::start().await;

@@ -1,8 +1,8 @@
 //! Gives the address of a deleted pod to a pod of another Service.
 //!
-//! The network plugin host-local gives out the addresses of a node in turn: in kind, one returns after about 250 pods.
-//! A file contains the last one. recoup writes the address before the wanted one into it, so that a single pod is
-//! enough.
+//! The host-local IPAM plugin assigns a node's addresses round-robin: in kind, an address is reused after about 250
+//! pods. The plugin keeps the last address in a file. recoup writes the predecessor of the wanted address there, so
+//! that a single new pod is enough.
 
 use std::{
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},

@@ -31,7 +31,7 @@ const REQUESTS: usize = 10;
 /// kube-proxy follows a Service within a second or two; a node that does not in this time is repaired, unless its
 /// kube-proxy is busy.
 const FOLLOW_LIMIT: Duration = Duration::from_secs(10);
-/// The same on clusters of others, where kube-proxy may change its rules less often: every 10 s at most in GKE
+/// The same on clusters that recoup did not create, where kube-proxy may sync less often: every 10 s at most in GKE
 /// (`--iptables-min-sync-period`).
 const OTHERS_FOLLOW_LIMIT: Duration = Duration::from_secs(30);
 /// A new kube-proxy starts and programs its rules within this time, or the node is left out.
@@ -128,7 +128,7 @@ impl KubernetesCluster {
             wait_for("the workload's pods", deadline, || self.api.lb.list::<Pod>(workload_pods(), PATIENCE));
         let pods: BTreeSet<String> = pods.await?.iter().map(|pod| name(&pod.metadata).to_owned()).collect();
         let mut services = vec![self.renew_service(&pods, deadline).await?];
-        // Otherwise the workload's own Service does not lead everywhere. A node that follows the newer one knows both.
+        // Only with even routing does the workload's Service reach every pod. A node that has the new Service has both.
         if routing == Routing::Even {
             services.push(placed.service);
         }
@@ -154,11 +154,11 @@ impl KubernetesCluster {
         Ok(fixture)
     }
 
-    /// Has every node forget which pods connections to the Service were led to.
+    /// Deletes the conntrack entries of connections to the Service on every node.
     ///
-    /// A connection that was requested from a pod that is gone stays with that pod for two minutes
-    /// (`nf_conntrack_tcp_timeout_syn_sent`), and a connection that gets its port in that time is routed there as well, whatever
-    /// kube-proxy's rules are by then. A prober of 50 connections a second goes through all ports in about that time.
+    /// A connection attempt to a deleted pod keeps its entry for two minutes (`nf_conntrack_tcp_timeout_syn_sent`). A
+    /// new connection that reuses its port in that time goes to the same pod, whatever kube-proxy's rules are by then.
+    /// A prober with 50 connections per second cycles through all ports in about that time.
     async fn forget_connections(&self, placed: &Placed, fixture: &mut Fixture) -> Result<(), ClusterError> {
         let Some(hosts) = &self.hosts else { return Ok(()) };
         let address = placed.service.ip();
@@ -188,8 +188,8 @@ impl KubernetesCluster {
 
     /// Creates a Service again, waits until its controllers know all pods of the workload, and returns its address.
     ///
-    /// A kube-proxy that follows nothing has no rules for it, while those for the workload's own Service, which stays
-    /// from one experiment to the next, may still happen to be right.
+    /// A stuck kube-proxy has no rules for this Service, while its rules for the workload's Service, which stays from
+    /// one experiment to the next, may still happen to be right.
     async fn renew_service(
         &self,
         pods: &BTreeSet<String>,
@@ -200,7 +200,7 @@ impl KubernetesCluster {
         let what = format!("the Service {RENEWED} to be deleted");
         wait_for(what, deadline, || lb.delete(&path, PATIENCE)).await?;
         manifests::service(RENEWED, Routing::Even).apply(lb, deadline).await?;
-        // Not its Endpoints: their controller may be busy for minutes after many Services were deleted.
+        // EndpointSlices, not Endpoints: that controller may be busy for minutes after many Services were deleted.
         let slices =
             format!("/apis/{}/namespaces/{NAMESPACE}", manifests::discovery(&self.fingerprint.kubernetes));
         let path = format!("{slices}/endpointslices?labelSelector=kubernetes.io%2Fservice-name%3D{RENEWED}");
@@ -218,7 +218,7 @@ impl KubernetesCluster {
         parse_address(self.read_service(RENEWED).await?.cluster_ip.as_deref())
     }
 
-    /// None if all is well.
+    /// Checks a node's route; none if it works.
     async fn check_route(
         &self,
         node: &Node,
@@ -243,7 +243,7 @@ impl KubernetesCluster {
         let waited = Span(began.elapsed());
         let finding = format!("the Service's route on {name} was not updated within {waited}: {last}");
         if is_busy {
-            // A new one would have to write all rules again.
+            // A new kube-proxy would have to write all rules again.
             let remedy =
                 format!("kube-proxy is slow, not stuck: the Service's route on {name} is not measured");
             return Ok(Some(Finding { finding, remedy, left_out: true }));
@@ -254,7 +254,7 @@ impl KubernetesCluster {
             return Ok(Some(Finding { finding, remedy, left_out: true }));
         }
         self.replace_kube_proxy(name, deadline).await?;
-        // The old one's rules stay until the new one has written its own.
+        // The old kube-proxy's rules stay until the new one has written its own.
         sleep(Duration::from_secs(1)).await;
         let limit = deadline.min(Instant::now() + REPAIR_LIMIT);
         let left_out = self.wait_for_routes(node, services, pods, limit).await.is_err();
@@ -313,7 +313,7 @@ impl KubernetesCluster {
         let (lb, system) = (&self.api.lb, pods_in("kube-system"));
         let old = kube_proxies(lb, node).await.map_err(doing())?;
         for pod in &old {
-            // Its own 30 s would be waited for in full by one that hangs.
+            // A hanging kube-proxy would use up its full grace period of 30 s.
             lb.delete_pod(&system, name(&pod.metadata), 5, PATIENCE).await.map_err(doing())?;
         }
         let gone = wait_for(format!("kube-proxy on {node} to be deleted"), deadline, || async {
@@ -359,7 +359,7 @@ mod tests {
 
     /// Otherwise its experiments are inconclusive instead of skipped.
     #[tokio::test]
-    async fn a_daemon_set_without_pods_is_no_kube_proxy() {
+    async fn a_daemon_set_without_pods_does_not_count_as_kube_proxy() {
         let found = async |status: Value, static_pods: Value| {
             let api = MockServer::start().await;
             let answers = [
@@ -381,7 +381,7 @@ mod tests {
         assert!(!has_kube_proxy(&server(&without.uri())).await.unwrap(), "there is no DaemonSet");
     }
 
-    /// What becomes of a node whose prober answers nothing, and how many pods are deleted.
+    /// Checks a node whose prober never answers; returns the result and the number of deleted pods.
     async fn check(own: bool) -> (Result<Option<Finding>, ClusterError>, usize) {
         let api = MockServer::start().await;
         let pods = json!({ "items": [{ "metadata": { "name": "kube-proxy-abcde" } }] });
@@ -418,7 +418,7 @@ mod tests {
             "{remedy}"
         );
         assert!(remedy.contains("`kubectl -n kube-system delete pod kube-proxy-abcde`"), "{remedy}");
-        // It never goes here, which is an error.
+        // The mock never removes the pod, so the repair fails.
         assert!(deleted_own > 0 && repaired.is_err());
     }
 
@@ -462,7 +462,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_kube_proxy_of_a_cluster_of_others_may_follow_after_ten_seconds() {
+    async fn kube_proxy_may_take_ten_seconds_to_sync_on_clusters_that_recoup_did_not_create() {
         let cluster = cluster("http://127.0.0.1:1", false);
         let service: SocketAddr = ([127, 0, 0, 1], 1).into();
         let (began, pods) = (Instant::now(), BTreeSet::from(["workload-x".to_owned()]));

@@ -48,8 +48,8 @@ const AT_ONCE: usize = 8;
 const CHANGE_LIMIT: Duration = Duration::from_secs(60);
 /// The annotation from which kube-proxy counts the time until its rules contain a change.
 const TRIGGERED: &str = "endpoints.kubernetes.io/last-change-trigger-time";
-/// Before each change that is measured. kube-proxy changes its rules every second at most, and has then dealt with the one
-/// before.
+/// The pause before each measured change. kube-proxy syncs at most once per second, so it has then applied the previous
+/// change.
 const PAUSE: Duration = Duration::from_secs(2);
 /// The same with the cluster's own ingress controller: ingress-nginx reloads every 3.3 s at most (`sync-rate-limit`).
 const RELOAD_PAUSE: Duration = Duration::from_secs(3);
@@ -76,7 +76,7 @@ pub struct ApiServices {
     servers: Vec<Server>,
     prober: NodeProber,
     nodes: Vec<Node>,
-    /// The workload's; at least one.
+    /// The addresses of the workload's pods; at least one.
     pods: Vec<SocketAddr>,
     /// The API version of EndpointSlices.
     discovery: &'static str,
@@ -215,8 +215,8 @@ impl ApiServices {
         join_all(timed).await.into_iter().flatten().collect()
     }
 
-    /// Requests a new Service from a node until there is an answer. Returns how long after its creation the request before that
-    /// one was sent; none if there was no answer in time.
+    /// Polls a new Service from a node until it answers. Returns when the request before the successful one was sent,
+    /// counted from `created`; none if there was no answer in time.
     async fn await_answer(
         &self,
         node: &Node,

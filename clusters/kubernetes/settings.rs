@@ -98,7 +98,7 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
     text.parse().ok().map(|Span(duration)| duration)
 }
 
-/// The texts of a recorded file, in which a line with its name precedes each.
+/// Parses a recorded file, in which each text follows a line with its name.
 #[cfg(test)]
 pub fn recorded(text: &str) -> Settings {
     let parts = text.split("=== recoup: ").filter_map(|part| part.split_once('\n'));

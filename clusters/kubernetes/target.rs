@@ -1,5 +1,5 @@
-//! HTTP servers that are asked with the very clients that ask API servers: on servers whose outages are known, this
-//! shows how accurately those measure.
+//! Probes HTTP servers with the same clients that probe API servers. Against servers with known outages, this shows how
+//! accurately the clients measure.
 
 use std::{net::SocketAddr, time::Duration};
 
@@ -37,7 +37,7 @@ impl HttpTarget {
 pub struct HttpLoad(LoadConnections);
 
 impl HttpLoad {
-    /// Opens so many connections to it. `authority` is the certificate (DER) that it is trusted by.
+    /// Opens the given number of connections to the server. `authority` is its CA certificate (DER).
     ///
     /// # Errors
     /// If it does not answer, or the certificate cannot be used.
@@ -57,7 +57,7 @@ impl LoadTarget for HttpLoad {
         self.0.get(request.connection).exchange_and_discard(Call::get("/")).await
     }
 
-    /// It creates nothing.
+    /// This load creates no objects.
     async fn left(&self) -> Result<u64, Failure> {
         Ok(0)
     }

@@ -13,7 +13,7 @@ use crate::ClusterError;
 
 /// Between two checks.
 pub const PERIOD: Duration = Duration::from_millis(200);
-/// In periods. An API server that has just started may refuse for a moment what it allows once it knows all roles.
+/// In polling periods. A new API server may briefly reject requests until it has loaded all RBAC roles.
 const REFUSAL_LIMIT: u32 = 20;
 
 pub struct Waiting {
@@ -29,7 +29,7 @@ impl Waiting {
         Waiting { what: what.into(), began: Instant::now(), deadline, period: PERIOD, refused_since: None }
     }
 
-    /// With the server's period.
+    /// A wait with the server's polling period.
     pub fn on(server: &Server, what: impl Into<String>, deadline: Instant) -> Waiting {
         Waiting { period: server.period, ..Waiting::new(what, deadline) }
     }
@@ -50,7 +50,7 @@ impl Waiting {
     /// Pauses after a failed request.
     ///
     /// # Errors
-    /// The API server's own words, soon, if it keeps refusing the request; else the last failure at the deadline.
+    /// The API server's message, early, if it keeps rejecting the request; else the last failure at the deadline.
     pub async fn pause_after(&mut self, failure: Failure, doing: &str) -> Result<(), ClusterError> {
         let limit = self.period * REFUSAL_LIMIT;
         if !is_final(&failure) {

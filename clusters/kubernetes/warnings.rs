@@ -1,4 +1,4 @@
-//! What to know about a cluster that recoup did not create, before experiments disturb its users.
+//! Warnings about a cluster that recoup did not create, shown before experiments disturb its users.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! A watcher of the write probes' objects, as an informer watches: on a connection of its own, without a time limit.
+//! Watches the write probes' objects like an informer: on a separate connection, without a time limit.
 
 use std::io;
 
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn news_come_in_the_order_of_the_server_and_an_expiry_ends_the_watch() {
+    async fn events_keep_the_servers_order_and_an_expiry_ends_the_watch() {
         let lines = [event("ADDED", 5), event("BOOKMARK", 9), event("DELETED", 11), TOO_OLD.to_owned()];
         let (news, ended) = read(lines.concat()).await;
         let changed = |revision| WatchNews::Changed { revisions: vec![revision] };
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_cannot_be_read_is_a_failure_and_what_came_before_it_is_kept() {
+    async fn an_unparsable_line_is_a_failure_and_earlier_events_are_kept() {
         for (bad, class) in [
             ("{\"type\":\"GUESSED\",\"object\":{}}\n".to_owned(), FailureClass::Malformed),
             (event("MODIFIED", 6).replace("\"6\"", "\"six\""), FailureClass::Malformed),

@@ -39,7 +39,7 @@ fn shard_name(via: &Endpoint, slot: u64) -> String {
     format!("w-{via}-reused-{}", slot % SHARDS)
 }
 
-/// An object or a list, as far as its version.
+/// An object or a list, of which only the resource version is parsed.
 #[derive(Deserialize)]
 pub struct Versioned {
     metadata: Version,
@@ -67,7 +67,7 @@ pub async fn write(server: &Server, number: u64, timeout: Duration) -> Result<Ob
     let body = format!(r#"{{"metadata":{{"managedFields":[{{}}]}},"data":{{"k{slot}":"{number}"}}}}"#);
     let call = Call::patch(path, MERGE, body).accept(METADATA_ONLY);
     let answer = server.call(Conn::Reused, call, timeout).await?;
-    // It is acknowledged, whatever else the answer says.
+    // The write is acknowledged, even if the response cannot be parsed.
     let revision = parse::<Versioned>(&answer).and_then(|written| written.revision()).ok();
     Ok(Observed::Acknowledged { number, revision })
 }

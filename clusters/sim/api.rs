@@ -46,7 +46,7 @@ impl SimCluster {
         }
     }
 
-    /// One request. `answer` gets the model and the index of the API server at the moment when that answers.
+    /// Sends one request. `answer` gets the model and the API server's index at the time of the response.
     pub(super) async fn call<T>(
         &self,
         call: Call,
@@ -181,7 +181,7 @@ impl SimCluster {
         self.call(call, pods).await
     }
 
-    /// Of a component's metrics the model has when its process began, and the leader changes that a member has counted.
+    /// The model has only two metrics: the start time of a process, and the leader changes that a member has counted.
     pub(super) async fn metrics(
         &self,
         component: StaticPod,

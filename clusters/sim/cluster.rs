@@ -1,4 +1,4 @@
-//! One simulated cluster: the model behind a lock, advanced to tokio's clock whenever somebody looks.
+//! One simulated cluster: the model behind a lock, advanced to tokio's clock on every access.
 
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -32,10 +32,10 @@ use crate::{
     kubernetes::failure::{observer, timed_out},
 };
 
-/// How long questions may take that no probe asks.
+/// Time limit of requests that are not probes.
 const ASK: Duration = timing::secs(10);
 
-/// What simulated nodes let be done.
+/// The capabilities of simulated nodes.
 pub const CAPABILITIES: &[Capability] = &[
     Capability::Signal,
     Capability::StaticPods,
@@ -54,7 +54,7 @@ pub const CAPABILITIES: &[Capability] = &[
 #[derive(Clone)]
 pub struct SimCluster {
     fingerprint: Fingerprint,
-    /// As it was when this handle was made.
+    /// As of the creation of this handle.
     configuration: Configuration,
     world: Arc<Mutex<World>>,
     /// When it was handed out; the model began [`timing::WARM_UP`] before.
@@ -62,7 +62,7 @@ pub struct SimCluster {
 }
 
 impl SimCluster {
-    /// A new one of that topology, up and running: the `number`th of its provider.
+    /// A new, running cluster of that topology: the `number`th of its provider.
     pub fn new(wanted: &ClusterRequest, number: u64) -> SimCluster {
         let nodes = name_nodes(&wanted.name, &wanted.profile);
         let single = wanted.profile.count(NodeRole::ControlPlane) == 1;
@@ -102,13 +102,13 @@ impl SimCluster {
         cluster
     }
 
-    /// What truly happened since it was handed out, by the offset from then.
+    /// The ground truth: what happened since the cluster was handed out, with offsets from then.
     pub fn truth(&self) -> Vec<(Duration, Truth)> {
         let since = |(at, truth): &(Duration, Truth)| Some((at.checked_sub(timing::WARM_UP)?, truth.clone()));
         self.look().truth.iter().filter_map(since).collect()
     }
 
-    /// From now on etcd's list holds this member besides, which does not exist.
+    /// Adds a member that does not exist to etcd's member list.
     pub fn list_member(&self, member: ListedMember) {
         self.look().listed_besides.push(member);
     }
@@ -160,7 +160,7 @@ impl SimCluster {
         }
     }
 
-    /// The control plane that is asked where all are asked in turn.
+    /// The control plane for this attempt number, round-robin.
     pub(super) fn turn(&self, number: u64) -> usize {
         let planes = self.fingerprint.with_role(NodeRole::ControlPlane).count().max(1);
         usize::try_from(number).unwrap_or(0) % planes
@@ -237,7 +237,7 @@ impl Cluster for SimCluster {
         grace: Option<Span>,
         limit: Duration,
     ) -> Result<(), Failure> {
-        // By default its kubelet ends it soon.
+        // Without a longer grace period, the kubelet stops the pod after the default delay.
         let longer = grace.filter(|grace| *grace > Span::seconds(1));
         self.change(limit, |world| {
             for pod in world.pods.iter_mut().filter(|pod| names.contains(&pod.name)) {
@@ -309,7 +309,7 @@ impl Cluster for SimCluster {
                     if !std::mem::replace(&mut opened, true) {
                         tell(WatchNews::Opened { after: known });
                     }
-                    // A member that was down may know less than another did that was asked before.
+                    // A member that was down may lag behind the member that was asked before.
                     let up_to = world.revision(server).max(known);
                     let changes = &world.raft.changes;
                     let from = changes.partition_point(|revision| *revision <= known);
@@ -365,7 +365,7 @@ impl Cluster for SimCluster {
         };
         let mut all = Vec::new();
         for (index, node) in world.nodes.iter().enumerate() {
-            // What systemd runs is no container.
+            // systemd units are not containers.
             let units = [Process::Kubelet, Process::Containerd];
             for process in node.slots.keys().filter(|process| !units.contains(process)) {
                 let (name, pid) = (process.program(), world.pid(index, *process));

@@ -43,7 +43,7 @@ impl SimCluster {
         self.answer(READ, attempt.timeout, status).await
     }
 
-    /// A request that a majority must answer, through one member; lost where that ends meanwhile.
+    /// Sends a request that needs a quorum through one member; it is lost if that member exits meanwhile.
     pub(super) async fn ask_member<T>(
         &self,
         member: usize,

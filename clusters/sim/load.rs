@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{ClusterError, LoadRequest, LoadTarget, ServiceTarget};
 
-/// As many as a load generator on a real cluster makes before its first request.
+/// As many objects as a load generator on a real cluster creates before its first request.
 pub(super) const STANDING: u64 = 32;
 const LIMIT: Duration = Duration::from_secs(60);
 /// Its kept connections are not those of the probes.

@@ -45,7 +45,7 @@ impl Nodes for SimCluster {
 }
 
 impl SimCluster {
-    /// Looks at every tick until a process has come or gone.
+    /// Polls at every tick until a process has appeared or ended.
     async fn await_process(&self, node: usize, wait: &ProcessWait) -> Result<ActionReport, String> {
         let began = Instant::now();
         let mut waited = WaitReport::default();
@@ -198,14 +198,14 @@ fn add_filter(world: &mut World, node: usize, rule: DropRule, only_of: Option<Pr
     filters.push(Filter { rule, only_of, packets: Cell::new(0) });
 }
 
-/// What does not need the node to run anything.
+/// Whether the action works without running anything on the node.
 fn works_while_paused(action: &NodeAction) -> bool {
     use NodeAction::{DeadlineClear, DeadlineSet, InspectNode, Pause, Snapshot, Unpause};
     matches!(action, Pause | Unpause | InspectNode | Snapshot | DeadlineClear { .. })
         || matches!(action, DeadlineSet { undo, .. } if **undo == Unpause)
 }
 
-/// Lets a pod be started again; true where it was held.
+/// Allows a pod to restart; true if it was held.
 fn release(world: &mut World, node: usize, process: Process) -> Result<bool, String> {
     let now = world.now;
     let slot = world.slot(node, process)?;
@@ -217,7 +217,7 @@ fn release(world: &mut World, node: usize, process: Process) -> Result<bool, Str
     Ok(held)
 }
 
-/// Ends a pod's process and keeps it from being started again; true where it was not held already.
+/// Ends a pod's process and prevents its restart; true if it was not held already.
 fn hold(world: &mut World, node: usize, process: Process, kill: bool, by: HoldMeans) -> Result<bool, String> {
     let now = world.now;
     let slot = world.slot(node, process)?;

@@ -1,5 +1,5 @@
-//! Makes and keeps simulated clusters. They live as long as this value: another process finds nothing of them, and
-//! nothing is left to heal.
+//! Creates and stores simulated clusters. They live as long as the provider: other processes cannot see them, and they
+//! leave nothing to heal.
 
 use std::{
     collections::BTreeMap,
@@ -20,14 +20,14 @@ use crate::{
 /// A cluster that does not get healthy within this long is replaced by a new one.
 const HEALTHY_WITHIN: Duration = Duration::from_secs(120);
 
-/// Where simulated clusters come from.
+/// The provider of simulated clusters.
 #[derive(Default)]
 pub struct SimProvider(Mutex<State>);
 
 #[derive(Default)]
 struct State {
     clusters: BTreeMap<String, Made>,
-    /// How many it has made.
+    /// The number of clusters created so far.
     made: u64,
 }
 
@@ -39,10 +39,10 @@ struct Made {
     freed: Freed,
 }
 
-/// When a cluster's lock was let go of last.
+/// When a cluster's lock was last released.
 type Freed = Arc<Mutex<Option<Instant>>>;
 
-/// Held as long as it lives.
+/// A cluster's lock, held until it is dropped.
 struct SimLock {
     holder: Holder,
     free_since: Option<Instant>,
@@ -71,12 +71,12 @@ impl ClusterLock for SimLock {
 }
 
 impl SimProvider {
-    /// The cluster of that name with its truth.
+    /// The cluster of that name, with access to its ground truth.
     pub fn cluster(&self, name: &str) -> Option<Arc<SimCluster>> {
         self.state().clusters.get(name).map(|made| Arc::clone(&made.cluster))
     }
 
-    /// Makes a cluster look as if its maker had died before it was complete.
+    /// Makes a cluster look as if its creator had died before it was complete.
     pub fn leave_unfinished(&self, name: &str) {
         if let Some(made) = self.state().clusters.get_mut(name) {
             made.complete = false;

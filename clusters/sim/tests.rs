@@ -1,4 +1,4 @@
-//! What the model does and no experiment would notice. All under a paused clock.
+//! Behaviour of the model that no experiment would notice. All tests run under a paused clock.
 
 use std::time::Duration;
 
@@ -33,7 +33,7 @@ async fn a_new_cluster_is_healthy_whatever_its_seed_and_stays_as_it_is() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_fails_is_noticed_and_replaced_within_its_settings_times() {
+async fn failures_are_detected_and_recovered_within_the_configured_times() {
     for seed in 0..20 {
         let cluster = SimCluster::new(&wanted("ha", seed), 1);
         let after = async |node: usize, action: NodeAction, happens: fn(&Truth) -> bool| {
@@ -61,8 +61,8 @@ async fn what_fails_is_noticed_and_replaced_within_its_settings_times() {
     }
 }
 
-/// Its replacement may acquire it. But one scheduler in forty went on renewing what it had just released, because a
-/// renewal was due within 50 ms.
+/// The next scheduler may acquire the lease. Regression: one scheduler in forty renewed the lease that it had just
+/// released, because a renewal was due within 50 ms.
 #[tokio::test(start_paused = true)]
 async fn a_released_lease_is_acquired_and_not_renewed() {
     for turn in 0..60 {

@@ -84,7 +84,7 @@ impl SimCluster {
         .await
     }
 
-    /// Scales the small Deployment to the other of none and one.
+    /// Toggles the small Deployment between zero replicas and one.
     pub(super) async fn converge(&self, attempt: Attempt) -> Result<Observed, Failure> {
         self.change(attempt.timeout, |world| world.converged = 1 - world.converged).await?;
         self.answer(Duration::ZERO, attempt.timeout, |world| {
@@ -150,7 +150,7 @@ impl SimCluster {
                 };
             };
             let Some(pod) = world.pods.iter().find(|pod| pod.number == own) else {
-                // The address is nobody's: its own node says so, others hear nothing.
+                // No pod has this address: direct requests from its node are refused, all others time out.
                 return if to == Route::Pod {
                     failed(FailureClass::Refused, "no route to host")
                 } else {
@@ -174,7 +174,7 @@ impl SimCluster {
         .await
     }
 
-    /// Asks the prober on one node from that on another.
+    /// Sends a request from the prober on one node to the prober on another.
     pub(super) async fn ask_node(&self, from: &str, to: &str, attempt: Attempt) -> Result<Observed, Failure> {
         let (from, to) = (self.node(from)?, self.node(to)?);
         self.answer(LATENCY, attempt.timeout, |world| {
@@ -229,7 +229,7 @@ impl SimCluster {
     }
 }
 
-/// What keeps the workload from serving through every node.
+/// Why the workload does not yet serve through every node; none if it does.
 fn missing(world: &World, replicas: usize) -> Option<String> {
     if world.pods.iter().any(|pod| pod.deleting) {
         return Some("pods of an earlier experiment are still there".into());

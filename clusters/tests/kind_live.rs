@@ -162,7 +162,7 @@ async fn a_cluster_that_cannot_be_created_leaves_logs_and_nothing_else() {
 
 #[tokio::test]
 #[ignore = "needs a kind cluster that recoup did not create"]
-async fn a_strangers_cluster_is_refused_listed_and_never_deleted() {
+async fn a_foreign_cluster_is_refused_listed_and_never_deleted() {
     let (cluster, node) = adopt().await;
     let (name, provider) = (&cluster.fingerprint().cluster, KindProvider);
     let obtained = provider.obtain(&wanted(name), &print).await.map(drop);
@@ -183,7 +183,7 @@ async fn a_strangers_cluster_is_refused_listed_and_never_deleted() {
 
 #[tokio::test]
 #[ignore = "needs a kind cluster that recoup did not create"]
-async fn the_lock_is_held_by_one_through_a_paused_node_and_free_when_dropped() {
+async fn the_lock_is_exclusive_even_with_a_paused_node_and_released_when_dropped() {
     let (cluster, node) = adopt().await;
     let (name, provider) = (&cluster.fingerprint().cluster, KindProvider);
     let [holder, other] = [Role::Run, Role::Heal].map(|role| Holder::this_process(role, Path::new(".")));
@@ -278,7 +278,7 @@ async fn everything_that_a_fixture_creates_is_removed_also_after_a_killed_run() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a kind cluster that recoup did not create"]
-async fn a_strangers_namespace_and_a_quota_stop_a_fixture_with_the_reason() {
+async fn a_foreign_namespace_and_a_quota_stop_a_fixture_with_the_reason() {
     let (cluster, node) = adopt().await;
     kubectl(&node, "create namespace recoup");
     let error = cluster.fixture(&WORKLOAD).await.map(drop).expect_err("somebody else's").to_string();

@@ -1,4 +1,4 @@
-//! The provider with a Docker engine and a `kind` of the test's own: its calls, and their order.
+//! Tests the provider's calls, and their order, against a mock Docker engine and a mock `kind`.
 
 use std::{env, fs, os::unix::fs::PermissionsExt as _, path::Path, process::Command};
 
@@ -50,7 +50,7 @@ async fn run_inside(test: &str, prepare: fn(&Path)) -> (Vec<String>, String) {
     fs::create_dir(&bin).expect("created");
     fs::write(&text, KIND).expect("written");
     fs::set_permissions(&text, fs::Permissions::from_mode(0o755)).expect("set");
-    // By another process: this one may still have it open for writing while another test starts a child.
+    // Copied by another process: a child that another test starts could inherit the file while it is open here.
     assert!(Command::new("cp").arg(&text).arg(bin.join("kind")).status().expect("cp runs").success());
     prepare(lab.path());
     let engine = engine().await;
@@ -114,7 +114,7 @@ async fn what_the_machine_has_too_little_of_is_reported_before_a_cluster_is_crea
     assert!(printed.contains(warning), "{printed}");
 }
 
-/// A second run asked the user to wake a node that the first one had paused, and so did the run after a dead one.
+/// Regression: a run asked the user to wake a node that another run, live or dead, had paused.
 #[tokio::test]
 async fn an_adopted_cluster_is_usable_although_a_node_is_down() {
     if env::var_os("LAB").is_some() {

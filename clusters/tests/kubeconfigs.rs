@@ -1,4 +1,4 @@
-//! Kubeconfigs as people have them, against a TLS server that wants a client certificate or a token.
+//! Realistic kubeconfigs, tested against a TLS server that requires a client certificate or a token.
 
 use std::{
     convert::Infallible,
@@ -62,7 +62,7 @@ struct Identity {
 /// What the server answers, and what it was asked.
 #[derive(Default)]
 struct Served {
-    /// The valid one.
+    /// The valid token.
     token: String,
     /// The addresses of the API servers; without them, nobody may read them.
     endpoints: Option<String>,
@@ -225,7 +225,7 @@ fn answer(request: &Request<Incoming>, known: bool, served: &Mutex<Served>) -> R
     response
 }
 
-/// All points of view of the API, and what namespace rights and the options leave out.
+/// Asserts that all API streams are observed, and what namespace rights and the options leave out.
 fn is_complete(observed: &Observed) {
     let names: Vec<&str> = observed.streams.iter().map(|stream| stream.name.as_str()).collect();
     assert_eq!(
@@ -244,7 +244,7 @@ fn is_complete(observed: &Observed) {
 }
 
 #[tokio::test]
-async fn certificates_as_data_and_as_files_beside_the_kubeconfig() {
+async fn certificates_as_data_and_as_files_next_to_the_kubeconfig() {
     let lab = Lab::start("127.0.0.1").await.unwrap();
     let Identity { certificate, key } = &lab.client;
     let data = format!("client-certificate-data: {}, client-key-data: {}", base64(certificate), base64(key));
@@ -373,7 +373,7 @@ async fn tokens_token_files_and_credential_plugins() {
          env: [{{name: T, value: {TOKEN}}}], args: ['-c', {:?}]}}",
         format!("echo '{credential}'")
     );
-    // This one wants to know the cluster.
+    // This plugin requires the cluster information.
     let informed = format!(
         "exec: {{apiVersion: client.authentication.k8s.io/v1beta1, command: sh, interactiveMode: Never, \
          provideClusterInfo: true, env: [{{name: T, value: {TOKEN}}}], args: ['-c', {:?}]}}",
@@ -438,7 +438,7 @@ async fn other_names_path_prefixes_impersonation_and_proxies() {
     assert!(!heard.lock().unwrap().is_empty());
 }
 
-/// A proxy that leads every client to one server, and what it hears from each of them.
+/// A proxy that forwards every client to one server, and records what each client sends to it.
 async fn start_proxy(
     scheme: &'static str,
     server: SocketAddr,
@@ -527,7 +527,7 @@ async fn addresses_without_scheme_or_port_and_of_ipv6() {
 }
 
 #[tokio::test]
-async fn a_redirect_of_an_application_is_an_answer_and_no_outage() {
+async fn a_redirect_of_an_application_is_not_an_outage() {
     let (lab, shop) = (Lab::start("127.0.0.1").await.unwrap(), MockServer::start().await);
     let to_login = ResponseTemplate::new(302).insert_header("location", "/login");
     Mock::given(any()).respond_with(to_login).mount(&shop).await;
@@ -614,7 +614,7 @@ async fn another_certificate_at_the_same_address_is_seen_once() {
 }
 
 #[tokio::test]
-async fn each_api_server_by_itself_is_read_often_and_written_seldom() {
+async fn individual_api_servers_get_frequent_reads_and_rare_writes() {
     let lab = Lab::start("kubernetes.default.svc").await.unwrap();
     let balancer = balancer(Arc::new(Mutex::new(lab.address))).await.unwrap();
     let cluster = lab.trusted().replace(&lab.address.to_string(), &balancer.to_string());
@@ -655,7 +655,7 @@ async fn balancer(to: Arc<Mutex<SocketAddr>>) -> Result<SocketAddr> {
 }
 
 #[tokio::test]
-async fn what_cannot_work_is_refused_by_the_field_s_name() {
+async fn an_unusable_setting_is_refused_with_the_name_of_its_field() {
     let lab = Lab::start("127.0.0.1").await.unwrap();
     let prompts = "exec: {apiVersion: client.authentication.k8s.io/v1, command: sh, interactiveMode: Always}";
     let missing = "exec: {apiVersion: client.authentication.k8s.io/v1, command: no-such-plugin, \

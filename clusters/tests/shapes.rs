@@ -1,5 +1,5 @@
-//! Clusters of the shapes that people have: `kind` creates each, and recoup adopts it. Its workload must run there, and
-//! what does not work must be said.
+//! Common cluster topologies: `kind` creates each, and recoup adopts it. The workload must run there, and whatever does
+//! not work must be reported.
 //!
 //! Needs Docker and kind, and in KIND_NODE_IMAGE a node image of Kubernetes 1.33 or newer:
 //! `cargo test --test providers shapes -- --ignored --nocapture --test-threads 1`
@@ -94,7 +94,7 @@ async fn assert_serves(cluster: &dyn Cluster) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "creates a kind cluster: about two minutes"]
-async fn one_control_plane_and_two_workers_run_what_they_carry() {
+async fn one_control_plane_and_two_workers_run_the_experiments_that_fit() {
     let shape = Shape::create("nodes: [{role: control-plane}, {role: worker}, {role: worker}]", &[], &[]);
     let cluster = shape.adopt().await;
     let nodes = cluster.fingerprint().nodes.iter().map(|node| (node.role, node.zone.as_ref()));

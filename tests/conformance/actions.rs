@@ -73,7 +73,7 @@ pub async fn check_actions_and_rollbacks(provider: &Arc<dyn Provider>, cluster: 
         limits::limits(&plane, capabilities).await;
         healthy(&*cluster).await;
     }
-    // On a real cluster it waits for a dozen deadlines and restarts, five minutes in all.
+    // On a real cluster this waits for a dozen deadlines and restarts, five minutes in total.
     if fingerprint.provider.simulated() || std::env::var("RECOUP_CONFORMANCE").as_deref() == Ok("all") {
         leftovers::check_cleanup(&plane, &worker, capabilities).await;
         healthy(&*cluster).await;
@@ -135,9 +135,9 @@ async fn signals(handle: &NodeHandle) {
     assert!(seen.processes.iter().all(|one| one.state != 'T'), "a stranger was stopped: {seen:?}");
 }
 
-/// One operation waits on the node until a process has come or gone; the engine counts on its bounds.
+/// A single action waits on the node until a process starts or exits. The engine relies on the reported bounds.
 ///
-/// Not on the scheduler, which [`signals`] has just killed: the kubelet doubles its back-off with every end.
+/// Avoids the scheduler, which [`signals`] has just killed: the kubelet doubles its back-off with every exit.
 async fn waits(handle: &NodeHandle) {
     let process = Process::KubeControllerManager;
     let wait = async |change, within| {

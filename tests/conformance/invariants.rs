@@ -103,7 +103,7 @@ pub async fn watchers_report_every_write(cluster: &dyn Cluster) {
     }
 }
 
-/// The API server behind a watcher is killed: the watch ends, and a later one goes on or says that it cannot.
+/// Killing a watcher's API server ends the watch. A later watch resumes or reports that it cannot.
 pub async fn a_watcher_survives_its_server(cluster: &dyn Cluster, nodes: &dyn Nodes) {
     let node = cluster.fingerprint().with_role(NodeRole::ControlPlane).last().unwrap().name.clone();
     let through = Endpoint::Node(node.clone());
@@ -181,7 +181,7 @@ pub async fn node_leases_are_renewed(cluster: &dyn Cluster) {
     for node in names {
         let mut last = renewed(&node, 0).await;
         let mut seen = BTreeSet::from([last]);
-        // A renewal every 10 s: two within half a minute, by whichever member.
+        // Leases are renewed every 10 s, so any member must see two renewals within half a minute.
         for number in 1..=120 {
             let revision = renewed(&node, number).await;
             assert!(revision >= last, "{node}: {revision} after {last}");

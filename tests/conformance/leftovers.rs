@@ -158,7 +158,7 @@ async fn snapshots(plane: &NodeHandle, worker: &NodeHandle, delays: bool) {
     }
 }
 
-/// Deadlines of 8 s: a kubelet may take seconds to stop, and the start that its deadline asks for would cancel that.
+/// Deadlines are 8 s: a kubelet may take seconds to stop, and a restart by an earlier deadline would cancel the stop.
 async fn deadlines(plane: &NodeHandle, worker: &NodeHandle, delays: bool) {
     for (number, (handle, action, undo)) in faults(plane, worker, delays).await.into_iter().enumerate() {
         let id = format!("conformance-{number}");

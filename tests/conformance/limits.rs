@@ -1,4 +1,4 @@
-//! Limits hold a component back and are lifted again; an etcd that is full refuses writes until it is freed.
+//! Resource limits throttle a component and can be removed. A full etcd rejects writes until space is freed.
 
 use std::{collections::BTreeMap, time::Duration};
 

@@ -56,7 +56,7 @@ async fn conforms(provider: &Arc<dyn Provider>, wanted: &ClusterRequest) {
     }
 }
 
-/// Waits until nothing is wrong with the cluster.
+/// Waits until the cluster is healthy.
 async fn healthy(cluster: &dyn Cluster) {
     let deadline = Instant::now() + Duration::from_secs(180);
     loop {
@@ -69,8 +69,8 @@ async fn healthy(cluster: &dyn Cluster) {
     }
 }
 
-/// The kubelet waits for up to 5 min before it starts a container again that has ended several times
-/// (`MaxContainerBackOff`), and a busy machine ends schedulers and controller-managers by itself.
+/// The kubelet waits up to 5 min before it restarts a container that has exited several times (`MaxContainerBackOff`),
+/// and on a busy machine schedulers and controller-managers exit by themselves.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(330);
 
 /// Polls until `seen` returns true.
@@ -158,7 +158,7 @@ async fn a_provider_that_lies_does_not_conform() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_real_cluster_where_one_is_asked_for() {
+async fn a_real_cluster_conforms_if_requested() {
     if env::var("RECOUP_CLUSTER").as_deref() != Ok("kind") {
         eprintln!("skipped: RECOUP_CLUSTER is not kind");
         return;

@@ -27,7 +27,7 @@ fn all_probes() -> ProbeSpecs {
     ProbeSpecs { convergence: on, scheduling: on, mesh: on, ..ProbeSpecs::default() }
 }
 
-/// A cluster that was just made has one voting member on each control plane, and no other.
+/// A new cluster has exactly one voting member on each control plane node.
 pub async fn members_are_listed(cluster: &dyn Cluster) {
     let members = until("etcd's member list", || cluster.etcd_members(), Result::is_ok).await.unwrap();
     let fingerprint = cluster.fingerprint();
@@ -81,7 +81,7 @@ pub async fn every_probe_is_answered(cluster: &dyn Cluster, fixture: &Fixture) {
             (Observation::Workload { .. }, Observed::Served { pod }) => !pod.is_empty(),
             (Observation::NodeLease { .. }, Observed::Renewed { revision }) => *revision > 0,
             (Observation::Metrics { component, .. }, Observed::Metrics { values }) => {
-                // A counter with labels is not there before its first event, so not all of the list need be.
+                // A counter with labels does not exist before its first event, so some metrics may be missing.
                 let there = |name: &str| values.keys().any(|key| key.split('/').next() == Some(name));
                 let missing: Vec<&str> =
                     metrics::of(*component).map(|metric| metric.name).filter(|name| !there(name)).collect();
@@ -107,7 +107,7 @@ pub async fn writes_are_read_back(cluster: &dyn Cluster) {
         cluster.fingerprint().with_role(NodeRole::ControlPlane).map(|node| node.name.clone()).collect();
     let endpoints: Vec<Endpoint> =
         std::iter::once(Endpoint::Lb).chain(planes.iter().cloned().map(Endpoint::Node)).collect();
-    // It falls into the slot of 1 and overwrites that.
+    // This write uses the same slot as write 1 and overwrites it.
     let again = SLOTS + 1;
     for via in &endpoints {
         let write = Observation::ApiWrite { via: via.clone(), conn: Conn::Reused };

@@ -11,7 +11,7 @@ use recoup_model::{
 use crate::{actions::NodeHandle, until};
 
 const DELAY: Span = Span::millis(100);
-/// What a busy machine may add to or take from a median.
+/// The tolerance for a median on a busy machine, in milliseconds.
 const SLACK: u128 = 40;
 
 fn rule(tag: &str, peer: &str, delay: Span) -> SlowRule {

@@ -52,7 +52,7 @@ enum State {
 }
 
 impl ClusterControl {
-    /// Nothing is in place yet.
+    /// Does not apply the defect yet.
     pub fn new(defect: ClusterDefect, ledger: Ledger) -> ClusterControl {
         ClusterControl {
             defect,
@@ -85,7 +85,7 @@ impl ClusterControl {
         self.wait_for_pod_exit(&*cluster, &actions).await
     }
 
-    /// A static pod that was killed is gone from the process table a moment later.
+    /// Waits for a killed static pod to leave the process table, which takes a moment.
     async fn wait_for_pod_exit(&self, cluster: &dyn Cluster, actions: &[DefectAction]) -> Result<()> {
         let NodeDefect::StaticPodDown(pod) = self.defect.what else { return Ok(()) };
         let inspect = NodeAction::Inspect { process: pod.process() };

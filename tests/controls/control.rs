@@ -265,7 +265,7 @@ pub struct Control {
     pub plan: Plan,
 }
 
-/// All controls, by name. `plans` are the experiments that they may name beside those of suites/controls/experiments.
+/// All controls, by name. They may refer to `plans` and to the experiments in suites/controls/experiments.
 ///
 /// # Errors
 /// If a file cannot be read, is invalid, or names an unknown experiment or milestone.

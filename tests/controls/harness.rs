@@ -51,9 +51,9 @@ pub struct HarnessControl {
     hit: Mutex<BTreeSet<String>>,
     /// The first write of each kind that was acknowledged after the injection: its stream and number.
     written: Mutex<BTreeMap<&'static str, (String, u64)>>,
-    /// Watchers that have been lied to.
+    /// Watchers whose events have been tampered with.
     tampered_watchers: Mutex<BTreeSet<String>>,
-    /// The lease holder when something was injected, and when another was first seen in its place.
+    /// The lease holder at the injection, and when its successor was first seen.
     holder: Mutex<Option<String>>,
     replaced: Mutex<Option<Instant>>,
 }
@@ -388,7 +388,7 @@ impl Interceptor for HarnessControl {
         Ok(writes)
     }
 
-    /// Two processors that have been busy with other things for as long as this control runs.
+    /// Reports two processors that other processes keep busy for as long as this control runs.
     async fn processors(&self, cluster: &Arc<dyn Cluster>) -> Result<Option<Processors>, ClusterError> {
         if self.defect != HarnessDefect::BusyMachine {
             return cluster.processors().await;

@@ -1,5 +1,5 @@
-//! Clusters and harnesses broken on purpose, on which experiments must fail or be inconclusive, each as a test:
-//! `controls::sim::NAME` and `controls::kind::NAME`, from suites/controls.
+//! Controls: deliberately broken clusters and harnesses, on which experiments must fail or be inconclusive. Each file
+//! in suites/controls becomes the tests `controls::sim::NAME` and `controls::kind::NAME`.
 //!
 //! All simulated controls run by default, each also without its defect for comparison. Controls on a real cluster
 //! need `RECOUP_CLUSTER=kind` and, outside the quick set, `--include-ignored`. A table of results is printed at the
@@ -51,11 +51,11 @@ fn main() -> ExitCode {
     }
 }
 
-/// suites/controls/schema.json is made from the types that read the files beside it. `UPDATE_SCHEMA=1` regenerates it.
+/// suites/controls/schema.json is generated from the types of the control files. `UPDATE_SCHEMA=1` regenerates it.
 fn schema_is_current() -> Result<()> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../suites/controls/schema.json");
     let mut wanted = schemars::schema_for!(ControlFile).to_value();
-    // Whether a map keeps its order depends on what else is built along with this.
+    // The key order of JSON maps depends on the Cargo features that other crates enable.
     wanted.sort_all_objects();
     if env::var_os("UPDATE_SCHEMA").is_some() {
         fs::write(&path, serde_json::to_string_pretty(&wanted)? + "\n")?;
@@ -89,7 +89,7 @@ fn run(mut arguments: Arguments) -> Result<ExitCode> {
         // A cluster can only be broken in one way at a time.
         arguments.test_threads = Some(1);
     }
-    // A list must not wait for Docker.
+    // Listing the tests must not wait for Docker.
     let program = (!arguments.list).then(|| program(kind, &plans)).transpose()?.map(Arc::new);
     let mut trials = vec![Trial::test("schema", || schema_is_current().map_err(Failed::from))];
     for control in controls {
@@ -201,7 +201,7 @@ impl Program {
         Ok(ended)
     }
 
-    /// Prints and writes the table, and deletes the cluster that was made.
+    /// Prints and writes the table, and deletes any cluster that the tests created.
     fn finish(&self) -> Result<()> {
         let rows = self.rows.lock().unwrap_or_else(PoisonError::into_inner);
         if rows.is_empty() {

@@ -111,7 +111,7 @@ impl Runner {
         })
     }
 
-    /// The same experiment with the same budgets on a sound simulated cluster. Controls with equal plans share the run.
+    /// Runs the same experiment and budgets on a simulated cluster without the defect. Equal plans share one run.
     ///
     /// # Errors
     /// If the experiment could not run.

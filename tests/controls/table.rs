@@ -1,4 +1,4 @@
-//! What was caught and what was not, as a table and for the documentation.
+//! The results of the controls, as a table and for the documentation.
 
 use std::{collections::BTreeMap, fs, path::Path};
 

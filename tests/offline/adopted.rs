@@ -58,7 +58,7 @@ async fn own_objects_are_removed_and_leftovers_are_reported() {
     assert_eq!(messages[0], "cluster recoup-ha: the namespace recoup is still there", "{messages:?}");
 }
 
-/// Another run takes the cluster, once this is true.
+/// Simulates another run taking the cluster's lock once the flag is set.
 struct Taken(Arc<AtomicBool>);
 
 #[async_trait]
@@ -174,7 +174,7 @@ async fn agents_that_cannot_start_leave_nothing_and_the_error_names_the_cause() 
         while server.received_requests().await.unwrap().iter().filter(is_refused).count() < 2 {
             time::sleep(Duration::from_millis(10)).await;
         }
-        // After 4 s, a refusal counts.
+        // A rejection only counts as an error after 4 s.
         time::pause();
         time::advance(Duration::from_secs(4)).await;
         time::resume();
@@ -221,9 +221,9 @@ impl Interceptor for Growing {
     }
 }
 
-/// The node was never probed, and the next workload waited for a prober on it.
+/// Regression: a new node was never probed, and the next workload waited for a prober on it.
 #[tokio::test(start_paused = true)]
-async fn a_cluster_is_connected_to_again_after_a_node_has_joined() {
+async fn the_session_reconnects_after_a_node_has_joined() {
     let mut lab = Lab::new().unwrap();
     let growing = Arc::new(Growing::default());
     lab.provider = Some(FaultyProvider::with(lab.sim.clone(), growing.clone()));

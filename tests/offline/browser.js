@@ -1,4 +1,4 @@
-// Looks at the report on a phone and on paper, and replaces this page by what is wrong with it.
+// Checks the report's layout on a phone and on paper, and replaces this page with the problems found.
 onload = () => {
   const found = [];
   const [phone, paper] = [...document.querySelectorAll("iframe")].map((frame) => frame.contentDocument);

@@ -15,7 +15,7 @@ fn a_report_fits_a_phone_and_paper_and_its_labels_do_not_overlap() {
     let Some(browser) = ["chromium", "google-chrome"].into_iter().find(has) else {
         return eprintln!("skipped:no Chromium");
     };
-    // More than eight, with long labels, and with milestones at the end of the axis.
+    // More than eight experiments, with long labels, and with milestones at the end of the axis.
     let mut run = results(&[
         "apiserver/instance-loss",
         "cni/",
@@ -25,7 +25,7 @@ fn a_report_fits_a_phone_and_paper_and_its_labels_do_not_overlap() {
         "kubelet/partition",
         "scheduler/lease-expiry",
     ]);
-    // A simulation cannot change flags, and has no limit for a load that grows by multiples.
+    // Use fixtures for what the simulation lacks: changed flags, and a limit for an exponential load ramp.
     run.experiments.extend(degraded::lease_tuning());
     run.experiments.push(degraded::slow_follower());
     let mut loaded = load::loaded().experiments.remove(0);
@@ -40,7 +40,7 @@ fn a_report_fits_a_phone_and_paper_and_its_labels_do_not_overlap() {
     run.experiments.extend((1..=500).map(|trial| ExperimentResult { trial, ..slow.clone() }));
     run.repetitions = repetitions(&run.experiments);
 
-    // Chromium's own windows have at least 500 pixels. Packaged as a snap, it reads no temporary folders.
+    // Use frames: a Chromium window is at least 500 pixels wide. The snap package cannot read system temporary folders.
     let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let file = dir.path().join("frames.html");
     let phone = recoup_report::html(&run);

@@ -32,7 +32,7 @@ fn breaks(action: &NodeAction) -> bool {
     matches!(action, NodeAction::StaticPodHold { .. } | NodeAction::DropAdd { .. } | NodeAction::Pause)
 }
 
-/// The provider that the reaper of a lab's run would make.
+/// The provider that the reaper of a lab's run would use.
 fn provider(lab: &Lab) -> Arc<dyn Provider> {
     lab.provider.clone().unwrap_or_else(|| lab.sim.clone())
 }
@@ -46,7 +46,7 @@ async fn reaped(lab: &Lab, dir: &std::path::Path) -> (usize, Vec<String>) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_reaper_undoes_everything_within_15_s_and_notes_it() {
+async fn the_reaper_undoes_everything_within_15_s_and_records_it() {
     let lab = Lab::new().unwrap();
     lab.make(ClusterCreation::default()).await.unwrap();
     let before = lab.snapshots().await.unwrap();
@@ -85,9 +85,9 @@ impl Interceptor for RollbackLog {
     }
 }
 
-/// Putting flags back restarts the process that a step's rollback is about.
+/// Restoring flags restarts the process that a step's rollback targets.
 #[tokio::test(start_paused = true)]
-async fn the_reaper_puts_flags_back_only_when_the_steps_are_undone() {
+async fn the_reaper_restores_flags_only_after_the_steps_are_undone() {
     let mut lab = Lab::new().unwrap();
     lab.make(ClusterCreation::default()).await.unwrap();
     let before = lab.snapshots().await.unwrap();
@@ -105,7 +105,7 @@ async fn the_reaper_puts_flags_back_only_when_the_steps_are_undone() {
     assert_eq!(lab.snapshots().await.unwrap(), before, "{said:?}");
 }
 
-/// As with `docker exec`: what the dead harness has sent is carried out although nobody waits for it any more.
+/// As with `docker exec`, actions that the harness sent are still carried out after it dies.
 struct Late {
     /// Notified when an action is in flight.
     sent: tokio::sync::mpsc::UnboundedSender<()>,
@@ -161,7 +161,7 @@ async fn actions_in_flight_at_a_crash_are_rolled_back() {
     assert_eq!(lab.snapshots().await.unwrap(), before, "{said:?}");
 }
 
-/// Nothing reaches a node for a while.
+/// Simulates a Docker restart: no node is reachable for a while.
 #[derive(Default)]
 struct Restarting {
     until: Mutex<Option<Instant>>,
@@ -184,14 +184,14 @@ impl Interceptor for Restarting {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_docker_that_restarts_after_the_death_is_waited_for() {
+async fn the_reaper_waits_for_a_docker_restart() {
     let mut lab = Lab::new().unwrap();
     lab.make(ClusterCreation::default()).await.unwrap();
     let before = lab.snapshots().await.unwrap();
     let restarting = Arc::new(Restarting::default());
     lab.provider = Some(FaultyProvider::with(lab.sim.clone(), restarting.clone()));
     let dir = lab.killed(&two_held(), |event| matches!(event, Event::Evidence { .. })).await.unwrap();
-    // Shorter than the nodes' own deadlines: it must be the reaper that does it.
+    // Shorter than the nodes' own deadlines, so that only the reaper can have done the rollback.
     *restarting.until.lock().unwrap() = Some(Instant::now() + Duration::from_secs(12));
     let (left, said) = reaped(&lab, &dir).await;
     assert_eq!(left, 0, "{said:?}");
@@ -201,7 +201,7 @@ async fn a_docker_that_restarts_after_the_death_is_waited_for() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_docker_that_restarts_under_a_run_makes_it_inconclusive_and_leaves_nothing() {
+async fn a_docker_restart_makes_a_run_inconclusive_without_leftovers() {
     let mut lab = Lab::new().unwrap();
     lab.make(ClusterCreation::default()).await.unwrap();
     let before = lab.snapshots().await.unwrap();
@@ -235,7 +235,7 @@ async fn a_docker_that_restarts_under_a_run_makes_it_inconclusive_and_leaves_not
     assert_eq!(lab.snapshots().await.unwrap(), before);
 }
 
-/// Somebody deletes the container of the first node that is hit.
+/// Simulates the deletion of the container of the first node that is hit.
 #[derive(Default)]
 struct Deleted {
     gone: Mutex<Option<String>>,
@@ -268,7 +268,7 @@ impl Interceptor for Deleted {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_deleted_by_somebody_else_during_a_hold_is_named_and_the_others_are_healed() {
+async fn a_node_deleted_during_a_fault_is_reported_and_the_others_are_healed() {
     let mut lab = Lab::new().unwrap();
     lab.make(ClusterCreation::default()).await.unwrap();
     let before = lab.snapshots().await.unwrap();

@@ -26,7 +26,7 @@ pub fn first_run(area: &str) -> &'static (RunResult, u64) {
     RUNS[number].get_or_init(|| run(area, 1))
 }
 
-/// The results of the experiments whose ids begin with one of these, from the first runs of their areas.
+/// The results of the experiments whose ids have one of these prefixes, from the first runs of their areas.
 pub fn results(prefixes: &[&str]) -> RunResult {
     let is_needed = |area: &&&str| prefixes.iter().any(|prefix| prefix.starts_with(**area));
     let runs: Vec<&RunResult> = AREAS.iter().filter(is_needed).map(|area| &first_run(area).0).collect();
@@ -62,7 +62,7 @@ fn a_pod_of_another_service_responds_at_the_address_of_a_deleted_one() {
 
 macro_rules! areas {
     ($($test:ident: $area:literal),* $(,)?) => {
-        /// The beginnings of the ids.
+        /// The id prefixes of all areas.
         pub const AREAS: &[&str] = &[$($area),*];
 
         $(#[test]

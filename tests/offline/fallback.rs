@@ -40,7 +40,7 @@ fn one_experiment_of_the_suites() {
 const TEST: &str = "one_experiment_of_the_suites";
 
 #[test]
-fn in_a_ci_the_suites_fail_where_there_is_no_cluster() {
+fn in_ci_the_suites_fail_without_a_cluster() {
     let stderr = run_without_docker(TEST, &[("CI", "true")]);
     assert!(stderr.contains("failed: there is no cluster to run on"), "{stderr}");
     assert!(stderr.contains("docker does not answer") && stderr.contains("does not simulate"), "{stderr}");
@@ -49,7 +49,7 @@ fn in_a_ci_the_suites_fail_where_there_is_no_cluster() {
 }
 
 #[test]
-fn elsewhere_they_are_simulated_and_say_so() {
+fn outside_ci_the_suites_are_simulated_with_a_warning() {
     let stderr = run_without_docker(TEST, &[]);
     assert!(
         stderr.contains("ended: Passed") && stderr.contains("SIMULATED, because kind is not usable"),

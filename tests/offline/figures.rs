@@ -33,7 +33,7 @@ fn ugly(text: &str) -> Vec<String> {
     found
 }
 
-/// A page without its styles and scripts, which are no prose.
+/// A page without its styles and scripts.
 fn prose(html: &str) -> String {
     let mut text = html.to_owned();
     for tag in ["style", "script"] {
@@ -70,7 +70,7 @@ fn badly_formatted_numbers_are_detected() {
 /// Regression: reports showed `37938208us after the fault`, `9600ms`, and `0 s` for a nonzero duration, because each
 /// place formatted durations differently.
 #[test]
-fn every_report_writes_lengths_of_time_as_people_do() {
+fn every_report_formats_durations_readably() {
     let run = results(&[
         "etcd/leader-loss/kill",
         "etcd/quorum-loss",
@@ -91,9 +91,9 @@ fn every_report_writes_lengths_of_time_as_people_do() {
     }
 }
 
-/// Regression: it said when the pod had been deleted and replaced, which kube-proxy has no part in.
+/// Regression: the summary showed when the pod was deleted and replaced, which does not depend on kube-proxy.
 #[test]
-fn the_summary_of_a_stopped_kube_proxy_says_when_its_routes_were_right_again() {
+fn the_summary_of_a_stopped_kube_proxy_shows_when_its_routes_recovered() {
     let run = results(&["kube-proxy/down/frozen", "kube-proxy/down/address-reused"]);
     let summaries: Vec<String> = run.experiments.iter().map(recoup_report::summarize).collect();
     assert!(summaries[0].contains("routes right again"), "{summaries:?}");

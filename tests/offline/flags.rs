@@ -32,7 +32,7 @@ const CLUSTER: &str = "recoup-ha";
 /// The changes, each with whether the node's controller-manager held the lease.
 type Seen = Arc<Mutex<Vec<(bool, &'static str)>>>;
 
-/// Looks at what surrounds each change of flags.
+/// Observes the cluster's state around each change of flags.
 struct Changes {
     runs: PathBuf,
     cluster: Mutex<Option<Arc<dyn Cluster>>>,
@@ -106,15 +106,15 @@ impl TestBed {
         self.seen.lock().unwrap().iter().filter(|(_, seen)| *seen == what).count()
     }
 
-    /// Cancels the run at such an event; the number is that of the changes so far.
+    /// Cancels the run when `cancels` returns true for an event and the number of changes so far.
     async fn run(&self, plan: &Plan, cancels: fn(&Event, usize) -> bool) -> FinishedRun {
         let (cancel, seen) = (self.lab.cancel.clone(), Arc::clone(&self.seen));
-        let telling = move |record: &recoup_model::record::event::Record| {
+        let listener = move |record: &recoup_model::record::event::Record| {
             if cancels(&record.event, seen.lock().unwrap().len()) {
                 cancel.cancel();
             }
         };
-        self.lab.run_with_listener(std::slice::from_ref(plan), 1, telling).await.unwrap()
+        self.lab.run_with_listener(std::slice::from_ref(plan), 1, listener).await.unwrap()
     }
 
     /// Asserts that all flags are restored and no rollback is pending.
@@ -136,7 +136,7 @@ fn short() -> Plan {
 }
 
 #[tokio::test(start_paused = true)]
-async fn flags_are_changed_one_node_after_the_other_predicted_from_and_taken_back() {
+async fn flags_are_changed_node_by_node_used_for_predictions_and_restored() {
     let bed = TestBed::new(None);
     let ran = bed.run(&short(), |_, _| false).await;
     let result = &ran.run.experiments[0];
@@ -148,7 +148,7 @@ async fn flags_are_changed_one_node_after_the_other_predicted_from_and_taken_bac
     let prediction = holder.prediction.as_ref().unwrap();
     assert!(prediction.high.0.as_secs() < 13, "leases of 15 s were predicted from: {prediction:?}");
     bed.assert_flags_restored().await;
-    // The record says which settings counted when.
+    // The record shows which settings were in effect at each point.
     let leases: Vec<u64> = bed
         .lab
         .records()
@@ -166,7 +166,7 @@ async fn flags_are_changed_one_node_after_the_other_predicted_from_and_taken_bac
 /// Regression: a killed soak test left flags changed for over half an hour. A node must restore its flags within
 /// minutes unless the harness extends the deadline.
 #[tokio::test(start_paused = true)]
-async fn flags_outlast_their_deadline_for_as_long_as_the_harness_puts_it_off() {
+async fn flags_stay_in_place_as_long_as_the_harness_extends_their_deadline() {
     let bed = TestBed::new(None);
     let mut plan = short();
     plan.steps.insert(0, Step::Wait(Wait(Span(FLAGS_LIFE))));
@@ -191,7 +191,7 @@ async fn flags_outlast_their_deadline_for_as_long_as_the_harness_puts_it_off() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cancel_takes_flags_back_before_and_during_the_fault() {
+async fn cancelling_restores_flags_before_and_during_the_fault() {
     let second = |event: &Event, changes: usize| match event {
         Event::ClusterProgress { message } => message.contains("setting") && changes == 1,
         _ => false,
@@ -210,18 +210,18 @@ async fn a_cancel_takes_flags_back_before_and_during_the_fault() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_refuses_flags_breaks_the_experiment_off_and_the_others_get_theirs_back() {
+async fn a_failed_flag_change_aborts_the_experiment_and_restores_the_other_nodes() {
     let bed = TestBed::new(Some("control-plane3"));
     let ran = bed.run(&short(), |_, _| false).await;
     let result = &ran.run.experiments[0];
     assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.reasons);
-    // It comes last, or just before the lease holder.
+    // The refusing node comes last, or just before the lease holder.
     let set = bed.count("set");
     assert!(set > 1 && set == bed.count("taken back"), "{set}");
     bed.assert_flags_restored().await;
 }
 
-/// kube-proxies that can change their mode, which the simulation does not have.
+/// Adds kube-proxy mode changes, which the simulation lacks.
 #[derive(Default)]
 struct Proxies(Mutex<Option<KubeProxyMode>>);
 
@@ -263,7 +263,7 @@ impl Interceptor for Proxies {
 }
 
 #[tokio::test(start_paused = true)]
-async fn kube_proxy_has_its_own_mode_back_after_the_experiment_and_after_a_cancel() {
+async fn the_kube_proxy_mode_is_restored_after_the_experiment_and_after_cancelling() {
     let plan = Plan {
         kube_proxy_mode: Some(KubeProxyMode::Nftables),
         ..plan("controller-manager/lease-tuning/usual").unwrap()

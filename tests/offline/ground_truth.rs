@@ -1,4 +1,4 @@
-//! What is measured from outside agrees with what the simulation knows happened inside.
+//! Measurements agree with the simulation's ground truth.
 
 use std::time::Duration;
 
@@ -55,12 +55,12 @@ fn holds(result: &ExperimentResult, seed: u64, when: impl Fn(&When) -> bool, tru
         result.id,
         interval.measure
     );
-    // A bound that is wide enough to hold anything says nothing.
+    // Bounds that are too wide would make this check meaningless.
     assert!(high.0 - low.0 < Duration::from_secs(3), "{name}: {}", interval.measure);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_lease_holder() {
+async fn bounds_contain_the_true_time_of_a_lease_takeover() {
     for (id, lease) in [
         ("controller-manager/lease-expiry/kill", "kube-controller-manager"),
         ("scheduler/lease-expiry/kill", "kube-scheduler"),
@@ -76,7 +76,7 @@ async fn a_new_lease_holder() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_raft_leader() {
+async fn bounds_contain_the_true_time_of_a_raft_election() {
     for seed in SEEDS {
         let (result, truth) = measured("etcd/leader-loss/kill", seed).await;
         let lost = first(&truth, Duration::ZERO, |fact| matches!(fact, Truth::LeaderLost(_)));
@@ -86,7 +86,7 @@ async fn a_new_raft_leader() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_is_not_ready() {
+async fn bounds_contain_the_true_time_of_a_node_becoming_not_ready() {
     for seed in SEEDS {
         let (result, truth) = measured("kubelet/down", seed).await;
         let ended =

@@ -11,7 +11,7 @@ use recoup_engine::{ledger::Ledger, reaper::reap};
 use recoup_model::cluster::topology::ProviderKind;
 use tokio::time::Instant;
 
-/// It answers nothing.
+/// Never responds to any call.
 struct Hanging;
 
 #[async_trait]
@@ -66,7 +66,7 @@ impl Provider for Hanging {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_reaper_gives_a_cluster_up_whose_provider_hangs() {
+async fn the_reaper_gives_up_on_a_cluster_whose_provider_hangs() {
     let dir = tempfile::tempdir().unwrap();
     Ledger::open(dir.path()).unwrap().begin_creation(ProviderKind::Sim, "recoup-ha", "t-1", false).unwrap();
     let began = Instant::now();

@@ -114,10 +114,10 @@ async fn assert_nothing_left(lab: &Lab, ran: &FinishedRun, before: &[Vec<String>
     assert_eq!(lab.snapshots().await.unwrap(), before, "{when}: later");
 }
 
-/// CONT came before STOP, and a process stayed frozen with ledger and deadline both cleared.
+/// Regression: SIGCONT overtook SIGSTOP, and a process stayed frozen after its ledger entry and deadline were cleared.
 #[tokio::test(start_paused = true)]
 async fn a_cancel_between_an_injection_and_its_answer_does_not_undo_too_early() {
-    // Two of them are within each 400 ms in which a command is on its way.
+    // Two of these moments fall within each 400 ms in which a command is in flight.
     let moments: Vec<u64> = (0..1400).step_by(201_usize.div_ceil(thoroughness() as usize)).collect();
     for plan in faults() {
         let mut injected = 0;
@@ -178,7 +178,7 @@ impl Interceptor for LostResponse {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_injection_whose_answer_is_lost_is_undone_when_it_comes() {
+async fn an_injection_with_a_lost_answer_is_undone_after_it_takes_effect() {
     for plan in faults() {
         let mut lab = Lab::new().unwrap();
         lab.make(ClusterCreation::default()).await.unwrap();
@@ -248,8 +248,8 @@ async fn length(provider: &dyn Fn(&Lab) -> Option<Arc<dyn Provider>>, plan: &Pla
     (began.elapsed(), cleanup.since(recoup_model::time::Offset::default()))
 }
 
-/// Regression: the final phase ignored Ctrl-C: a slow cluster could keep the prompt waiting for 378 s of reading back
-/// (seven endpoints, five tries each of up to 10 s, a second apart), 60 s of reading logs and 30 s of a last survey.
+/// Regression: the final phase ignored Ctrl-C, so a slow cluster could delay the exit by 378 s for reading back writes
+/// (seven endpoints, five attempts each of up to 10 s, a second apart), 60 s for logs and 30 s for node snapshots.
 #[tokio::test(start_paused = true)]
 async fn a_cancel_at_any_moment_ends_the_run_within_seconds() {
     let mut plan = plan("controller-manager/lease-expiry/stop").unwrap();
@@ -321,7 +321,7 @@ impl Interceptor for Unhealthy {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cancel_while_an_unhealthy_cluster_is_waited_for_ends_the_run_at_once() {
+async fn a_cancel_while_waiting_for_an_unhealthy_cluster_ends_the_run_at_once() {
     let mut plan = plan("scheduler/lease-expiry/stop").unwrap();
     plan.baseline = Span(Duration::from_secs(2));
     for after in [0, 700, 20_000, 70_000] {

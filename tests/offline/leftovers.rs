@@ -50,7 +50,7 @@ impl Interceptor for Delayed {
 }
 
 #[tokio::test(start_paused = true)]
-async fn every_node_is_surveyed_before_and_after_and_a_delay_of_another_tool_is_noted() {
+async fn nodes_are_snapshotted_before_and_after_and_another_tools_delay_is_noted() {
     let mut lab = Lab::new().unwrap();
     lab.provider = Some(FaultyProvider::with(lab.sim.clone(), Arc::new(Delayed)));
     let ran = lab.run(&[held()], 1).await.unwrap();
@@ -76,7 +76,7 @@ async fn leftovers_are_inconclusive_and_prevent_cluster_reuse() {
         NodeAction::Signal { signal: Signal::Cont, .. } | NodeAction::DeadlineSet { .. } => Meddling::Swallow,
         _ => Meddling::None,
     }));
-    // The frozen holder's lease goes to another one, so that the cluster is healthy with the frozen process in it.
+    // Another instance takes over the frozen holder's lease, so the cluster is healthy despite the frozen process.
     let plan = plan("scheduler/lease-expiry/stop").unwrap();
     let mut session = lab.session(std::slice::from_ref(&plan), 1, |_| {}).unwrap();
     let result = session.experiment(&plan).await.unwrap();
@@ -92,7 +92,7 @@ async fn leftovers_are_inconclusive_and_prevent_cluster_reuse() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_fault_that_somebody_else_ends_early_is_no_fault() {
+async fn a_fault_that_somebody_else_ends_early_is_inconclusive() {
     let lab = Lab::new().unwrap();
     let cluster = Arc::clone(&lab.sim);
     let meddle = move |record: &Record| {
@@ -115,7 +115,7 @@ async fn a_fault_that_somebody_else_ends_early_is_no_fault() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_undoes_by_itself_what_a_killed_run_and_everybody_else_leaves() {
+async fn a_node_rolls_back_a_killed_runs_fault_by_itself() {
     for id in ["controller-manager/lease-expiry/stop", "etcd/quorum-loss", "kubelet/down"] {
         let lab = Lab::new().unwrap();
         let plan = plans(&[id]).unwrap().into_iter().next().unwrap();
@@ -156,7 +156,7 @@ async fn a_node_undoes_by_itself_what_a_killed_run_and_everybody_else_leaves() {
 async fn a_kubelets_back_off_does_not_leak_into_the_next_experiment() {
     let lab = Lab::new().unwrap();
     let plan = plan("apiserver/instance-loss/kill").unwrap();
-    // The same instance each time: it would come back after 0, 10 and 20 s more.
+    // Hit the same instance each time: its back-off would be 0, 10 and 20 s.
     let node = format!("{CLUSTER}-control-plane");
     let mut plan = plan;
     for step in &mut plan.steps {

@@ -1,4 +1,4 @@
-//! Request load: the limit of API servers that have one is found, and nothing is left of the load.
+//! Request load: the API servers' rate limit is found, and the load leaves no objects behind.
 
 use std::{
     collections::BTreeMap,
@@ -41,7 +41,7 @@ struct Limited {
 
 struct LimitedTarget {
     inner: Arc<dyn LoadTarget>,
-    /// The current second's beginning and its requests.
+    /// The start of the current second, and the number of requests in it.
     second: Mutex<(Instant, u32)>,
 }
 
@@ -91,7 +91,7 @@ impl Interceptor for Limited {
     }
 }
 
-/// The built-in ramp with other rates: steps of 15 s, and the rate that is to hold.
+/// The built-in ramp with other rates and steps of 15 s. `wanted` is the rate that the cluster must sustain.
 fn ramp(from: &str, to: &str, steps: u32, find_limit: bool, wanted: &str) -> Plan {
     let mut plan = plan("apiserver/load").unwrap();
     for step in &mut plan.steps {
@@ -195,12 +195,12 @@ async fn the_limit_is_found_and_the_same_seed_finds_the_same() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_ramp_that_looks_for_the_limit_grows_by_multiples_and_ends_where_something_gave_way() {
+async fn a_ramp_that_searches_for_the_limit_grows_exponentially_and_stops_at_overload() {
     let result = run(&lab(Limited::default()), ramp("20/s", "1280/s", 7, true, "20/s")).await;
     assert_eq!(result.verdict, Verdict::Pass, "{:#?}", result.reasons);
     let load = &result.loads[0];
     let rates: Vec<String> = load.stages.iter().map(|stage| stage.rate.to_string()).collect();
-    // A step is looked at when it is over.
+    // A step is evaluated only after it ends, so the next one has already begun.
     assert_eq!(rates, ["20/s", "40/s", "80/s", "160/s", "320/s"], "{:?}", load.capacity);
     let lasted = |n: usize| load.stages[n].to.since(load.stages[n].from).as_secs();
     assert_eq!((lasted(3), lasted(4) <= 6), (15, true), "{:?}", load.stages[4]);
@@ -209,7 +209,7 @@ async fn a_ramp_that_looks_for_the_limit_grows_by_multiples_and_ends_where_somet
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_service_that_answered_only_at_first_is_found() {
+async fn a_service_that_stops_answering_is_detected() {
     let result = run(&lab(Forgetful), plan("kube-proxy/many-services/one-endpoint").unwrap()).await;
     assert_eq!(result.verdict, Verdict::Fail, "{:#?}", result.reasons);
     let found = "worker2: service-3 no longer answered with 0 Services";
@@ -219,7 +219,7 @@ async fn a_service_that_answered_only_at_first_is_found() {
 
 /// A load cleanup that fails because no API server responds is not a harness error.
 #[tokio::test(start_paused = true)]
-async fn what_cannot_be_removed_at_once_excuses_no_cluster_and_is_removed_later() {
+async fn a_failed_load_cleanup_does_not_change_the_verdict_and_is_retried() {
     let lab = lab(Limited { refuses: AtomicBool::new(true) });
     let result = run(&lab, ramp("20/s", "180/s", 5, false, "180/s")).await;
     assert_eq!(result.verdict, Verdict::Fail, "{:#?}", result.reasons);

@@ -1,4 +1,4 @@
-//! etcd's member list is compared with the nodes before anything is broken.
+//! etcd's member list is compared with the nodes before any fault is injected.
 
 use std::sync::{Arc, Mutex};
 
@@ -15,7 +15,7 @@ use recoup_tests::{
     offline::{CLUSTER, Lab, plan},
 };
 
-/// A member that was removed with its node, and never from the list.
+/// A stale member: its node was removed, but it is still in the member list.
 fn surplus() -> ListedMember {
     ListedMember {
         id: "dead".into(),
@@ -47,7 +47,7 @@ async fn run(lab: &mut Lab, id: &str, besides: &[ListedMember]) -> (ExperimentRe
 }
 
 #[tokio::test(start_paused = true)]
-async fn nothing_of_etcd_is_broken_where_a_member_is_listed_that_no_node_runs() {
+async fn no_etcd_fault_is_injected_if_a_member_has_no_node() {
     // The second one changes flags of etcd before its baseline: that is skipped too.
     for id in ["etcd/leader-loss/kill", "etcd/full-disk"] {
         let mut lab = Lab::new().unwrap();
@@ -85,7 +85,7 @@ async fn an_experiment_independent_of_quorum_runs_with_a_note() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_list_of_a_cluster_as_it_should_be_is_recorded_and_says_nothing() {
+async fn a_correct_member_list_is_recorded_without_a_note() {
     let mut lab = Lab::new().unwrap();
     let (result, _) = run(&mut lab, "etcd/leader-loss/kill", &[]).await;
     assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
@@ -97,9 +97,9 @@ async fn the_list_of_a_cluster_as_it_should_be_is_recorded_and_says_nothing() {
     assert_eq!(listed, Some(3));
 }
 
-/// Of five members, two were stopped. That is no loss of the quorum, and the cluster failed the experiment.
+/// Regression: only two of five members were stopped, so quorum was not lost and the experiment failed.
 #[tokio::test(start_paused = true)]
-async fn as_many_members_are_stopped_as_leave_no_majority() {
+async fn enough_members_are_stopped_to_lose_quorum() {
     for (control_planes, stopped) in [(5, 3), (4, 2), (2, 1)] {
         let lab = Lab::new().unwrap();
         let mut wanted = ClusterRequest::new("ha", Some(CLUSTER.into())).unwrap();

@@ -20,7 +20,7 @@ use recoup_model::{
 use recoup_tests::offline::{CLUSTER, Lab, plan, plans};
 use tokio::time::{Instant, sleep};
 
-/// The ledger of a dead run that began to make the cluster under a token.
+/// The ledger of a dead run that had begun to create the cluster with this token.
 fn dead_creator_ledger(lab: &Lab, token: &str, delete: bool, whole: bool) -> std::path::PathBuf {
     let dir = lab.runs().join("dead");
     std::fs::create_dir(&dir).unwrap();
@@ -38,16 +38,16 @@ async fn reaped(lab: &Lab, dir: &Path) -> usize {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cluster_is_deleted_only_where_this_run_made_it_and_it_is_unfinished_or_was_to_go() {
-    // Made under the ledger's token; complete; to be deleted; noted as whole; stays.
+async fn only_a_runs_own_unfinished_or_temporary_cluster_is_deleted() {
+    // Columns: created with the ledger's token, complete, to be deleted, recorded as complete, expected to stay.
     let cases = [
         (true, true, true, true, false),
         (true, true, true, false, false),
         (true, true, false, true, true),
         (true, false, false, false, false),
-        // The maker died between the last step and its note: a healthy cluster.
+        // The creator died just before it recorded completion, so the cluster is healthy.
         (true, true, false, false, true),
-        // Somebody else made a cluster of that name since.
+        // Somebody else has since created a cluster with the same name.
         (false, true, false, false, true),
         (false, true, true, true, true),
         (false, false, false, false, true),
@@ -80,7 +80,7 @@ async fn a_cluster_is_deleted_only_where_this_run_made_it_and_it_is_unfinished_o
     }
 }
 
-/// Its maker was killed before it could delete it, and now somebody works with it.
+/// The cluster's creator was killed before it could delete it, and another run has now adopted it.
 #[tokio::test(start_paused = true)]
 async fn an_adopted_cluster_is_never_deleted() {
     for (delete, whole, complete) in [(true, true, true), (false, false, false)] {
@@ -92,7 +92,7 @@ async fn an_adopted_cluster_is_never_deleted() {
         }
         heal_cluster(lab.runs(), &*lab.sim, CLUSTER, None, true).await.unwrap();
         assert!(lab.sim.cluster(CLUSTER).is_some(), "delete {delete}, complete {complete}");
-        // Nor does anybody delete it later for that run.
+        // The dead run's ledger no longer asks for the deletion either.
         assert!(!Ledger::open(&dir).unwrap().has_pending_work(), "delete {delete}, complete {complete}");
     }
 }
@@ -100,7 +100,7 @@ async fn an_adopted_cluster_is_never_deleted() {
 /// Pending rollbacks run on a complete cluster even if its creator recorded it as incomplete. A newer cluster with
 /// the same name never had the fault and is left alone.
 #[tokio::test(start_paused = true)]
-async fn the_reaper_undoes_on_a_cluster_that_stays_and_leaves_a_strangers_alone() {
+async fn the_reaper_rolls_back_on_a_kept_cluster_but_not_on_its_replacement() {
     for (token, undone) in [("t-1", true), ("t-2", false)] {
         let lab = Lab::new().unwrap();
         lab.make(ClusterCreation::new(token, |_| async { Ok(()) })).await.unwrap();
@@ -135,7 +135,7 @@ async fn a_ledger_without_tokens_deletes_nothing() {
 
 /// A cancelled CI job: harness and reaper are dead, and the next checkout has wiped the folder of the run.
 #[tokio::test(start_paused = true)]
-async fn what_a_run_left_is_found_on_the_cluster_when_its_folder_is_gone() {
+async fn pending_rollbacks_are_found_on_the_cluster_if_the_run_folder_is_gone() {
     for by_run in [false, true] {
         for id in [
             "controller-manager/lease-expiry/stop",
@@ -252,7 +252,7 @@ fn plan_of_run() -> String {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_ledger_of_another_version_does_not_stop_a_run_that_it_owes_nothing() {
+async fn a_ledger_of_another_version_does_not_block_an_unrelated_run() {
     let lab = Lab::new().unwrap();
     let plan = plan("scheduler/lease-expiry/kill").unwrap();
     let armed = |cluster: &str| {

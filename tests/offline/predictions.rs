@@ -8,7 +8,7 @@ use recoup_tests::offline::{Lab, plans, thoroughness};
 
 use crate::experiments::{AREAS, first_run, run};
 
-/// Every milestone with a predicted budget that was measured, with how often it was looked at.
+/// Asserts that all milestones with a predicted budget match their prediction. Returns how many were measured.
 fn held(result: &ExperimentResult) -> usize {
     let mut seen = 0;
     for interval in &result.milestones {
@@ -57,7 +57,7 @@ fn every_measured_milestone_lies_in_its_predicted_interval() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn short_leases_are_predicted_short_and_taken_so() {
+async fn short_leases_give_short_predictions_and_matching_measurements() {
     let mut plans = plans(&["scheduler/lease-expiry/kill", "controller-manager/lease-expiry/kill"]).unwrap();
     for plan in &mut plans {
         plan.profile = "ha-short-lease".into();

@@ -31,13 +31,13 @@ fn text(dir: &Path) -> String {
     String::from_utf8(zstd::decode_all(File::open(dir.join(EVENTS)).unwrap()).unwrap()).unwrap()
 }
 
-/// The record without what names the run.
+/// The record without its first line, which names the run.
 fn events(dir: &Path) -> Vec<String> {
     text(dir).lines().skip(1).map(str::to_owned).collect()
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_seed_gives_one_record_and_another_gives_another() {
+async fn the_record_is_determined_by_the_seed() {
     let plans = [plan(ID).unwrap()];
     let mut records = Vec::new();
     for seed in [5, 5, 6] {
@@ -54,7 +54,7 @@ async fn one_seed_gives_one_record_and_another_gives_another() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_record_can_be_read_from_wherever_the_run_died() {
+async fn a_record_is_readable_wherever_it_is_truncated() {
     let lab = Lab::new().unwrap();
     let ran = lab.run(&[plan(ID).unwrap()], 1).await.unwrap();
     let text = text(&ran.dir);
@@ -84,7 +84,7 @@ async fn a_record_can_be_read_from_wherever_the_run_died() {
     a_compressed_record_can_be_read_up_to_its_last_whole_line(&lab, &ran.dir);
 }
 
-/// The whole file has what the listener got.
+/// The complete file contains every record that the listener received.
 fn a_compressed_record_can_be_read_up_to_its_last_whole_line(lab: &Lab, dir: &Path) {
     let (whole, records) = (fs::read(dir.join(EVENTS)).unwrap(), lab.records());
     let cut = lab.runs().join("cut.jsonl.zst");

@@ -1,10 +1,10 @@
-//! What a run writes stays small.
+//! A run's output files stay small.
 
 use recoup_report::{json, summary};
 
 use crate::experiments::{first_run, results};
 
-/// A record took 2.4 MB for each experiment, `results.json` 280 kB and `summary.md` 7 kB.
+/// Regression: each experiment took 2.4 MB in the record, 280 kB in `results.json` and 7 kB in `summary.md`.
 #[test]
 fn a_run_writes_little_for_each_experiment() {
     let areas = ["etcd/", "controller-manager/", "scheduler/"];

@@ -20,18 +20,18 @@ use recoup_tests::{
 };
 use tokio::{sync::OnceCell, time::Instant};
 
-/// Every fifth write fails for so long after the first.
+/// Every fifth write fails, for `lasts` after the first write.
 #[derive(Default)]
 struct Unstable {
     lasts: Duration,
     first: OnceCell<Instant>,
-    /// No API server knows of any write.
+    /// The API servers lose all writes.
     forgets: bool,
-    /// It is unhealthy once writes have begun.
+    /// The cluster is unhealthy once writes have begun.
     sickens: bool,
     /// Writes through the load balancer, one every 250 ms, fail for 2.99 to 3.49 s, long after the fault.
     straddles: bool,
-    /// Its pods take 6 s to start.
+    /// Pods take 6 s to start.
     starts_slowly: bool,
 }
 
@@ -76,7 +76,7 @@ impl Interceptor for Unstable {
 }
 
 /// Runs the experiment, with at most `attempts` attempts, on a cluster that is unstable for `seconds`.
-async fn restless(seconds: u64, attempts: u32) -> (Lab, FinishedRun) {
+async fn run_unstable(seconds: u64, attempts: u32) -> (Lab, FinishedRun) {
     on(Unstable { lasts: Duration::from_secs(seconds), ..Unstable::default() }, attempts).await
 }
 
@@ -98,8 +98,8 @@ fn only(ran: &FinishedRun) -> &ExperimentResult {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_baseline_begins_again_until_it_is_quiet() {
-    let (lab, ran) = restless(70, 1).await;
+async fn the_baseline_restarts_until_the_cluster_is_in_steady_state() {
+    let (lab, ran) = run_unstable(70, 1).await;
     assert_eq!(only(&ran).verdict, Verdict::Pass, "{:?}", only(&ran).reasons);
     let begun = |event: &Event| matches!(event, Event::ClusterProgress { message } if message.contains("begins again"));
     let rounds = lab.records().iter().filter(|record| begun(&record.event)).count();
@@ -108,9 +108,9 @@ async fn a_baseline_begins_again_until_it_is_quiet() {
     assert!(notes.contains("was in a steady state, the previous one was not"), "{notes}");
 }
 
-/// A cluster that never kept the service level was inconclusive.
+/// Regression: the result was inconclusive if the cluster never met the service level.
 #[tokio::test(start_paused = true)]
-async fn an_experiment_without_a_fault_needs_no_quiet_cluster() {
+async fn an_experiment_without_a_fault_needs_no_steady_state() {
     let slow = Unstable { starts_slowly: true, ..Unstable::default() };
     let (_lab, ran) = run("slo/pod-start", slow, 1).await;
     let one = only(&ran);
@@ -120,7 +120,7 @@ async fn an_experiment_without_a_fault_needs_no_quiet_cluster() {
 
 #[tokio::test(start_paused = true)]
 async fn an_inconclusive_experiment_is_retried_and_both_attempts_are_reported() {
-    let (lab, ran) = restless(240, 2).await;
+    let (lab, ran) = run_unstable(240, 2).await;
     let one = only(&ran);
     assert_eq!((one.verdict, one.earlier.len()), (Verdict::Pass, 1), "{:?}", one.reasons);
     assert!(one.earlier[0].reasons[0].starts_with("no fault was injected"), "{:?}", one.earlier);
@@ -166,7 +166,7 @@ async fn without_steady_state_no_fault_is_injected_and_findings_are_kept() {
     }
 }
 
-/// On Kubernetes 1.36 an outage of a minute that straddled its budget was tried again, and the second try passed.
+/// Regression: on Kubernetes 1.36, a one-minute outage that straddled its budget was retried, and the retry passed.
 #[tokio::test(start_paused = true)]
 async fn a_time_that_straddles_its_budget_is_not_retried() {
     let (_lab, ran) = on(Unstable { straddles: true, ..Unstable::default() }, 2).await;
@@ -183,7 +183,7 @@ fn a_rejudged_attempt_with_a_verdict_is_reported_separately(ran: &FinishedRun) {
     let text = String::from_utf8(zstd::decode_all(File::open(&path).unwrap()).unwrap()).unwrap();
     let lines = text.lines().map(|line| {
         let mut line: serde_json::Value = serde_json::from_str(line).unwrap();
-        // Nothing was to be broken, and nothing is asked of the cluster.
+        // Remove the faults and checks from the first attempt's plan.
         if line["event"] == "experimentStarted" && !std::mem::replace(&mut doctored, true) {
             for part in ["steps", "milestones", "assertions"] {
                 line["plan"][part] = serde_json::json!([]);

@@ -33,7 +33,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::experiments::results;
 
-/// Holds static pods down or freezes processes for long.
+/// An experiment that freezes a process for a long time.
 fn frozen() -> Plan {
     plan("controller-manager/lease-expiry/stop").unwrap()
 }
@@ -49,7 +49,7 @@ const CLUSTER: &str = "recoup-ha";
 async fn assert_control_plane_running(lab: &Lab) {
     let cluster = lab.sim.cluster(CLUSTER).unwrap();
     let fingerprint = recoup_clusters::Observer::fingerprint(&*cluster).clone();
-    // A static pod's manifest is looked for by its kubelet every 20 s, and a restart may be backed off.
+    // The kubelet checks static pod manifests every 20 s, and a restart may be backed off.
     tokio::time::sleep(std::time::Duration::from_secs(120)).await;
     for node in fingerprint.with_role(NodeRole::ControlPlane) {
         for process in
@@ -94,8 +94,8 @@ impl Interceptor for QuietFilter {
     }
 }
 
-/// The last reading came a few seconds after the one at half time. If no packet was dropped between them, the experiment was
-/// inconclusive.
+/// Regression: the last reading came a few seconds after the one at the middle of the hold. If no packet was dropped
+/// between them, the experiment was inconclusive.
 #[tokio::test(start_paused = true)]
 async fn an_early_end_waits_until_the_rules_have_dropped_another_packet() {
     let mut lab = Lab::new().unwrap();
@@ -108,16 +108,16 @@ async fn an_early_end_waits_until_the_rules_have_dropped_another_packet() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cancel_in_mid_fault_undoes_it_and_blames_nobody() {
+async fn a_cancel_during_a_fault_rolls_it_back_and_is_inconclusive() {
     for plan in [frozen(), held()] {
         let lab = Lab::new().unwrap();
         let cancel = lab.cancel.clone();
-        let telling = move |record: &recoup_model::record::event::Record| {
+        let listener = move |record: &recoup_model::record::event::Record| {
             if matches!(record.event, Event::Evidence { .. }) {
                 cancel.cancel();
             }
         };
-        let ran = lab.run_with_listener(std::slice::from_ref(&plan), 1, telling).await.unwrap();
+        let ran = lab.run_with_listener(std::slice::from_ref(&plan), 1, listener).await.unwrap();
         assert!(matches!(ran.experiments[0], Err(EngineError::Interrupted)), "{:?}", ran.experiments[0]);
         assert!(ran.run.incomplete);
         assert_eq!(
@@ -133,7 +133,7 @@ async fn a_cancel_in_mid_fault_undoes_it_and_blames_nobody() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_panic_in_mid_fault_undoes_it_and_blames_nobody() {
+async fn a_panic_during_a_fault_rolls_it_back_and_is_inconclusive() {
     for plan in [frozen(), held()] {
         let mut lab = Lab::new().unwrap();
         let broken = AtomicBool::new(false);
@@ -161,7 +161,7 @@ async fn a_panic_in_mid_fault_undoes_it_and_blames_nobody() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_fault_without_evidence_is_inconclusive_and_undone_all_the_same() {
+async fn a_fault_without_evidence_is_inconclusive_and_still_rolled_back() {
     let mut lab = Lab::new().unwrap();
     lab.provider = Some(FaultyProvider::new(&lab.sim, |action| match action {
         NodeAction::StaticPodHold { .. } => Meddling::Swallow,
@@ -176,7 +176,7 @@ async fn a_fault_without_evidence_is_inconclusive_and_undone_all_the_same() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_refuses_is_the_harness_own_failure() {
+async fn a_failed_node_action_is_a_harness_error() {
     let mut lab = Lab::new().unwrap();
     lab.provider = Some(FaultyProvider::new(&lab.sim, |action| match action {
         NodeAction::Signal { .. } => Meddling::Refuse,
@@ -196,7 +196,7 @@ enum Then {
     Lasts,
 }
 
-/// A provider with an operation. It notes what it has done, each with the number of undos that the ledger then listed.
+/// A provider with an operation. It logs each call with the number of undos that the ledger listed at that time.
 struct OperatingProvider {
     runs: PathBuf,
     then: Then,
@@ -244,7 +244,7 @@ fn with_driver(suite: &str) -> Plan {
 }
 
 #[tokio::test(start_paused = true)]
-async fn pods_start_and_applications_serve_during_an_operation_that_harms_nobody() {
+async fn pods_start_and_applications_serve_during_a_harmless_operation() {
     for suite in [
         include_str!("../../suites/acceptance/provider/pods.yaml"),
         include_str!("../../suites/acceptance/provider/applications.yaml"),
@@ -260,7 +260,7 @@ async fn pods_start_and_applications_serve_during_an_operation_that_harms_nobody
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_operation_of_the_provider_that_does_not_end_well_is_undone_from_the_ledger() {
+async fn a_failed_or_interrupted_provider_operation_is_undone_from_the_ledger() {
     use DriverCommand::{Evidence, Inject, Undo};
     let plan = with_driver(include_str!("../../suites/acceptance/provider/operation.yaml"));
     for (then, expected) in [
@@ -282,7 +282,7 @@ async fn an_operation_of_the_provider_that_does_not_end_well_is_undone_from_the_
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_a_killed_run_left_is_healed_by_another_from_the_ledger_alone() {
+async fn another_run_heals_a_killed_runs_faults_from_the_ledger_alone() {
     let lab = Lab::new().unwrap();
     let plan = frozen();
     let (sender, mut receiver) = tokio::sync::mpsc::unbounded_channel();
@@ -293,7 +293,7 @@ async fn what_a_killed_run_left_is_healed_by_another_from_the_ledger_alone() {
             }
         })
         .unwrap();
-    // Dropped in the middle: neither the engine's own undo nor any destructor of its guards runs to the end.
+    // Drop the run during the fault, so that neither the engine's rollback nor its guards' cleanup completes.
     let dying = tokio::spawn(async move { session.experiment(&plan).await.map(drop) });
     receiver.recv().await.unwrap();
     assert!(find(lab.runs()).unwrap().unhealed.is_empty(), "a live run's faults are its own");

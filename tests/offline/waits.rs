@@ -1,4 +1,4 @@
-//! A process that returns is awaited by its node, not by asking the node again and again.
+//! The wait for a process restart runs on the node, instead of polling the node remotely.
 
 use std::{
     sync::{
@@ -23,7 +23,7 @@ use recoup_tests::{
 /// Regression: polling ran five `docker exec` calls a second during back-off. That overhead distorted the measurement
 /// and counted as outside CPU contention.
 #[tokio::test(start_paused = true)]
-async fn a_returning_process_costs_a_few_commands_on_its_node_and_its_bounds_hold_the_truth() {
+async fn awaiting_a_restart_takes_few_node_commands_and_gives_correct_bounds() {
     let mut lab = Lab::new().unwrap();
     let looks = Arc::new(AtomicUsize::new(0));
     let counted = Arc::clone(&looks);
@@ -63,7 +63,7 @@ async fn a_returning_process_costs_a_few_commands_on_its_node_and_its_bounds_hol
     assert!(looks <= 16, "{looks} commands on the node within {away:?}");
 }
 
-/// When a scheduler truly began on that node, on the run's clock.
+/// The true start times of the scheduler on that node, on the run's clock.
 fn starts(lab: &Lab, records: &[Record]) -> Vec<Offset> {
     let made = records.iter().find_map(|record| match &record.event {
         Event::ClusterReady { fingerprint, created: true, .. } => Some((record.at, &fingerprint.cluster)),

@@ -14,7 +14,7 @@ use crate::{
 
 const SOON: Duration = Duration::from_millis(700);
 
-/// Prints something, starts a child, notes both processes' numbers, and waits for ever.
+/// Prints something, starts a child, records both PIDs, and waits forever.
 const HANGS: &str = r#"#!/bin/sh
 echo " • Deleting nodes" >&2
 sleep 600 &
@@ -36,7 +36,7 @@ impl Hanging {
         Kind { program: self.0.path().join("kind"), limit }
     }
 
-    /// The numbers of kind and its child.
+    /// The PIDs of kind and its child.
     async fn processes(&self) -> Vec<u32> {
         let (note, began) = (self.0.path().join("processes"), Instant::now());
         while !note.exists() {
@@ -79,7 +79,7 @@ async fn every_call_of_a_kind_that_hangs_ends_and_leaves_no_process() {
 }
 
 #[tokio::test]
-async fn a_kind_that_nobody_waits_for_any_more_is_killed_with_its_children() {
+async fn a_cancelled_call_kills_kind_and_its_children() {
     let hanging = Hanging::new();
     let kind = hanging.kind(Duration::MAX);
     tokio::select! {

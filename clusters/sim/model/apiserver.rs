@@ -22,7 +22,7 @@ pub struct ApiServer {
     pub etcd_lost: Option<Duration>,
 }
 
-/// A server as the load balancer sees it.
+/// The load balancer's view of an API server.
 #[derive(Debug)]
 pub struct Backend {
     up: bool,
@@ -36,7 +36,7 @@ pub struct Backend {
 pub enum Request {
     /// From the watch cache.
     Cached,
-    /// What etcd must answer: quorum reads and writes.
+    /// Needs etcd: quorum reads and writes.
     Quorum,
 }
 
@@ -57,13 +57,13 @@ pub fn failed<T>(class: FailureClass, message: &str) -> Option<Result<T, Failure
 }
 
 impl World {
-    /// The API server on that node takes connections (when it moves at all).
+    /// Whether the API server on that node accepts connections (unless it is frozen).
     fn listens(&self, node: usize) -> bool {
         self.apis[node].initialised
             && self.running(node, Process::KubeApiserver).is_some_and(|run| run.ends.is_none())
     }
 
-    /// `/readyz`: it moves, listens, and its etcd check passes.
+    /// `/readyz`: the server is not frozen, listens, and passes its etcd check.
     pub fn api_ready(&self, node: usize) -> bool {
         self.works(node, Process::KubeApiserver) && self.listens(node) && self.has_quorum(node)
     }
@@ -115,7 +115,7 @@ impl World {
         }
     }
 
-    /// A load balancer that believes in every server.
+    /// Starts the load balancer with every server marked as up.
     pub fn start_balancer(&mut self) {
         if self.planes > 1 {
             let backends = (0..self.planes).map(|_| {
@@ -126,7 +126,7 @@ impl World {
         }
     }
 
-    /// Connects to a control plane, or to the next one that the load balancer believes in.
+    /// Connects to a control plane, or to the next one that the load balancer considers up.
     fn dial(&mut self, via: Option<usize>) -> Option<Connection> {
         let count = self.backends.len().max(1);
         let mut turns = (self.next_backend..self.next_backend + count).map(|turn| turn % count);
@@ -136,8 +136,8 @@ impl World {
         Some(Connection { backend, pid: None, dialled: self.now, heard: self.now })
     }
 
-    /// How a request of an observer stands that was sent at `asked`: none while it has no answer. `via` is a control plane,
-    /// or none for the load balancer.
+    /// The state of an observer's request that was sent at `asked`: none while it has no answer. `via` is a control
+    /// plane, or none for the load balancer.
     pub fn ask(
         &mut self,
         connection: &mut Option<Connection>,
@@ -211,7 +211,7 @@ impl World {
         }
     }
 
-    /// How a quorum request to a member that runs stands.
+    /// The state of a quorum request to a running member.
     pub fn etcd_answer(&self, member: usize, asked: Duration) -> Option<Result<usize, Failure>> {
         if self.has_quorum(member) {
             return Some(Ok(member));

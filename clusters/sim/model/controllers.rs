@@ -19,7 +19,7 @@ impl World {
         ));
     }
 
-    /// A tick of the controllers and of the scheduler, where one holds its lease.
+    /// A tick of the controllers and of the scheduler, if an instance holds the lease.
     pub fn run_controllers(&mut self) {
         if let Some(manager) = self.active(MANAGER) {
             if self.now >= self.monitor_at {
@@ -47,7 +47,7 @@ impl World {
                 self.log(MANAGER, manager, "patch", format!("nodes/status {}", self.nodes[node].name));
             }
         }
-        // With no node left to judge by, it trusts itself less than them (full disruption).
+        // If no node is ready, the controller suspects its own connection and taints none (full disruption).
         let all = self.nodes.iter().all(|node| node.ready != Ready::True);
         for node in 0..self.nodes.len() {
             let taint = match self.nodes[node].ready {
@@ -138,7 +138,7 @@ impl World {
         }
     }
 
-    /// A node's kube-proxy moves and hears from an API server.
+    /// Whether a node's kube-proxy is running and reaches an API server.
     pub fn proxy_works(&self, node: usize) -> bool {
         let process = Process::KubeProxy;
         self.works(node, process) && self.api_answers(node) && !self.is_disconnected(node, process)

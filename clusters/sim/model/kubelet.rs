@@ -53,7 +53,7 @@ impl World {
         });
     }
 
-    /// A tick: kubelets renew their node leases, and bring their pods to what is wanted.
+    /// A tick: kubelets renew their node leases and reconcile their pods.
     pub fn run_kubelets(&mut self) {
         for node in 0..self.nodes.len() {
             let renews = self.now >= self.nodes[node].renew_at;
@@ -97,7 +97,7 @@ impl World {
         }
     }
 
-    /// True where the pod is gone.
+    /// Reconciles one pod; true if it is gone.
     fn run_pod(&mut self, node: usize, index: usize, api: bool, runtime: bool) -> bool {
         let (now, starts) = (self.now, runtime && self.pods[index].container.running.is_none());
         if starts && !self.pods[index].deleting && now >= self.pods[index].container.start_at {

@@ -32,7 +32,7 @@ pub struct Elector {
 impl World {
     pub fn start_elector(&mut self, component: usize, node: usize) {
         let identity = format!("{}_{}", self.nodes[node].name, self.nodes[node].next_pid);
-        // Candidates that start together do not ask together.
+        // Candidates that start together make their first attempts at different times.
         let next = self.now + self.dice.between(Duration::ZERO, timing::secs(2));
         self.electors[node][component] = Elector { identity, next, ..Elector::default() };
     }
@@ -85,7 +85,7 @@ impl World {
         }
     }
 
-    /// The node whose component holds its lease with a moving process.
+    /// The node whose component holds the lease and is not frozen.
     pub fn holder(&self, component: usize) -> Option<usize> {
         let holds = |node: &usize| self.electors[*node][component].identity == self.leases[component].holder;
         (0..self.planes).find(|node| holds(node) && self.works(*node, ELECTED[component].0))

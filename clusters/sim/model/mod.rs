@@ -1,4 +1,4 @@
-//! The model: a control plane that moves on by ticks, without a clock of its own.
+//! The model: a control plane that advances in ticks, without a clock of its own.
 //!
 //! Each read first advances it to the current time. At each tick every component does what is due, in a
 //! fixed order, and observers draw no random numbers from the model: the same seed and the same actions give the same

@@ -14,7 +14,7 @@ pub enum Party {
     Observer,
 }
 
-/// A rule in force with the packets that it has dropped.
+/// An active rule, with the number of packets that it has dropped.
 #[derive(Debug)]
 pub struct Filter {
     pub rule: DropRule,
@@ -24,8 +24,8 @@ pub struct Filter {
 }
 
 impl World {
-    /// Packets of that TCP port pass between the two. Those that do not are counted, as a kernel does. No rule covers the
-    /// loopback device, over which a node talks with itself.
+    /// Whether packets on that TCP port pass between the two parties. Dropped packets are counted, as in a kernel. No
+    /// rule covers the loopback device.
     pub fn reaches(&self, a: Party, b: Party, port: u16) -> bool {
         a == b || (self.lets_through(a, b, port) && self.lets_through(b, a, port))
     }
@@ -44,7 +44,7 @@ impl World {
         dropping.inspect(|filter| filter.packets.set(filter.packets.get() + 1)).is_none()
     }
 
-    /// The node drops its own packets to a pod, and so the kubelet's probes, which count.
+    /// Whether the node drops its own packets to a pod, including the kubelet's probes. Counts a dropped packet.
     pub fn drops_probes(&self, node: usize, pod: u32) -> bool {
         let mut filters = self.nodes[node].filters.iter();
         let filter = filters.find(|filter| {
@@ -54,7 +54,7 @@ impl World {
         filter.inspect(|filter| filter.packets.set(filter.packets.get() + 1)).is_some()
     }
 
-    /// A component hears nothing from API servers, although its node does. Each question counts as a packet.
+    /// Whether a component is cut off from the API servers, although its node is not. Each call counts as a packet.
     pub fn is_disconnected(&self, node: usize, process: Process) -> bool {
         let filter = self.nodes[node].filters.iter().find(|filter| filter.only_of == Some(process));
         filter.inspect(|filter| filter.packets.set(filter.packets.get() + 1)).is_some()

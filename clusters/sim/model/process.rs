@@ -1,4 +1,4 @@
-//! Processes of the nodes: signals, ends, and who starts them again.
+//! Processes of the nodes: signals, exits and restarts.
 
 use std::time::Duration;
 
@@ -9,13 +9,13 @@ use super::{Truth, World, timing};
 #[derive(Debug)]
 pub struct Running {
     pub id: ProcessId,
-    /// From when it does its work.
+    /// When it finishes starting.
     pub ready: Duration,
     /// SIGSTOP was sent.
     pub stopped: bool,
-    /// Since when it does not move: it is stopped, or its node is paused.
+    /// Since when it is frozen: it is stopped, or its node is paused.
     pub frozen: Option<Duration>,
-    /// It was asked to end, and does so then.
+    /// When it exits, once it has been asked to.
     pub ends: Option<Duration>,
 }
 
@@ -23,7 +23,7 @@ pub struct Running {
 #[derive(Debug, Default)]
 pub struct Slot {
     pub running: Option<Running>,
-    /// It is not started again: by its manifest (a unit: by systemd), or by its runtime.
+    /// How its restart is prevented: through its manifest (for a unit, through systemd), or through its runtime.
     pub held: Option<HoldMeans>,
     /// When its kubelet ends it: its manifest was changed or moved aside, or its pod was deleted.
     pub removed_at: Option<Duration>,
@@ -31,12 +31,12 @@ pub struct Slot {
     pub exited: Option<Duration>,
     /// When its kubelet starts it again.
     pub start_at: Duration,
-    /// The kubelet's back-off: how many ends it remembers.
+    /// The kubelet's back-off: how many exits it remembers.
     ends: u32,
 }
 
 impl Slot {
-    /// The process is gone, however it ended. The kubelet's back-off begins with the second end.
+    /// Records that the process has exited, for whatever reason. The kubelet's back-off begins with the second exit.
     pub fn end(&mut self, now: Duration) -> bool {
         if self.running.take().is_none() {
             return false;
@@ -54,7 +54,7 @@ impl Slot {
         true
     }
 
-    /// When the last process ended, where its kubelet would delay the start of the next one for that.
+    /// When the last process exited, if that would make the kubelet delay the next start.
     pub fn recent_end(&self, now: Duration) -> Option<Duration> {
         self.exited.filter(|at| self.ends > 0 && now - *at <= timing::BACK_OFF_RESET)
     }
@@ -65,7 +65,7 @@ impl Slot {
         self.start_at = self.start_at.min(now + timing::NOTICE);
     }
 
-    /// A signal to its process; false where nothing has changed.
+    /// Freezes or thaws the process; false if nothing changed.
     pub fn freeze(&mut self, stopped: bool, paused: bool, now: Duration) -> bool {
         let Some(run) = &mut self.running else { return false };
         run.frozen = (stopped || paused).then(|| run.frozen.unwrap_or(now));
@@ -78,7 +78,7 @@ fn start_up(process: Process) -> Duration {
     if process == Process::KubeApiserver { timing::secs(5) } else { timing::ms(700) }
 }
 
-/// systemd runs it rather than a kubelet.
+/// Whether systemd runs the process, rather than a kubelet.
 fn by_systemd(process: Process) -> bool {
     matches!(process, Process::Kubelet | Process::Containerd)
 }
@@ -97,12 +97,12 @@ impl World {
         self.running(node, process).map(|run| run.id.pid)
     }
 
-    /// There is a process, and it does not move.
+    /// Whether the process exists and is frozen.
     pub fn frozen(&self, node: usize, process: Process) -> bool {
         self.running(node, process).is_some_and(|run| run.frozen.is_some())
     }
 
-    /// There is a process, it moves and has finished starting.
+    /// Whether the process exists, is not frozen and has finished starting.
     pub fn works(&self, node: usize, process: Process) -> bool {
         self.running(node, process).is_some_and(|run| run.frozen.is_none() && self.now >= run.ready)
     }
@@ -149,7 +149,7 @@ impl World {
         }
     }
 
-    /// Sends a signal to a component; false where there is none or nothing has changed.
+    /// Sends a signal to a component; false if it has no process or nothing changed.
     pub fn signal(&mut self, node: usize, process: Process, signal: Signal) -> bool {
         let (now, paused) = (self.now, self.nodes[node].paused);
         let Ok(slot) = self.slot(node, process) else { return false };
@@ -180,7 +180,7 @@ impl World {
         std::mem::replace(&mut machine.paused, paused) != paused
     }
 
-    /// Kubelets and systemd start what has ended; kubelets end what has no manifest any more or fails its liveness probe.
+    /// Restarts exited processes, and stops those that have no manifest any more or fail their liveness probe.
     pub fn supervise(&mut self) {
         for node in 0..self.nodes.len() {
             let kubelet = self.works(node, Process::Kubelet) && self.works(node, Process::Containerd);

@@ -15,7 +15,7 @@ const PEER: u16 = 2380;
 
 #[derive(Clone, Debug, Default)]
 pub struct Member {
-    /// The leader that it follows, itself perhaps.
+    /// The leader that it follows, possibly itself.
     pub leader: Option<usize>,
     pub term: u64,
     /// The revision up to which it knows everything.
@@ -45,7 +45,7 @@ impl World {
         self.works(peer, Process::Etcd) && self.reaches(Party::Node(member), Party::Node(peer), PEER)
     }
 
-    /// The members that can talk to that one, itself included, where they are a majority.
+    /// The members that can reach this member, including itself; none unless they are a majority.
     fn majority(&self, member: usize) -> Option<impl Iterator<Item = usize> + use<'_>> {
         let linked = move || (0..self.planes).filter(move |peer| self.linked(member, *peer));
         let enough = self.works(member, Process::Etcd) && linked().count() * 2 > self.planes;
@@ -57,12 +57,12 @@ impl World {
         self.raft.leader.filter(|leader| self.majority(*leader).is_some())
     }
 
-    /// Reads and writes through that member are answered.
+    /// Whether reads and writes through that member are answered.
     pub fn has_quorum(&self, member: usize) -> bool {
         self.follows(member, self.leader())
     }
 
-    /// The same, where the result of [`World::leader`] is known.
+    /// Like [`World::has_quorum`], with the result of [`World::leader`] passed in.
     pub fn follows(&self, member: usize, leader: Option<usize>) -> bool {
         self.works(member, Process::Etcd) && leader.is_some_and(|leader| self.linked(member, leader))
     }
@@ -79,7 +79,7 @@ impl World {
         let leader = self.leader();
         self.follow(leader);
         let (now, members) = (self.now, &self.raft.members);
-        // PreVote: nobody votes who hears from a leader, nor for a member that knows less.
+        // PreVote: a member does not vote while it hears from a leader, nor for a candidate that lags behind it.
         let wins = |member: &usize| {
             let (since, own) = (members[*member].heard + members[*member].timeout, members[*member].revision);
             now >= since
@@ -94,7 +94,7 @@ impl World {
         }
     }
 
-    /// Everybody that the leader reaches hears from it; who hears nothing for an election timeout has none.
+    /// Delivers the leader's heartbeats. A member that gets none for an election timeout has no leader.
     fn follow(&mut self, leader: Option<usize>) {
         for member in 0..self.planes {
             let follows = self.follows(member, leader);

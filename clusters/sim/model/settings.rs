@@ -39,8 +39,8 @@ impl World {
         election
     }
 
-    /// Gives a static pod's process other flags; none puts them back. The kubelet then restarts it. A flag that the
-    /// model does not know is refused: it would change nothing and seem to.
+    /// Overrides a static pod's flags; none restores them. The kubelet then restarts the pod. A flag that the model
+    /// does not know is refused, because it would silently have no effect.
     pub fn set_flags(
         &mut self,
         node: usize,
@@ -67,7 +67,7 @@ impl World {
         Ok(true)
     }
 
-    /// A static pod's process runs, and with these flags.
+    /// Whether a static pod's process is running with these flags.
     pub fn runs_with(&self, node: usize, process: Process, wanted: &Settings) -> bool {
         let flags = self.nodes[node].flags.get(&process);
         let set = |(flag, value): (&String, &String)| flags.is_some_and(|all| all.get(flag) == Some(value));

@@ -1,5 +1,5 @@
-//! Every time of the model with its source. "Measured" means: on kind clusters of Kubernetes 1.20 and 1.36 with three
-//! control planes.
+//! Every duration of the model with its source. "Measured" means: on kind clusters of Kubernetes 1.20 and 1.36 with
+//! three control planes.
 
 use std::time::Duration;
 
@@ -16,14 +16,14 @@ pub const fn secs(seconds: u64) -> Duration {
 
 /// How long a cluster has been running when it is handed out.
 pub const WARM_UP: Duration = secs(60);
-/// How often every component looks whether something is due.
+/// How often every component checks whether something is due.
 pub const TICK: Duration = ms(50);
 
 /// etcd's `--election-timeout`: members draw theirs from once to twice this (raft.go, resetRandomizedElectionTimeout).
 pub const ELECTION: Duration = secs(1);
 /// A request that raft does not answer: 5 s and two election timeouts (etcd's `ReqTimeout`).
 pub const ETCD_REQUEST_TIMEOUT: Duration = secs(7);
-/// From SIGTERM to a process's end, where it has nothing to finish.
+/// From SIGTERM to the exit of a process that has nothing to finish.
 pub const EXIT: Duration = ms(50);
 
 /// keep-alive of an API server's etcd client: 30 s + 10 s (apiserver, storage/storagebackend/factory/etcd3.go).

@@ -1,4 +1,4 @@
-//! The model's state, and how it moves on.
+//! The model's state, and how it advances.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -24,7 +24,7 @@ use super::{
 };
 use crate::{AuditedWrite, Profile};
 
-/// What truly happened in the model, for tests that compare it with what was measured; each names its node.
+/// Ground truth events of the model, for tests that compare them with measurements; each names its node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Truth {
     /// A component's process began.
@@ -101,13 +101,13 @@ pub struct World {
     pub converged: usize,
     /// The workload's ready pods, by number.
     pub endpoints: Vec<u32>,
-    /// To which of them a node leads its own connections.
+    /// Which endpoints a node routes its own connections to.
     pub routing: Routing,
     /// How long the workload tolerates a node that is not ready.
     pub toleration: Duration,
-    /// What load generators have made and not removed.
+    /// The number of objects that load generators have created and not removed.
     pub load_objects: u64,
-    /// Writes of the two components but for leader election, as API servers log them, with their time.
+    /// The two components' writes, except for leader election, as API servers log them, with their time.
     pub writes: Vec<(Duration, AuditedWrite)>,
     /// Members that etcd lists and that do not exist.
     pub listed_besides: Vec<ListedMember>,
@@ -146,7 +146,7 @@ impl World {
         world
     }
 
-    /// Lets everything happen that is due by `now`.
+    /// Runs all ticks up to `now`.
     pub fn advance(&mut self, now: Duration) {
         while self.next_tick <= now {
             self.now = self.next_tick;
@@ -189,7 +189,7 @@ impl World {
         }
     }
 
-    /// Rollbacks that nodes carry out by themselves. On a paused node nothing runs; what thaws it is outside.
+    /// Runs the rollbacks that nodes carry out by themselves. Nothing runs on a paused node; it is thawed from outside.
     fn run_deadlines(&mut self) {
         for node in 0..self.nodes.len() {
             let Node { deadlines, paused, .. } = &self.nodes[node];

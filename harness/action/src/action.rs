@@ -61,8 +61,8 @@ impl Process {
         Process::PodNetworkDaemon,
     ];
 
-    /// The name of the program, or of the component if it may be one of several. A kernel's `comm` shows only the first 15
-    /// characters.
+    /// The program's name, or the component's if several programs implement it. The kernel's `comm` shows only the
+    /// first 15 characters.
     pub fn program(self) -> &'static str {
         match self {
             Process::Etcd => "etcd",
@@ -76,12 +76,12 @@ impl Process {
         }
     }
 
-    /// The names of the containers that it may run in, if it is not known by its program.
+    /// The names of the containers that it may run in, for components that are not identified by program name.
     pub fn containers(self) -> &'static [&'static str] {
         if self == Process::PodNetworkDaemon { &POD_NETWORK_CONTAINERS } else { &[] }
     }
 
-    /// True if that is its name, or that of its container.
+    /// True if `name` is the component's name or that of its container.
     pub fn is_named(self, name: &str) -> bool {
         self.program() == name || self.containers().contains(&name)
     }
@@ -211,7 +211,7 @@ pub struct DropRule {
     pub only: Option<Direction>,
 }
 
-/// What keeps a static pod's process from being started again.
+/// How a static pod's process is kept from restarting.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum HoldMeans {
@@ -241,7 +241,7 @@ pub enum NodeAction {
     StaticPodRestore { pod: StaticPod },
     /// Kills a component's process in a container, and keeps it from being started again.
     ContainerHold { process: Process },
-    /// Lets a container be started again that `ContainerHold` keeps down.
+    /// Lets a container that `ContainerHold` keeps down start again.
     ContainerRelease { process: Process },
     /// `systemctl stop`.
     UnitStop { unit: Unit },
@@ -267,7 +267,7 @@ pub enum NodeAction {
         id: String,
         after: Span,
         undo: Box<NodeAction>,
-        /// The step that it rolls back, from 1; 0 for what is set up before the first step.
+        /// The step that it rolls back, from 1; 0 for the setup before the first step.
         #[serde(default)]
         step: u32,
     },
@@ -305,9 +305,9 @@ pub enum NodeAction {
         rule: SlowRule,
         /// The rule ends by itself after this long.
         life: Span,
-        /// Jitter and loss follow from it, if the means allows that.
+        /// Seed for jitter and loss, if the mechanism supports one.
         seed: u64,
-        /// By default the best means that the node has. The report says which it was.
+        /// The mechanism; by default the best one that the node has. The report names the one that was used.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         by: Option<SlowMeans>,
     },
@@ -365,7 +365,7 @@ pub struct ProviderOperation {
     pub within: Span,
 }
 
-/// What a driver is asked to do.
+/// The command for the driver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum DriverCommand {
@@ -378,7 +378,7 @@ pub enum DriverCommand {
 }
 
 impl NodeAction {
-    /// The provider's own side of a cluster, in place of a node's name.
+    /// The node name for actions on the cluster's provider itself.
     pub const PROVIDER: &'static str = "provider";
 
     /// A description for people, as in `stopping kubelet.service`.
@@ -442,11 +442,11 @@ impl NodeAction {
     }
 }
 
-/// Identifies a process, also after its number was reused.
+/// Identifies a process, even if its PID is reused.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ProcessId {
-    /// Its number on the node.
+    /// Its PID on the node.
     pub pid: u32,
     /// Field 22 of `/proc/<pid>/stat`: clock ticks from the machine's start to the process's.
     pub started: u64,
@@ -481,7 +481,7 @@ pub struct ActionReport {
     /// What `Snapshot` found.
     #[serde(default, rename = "survey", skip_serializing_if = "Vec::is_empty")]
     pub snapshot: Vec<String>,
-    /// The means that was chosen where there are several, as in `systemd timer`.
+    /// The mechanism that was used, if there are several, as in `systemd timer`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub how: Option<String>,
     /// The effect of a packet delay (`SlowCount`, `SlowRemove`).
@@ -507,7 +507,7 @@ pub struct ActionReport {
     pub proxy: Option<ProxyWork>,
 }
 
-/// What kube-proxy has done since it started, as it says itself.
+/// kube-proxy's work since it started, from its own metrics.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ProxyWork {
@@ -515,7 +515,7 @@ pub struct ProxyWork {
     pub mode: Option<String>,
     /// CPU time of its process, and of the programs that it has run.
     pub cpu: Span,
-    /// How often it has synced its rules, those for IPv4 and for IPv6 counted apart.
+    /// How often it has synced its rules; IPv4 and IPv6 are counted separately.
     pub syncs: u64,
     /// How long all of these syncs took together.
     pub syncing: Span,
@@ -555,7 +555,7 @@ pub enum Capability {
     RequestLimit,
     /// Control planes have kubeadm's certificates, the key of their CA, and openssl.
     Certificates,
-    /// kube-proxy makes the routes to Services.
+    /// kube-proxy implements Services.
     KubeProxy,
     /// kube-proxy's settings are where kubeadm puts them.
     ProxyMode,

@@ -1,5 +1,5 @@
-//! Waits for a component's process to start or end. The node carries them out by itself: a command every 200 ms from outside
-//! would use the cluster's CPU time and be less exact.
+//! Waiting for a component's process to start or end. The node itself polls: a command from outside every 200 ms would
+//! use the cluster's CPU time and be less exact.
 
 use serde::{Deserialize, Serialize};
 
@@ -28,7 +28,7 @@ pub const LONGEST_WAIT: Span = Span::seconds(20);
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ProcessChange {
-    /// Another process of the component than these runs.
+    /// The component has a running process that is not among these.
     OtherThan(Vec<ProcessId>),
     /// None of these runs any more.
     Gone(Vec<ProcessId>),

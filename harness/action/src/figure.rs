@@ -4,9 +4,9 @@ use std::time::Duration;
 
 /// A length of time: `0 s`, `0.42 ms`, `42.1 ms`, `420 ms`, `1.42 s`, `37.9 s`, `104 s`, `2 min 30 s`, `2 h 5 min`.
 ///
-/// Three significant digits: milliseconds (at most two decimals), from one second on seconds, from two minutes on minutes
-/// and seconds, from two hours on hours and minutes. Trailing zeros are printed only for rounded values: a budget is
-/// `30 s`, a measurement close to it `30.0 s`.
+/// Three significant digits: milliseconds (at most two decimals) below a second, seconds below two minutes, minutes and
+/// seconds below two hours, then hours and minutes. Trailing zeros are printed only for rounded values: a budget is `30
+/// s`, a measurement close to it `30.0 s`.
 pub fn duration(length: Duration) -> String {
     let nanos = length.as_nanos();
     if nanos == 0 {
@@ -17,7 +17,7 @@ pub fn duration(length: Duration) -> String {
     }
     let (ms, s) = ((1_000_000, "ms"), (1_000_000_000, "s"));
     let forms = [(ms, 10, 2), (ms, 100, 1), (ms, 1000, 0), (s, 10, 2), (s, 100, 1), (s, 120, 0)];
-    // The rounded value decides on the form: 999.6 ms is 1.00 s.
+    // The rounded value determines the form: 999.6 ms is 1.00 s.
     for ((unit, name), below, digits) in forms {
         if let Some(text) = decimal(nanos, unit, below, digits) {
             return format!("{text} {name}");
@@ -42,7 +42,7 @@ pub fn delay(length: Duration) -> String {
     if length.is_zero() { "at once".into() } else { duration(length) }
 }
 
-/// [`duration`] for a number of seconds; a dash if it is no length of time.
+/// [`duration`] for a number of seconds; a dash if the number is not a valid duration.
 pub fn seconds(seconds: f64) -> String {
     Duration::try_from_secs_f64(seconds).map_or_else(|_| "–".into(), duration)
 }

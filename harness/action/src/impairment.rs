@@ -28,11 +28,11 @@ pub struct SlowRule {
     pub jitter: Span,
     /// Share of the packets that is lost.
     pub loss: Percent,
-    /// Limit for the others.
+    /// Bandwidth limit for the packets that are not lost.
     pub bandwidth: Option<Bitrate>,
 }
 
-/// What delays the packets.
+/// The mechanism that delays packets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum SlowMeans {
@@ -117,7 +117,7 @@ pub struct Limited {
     pub writes: u64,
     pub read_bytes: u64,
     pub write_bytes: u64,
-    /// Number of disks on which they are limited.
+    /// Number of disks on which I/O is limited.
     pub disks: u32,
     /// Total time for which reads and writes waited; none if the kernel does not report it.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quantities_read_what_they_write() {
+    fn quantities_round_trip_through_text() {
         for text in ["1%", "0.5%", "0.0001%", "100%", "0%"] {
             assert_eq!(text.parse::<Percent>().unwrap().to_string(), text);
         }
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_quantity_needs_a_unit_and_no_more_digits_than_there_are() {
+    fn a_quantity_without_a_unit_or_with_excess_precision_is_refused() {
         for wrong in ["", "5", "%", "-1%", "1.%", "0.00001%", "1 %", "99999999999999999999%", "1.5"] {
             assert!(wrong.parse::<Percent>().is_err(), "{wrong:?} was taken");
         }

@@ -1,4 +1,4 @@
-//! Random numbers that follow from a seed, the same on every machine and in every version.
+//! Seeded random numbers that are the same on every machine and in every version.
 
 use std::time::Duration;
 
@@ -16,14 +16,14 @@ impl SplitMix64 {
         z ^ (z >> 31)
     }
 
-    /// A duration, evenly between the two.
+    /// A uniformly distributed duration between the two bounds.
     pub fn between(&mut self, low: Duration, high: Duration) -> Duration {
         let parts = u32::try_from(self.draw() >> 48).unwrap_or(0);
         low + (high - low) * parts / (1 << 16)
     }
 }
 
-/// A number that looks random, and follows from this one.
+/// Hashes a number to a pseudo-random one.
 pub fn mixed(number: u64) -> u64 {
     SplitMix64(number).draw()
 }

@@ -1,5 +1,5 @@
-//! How those lines of a node snapshot ([`NodeAction::Snapshot`](crate::action::NodeAction::Snapshot)) begin that the judgement
-//! treats in a special way.
+//! Prefixes of the lines in a node snapshot ([`NodeAction::Snapshot`](crate::action::NodeAction::Snapshot)) that the
+//! judgement treats specially.
 
 /// The node's own address.
 pub const ADDRESS: &str = "address ";

@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_span_reads_what_it_writes() {
+    fn a_span_round_trips_through_text() {
         for millis in [0, 1, 100, 1000, 1500, 60_000, 90_000] {
             let span = Span::millis(millis);
             assert_eq!(span.written().parse::<Span>(), Ok(span), "{span}");

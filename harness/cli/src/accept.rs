@@ -1,4 +1,4 @@
-//! `recoup accept`: answers a customer's questions by experiments, and writes a bundle that anybody can verify.
+//! `recoup accept`: answers a customer's questions with experiments, and writes a bundle that anybody can verify.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -28,7 +28,7 @@ use crate::{
     terminal::terminal,
 };
 
-/// The acceptance files of recoup itself, by name, and the suites that they include.
+/// The built-in acceptance files, by name, and the suites that they include.
 const OWN: [(&str, &str); 6] = [
     ("managed", include_str!("../../../suites/acceptance/managed.yaml")),
     ("self-managed", include_str!("../../../suites/acceptance/self-managed.yaml")),
@@ -64,7 +64,7 @@ pub fn accept(args: &args::Accept) -> Result<Exit> {
         }
     }
     options.repeat = options.repeat.or(Some(file.spec.repeats));
-    // Now, because the experiments may take an hour.
+    // Fail early: the experiments may take an hour.
     fs::create_dir_all(&args.out).with_context(|| args.out.display().to_string())?;
     let (run, _) = run_plans(&options, plans, None)?;
     let redactor =
@@ -95,7 +95,7 @@ fn write_bundle(
     Ok(results)
 }
 
-/// The files of a bundle that follow from the acceptance file and the record.
+/// The files of a bundle that are derived from the acceptance file and the record.
 pub fn derive_files(file: &AcceptanceFile, results: &RunResult) -> Result<Vec<(&'static str, String)>> {
     Ok(vec![
         ("README.md", readme(file, results)),
@@ -107,7 +107,7 @@ pub fn derive_files(file: &AcceptanceFile, results: &RunResult) -> Result<Vec<(&
     ])
 }
 
-/// The text of an acceptance file, and its folder unless it is one of recoup's own.
+/// The text of an acceptance file, and its folder unless the file is built in.
 fn read_file(name: &str) -> Result<(String, Option<PathBuf>)> {
     if let Some((_, text)) = OWN.iter().find(|(own, _)| *own == name && !own.ends_with(".yaml")) {
         return Ok(((*text).to_owned(), None));
@@ -119,8 +119,8 @@ fn read_file(name: &str) -> Result<(String, Option<PathBuf>)> {
     Ok((text, Some(Path::new(name).parent().unwrap_or(Path::new("")).to_owned())))
 }
 
-/// All built-in experiments, and those of the suites that the file includes. These take the place of built-in ones with
-/// the same id, so that a vendor can promise other budgets.
+/// All built-in experiments, and those of the suites that the file includes. An included experiment replaces the
+/// built-in one with the same id, so that a vendor can promise different budgets.
 fn known_plans(file: &AcceptanceFile, folder: Option<&Path>) -> Result<Vec<Plan>> {
     let included = &file.spec.include;
     let own = if let Some(folder) = folder {
@@ -136,7 +136,7 @@ fn known_plans(file: &AcceptanceFile, folder: Option<&Path>) -> Result<Vec<Plan>
     Ok(known)
 }
 
-/// The experiments behind the questions, in the order of `known`.
+/// The experiments that answer the questions, in the order of `known`.
 fn choose_plans(name: &str, file: &AcceptanceFile, known: &[Plan]) -> Result<Vec<Plan>, CliError> {
     let wanted: BTreeSet<&String> = file.spec.questions.iter().flat_map(|one| &one.experiments).collect();
     if let Some(unknown) = wanted.iter().find(|one| !known.iter().any(|plan| selects(one, &plan.id))) {
@@ -182,7 +182,7 @@ fn product(product: &Product) -> String {
         ("documentation_url", &product.documentation),
         ("type", &product.kind),
     ];
-    // A JSON string is one of YAML.
+    // A JSON string is also a valid YAML string.
     fields.map(|(name, value)| format!("{name}: {}\n", serde_json::json!(value))).concat()
 }
 
@@ -209,7 +209,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn recoups_own_files_ask_for_all_experiments_of_their_kind() {
+    fn built_in_acceptance_files_cover_all_experiments_of_their_kind() {
         for (name, kind) in [("self-managed", ""), ("managed", "provider/")] {
             let (text, _) = read_file(name).unwrap();
             let file = acceptance::load(name, &text).unwrap();
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn an_included_experiment_takes_the_place_of_the_built_in_one() {
+    fn an_included_experiment_replaces_the_built_in_one() {
         let folder = tempfile::tempdir().unwrap();
         let suite = include_str!("../../../suites/workload/kill.yaml").replace("max: 5s", "max: 9s");
         fs::write(folder.path().join("kill.yaml"), suite).unwrap();

@@ -250,7 +250,7 @@ pub enum Image {
     },
 }
 
-/// A test tries its commands out.
+/// A test checks that the commands in this text parse.
 const OBSERVE_HELP: &str = include_str!("observe-help.txt");
 
 /// `recoup observe`.

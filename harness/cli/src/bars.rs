@@ -1,4 +1,4 @@
-//! Progress bars at the bottom of a terminal. Every call may wait for the terminal.
+//! Progress bars at the bottom of a terminal. Any call may block on the terminal.
 
 use std::{
     io::{self, IsTerminal},
@@ -11,7 +11,7 @@ use recoup_model::figure;
 /// What the bars show.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Status {
-    /// The current experiment: its number from 1, the number of all, and its id.
+    /// The current experiment: its number from 1, the total, and its id.
     pub experiment: Option<(usize, usize, String)>,
     /// The phase, and its duration so far.
     pub phase: Option<(String, Duration)>,
@@ -26,7 +26,7 @@ pub struct Bars {
 }
 
 impl Bars {
-    /// Bars for stderr; none if it is no terminal.
+    /// Bars for stderr; `None` if stderr is not a terminal.
     pub fn new() -> Option<Bars> {
         if !io::stderr().is_terminal() {
             return None;

@@ -52,7 +52,7 @@ async fn list(provider: &dyn Provider) -> Result<String> {
     Ok(lines.collect())
 }
 
-/// Locks a cluster, so that no running experiment loses it; none if it does not exist.
+/// Locks a cluster, so that it is not deleted during an experiment; `None` if it does not exist.
 async fn lock(provider: &dyn Provider, name: &str) -> Result<Option<Arc<dyn ClusterLock>>> {
     let holder = Holder::this_process(Role::Maker, Path::new("."));
     match heal::lock(provider, name, &holder).await {

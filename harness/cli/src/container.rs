@@ -1,4 +1,4 @@
-//! `--in-container`: the same command in a container, for machines on which only containers reach the nodes.
+//! `--in-container`: runs the same command in a container, for machines on which only containers can reach the nodes.
 
 use std::{
     convert::Infallible,
@@ -17,12 +17,12 @@ use crate::exit::{CliError, Exit};
 const SOCKET: &str = "/var/run/docker.sock";
 const DOCKERFILE: &str = "scripts/container/Dockerfile";
 
-/// Replaces this process by the same command in a container of that image. The container has access to Docker, to this
-/// directory, to that of the runs and to recoup's environment variables. Returns only if that is not possible.
+/// Replaces this process with the same command in a container of `image`. The container has access to Docker, the
+/// current directory, the runs directory and recoup's environment variables. Returns only on failure.
 pub fn replace_process(image: &str, runs: &Path) -> Result<Infallible> {
     let here = env::current_dir()?;
     let found = ask_docker(&["image", "ls", "--quiet", image])?;
-    // Docker would look for it in a registry, where the name of an image begins with that of its owner.
+    // Docker would try to pull a missing image, but only a name of the form `owner/name` can be in a registry.
     if found.as_deref() == Some("") && !image.contains('/') && !build(image)? {
         let message = format!("there is no image {image} on this machine");
         let help = format!(
@@ -31,12 +31,12 @@ pub fn replace_process(image: &str, runs: &Path) -> Result<Infallible> {
         );
         return Err(CliError::new(Exit::NoCluster, message, help).into());
     }
-    // Docker would create it as root.
+    // Otherwise Docker would create the directory as root.
     fs::create_dir_all(runs).with_context(|| runs.display().to_string())?;
     let (given, runs) = (path::absolute(runs)?, runs.canonicalize()?);
     // Symbolic links and `..` also work in the container if they are in this directory. Other links do not exist there.
     let target = if given.starts_with(&here) { &runs } else { &given };
-    // Rootless Docker has its own. Docker Desktop's is in its virtual machine, where it has the usual path.
+    // Rootless Docker has its own socket. Docker Desktop's socket is at the usual path inside its virtual machine.
     let socket =
         docker_host().strip_prefix("unix://").filter(|path| path.starts_with("/run/user/")).unwrap_or(SOCKET);
     let mut docker = Command::new("docker");
@@ -63,7 +63,7 @@ pub fn replace_process(image: &str, runs: &Path) -> Result<Infallible> {
     Err(docker.exec()).context("docker")
 }
 
-/// Builds the image if this directory is a checkout of recoup; false if it is none, or if that fails.
+/// Builds the image. Returns false if this directory is not a checkout of recoup, or if the build fails.
 fn build(image: &str) -> Result<bool> {
     if !Path::new(DOCKERFILE).exists() {
         return Ok(false);
@@ -75,7 +75,7 @@ fn build(image: &str) -> Result<bool> {
     Ok(docker.stdout(stderr()).status().context("docker")?.success())
 }
 
-/// What Docker's command prints. None if it fails: the next call then shows why.
+/// The output of a `docker` command. `None` if it fails: the next call then shows why.
 fn ask_docker(arguments: &[&str]) -> Result<Option<String>> {
     let output = Command::new("docker").args(arguments).output().context("docker")?;
     let text = String::from_utf8_lossy(&output.stdout).trim().to_owned();

@@ -154,7 +154,7 @@ pub fn about(length: Duration) -> String {
     figure::duration(Duration::from_secs(rounded))
 }
 
-/// Text from a suite file in one line.
+/// Joins multi-line text from a suite file into one line.
 pub fn join_lines(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }

@@ -70,7 +70,7 @@ async fn find_certificates(args: &args::Doctor, by_kubeconfig: bool) -> Result<V
     Ok(source.settings.certificates)
 }
 
-/// One finding per file and day, the first to expire first.
+/// One check per file and expiry date, earliest first.
 fn check_certificates(certificates: &[Certificate]) -> Vec<Check> {
     let check = |(one, nodes): (&Certificate, Vec<&str>)| Check {
         name: format!("certificate {}", one.file),
@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn certificates_are_grouped_by_file_and_day_and_few_days_are_a_warning() {
+    fn certificates_are_grouped_by_file_and_day_and_early_expiry_is_a_warning() {
         let certificate = |node: &str, file: &str, days_left| Certificate {
             node: node.into(),
             file: file.into(),

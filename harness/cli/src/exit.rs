@@ -61,7 +61,7 @@ impl Exit {
     }
 }
 
-/// The cluster's, ledger's or record's error inside of an engine error, which its own `source` passes over.
+/// The cluster, ledger or record error inside an engine error. The engine error's `source` skips it.
 fn unwrap<'a>(cause: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
     match cause.downcast_ref::<EngineError>() {
         Some(EngineError::Cluster(error)) => error,
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_docker_that_is_slow_to_answer_is_no_cluster() {
+    fn a_docker_timeout_exits_as_no_cluster() {
         let (waited, what, last) = (std::time::Duration::from_secs(5), String::new(), String::new());
         let error = ClusterError::TimedOut { waited, what, last };
         assert_eq!(Exit::of_error(&error.into()), Exit::NoCluster);

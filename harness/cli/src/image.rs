@@ -7,7 +7,7 @@ use recoup_clusters::kind::Archive;
 
 use crate::output::print;
 
-/// Writes it in the format of `docker save`.
+/// Writes the image in the format of `docker save`.
 pub fn save(file: &Path) -> Result<()> {
     let Archive { name, content } = Archive::workload()?;
     std::fs::write(file, content).with_context(|| file.display().to_string())?;

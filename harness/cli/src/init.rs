@@ -1,4 +1,4 @@
-//! `recoup init`: a first experiment of one's own, with the schema by which an editor completes and checks it.
+//! `recoup init`: writes a starter experiment, and the schema for completion and validation in an editor.
 
 use std::{
     fs::{self, File},
@@ -14,7 +14,7 @@ use crate::{
     output::print,
 };
 
-/// Its first example is the experiment.
+/// The first example in this guide is the starter experiment.
 const GUIDE: &str = include_str!("../../../docs/writing-experiments.md");
 const SCHEMA: &str = include_str!("../../../suites/schema.json");
 

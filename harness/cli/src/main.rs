@@ -57,14 +57,14 @@ use exit::Exit;
 use terminal::{Diagnostics, terminal};
 
 fn main() -> ExitCode {
-    // cargo sets this for a program that it runs. Its users may have no `recoup` in their PATH.
+    // Set by `cargo run`, whose users may not have `recoup` in their PATH.
     if std::env::var("CARGO_PKG_NAME").is_ok_and(|name| name == env!("CARGO_PKG_NAME")) {
         remedy::call_as("cargo recoup");
     }
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
         Err(error) => {
-            // Even if nobody reads it, the exit code stays the same.
+            // A failure to print does not change the exit code.
             error.print().ok();
             return if error.use_stderr() { Exit::Usage.into() } else { Exit::Passed.into() };
         }
@@ -109,8 +109,8 @@ fn run_command(command: Command) -> Result<Exit> {
     Ok(Exit::Passed)
 }
 
-/// Writes diagnostics of the libraries to stderr: RECOUP_LOG=debug shows more. A log file is written by a thread of its own,
-/// until the returned guard is dropped.
+/// Writes library diagnostics to stderr; RECOUP_LOG=debug shows more. A separate thread writes the log file until the
+/// returned guard is dropped.
 fn init_diagnostics(log: Option<&Path>) -> Result<Option<WorkerGuard>> {
     let wanted = std::env::var("RECOUP_LOG").ok().and_then(|wanted| wanted.parse().ok());
     let filter = wanted.unwrap_or_else(|| Targets::new().with_default(LevelFilter::ERROR));
@@ -130,7 +130,7 @@ fn init_diagnostics(log: Option<&Path>) -> Result<Option<WorkerGuard>> {
         layer.with_span_events(FmtSpan::CLOSE).with_filter(filter)
     });
     tracing_subscriber::registry().with(lines.with_filter(filter)).with(log).init();
-    // The default hook writes to stderr itself, and waits for it.
+    // The default hook writes directly to stderr, which may block.
     std::panic::set_hook(Box::new(|panic| {
         let trace = Backtrace::capture();
         let has_trace = trace.status() == BacktraceStatus::Captured;

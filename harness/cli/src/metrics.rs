@@ -1,4 +1,4 @@
-//! The figures of a running observation for Prometheus (`recoup observe --listen`).
+//! Prometheus metrics of a running observation (`recoup observe --listen`).
 
 use std::{
     convert::Infallible,
@@ -26,7 +26,7 @@ use tokio::{net::TcpListener, time::sleep};
 /// See <https://prometheus.io/docs/instrumenting/exposition_formats>.
 const FORMAT: HeaderValue = HeaderValue::from_static("text/plain; version=0.0.4");
 
-/// After a connection that could not be accepted.
+/// The pause after a failed `accept`.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// What a stream has seen so far.
@@ -44,7 +44,7 @@ struct Counts {
     failing_since: Option<Instant>,
 }
 
-/// The figures so far, by the streams' numbers.
+/// The counts so far, indexed by stream number.
 pub struct Metrics(Mutex<Vec<Counts>>);
 
 impl Metrics {
@@ -68,7 +68,7 @@ impl Metrics {
             Some(failure) if failure.class == FailureClass::Observer => counts.lost += 1,
             Some(_) => {
                 counts.failed += 1;
-                // One that was sent before the last answered one says nothing new.
+                // A failed attempt that was sent before the last answered one does not start an outage.
                 if sample.sent > counts.last_answered {
                     let began = Instant::now().checked_sub(sample.done.since(sample.sent));
                     counts.failing_since = counts.failing_since.or(began);
@@ -106,7 +106,7 @@ impl Metrics {
         text
     }
 
-    /// Answers every request with the figures.
+    /// Responds to every request with the metrics.
     pub async fn serve(self: Arc<Metrics>, listener: TcpListener) {
         loop {
             let Ok((connection, _)) = listener.accept().await else {
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn the_dashboard_asks_for_metrics_that_are_served() {
+    fn the_dashboard_queries_only_metrics_that_are_served() {
         let rate = Rate { period: Span::millis(200), timeout: Span::millis(2000), slow: None };
         let served = Metrics::new(&[Stream::new(Observation::Converge, rate)]).text();
         let dashboard = include_str!("../../../docs/grafana.json");

@@ -16,11 +16,11 @@ use recoup_model::{
 
 use crate::{bars::Status, describe::join_lines};
 
-/// A stream that answers for this long is back. Shorter returns are part of the outage.
+/// A stream has recovered once it answers for this long. Shorter recoveries are part of the outage.
 const BACK: Duration = Duration::from_secs(1);
-/// The number of outages in a row that are described. Some streams fail every few seconds.
+/// The maximum number of consecutive outages to describe. Some streams fail every few seconds.
 const DESCRIBED: u32 = 3;
-/// Outages further apart are no longer in a row.
+/// Outages further apart than this are not consecutive.
 const APART: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
@@ -33,7 +33,7 @@ pub struct Narrator {
     phase: Option<(Phase, Offset)>,
     now: Offset,
     outages: BTreeMap<String, Outage>,
-    /// How many outages in a row each stream has had, and when the last one began.
+    /// How many consecutive outages each stream has had, and when the last one began.
     counts: HashMap<String, (u32, Offset)>,
     states: BTreeMap<String, String>,
     members: HashMap<String, String>,
@@ -149,7 +149,7 @@ impl Narrator {
         vec![line]
     }
 
-    /// True for a plan that breaks nothing, as that of `recoup observe`.
+    /// True for a plan without faults, such as that of `recoup observe`.
     fn only_observes(&self) -> bool {
         self.plan.as_ref().is_some_and(|plan| plan.steps.is_empty())
     }
@@ -287,7 +287,7 @@ impl Narrator {
         }
     }
 
-    /// Changes since the last list of this kind. Something may be missing from either list.
+    /// Describes the changes since the last list of this kind, including added and removed items.
     fn listed(&mut self, kind: &str, list: BTreeMap<String, String>) -> Vec<String> {
         let known = self.states.keys().filter(|what| what.starts_with(kind)).cloned();
         let known: Vec<String> = known.collect();

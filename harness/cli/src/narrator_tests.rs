@@ -52,7 +52,7 @@ impl Story {
 }
 
 #[test]
-fn an_outage_is_two_lines_and_a_short_return_does_not_end_it() {
+fn an_outage_prints_two_lines_and_a_brief_recovery_does_not_end_it() {
     let mut story = Story::new();
     for millis in (0..6000).step_by(100) {
         let failed = (1000..2000).contains(&millis) || (2300..3000).contains(&millis);
@@ -127,7 +127,7 @@ fn nodes_that_leave_and_join_are_reported() {
 }
 
 #[test]
-fn an_observers_own_failure_is_no_outage() {
+fn an_observer_failure_is_not_an_outage() {
     let mut story = Story::new();
     let failure = Some(Failure::new(FailureClass::Observer, "no descriptor left"));
     let sample = Sample { stream: 0, due: at(1), sent: at(1), done: at(2), observed: None, failure };

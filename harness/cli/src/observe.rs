@@ -1,4 +1,4 @@
-//! `recoup observe`: how an existing cluster answers while something happens to it.
+//! `recoup observe`: measures the availability of an existing cluster without injecting faults.
 
 use std::{
     ffi::{OsStr, OsString},
@@ -43,10 +43,10 @@ use crate::{
 
 /// The experiment's name in record and reports.
 const ID: &str = "observe";
-/// The streams of a budget that names none: the API through the kubeconfig's own address.
+/// The default streams of a budget: API requests to the address in the kubeconfig.
 const THROUGH_KUBECONFIG: &str = "api/*/lb/*";
 
-/// Observes until the time is over, the command has ended, or a signal such as that of Ctrl-C arrives.
+/// Observes until the duration has elapsed, the command has exited, or a signal (such as Ctrl-C) arrives.
 pub fn observe(args: &args::Observe) -> Result<Exit> {
     if args.period < SHORTEST_PERIOD || args.timeout.0.is_zero() {
         let (period, timeout) = (args.period.written(), args.timeout.written());
@@ -65,7 +65,7 @@ pub fn observe(args: &args::Observe) -> Result<Exit> {
 }
 
 async fn observe_until_over(args: &args::Observe, assertions: Vec<Assertion>) -> Result<Exit> {
-    // Before anything is put on the cluster: the address may be in use.
+    // Bind before creating anything on the cluster: the address may be in use.
     let requests = match args.listen {
         Some(address) => {
             Some(TcpListener::bind(address).await.with_context(|| format!("--listen {address}"))?)
@@ -96,7 +96,7 @@ async fn observe_until_over(args: &args::Observe, assertions: Vec<Assertion>) ->
     notes.extend(found.not_testable.into_iter().map(|missing| format!("not testable: {missing}")));
     let plan = plan(found.streams, assertions);
     let cluster = Arc::new(found.cluster);
-    // Less is observed after an interruption.
+    // Skip this check after an interruption, which may leave the list of streams incomplete.
     if let Some(error) = unmatched_budget(&plan).filter(|_| !interrupted.is_cancelled()) {
         clean_up(args, &cluster, &signals).await;
         return Err(error.into());
@@ -128,7 +128,7 @@ async fn observe_until_over(args: &args::Observe, assertions: Vec<Assertion>) ->
     Ok(Exit::of_verdict(run.verdict()))
 }
 
-/// Removes what recoup has written, and says what is left.
+/// Removes the objects that recoup created, and reports any that remain.
 async fn clean_up(args: &args::Observe, cluster: &ExistingCluster, signals: &Signals) {
     if args.read_only {
         return;
@@ -173,7 +173,7 @@ fn budget(text: &str) -> Result<Assertion> {
     Ok(Assertion::Gap(Gap { of: Pattern(of.to_owned()), max }))
 }
 
-/// The budgets in a file: the settings of `gap` in suites.
+/// Reads budgets from a file. They have the same fields as `gap` in suites.
 fn read_budgets(file: &Path) -> Result<impl Iterator<Item = Assertion> + use<>> {
     let name = file.display().to_string();
     let text = fs::read_to_string(file).with_context(|| name.clone())?;
@@ -181,7 +181,7 @@ fn read_budgets(file: &Path) -> Result<impl Iterator<Item = Assertion> + use<>> 
     Ok(budgets.into_iter().map(Assertion::Gap))
 }
 
-/// Ends with the time, with the command, or with a signal.
+/// Waits until the duration has elapsed, the command has exited, or a signal arrives.
 async fn until(args: &args::Observe, interrupted: &CancellationToken, recorder: &Recorder) {
     if args.command.is_empty() {
         let length = args.duration.map_or(Duration::MAX, |span| span.0);
@@ -218,8 +218,8 @@ async fn command(command: &[OsString], interrupted: &CancellationToken, recorder
     interrupted.run_until_cancelled(sleep(QUIET)).await;
 }
 
-/// Runs a program to its end. `print` gets the lines of both of its outputs, without empty ones. After `stop`, the program
-/// may undo what it did; it is killed only if it does not end. If this future is dropped, the program goes on.
+/// Runs a program to completion. `print` receives the non-empty lines of its stdout and stderr. After `stop`, the
+/// program has time to clean up before it is killed. If this future is dropped, the program keeps running.
 async fn execute(
     program: &OsStr,
     arguments: &[OsString],
@@ -234,11 +234,11 @@ async fn execute(
     if !at_terminal {
         command.process_group(0);
     }
-    // Unlike Ctrl-C, it reaches only recoup.
+    // Unlike Ctrl-C, SIGTERM reaches only recoup.
     let mut terminated = signal(SignalKind::terminate())?;
     let mut child = command.spawn()?;
     let pid = child.id().and_then(|pid| Pid::from_raw(i32::try_from(pid).ok()?));
-    // It holds the pipe open. A last line without a line break ends only when the pipe is closed.
+    // `command` holds the pipe open, and a last line without a line break is only read once the pipe is closed.
     drop(command);
     let mut lines = BufReader::new(pipe::Receiver::from_owned_fd(reader.into())?).split(b'\n');
     let mut print_line = |line: Vec<u8>| {
@@ -249,7 +249,7 @@ async fn execute(
     };
     let mut overdue = pin!(async {
         stop.await;
-        // Also to what a shell waits for: it runs a trap only afterwards.
+        // Signal the whole group: a shell runs its trap only after its foreground child has exited.
         if let Some(group) = pid.filter(|_| !at_terminal) {
             kill_process_group(group, Signal::TERM).ok();
         }
@@ -283,14 +283,14 @@ async fn execute(
     status
 }
 
-/// Without a pause between requests, recoup would be a load on the cluster.
+/// Without a pause between requests, recoup would put load on the cluster.
 const SHORTEST_PERIOD: Span = Span::millis(10);
 
 /// Maximum length of a recorded line, in characters.
 const LONGEST_LINE: usize = 500;
 
-/// How long an interrupted command may take to undo what it did. `recoup run` may need 35 s for answers that are still
-/// awaited, and 120 s to remove its objects.
+/// How long an interrupted command may take to clean up. `recoup run` may need 35 s for in-flight actions, and 120 s to
+/// remove its objects.
 const GRACE: Duration = Duration::from_secs(180);
 
 /// Observation before and after a command.
@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn budgets_are_read_from_a_file_and_a_mistake_is_named_with_its_line() {
+    fn budgets_are_read_from_a_file_and_errors_include_the_line() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("budgets.yaml");
         let read = |text: &str| {

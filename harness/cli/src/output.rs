@@ -1,4 +1,4 @@
-//! What several subcommands need: stdout, and recorded runs by name.
+//! Helpers shared by subcommands: printing to stdout, and finding recorded runs by name.
 
 use std::{
     io::{ErrorKind, Write},
@@ -15,7 +15,7 @@ use tokio::sync::oneshot;
 
 use crate::exit::{CliError, Exit};
 
-/// Prints the command's result. A reader that has stopped reading (`| head`) is no error.
+/// Prints the command's result. A closed pipe (`| head`) is not an error.
 pub fn print(text: &str) -> Result<()> {
     let mut out = std::io::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
@@ -24,10 +24,10 @@ pub fn print(text: &str) -> Result<()> {
     }
 }
 
-/// Prints on a thread of its own, so that a slow reader does not keep the command from ending. `interrupted` ends the wait.
+/// Prints on a separate thread, so that a slow reader cannot block the exit. `interrupted` ends the wait.
 pub async fn print_until(text: String, interrupted: impl Future<Output = ()>) -> Result<()> {
     let (done, printed) = oneshot::channel();
-    // Nobody listens after an interrupt.
+    // The receiver is gone after an interrupt.
     thread::spawn(move || drop(done.send(print(&text))));
     tokio::select! {
         printed = printed => printed.unwrap_or(Ok(())),

@@ -1,4 +1,4 @@
-//! `recoup permissions`: the rights that `recoup observe` needs, as a manifest for the cluster's administrator.
+//! `recoup permissions`: prints a manifest with the RBAC permissions that `recoup observe` needs.
 
 use anyhow::Result;
 
@@ -12,6 +12,6 @@ pub fn permissions(args: &args::Permissions) -> Result<()> {
     print(&manifest)
 }
 
-/// With the word `NAMESPACE` in place of the name.
+/// `NAMESPACE` in this file is a placeholder for the namespace's name.
 const NAMESPACED: &str = include_str!("permissions.yaml");
 const CLUSTER_WIDE: &str = include_str!("permissions-cluster.yaml");

@@ -1,5 +1,5 @@
-//! `recoup plan`: shows what experiments would do, and predicts their times. Changes nothing: of a cluster that is named, it
-//! only reads the settings.
+//! `recoup plan`: shows what experiments would do, and predicts their times. It changes nothing: if a cluster is named,
+//! it only reads that cluster's settings.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -42,7 +42,7 @@ use crate::{
 pub fn plan(args: &args::Plan) -> Result<()> {
     let plans = select(&args.selection)?;
     let kind = if args.cluster == ClusterOption::Sim { ProviderKind::Sim } else { ProviderKind::Kind };
-    // Lives as long as the clusters, whose connections belong to it.
+    // Must outlive the clusters, whose connections run on it.
     let runtime = runtime::of(kind)?;
     let is_named = names_cluster(args);
     let mut sources: BTreeMap<&str, Source> = BTreeMap::new();
@@ -127,10 +127,10 @@ fn use_defaults(profile: &Profile) -> Source {
     Source { origin, settings: profile.configuration(DEFAULT_MINOR), cluster: None }
 }
 
-/// Reads what can be seen of the cluster of a kubeconfig's context.
+/// Reads the accessible settings of the cluster of a kubeconfig context.
 async fn read_by_kubeconfig(args: &args::Plan, context: &str, profile: &str) -> Result<Source> {
     let kubeconfig = KubeconfigOptions { file: args.kubeconfig.clone(), context: Some(context.to_owned()) };
-    // Agents would have to be put on the nodes first.
+    // Without node agents, because they would have to be deployed first.
     let provider = ExistingProvider::new(kubeconfig, args.workload_image.clone(), false);
     let wanted = args.creation.wanted(profile)?;
     let (cluster, _) = provider.obtain(&wanted, &|message| eprintln!("{message}")).await?;
@@ -154,7 +154,7 @@ pub async fn read_cluster(
         wanted.adopt = true;
     }
     let provider = provider(kind);
-    // A simulated cluster exists as soon as it is wanted, and only in this process.
+    // A simulated cluster is created on demand, and exists only in this process.
     if !kind.simulated() {
         match provider.nodes(&wanted.name).await {
             Err(ClusterError::NoSuchCluster(_)) => return Err(no_such_cluster(&wanted).into()),
@@ -162,7 +162,7 @@ pub async fn read_cluster(
         }
         // Refuses the clusters that a run would refuse.
         provider.usable(&wanted).await?;
-        // An adopted cluster is never replaced, and this one is not created if it vanishes now.
+        // Adopt the cluster so that it is never replaced, and do not create it if it disappears now.
         wanted.adopt = true;
         wanted.creation =
             ClusterCreation::new("plan", |name| async { Err(ClusterError::NoSuchCluster(name)) });
@@ -174,7 +174,7 @@ pub async fn read_cluster(
     Ok(Source { origin, settings: cluster.configuration().clone(), cluster: Some(cluster) })
 }
 
-/// Refuses options that a simulated cluster cannot have.
+/// Rejects options that do not apply to a simulated cluster.
 pub fn refuse_real_options(
     adopt: Option<&String>,
     creation: &args::ClusterArgs,

@@ -1,4 +1,4 @@
-//! For people who wait until kind has created a cluster: the first experiment on a simulated one.
+//! Previews the first experiment on a simulated cluster while the user waits for kind to create a real one.
 
 use std::{slice, sync::Arc};
 

@@ -12,7 +12,7 @@ use crate::{narrator::Narrator, terminal::terminal};
 /// The shortest time between two updates of the bars.
 const DRAW_PERIOD: Duration = Duration::from_millis(100);
 
-/// Prints the progress that a session records. Never waits for the terminal.
+/// Prints the progress that a session records. Never blocks on the terminal.
 pub fn listener() -> Listener {
     let state = Mutex::new((Narrator::default(), Instant::now()));
     Arc::new(move |record| {
@@ -20,7 +20,7 @@ pub fn listener() -> Listener {
         let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
         let (narrator, drawn) = &mut *state;
         for line in narrator.describe(record) {
-            // Text from a cluster must not control the terminal.
+            // Text from a cluster must not send control characters to the terminal.
             let line: String = line.chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
             terminal().say(&format!("{:>9}  {line}", record.at.to_string()));
         }

@@ -13,7 +13,7 @@ use recoup_model::cluster::topology::ProviderKind;
 
 use crate::{args, exit::Exit};
 
-/// The command for the reaper of a run, which is this program. `kubeconfig` leads to the run's cluster, if it is known by one.
+/// The command that starts this program as a run's reaper. `kubeconfig` locates the run's cluster, if it uses one.
 pub fn command(dir: &Path, kubeconfig: &KubeconfigOptions) -> Command {
     let mut command = Command::new(std::env::current_exe().unwrap_or_default());
     command.arg("reap").arg(dir);

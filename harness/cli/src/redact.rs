@@ -9,8 +9,8 @@ use std::{
 
 use serde_json::json;
 
-/// Replaces what identifies a cluster and its users. Equal names are replaced by equal ones, so the judgement of the
-/// record stays the same.
+/// Replaces everything that identifies a cluster and its users. Equal names get equal replacements, so the record's
+/// verdicts stay the same.
 pub struct Redactor {
     /// Texts, each with its replacement.
     names: Vec<(String, String)>,
@@ -34,7 +34,7 @@ impl Redactor {
             let file = driver.file_name().unwrap_or_default().to_string_lossy();
             names.push((escape(&driver.to_string_lossy()), escape(&file)));
         }
-        // It contains the user's name.
+        // The home directory contains the user's name.
         if let Some(home) = env::var("HOME").ok().filter(|home| home.len() > 1) {
             names.push((format!("{}/", escape(&home)), "~/".to_owned()));
         }
@@ -88,8 +88,7 @@ impl Redactor {
         text.push_str(rest);
     }
 
-    /// The replacement of an address, from the ranges for documentation (RFC 5737 and RFC 3849). Addresses that every
-    /// machine has stay.
+    /// The replacement for an address, from a reserved range. Loopback and unspecified addresses are kept.
     fn replacement(&mut self, address: IpAddr) -> String {
         /// The largest range that is not for real hosts: 198.18.0.0/15 (RFC 2544).
         const RANGE: Ipv4Addr = Ipv4Addr::new(198, 18, 0, 0);
@@ -111,7 +110,7 @@ fn escape(text: &str) -> String {
     quoted[1..quoted.len() - 1].to_owned()
 }
 
-/// Hides the kubeconfig's user and the namespace, which the API's refusals name, and the proxy, which a note names.
+/// Hides the kubeconfig's user and the namespace, which appear in API errors, and the proxy, which appears in a note.
 fn hide_names(line: &str) -> String {
     let hide = |line: String, (before, after): (&str, &str)| {
         let mut parts = line.split(before);
@@ -142,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_are_replaced_alike_everywhere_and_versions_and_times_stay() {
+    fn addresses_are_replaced_consistently_and_versions_and_times_are_kept() {
         let mut redactor = Redactor::new(None, None);
         for (text, redacted) in [
             ("connect 172.18.0.5:6443, v1.36.2, 127.0.0.1.", "connect 198.18.0.1:6443, v1.36.2, 127.0.0.1."),

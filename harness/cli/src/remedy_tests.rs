@@ -21,7 +21,7 @@ fn parse(line: &str) -> Result<Cli, clap::Error> {
 }
 
 #[test]
-fn every_remedy_that_is_printed_is_a_command_that_works() {
+fn every_printed_remedy_is_a_valid_command() {
     for remedy in Remedy::examples() {
         let line = remedy.to_string();
         assert_eq!(shlex::split(&line).map(|words| words[1..].to_vec()), Some(remedy.arguments()), "{line}");
@@ -34,7 +34,7 @@ fn every_remedy_that_is_printed_is_a_command_that_works() {
     assert!(parse("recoup run --version 1.36").is_err(), "as it was printed once");
 }
 
-/// Files below a directory whose names end so, in order; what cargo builds is left out.
+/// The files under a directory whose names have this suffix, sorted. Build output is excluded.
 fn files(below: &Path, end: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in fs::read_dir(below).unwrap() {
@@ -63,7 +63,7 @@ fn sources() -> Vec<(PathBuf, String)> {
             let text = fs::read_to_string(&path).unwrap();
             let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
             let lines = code.lines().map(str::trim_start).filter(|line| !line.starts_with("//"));
-            // A string that goes on after a backslash is one line.
+            // Join string literals that continue after a backslash.
             all.push((name, lines.collect::<Vec<_>>().join("\n").replace("\\\n", "")));
         }
     }
@@ -134,7 +134,7 @@ fn every_variable_in_a_message_is_read_by_something() {
         for (at, _) in text.match_indices("RECOUP_") {
             let name =
                 text[at..].split(|c: char| !c.is_ascii_uppercase() && c != '_').next().unwrap_or_default();
-            // Code reads a variable by a string that contains nothing else.
+            // A string literal that contains only the name means that the code reads the variable.
             let is_read = text[..at].ends_with('"') && text[at + name.len()..].starts_with('"');
             let names = if is_read { &mut read } else { &mut named };
             names.insert(name.to_owned());
@@ -149,7 +149,7 @@ fn every_variable_in_a_message_is_read_by_something() {
 #[test]
 fn every_message_that_the_documentation_explains_exists() {
     let page = fs::read_to_string(root().join("docs/troubleshooting.md")).unwrap();
-    // Those of cargo follow.
+    // The rest of the page explains cargo's messages.
     let (page, _) = page.split_once("## Building").unwrap();
     let mut sources = sources();
     sources.retain(|(path, _)| !path.starts_with("tests"));
@@ -191,11 +191,11 @@ fn code(text: &str) -> Vec<String> {
 }
 
 #[test]
-fn every_command_in_the_documentation_is_understood() {
+fn every_command_in_the_documentation_parses() {
     let mut parsed = 0;
     for (path, text) in documents() {
         for line in code(&text) {
-            // `cargo recoup` is an alias, and a comment after a command is for people.
+            // Strip the `cargo` of the alias `cargo recoup`, and any trailing comment.
             let line = line.strip_prefix("cargo ").unwrap_or(&line).split(" # ").next().unwrap_or_default();
             if !line.starts_with("recoup ") {
                 continue;

@@ -110,7 +110,7 @@ pub fn run_plans(
             }
             kind => provider(kind),
         };
-        // For people only: a log does not need it.
+        // The preview is only useful at a terminal, not in a log.
         if selected.kind == ProviderKind::Kind && io::stderr().is_terminal() {
             let (provider, name, plan) = (Arc::clone(&provider), wanted.name.clone(), plans[0].clone());
             tokio::spawn(async move {
@@ -128,7 +128,7 @@ pub fn run_plans(
     ended
 }
 
-/// Gives the driver to the steps whose operation it has.
+/// Assigns the driver to the steps whose operation it supports.
 fn add_driver(plans: &mut [Plan], driver: Option<&Path>) -> Result<()> {
     let Some(driver) = driver else { return Ok(()) };
     let driver = driver.canonicalize().with_context(|| driver.display().to_string())?.display().to_string();
@@ -144,13 +144,13 @@ fn add_driver(plans: &mut [Plan], driver: Option<&Path>) -> Result<()> {
     Ok(())
 }
 
-/// Moves experiments of the same profile together: a change of clusters takes minutes.
+/// Groups experiments by profile, because switching clusters takes minutes.
 fn group_by_profile(plans: &mut [Plan]) {
     let order: Vec<String> = plans.iter().map(|plan| plan.profile.clone()).collect();
     plans.sort_by_key(|plan| order.iter().position(|profile| *profile == plan.profile));
 }
 
-/// Refuses experiments of several profiles for one named cluster.
+/// Rejects experiments with different profiles if a single cluster is named.
 fn check_profiles(args: &args::RunOptions, plans: &[Plan]) -> Result<(), CliError> {
     let (Some(first), Some(last)) = (plans.first(), plans.last()) else { return Ok(()) };
     let flag = if args.adopt.is_some() { "--adopt" } else { "--name" };
@@ -208,7 +208,7 @@ async fn run_session(
     signals.watch_undos(session.undoing());
     let ran = run_all(args, plans, &mut session).await;
     let (finished, teardown) = session.finish().await;
-    // Even if the end went wrong, everything that was recorded is reported.
+    // Report everything that was recorded, even if finishing the run failed.
     let results = match &finished {
         Ok(results) => Some(results.clone()),
         Err(_) => read_run(&dir, false).ok().map(|reading| reading.recorded),
@@ -229,7 +229,7 @@ async fn run_session(
     let text = results.as_ref().map(recoup_report::terminal).unwrap_or_default();
     print_until(text, signals.next()).await?;
     left?;
-    // Before the error of the reports: a disk that refuses the record refuses them, too.
+    // Return this error first: if the record could not be written, neither could the reports.
     let results = finished?;
     written?;
     ran?;

@@ -1,4 +1,4 @@
-//! Selects experiments by id, by the beginning of an id, by file or by directory.
+//! Selects experiments by id, id prefix, file or directory.
 
 use std::{
     collections::BTreeSet,
@@ -61,8 +61,8 @@ pub fn select(selection: &Selection) -> Result<Vec<Plan>> {
     Ok(plans)
 }
 
-/// Repeats every plan in rounds, so that a drift of the machine does not look like a difference between experiments. The
-/// rounds of a profile come before the next profile: once a second cluster shares the machine, times would differ.
+/// Repeats every plan in rounds, so that drift in the machine's performance does not look like a difference between
+/// experiments. Each profile finishes its rounds first, because a second cluster on the machine would affect timings.
 pub fn in_rounds(plans: &[Plan], times: u32) -> Vec<Plan> {
     let profiles = plans.chunk_by(|a, b| a.profile == b.profile);
     let round = |trial: u32, plans: &[Plan]| -> Vec<Plan> {
@@ -134,7 +134,7 @@ pub fn load_files(files: &[PathBuf]) -> Result<Vec<Plan>> {
         for plan in loaded {
             let lacks = profile_lacks(&plan, &Profile::load(&plan.profile)?);
             let (id, profile) = (&plan.id, &plan.profile);
-            // A mistake in the file, and no reason to skip the experiment.
+            // This is an error in the file, not a reason to skip the experiment.
             if !lacks.is_empty() {
                 let message = format!("{name}: {id} cannot run on profile {profile:?}: {}", lacks.join("; "));
                 let help = "set spec.profile to one with more nodes; nothing was run";
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn an_experiment_is_selected_by_whole_parts_of_its_id() {
+    fn an_experiment_is_selected_by_whole_segments_of_its_id() {
         assert!(selects("etcd", "etcd/leader-loss/kill"));
         assert!(selects("etcd/leader-loss/", "etcd/leader-loss/kill"));
         assert!(selects("etcd/leader-loss/kill", "etcd/leader-loss/kill"));

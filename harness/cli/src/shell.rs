@@ -1,4 +1,4 @@
-//! `recoup completions` and `recoup man`: what a shell and `man` know about the command line.
+//! `recoup completions` and `recoup man`: shell completions and manual pages.
 
 use std::{fs, path::Path};
 

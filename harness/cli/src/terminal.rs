@@ -1,5 +1,5 @@
-//! Writes to stderr in a thread of its own. A terminal that does not read (Ctrl-S, a full pipe) must not delay probes, undos
-//! or the signal handler. Lines that it does not read in time are left out and counted.
+//! Writes to stderr on a separate thread. A blocked terminal (Ctrl-S, a full pipe) must not delay probes, rollbacks or
+//! the signal handler. Lines that do not fit into the queue are dropped and counted.
 
 use std::{
     io::{self, Write},
@@ -16,20 +16,20 @@ use recoup_model::figure::count;
 
 use crate::bars::{Bars, Status};
 
-/// The maximum number of lines that wait for the terminal: some 1 MB.
+/// The maximum number of queued lines: about 1 MB.
 const LINES: usize = 4096;
-/// How long the end of the command waits for lines that are not written yet.
+/// How long to wait at exit for queued lines.
 const END_LIMIT: Duration = Duration::from_secs(2);
 
 /// The terminal of this process.
 pub struct Terminal {
     jobs: Sender<Job>,
-    /// The numbers of jobs that were sent and that are done.
+    /// The number of jobs sent, and the number done.
     sent: AtomicUsize,
     done: AtomicUsize,
-    /// Lines that were left out since the last one that was not.
+    /// The number of lines dropped since the last queued line.
     left_out: AtomicUsize,
-    /// The number of jobs that were done when the terminal was waited for in vain.
+    /// The value of `done` when a wait for the terminal last timed out.
     stuck_at: AtomicUsize,
 }
 
@@ -73,7 +73,7 @@ impl Terminal {
         self.sent.load(Relaxed).saturating_sub(self.done.load(Relaxed))
     }
 
-    /// Writes a line. Never waits.
+    /// Writes a line. Never blocks.
     pub fn say(&self, text: &str) {
         if self.waiting() >= LINES {
             self.left_out.fetch_add(1, Relaxed);
@@ -91,7 +91,7 @@ impl Terminal {
         }
     }
 
-    /// Draws the progress bars, unless stderr is no terminal or lags behind.
+    /// Draws the progress bars, unless stderr is not a terminal or is lagging.
     pub fn show(&self, status: Status) {
         if self.waiting() == 0 {
             self.send(Job::Status(status));
@@ -114,7 +114,7 @@ impl Terminal {
 
 fn write_all(jobs: &Receiver<Job>, bars: Option<&Bars>, to: &mut impl Write, is_done: impl Fn()) {
     for job in jobs {
-        // If nobody reads any more, the command still goes on.
+        // Ignore write errors: the command continues even if stderr is closed.
         match (job, bars) {
             (Job::Line(line), Some(bars)) => bars.write_line(&line).unwrap_or_default(),
             (Job::Line(line), None) => to.write_all(format!("{line}\n").as_bytes()).unwrap_or_default(),
@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_that_did_not_fit_are_counted_where_they_are_missing() {
+    fn dropped_lines_are_replaced_by_their_count() {
         let (terminal, jobs) = Terminal::new();
         (0..LINES + 12).for_each(|number| terminal.say(&number.to_string()));
         // The terminal reads again.

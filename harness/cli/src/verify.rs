@@ -20,7 +20,7 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 pub fn verify(dir: &Path) -> Result<Exit> {
     let changed = compare_checksums(dir)?;
     let mut text: String = changed.values().map(|problem| format!("{problem}\n")).collect();
-    // The other files follow from these, if they are intact.
+    // The other files are derived from these, so these must be intact.
     let sources = [SUMS, EVENTS, QUESTIONS];
     if sources.iter().any(|name| changed.contains_key(*name)) {
         print(&text)?;
@@ -48,7 +48,7 @@ pub fn verify(dir: &Path) -> Result<Exit> {
     Ok(exit)
 }
 
-/// What is wrong with the files according to their checksums, by file.
+/// The checksum problems, by file.
 fn compare_checksums(dir: &Path) -> Result<BTreeMap<String, String>> {
     let found = sums(dir)?;
     let path = dir.join(SUMS);
@@ -69,7 +69,7 @@ fn compare_checksums(dir: &Path) -> Result<BTreeMap<String, String>> {
     Ok(names.filter_map(|name| Some((name.to_owned(), problem(name)?))).collect())
 }
 
-/// Files that differ from what follows from the record, although their checksums are right.
+/// Files that have correct checksums but differ from what is derived from the record.
 fn find_differences(
     dir: &Path,
     judged: &RunResult,
@@ -105,7 +105,7 @@ fn find_differences(
     Ok(differences)
 }
 
-/// Verdicts that are claimed and do not follow from the record.
+/// Claimed verdicts that the record does not support.
 fn compare_verdicts(claimed: &[u8], judged: &RunResult) -> Vec<String> {
     let Ok(claimed) = serde_json::from_slice::<RunResult>(claimed) else { return Vec::new() };
     let pairs = claimed.experiments.iter().zip(&judged.experiments);

@@ -48,10 +48,10 @@ pub async fn record(cluster: &dyn Cluster, configuration: &Configuration, record
     recorder.record(Event::Acted { acts, grace: grace(configuration), failure });
 }
 
-/// For how long the holder of each Lease may continue without renewing it.
+/// How long the holder of each Lease may keep acting without renewing it.
 ///
-/// It notices at its renew deadline, counted from its last renewal, that it could not renew. One that was frozen may count
-/// from its thaw, and be within an attempt then.
+/// A holder notices a failed renewal at its renew deadline, counted from its last renewal. A frozen holder may count
+/// from when it resumes, and may be in the middle of an attempt then.
 pub fn grace(configuration: &Configuration) -> BTreeMap<String, Span> {
     let each = configuration.elections.iter().map(|(lease, election)| {
         let retry = election.retry_period.value.0.mul_f64(RETRY_JITTER);

@@ -1,4 +1,4 @@
-//! Waits for a process to start or to end. The node itself watches, so that polling does not load it.
+//! Waits for a process to start or exit. The wait runs on the node, to avoid the overhead of remote polling.
 
 use std::time::Duration;
 
@@ -17,9 +17,9 @@ use crate::context::Context;
 pub struct Awaited {
     /// The component's processes at the end.
     pub report: ActionReport,
-    /// The change came after this; none if it had come before the first look.
+    /// The change happened after this time; `None` if it happened before the first poll.
     pub missed: Option<Offset>,
-    /// The change came before this; none if it did not come in time.
+    /// The change happened before this time; `None` if the wait timed out.
     pub seen: Option<Offset>,
 }
 

@@ -1,4 +1,4 @@
-//! What every part of an experiment works with.
+//! The state shared by all parts of an experiment.
 
 use std::{
     collections::BTreeMap,
@@ -34,7 +34,7 @@ use crate::{
 /// A cluster may still be recovering from the previous experiment, and the restart back-off of a killed static pod
 /// grows by doubling. After this long, an unhealthy cluster counts as unhealthy.
 const HEALTHY_WITHIN: Duration = Duration::from_secs(150);
-/// The same after the run is cancelled, when the user waits for the prompt.
+/// The same limit after the run is cancelled, when the user is waiting for the prompt.
 const HEALTHY_WITHIN_CANCELLED: Duration = Duration::from_secs(30);
 const HEALTH_PERIOD: Duration = Duration::from_millis(500);
 
@@ -50,7 +50,7 @@ pub struct Context {
     pub ledger: Ledger,
     /// Cancelled on Ctrl-C.
     pub cancel: CancellationToken,
-    /// Cancelled when the faults are to end before their time.
+    /// Cancelled to end the faults early, once their milestones are reached.
     pub reached: CancellationToken,
     /// Actions that nodes have not answered yet.
     pub in_flight: InFlight,
@@ -106,12 +106,12 @@ impl Context {
         self.cluster.fingerprint().with_role(role).map(|node| node.name.clone()).collect()
     }
 
-    /// A control plane, for what any of them can do.
+    /// A control plane node, for actions that can run on any of them.
     pub fn any_control_plane(&self) -> String {
         self.nodes(NodeRole::ControlPlane).into_iter().next().unwrap_or_default()
     }
 
-    /// Waits until the cluster is healthy, with a limit; returns the problems that are left.
+    /// Waits for a limited time until the cluster is healthy. Returns the remaining problems.
     pub async fn wait_until_healthy(&self) -> Vec<String> {
         let began = Instant::now();
         loop {
@@ -148,8 +148,8 @@ impl Context {
         tasks.shutdown().await;
     }
 
-    /// Stops all background tasks when the guard is dropped with its experiment. They would go on otherwise, since they
-    /// hold the context, which holds them.
+    /// Returns a guard that stops all background tasks when dropped. Otherwise they would keep running, because the
+    /// tasks and the context hold references to each other.
     pub fn stop_on_drop(&self) -> StopOnDrop {
         StopOnDrop(Arc::clone(&self.background))
     }
@@ -177,11 +177,11 @@ impl Context {
         StepContext { context: self.clone(), step }
     }
 
-    /// Writes an undo to the ledger and to the node, before the change that it undoes. The node carries it out by itself
-    /// `after` this time if nobody has asked for it by then.
+    /// Writes an undo to the ledger and to the node, before the change that it undoes. The node runs the undo by itself
+    /// `after` this time, unless the deadline is cleared first.
     ///
     /// # Errors
-    /// Where it is not safely in both places: do not make the change.
+    /// If it could not be stored in both places. Do not make the change then.
     pub async fn register_rollback(
         &self,
         step: u32,
@@ -191,7 +191,7 @@ impl Context {
     ) -> Result<Entry, ExperimentError> {
         let Context { cluster, ledger, in_flight, .. } = self.clone();
         let to = node.to_owned();
-        // A change of the node by itself: a deadline that is set late must not come after it was cleared.
+        // Tracked as an in-flight change, so that a delayed request cannot set the deadline after it was cleared.
         let arming = self.in_flight.change(node, step, DISK_LIMIT + ANSWER_LIMIT, async move {
             let (provider, name) = (cluster.fingerprint().provider, cluster.fingerprint().cluster.clone());
             let on = to.clone();
@@ -209,16 +209,16 @@ impl Context {
         arming.await
     }
 
-    /// Carries out an undo and records it; false where nothing was left to undo. See [`InFlight::undo`].
+    /// Carries out an undo and records it; false if nothing was left to undo. See [`InFlight::undo`].
     #[tracing::instrument(skip_all, fields(node = entry.node, action = entry.undo.name()))]
     pub async fn undo(&self, entry: &Entry) -> Result<bool, ClusterError> {
         self.in_flight.undo(&self.cluster, &self.ledger, entry, Some(&self.recorder)).await
     }
 
-    /// Undoes everything that the steps have left pending, on all nodes at once and latest first on each. Returns what
-    /// failed; that stays in the ledger.
+    /// Carries out all pending undos of the steps, on all nodes in parallel and latest first on each. Returns the
+    /// failures; their entries stay in the ledger.
     pub async fn undo_all(&self) -> Vec<String> {
-        // Before the ledger is read: an undo that is being registered is not in it yet.
+        // Wait first: an undo that is still being registered is not in the ledger yet.
         self.in_flight.settle().await;
         let mut by_node: BTreeMap<String, Vec<Entry>> = BTreeMap::new();
         // Flags are restored when the steps are over (see `flags`).
@@ -256,7 +256,7 @@ pub struct StepContext {
 }
 
 impl StepContext {
-    /// Carries out an action that is part of a fault. Records it even if nobody waits for the answer any more.
+    /// Carries out an action that is part of a fault. Records it even if the caller stops waiting.
     #[tracing::instrument(skip_all, fields(node = node, action = action.name()))]
     pub async fn inject(&self, node: &str, action: NodeAction) -> Result<ActionReport, ClusterError> {
         let Context { cluster, recorder, in_flight, .. } = self.context.clone();

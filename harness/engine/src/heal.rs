@@ -1,5 +1,5 @@
-//! Undoes what dead runs left behind, as their ledgers and the clusters' nodes list it. Works while the Kubernetes API
-//! is down, except for the objects of a load and the mode of kube-proxy.
+//! Rolls back the faults of dead runs, as listed in their ledgers and on the clusters' nodes. Works while the
+//! Kubernetes API is down, except for the objects of a request load and the mode of kube-proxy.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,13 +19,13 @@ use crate::{
     undo::{IN_FLIGHT, undo_all},
 };
 
-/// If nobody has written to a ledger for this long, its run's last command has ended: Docker's are given up after 30 s.
+/// If a ledger is unchanged for this long, its run has no commands in flight: Docker commands time out after 30 s.
 const STALE: Duration = Duration::from_secs(60);
-/// How long a lock is waited for while another process only undoes what a killed run left. That takes 15 s at most.
+/// How long to wait for a lock whose holder is only cleaning up after a killed run, which takes at most 15 s.
 const BRIEF_LIMIT: Duration = Duration::from_secs(30);
-/// How long a lock is waited for otherwise: a dead process may still hold it until the kernel has closed its connections.
+/// How long to wait for any other lock: a dead process may hold it until the kernel has closed its connections.
 const DEATH_LIMIT: Duration = Duration::from_secs(2);
-/// A provider gives up the deletion of a cluster after a minute. One that does not is not waited for any longer.
+/// Providers time out after a minute when deleting a cluster. This limit is for a provider that hangs.
 const DISCARD_LIMIT: Duration = Duration::from_secs(90);
 
 /// One undo or deletion that a killed run left to do.
@@ -33,7 +33,7 @@ const DISCARD_LIMIT: Duration = Duration::from_secs(90);
 pub struct Healed {
     /// The run that left it.
     pub run: String,
-    /// What was to be done, with the node or cluster.
+    /// A description of the work, with its node or cluster.
     pub what: String,
     /// True if something was changed, false if nothing was left to do, or why it failed.
     pub outcome: Result<bool, ClusterError>,
@@ -54,16 +54,16 @@ impl fmt::Display for Healed {
 pub struct Report {
     /// Everything that was left to do.
     pub healed: Vec<Healed>,
-    /// Why clusters were left alone: another process uses them.
+    /// For each cluster that was skipped, a message about the process that uses it.
     pub in_use: Vec<String>,
     /// Ledgers that this version cannot read.
     pub unreadable: Vec<Unreadable>,
 }
 
-/// Takes a cluster's lock; none if there is no such cluster. Waits for a process that only undoes faults or is dying.
+/// Takes a cluster's lock; `None` if there is no such cluster. Waits if the holder is only undoing faults or is dying.
 ///
 /// # Errors
-/// [`ClusterError::InUse`], or where the cluster's nodes do not answer.
+/// [`ClusterError::InUse`], or if the cluster's nodes do not answer.
 pub async fn lock(
     provider: &dyn Provider,
     cluster: &str,
@@ -88,7 +88,7 @@ pub async fn lock(
 /// that they left unfinished. Clusters that are in use are left alone.
 ///
 /// # Errors
-/// Where a ledger cannot be read, or the provider does not answer. A node that does not answer is an outcome.
+/// If a ledger cannot be read, or the provider does not answer. An unreachable node is reported in the result.
 pub async fn heal(runs: &Path, provider: &dyn Provider) -> Result<Report, EngineError> {
     let found = ledger::find(runs)?;
     let holder = Holder::this_process(Role::Heal, runs);
@@ -105,7 +105,7 @@ pub async fn heal(runs: &Path, provider: &dyn Provider) -> Result<Report, Engine
                 in_use.push(error.to_string());
                 continue;
             }
-            // Nobody can know yet whether its holder is still alive.
+            // It is not yet known whether the lock's holder is alive.
             Err(error @ ClusterError::Missing { .. }) => {
                 healed.push(unknown_run(&cluster, error));
                 continue;
@@ -121,7 +121,7 @@ pub async fn heal(runs: &Path, provider: &dyn Provider) -> Result<Report, Engine
             }
         };
         let done = heal_locked(&found.unhealed, provider, &cluster, held.as_deref(), false).await?;
-        // Among its objects are the lock of a run that may be using it, and the agents that the next attempt needs.
+        // recoup's objects include the lock of a run that may be active, and the agents that the next attempt needs.
         let needs_objects = is_existing && (held.is_none() || done.iter().any(|one| one.outcome.is_err()));
         healed.extend(done);
         if !needs_objects {
@@ -131,11 +131,11 @@ pub async fn heal(runs: &Path, provider: &dyn Provider) -> Result<Report, Engine
     Ok(Report { healed, in_use, unreadable: found.unreadable })
 }
 
-/// Does the same as [`heal`] for one cluster, before a run that holds its lock uses it. An `adopted` cluster is never
-/// deleted, whatever an earlier run was to do with it. Returns a sentence for each undo and for each ledger that was ignored.
+/// Like [`heal`] for one cluster, called by the run that holds its lock. An `adopted` cluster is never deleted, even if
+/// an earlier run planned to delete it. Returns a message for each undo and for each ignored ledger.
 ///
 /// # Errors
-/// Where an undo fails, or a ledger that may list this cluster cannot be read. Do not use the cluster then.
+/// If an undo fails, or a ledger that may list this cluster cannot be read. Do not use the cluster then.
 pub async fn heal_cluster(
     runs: &Path,
     provider: &dyn Provider,
@@ -156,7 +156,7 @@ pub async fn heal_cluster(
     Ok(sentences)
 }
 
-/// Does everything that ledgers and the cluster's nodes list.
+/// Carries out all pending work that is listed in the ledgers and on the cluster's nodes.
 async fn heal_locked(
     ledgers: &[(std::path::PathBuf, Ledger)],
     provider: &dyn Provider,
@@ -179,7 +179,7 @@ async fn heal_locked(
     if let Some(free) = held.and_then(ClusterLock::free_since) {
         sleep_until(free + IN_FLIGHT).await;
     }
-    // Only the lock shows that no other run has noted these undos for faults of its own.
+    // Without the lock, these undos might belong to the faults of an active run.
     if provider.kind() == ProviderKind::Existing && held.is_none() {
         return Ok(healed);
     }
@@ -234,12 +234,12 @@ pub(crate) async fn heal_from_ledger(
     healed
 }
 
-/// Notes that these undos are done, and that a cluster was deleted or is to stay.
+/// Records in the ledger that these undos are done, and that a cluster was deleted or is kept.
 async fn settle(ledger: &Ledger, done: Vec<Entry>, cluster: Option<&str>) {
     let cluster = cluster.map(str::to_owned);
     let write = move |ledger: &Ledger| {
         let done = done.iter().map(|entry| ledger.done(entry.id));
-        // All of them count, even if the disk refuses one.
+        // Apply all updates, even if one write fails.
         done.chain(cluster.map(|cluster| ledger.settled(&cluster))).fold(Ok(()), Result::and)
     };
     if let Err(error) = ledger.write_within_limit(write).await {
@@ -295,7 +295,7 @@ async fn heal_from_nodes(provider: &dyn Provider, cluster: &str) -> Vec<Healed> 
             deadline: Some(undo.id),
         });
     }
-    // When their runs died is not known, so commands may still be in flight.
+    // It is unknown when these runs died, so commands may still be in flight.
     for (entry, outcome) in undo_all(None, provider, entries, true).await {
         let run = runs.remove(&entry.id).unwrap_or_default();
         healed.push(Healed { run, what: entry.to_string(), outcome });
@@ -303,8 +303,8 @@ async fn heal_from_nodes(provider: &dyn Provider, cluster: &str) -> Vec<Healed> 
     healed
 }
 
-/// Removes the objects that a killed run left in a cluster that recoup did not make. Only for [`heal`]: a run needs them
-/// itself, and removes them at its end.
+/// Removes the objects that a killed run left in a cluster that recoup did not create. Only for [`heal`]: a run needs
+/// these objects, and removes them when it ends.
 async fn remove_objects(provider: &dyn Provider, cluster: &str) -> Option<Healed> {
     let outcome = match provider.remove_leftover_objects(cluster).await {
         Ok(None) | Err(ClusterError::NoSuchCluster(_)) => return None,

@@ -29,9 +29,9 @@ use crate::{
     undo::{IN_FLIGHT, PASSES, unsettled},
 };
 
-/// How long an answer is waited for: a kind node's command is given up after 30 s.
+/// How long to wait for an answer: a command on a kind node times out after 30 s.
 pub(crate) const ANSWER_LIMIT: Duration = Duration::from_secs(35);
-/// The same for commands that move data, which are given up after two minutes.
+/// The same for commands that move data, which time out after two minutes.
 const DATA_LIMIT: Duration = Duration::from_secs(125);
 /// The same for an undo, which first waits for changes of its step and then clears the node's deadline.
 const UNDO_LIMIT: Duration = Duration::from_secs(200);
@@ -55,7 +55,7 @@ struct State {
 struct Sent {
     node: String,
     step: u32,
-    /// The number of the ledger entry that it undoes; none if it is a change.
+    /// The id of the ledger entry that this action undoes; `None` if the action is a change.
     undoes: Option<u64>,
     at: Instant,
     /// When to stop waiting for the answer.
@@ -69,7 +69,7 @@ impl Sent {
     }
 }
 
-/// Takes an action off the list when its task ends, in whatever way.
+/// Removes an action from the list when its task ends for any reason.
 struct RemoveOnDrop(u64, InFlight);
 
 impl Drop for RemoveOnDrop {
@@ -120,7 +120,7 @@ impl InFlight {
         self.run(node, step, None, limit, work).await
     }
 
-    /// Remembers a change if its answer leaves open whether it was carried out.
+    /// Marks a change as lost if its answer does not show whether it was carried out.
     pub fn note_answer<T>(&self, node: &str, step: u32, answer: &Result<T, ClusterError>) {
         if answer.as_ref().is_err_and(is_lost) {
             self.mark_lost(node, step);
@@ -161,7 +161,7 @@ impl InFlight {
         join(task).await
     }
 
-    /// Waits until nothing is in flight, for each action as long as its answer may take.
+    /// Waits until no action is in flight. Each action is awaited up to its own time limit.
     pub async fn settle(&self) {
         self.settle_matching(|_| true).await;
     }
@@ -179,7 +179,7 @@ impl InFlight {
     }
 
     /// Carries out an undo once no change of its step is in flight on its node, clears the node's deadline for it, and
-    /// notes it in the ledger and, with `recorder`, in the record. False where nothing was left to undo.
+    /// notes it in the ledger and, with `recorder`, in the record. Returns false if nothing was left to undo.
     ///
     /// If the answer to a change was lost, the undo is repeated until it finds nothing left to undo. Until then the
     /// deadline and the ledger entry stay.
@@ -205,13 +205,13 @@ impl InFlight {
         lock(&self.state).sent.values().any(|sent| sent.is_change(node, step))
     }
 
-    /// True if a change may still be carried out somewhere, although nobody waits for its answer any more.
+    /// True if a change is in flight or its answer was lost, so that it may still be carried out.
     pub fn may_change(&self) -> bool {
         let state = lock(&self.state);
         !state.lost.is_empty() || state.sent.values().any(|sent| sent.undoes.is_none())
     }
 
-    /// Forgets lost answers: everything is undone.
+    /// Forgets lost answers. Call this once everything is undone.
     pub fn forget_lost(&self) {
         lock(&self.state).lost.clear();
     }
@@ -240,7 +240,7 @@ impl Undo {
         let mut changed = self.undo_once(true).await?;
         let lost = lock(&in_flight.state).lost.contains(&(node.to_owned(), step));
         let (mut passes, mut may_return) = (1, lost || in_flight.is_changing(node, step));
-        // Until nothing was left to undo, and nothing is in flight that could bring it back.
+        // Repeat until nothing is left to undo, and no delayed change can bring the fault back.
         while may_return {
             if passes == PASSES {
                 return Err(unsettled(&entry.undo, node));
@@ -259,7 +259,7 @@ impl Undo {
         Ok(changed)
     }
 
-    /// Sends the undo. Records it if it changed something, and the `first` one in any case.
+    /// Sends the undo. Records it if it is the `first` one or if it changed something.
     async fn undo_once(&self, first: bool) -> Result<bool, ClusterError> {
         let Entry { node, step, undo, .. } = &self.entry;
         let began = self.recorder.as_ref().map(|(recorder, _)| recorder.clock().now());
@@ -275,7 +275,7 @@ impl Undo {
     }
 }
 
-/// How long the answer to an action is waited for.
+/// How long to wait for the answer to an action.
 pub(crate) fn answer_limit(action: &NodeAction) -> Duration {
     match action {
         NodeAction::EtcdFill | NodeAction::EtcdFree | NodeAction::LoadClear => DATA_LIMIT,
@@ -285,7 +285,7 @@ pub(crate) fn answer_limit(action: &NodeAction) -> Duration {
     }
 }
 
-/// True for errors that leave open whether the action was or will be carried out.
+/// True for errors after which it is unknown whether the action was or will be carried out.
 fn is_lost(error: &ClusterError) -> bool {
     matches!(
         error,
@@ -306,7 +306,7 @@ mod tests {
     use crate::signals::PendingUndos;
 
     #[tokio::test(start_paused = true)]
-    async fn an_answer_that_does_not_come_is_waited_for_until_its_limit() {
+    async fn a_missing_answer_is_awaited_until_its_time_limit() {
         let in_flight = InFlight::default();
         let waiting = in_flight.clone();
         let change = tokio::spawn(async move { waiting.change("a", 1, ANSWER_LIMIT, pending::<()>()).await });

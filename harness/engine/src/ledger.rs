@@ -1,8 +1,8 @@
 //! The undo ledger: everything that must be undone, written to disk before the change is made.
 //!
-//! `ledger.jsonl` has one line for each undo that is registered and one for each that was carried out, and lists the clusters
-//! that the run creates. It is locked while its run is alive, so that `recoup heal` can tell a dead run. Each undo is
-//! noted on its node as well (`NodeAction::DeadlineSet`), in case this file is lost.
+//! `ledger.jsonl` has one line for each registered undo and one for each completed undo, and lists the clusters that
+//! the run creates. The file is locked while its run is alive, which is how `recoup heal` detects dead runs. Each undo
+//! is also stored on its node (`NodeAction::DeadlineSet`), in case this file is lost.
 //!
 //! The first line names the format. A ledger of another version is ignored, unless it may list an undo for the cluster
 //! that is about to be used.
@@ -27,7 +27,7 @@ use crate::sync::{blocking, lock};
 /// The ledger's file name in a run's directory.
 pub const FILE: &str = "ledger.jsonl";
 
-/// The step number of what is set up before the first step and restored after the last one.
+/// The step number for changes that are made before the first step and restored after the last one.
 pub const SETUP: u32 = 0;
 
 /// One undo.
@@ -58,7 +58,7 @@ impl fmt::Display for Entry {
 }
 
 impl Entry {
-    /// The action that has the node carry out this undo by itself after some time.
+    /// The action that makes the node carry out this undo by itself after a delay.
     pub(crate) fn deadline_action(&self, after: Duration) -> Option<NodeAction> {
         let id = self.deadline.clone()?;
         let (after, undo) = (Span(after), Box::new(self.undo.clone()));
@@ -74,7 +74,7 @@ impl Entry {
     }
 }
 
-/// A cluster that the run creates or has created, until it is deleted or left to stay.
+/// A cluster that the run is creating or has created, until it is deleted or marked as kept.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct MadeCluster {
@@ -82,17 +82,17 @@ pub struct MadeCluster {
     pub provider: ProviderKind,
     /// Its name.
     pub cluster: String,
-    /// The run deletes it when it ends.
+    /// Whether the run deletes the cluster when it ends.
     pub delete: bool,
     /// Marks the cluster as this run's (see [`recoup_clusters::ClusterCreation`]). Empty in ledgers of older versions.
     #[serde(default)]
     pub token: String,
-    /// It is complete. An unfinished cluster is deleted.
+    /// Whether creation has finished. An unfinished cluster is deleted.
     #[serde(default)]
     pub whole: bool,
 }
 
-/// The longest time for a write. A disk that takes longer has failed.
+/// The time limit for a write. A disk that takes longer is treated as failed.
 pub(crate) const DISK_LIMIT: Duration = Duration::from_secs(30);
 
 /// The format that this version writes. Version 1 had no format line.
@@ -153,9 +153,9 @@ pub enum LedgerError {
 #[derive(Clone)]
 pub struct Ledger {
     path: Arc<PathBuf>,
-    /// Locked before `state`, and for as long as the disk takes.
+    /// Locked before `state`, and held during disk I/O.
     file: Arc<Mutex<LedgerFile>>,
-    /// Never locked while the disk works: probes and the signal handler may wait for it.
+    /// Never held during disk I/O, because probes and the signal handler may wait for this lock.
     pub(crate) state: Arc<Mutex<State>>,
 }
 
@@ -167,7 +167,7 @@ struct LedgerFile {
     cut: bool,
 }
 
-/// The sum of a ledger's lines.
+/// The state that results from applying all of a ledger's lines.
 #[derive(Default)]
 pub(crate) struct State {
     last_id: u64,
@@ -209,7 +209,7 @@ impl State {
                 // An incomplete line was not synced, so nothing was injected for it.
                 Err(_) if !complete && index + 1 == count => {}
                 Err(_) if line.trim().is_empty() => {}
-                // The same, with lines of a later process after it.
+                // Also an incomplete line, followed by lines from a later process.
                 Err(source) if source.is_eof() => {}
                 Err(error) => return Err(unreadable(error.to_string())),
             }
@@ -227,7 +227,7 @@ impl Ledger {
     /// Opens the ledger in a run's directory, or creates it.
     ///
     /// # Errors
-    /// Where it cannot be read, or its run is alive.
+    /// If the ledger cannot be read, or its run is still alive.
     pub fn open(dir: &Path) -> Result<Ledger, LedgerError> {
         let path = dir.join(FILE);
         let failed = |source| LedgerError::File(path.clone(), source);
@@ -248,10 +248,10 @@ impl Ledger {
         })
     }
 
-    /// Writes to the ledger on a thread of its own, for at most [`DISK_LIMIT`].
+    /// Writes to the ledger on a separate thread, and waits at most [`DISK_LIMIT`].
     ///
     /// # Errors
-    /// Those of `write`, or that the disk does not answer. It may still be written then.
+    /// If `write` fails or times out. After a timeout, the write may still complete.
     pub(crate) async fn write_within_limit<T: Send + 'static>(
         &self,
         write: impl FnOnce(&Ledger) -> Result<T, LedgerError> + Send + 'static,
@@ -267,7 +267,7 @@ impl Ledger {
     /// must then be given.
     ///
     /// # Errors
-    /// Where it is not safely on disk: do not inject.
+    /// If the undo is not safely on disk. Do not inject the fault then.
     pub fn register_rollback(
         &self,
         provider: ProviderKind,
@@ -303,7 +303,7 @@ impl Ledger {
     /// Writes and syncs that a cluster is about to be created, and whether the run deletes it at its end.
     ///
     /// # Errors
-    /// Where it is not safely on disk: do not create it.
+    /// If the entry is not safely on disk. Do not create the cluster then.
     pub fn begin_creation(
         &self,
         provider: ProviderKind,
@@ -321,7 +321,7 @@ impl Ledger {
         self.note(Line::Made(cluster.into()))
     }
 
-    /// Notes that a cluster was deleted or is to stay.
+    /// Notes that a cluster was deleted or is kept.
     pub fn settled(&self, cluster: &str) -> Result<(), LedgerError> {
         self.note(Line::Settled(cluster.into()))
     }
@@ -343,19 +343,19 @@ impl Ledger {
         self.pending().into_iter().map(|entry| (entry.provider, entry.cluster)).chain(made).collect()
     }
 
-    /// True if the run, once it is dead, leaves something to do.
+    /// True if cleanup would be needed if the run died now.
     pub fn has_pending_work(&self) -> bool {
         !self.open_clusters().is_empty()
     }
 
-    /// Writes what is about to happen. It counts once it is on disk.
+    /// Writes an intended change. Memory is updated only after the write succeeds.
     fn append(&self, file: &mut LedgerFile, line: Line) -> Result<(), LedgerError> {
         self.write(file, &line)?;
         lock(&self.state).apply(line);
         Ok(())
     }
 
-    /// Writes what has happened. It counts at once, and even if the disk refuses it.
+    /// Writes a completed change. Memory is updated even if the write fails.
     fn note(&self, line: Line) -> Result<(), LedgerError> {
         lock(&self.state).apply(line.clone());
         self.write(&mut lock(&self.file), &line)
@@ -380,9 +380,9 @@ impl Ledger {
 /// The ledgers in a directory of runs that are of interest for healing.
 #[derive(Default)]
 pub struct Found {
-    /// Of dead runs that left something to do (see [`Ledger::has_pending_work`]), with their directories.
+    /// The ledgers of dead runs with pending work (see [`Ledger::has_pending_work`]), with their directories.
     pub unhealed: Vec<(PathBuf, Ledger)>,
-    /// Those that this version cannot read.
+    /// The ledgers that this version cannot read.
     pub unreadable: Vec<Unreadable>,
 }
 
@@ -393,7 +393,7 @@ pub struct Unreadable {
     pub path: PathBuf,
     /// Why, with the line.
     pub why: String,
-    /// Clusters for which it may list an undo, as far as its lines can be understood, with their provider if that is known.
+    /// Clusters for which the ledger may list an undo, judging by its parsable lines, with their provider if known.
     pub owing: Vec<(Option<ProviderKind>, String)>,
 }
 
@@ -411,7 +411,7 @@ impl Unreadable {
 /// Searches a directory of runs for ledgers of dead runs.
 ///
 /// # Errors
-/// Where the directory cannot be read.
+/// If the directory cannot be read.
 pub fn find(runs: &Path) -> Result<Found, LedgerError> {
     let mut found = Found::default();
     let entries = match std::fs::read_dir(runs) {
@@ -439,7 +439,7 @@ pub fn find(runs: &Path) -> Result<Found, LedgerError> {
     Ok(found)
 }
 
-/// Clusters with undos that were registered and not done, by the field names that all formats share.
+/// Finds clusters with pending undos, using only the field names that all formats share.
 fn owing(text: &str) -> Vec<(Option<ProviderKind>, String)> {
     let mut pending = BTreeMap::new();
     for line in text.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok()) {

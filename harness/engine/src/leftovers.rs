@@ -27,7 +27,7 @@ pub async fn take_snapshots(cluster: &Arc<dyn Cluster>) -> Snapshots {
 /// Records the snapshots. The judge notices a node that has only one of the two.
 ///
 /// # Errors
-/// The first node that could not be read. The others are recorded all the same.
+/// The error of the first node that could not be read. The other nodes are still recorded.
 pub fn record(recorder: &Recorder, stage: Stage, snapshots: Snapshots) -> Result<(), ClusterError> {
     let mut outcome = Ok(());
     for (node, found) in snapshots {

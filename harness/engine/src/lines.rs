@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 /// The record's file name in a run's directory.
 pub const EVENTS: &str = "events.jsonl.zst";
 
-/// A sample: `[stream, due, late, took, noted, answer]`. Times are in microseconds, each from the one before it: `due` from
-/// when the stream's previous sample was due, `late` to the sending, `took` to the end, `noted` to the record.
+/// A sample: `[stream, due, late, took, noted, answer]`. Times are deltas in microseconds: `due` since the stream's
+/// previous sample was due, `late` from then until it was sent, `took` until it ended, `noted` until it was recorded.
 #[derive(Serialize, Deserialize)]
 struct Row<'a>(
     u32,
@@ -40,7 +40,7 @@ impl Answer<'_> {
     }
 }
 
-/// Writes the lines of a record, or reads them. Both need all lines in their order.
+/// Encodes or decodes the lines of a record. All lines must be processed in order.
 #[derive(Default)]
 pub(crate) struct Lines {
     /// When the last sample of each stream was due.
@@ -48,7 +48,7 @@ pub(crate) struct Lines {
 }
 
 impl Lines {
-    /// Writes the next line, with its end.
+    /// Encodes the next line, including its line break.
     pub fn write(&mut self, record: &Record) -> serde_json::Result<Vec<u8>> {
         let mut line = match &record.event {
             Event::Sample(sample) => {

@@ -22,13 +22,13 @@ use crate::{
     session::start_record,
 };
 
-/// What is in the file need not stay in memory for longer.
+/// How often events that are already in the file are dropped from memory.
 const KEPT: Duration = Duration::from_secs(10);
 
-/// Probes a cluster until `until` is over, then judges what was recorded. `until` may add to the record.
+/// Probes a cluster until the future `until` completes, then judges the record. `until` may add to the record.
 ///
 /// # Errors
-/// Where the record cannot be written or read.
+/// If the record cannot be written or read.
 pub async fn observe(
     observer: Arc<dyn Observer>,
     plan: &Plan,

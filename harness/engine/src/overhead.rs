@@ -1,4 +1,4 @@
-//! Records the CPU time and memory of the harness, and who else uses the machine of the cluster.
+//! Records the CPU time and memory of the harness, and the CPU use of the cluster's machine.
 
 use std::{fmt::Display, sync::Arc, time::Duration};
 
@@ -38,12 +38,11 @@ pub(crate) fn watch(recorder: &Recorder) -> JoinSet<()> {
     tasks
 }
 
-/// Records who uses the machine of the cluster's nodes until the returned task is dropped. Does nothing if that cannot be
-/// known.
+/// Records the CPU use of the nodes' machine until the returned task is dropped. Does nothing if it is unavailable.
 pub(crate) fn watch_machine(cluster: &Arc<dyn Cluster>, recorder: &Recorder) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
     let (cluster, recorder) = (Arc::clone(cluster), recorder.clone());
-    // The simulated machine has a clock of its own, so this process' CPU time means nothing there.
+    // The simulation runs on virtual time, so this process' CPU time is meaningless there.
     let simulated = cluster.fingerprint().provider.simulated();
     tasks.spawn(async move {
         let mut ticks = interval(PERIOD);
@@ -70,7 +69,7 @@ pub fn used() -> Option<Used> {
     used_by("self")
 }
 
-/// The same for the process with this number; none also if it has ended.
+/// Like [`used`], for the process with this PID; also `None` if it has exited.
 pub fn used_by(process: impl Display) -> Option<Used> {
     let status = std::fs::read_to_string(format!("/proc/{process}/status")).ok()?;
     let rss = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;

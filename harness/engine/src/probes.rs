@@ -49,9 +49,8 @@ impl Latest {
     }
 }
 
-/// Starts to probe all streams, spread over their periods so that they do not run together, until the returned tasks are
-/// shut down or dropped. Attempts that have already taken too long then are recorded as failures; the others are dropped,
-/// because their outcome is unknown.
+/// Probes all streams until the returned tasks are shut down or dropped. Streams are staggered within their periods. At
+/// shutdown, overdue attempts are recorded as failures; the others are dropped, because their outcome is unknown.
 #[must_use]
 pub fn start(
     streams: &[Stream],
@@ -91,7 +90,7 @@ async fn watch_stalls(recorder: Recorder) {
     }
 }
 
-/// When in its period a stream begins. Multiples of the golden ratio, modulo 1, spread any number of streams evenly.
+/// A stream's offset within its period. Multiples of the golden ratio, modulo 1, spread any number of streams evenly.
 fn phase(index: u32, period: Duration) -> Duration {
     period.mul_f64((f64::from(index) * 0.618_033_988_75).fract())
 }

@@ -1,5 +1,5 @@
-//! Reads the record of a run, of this or any earlier version. A record may be cut off, since runs may be killed, but not
-//! damaged.
+//! Reads the record of a run, from this or any earlier version. A truncated record is accepted, since runs may be
+//! killed; a damaged one is an error.
 
 use std::{
     fs::File,
@@ -32,7 +32,7 @@ pub enum ReadError {
     /// It has no complete line.
     #[error("{0}: has no complete line")]
     Empty(PathBuf),
-    /// A line is not one of a record.
+    /// A line cannot be parsed.
     #[error("{path}:{line}:{column}: not a line of a record: {source}")]
     Damaged {
         /// The file.
@@ -179,7 +179,7 @@ pub struct Reading {
 }
 
 impl Reading {
-    /// Experiments with another verdict than the recorded one: id, recorded and new verdict.
+    /// Experiments whose new verdict differs from the recorded one: id, recorded verdict and new verdict.
     pub fn differences(&self) -> Vec<(&str, Verdict, Verdict)> {
         let mut differences = Vec::new();
         for old in &self.recorded.experiments {
@@ -199,7 +199,7 @@ impl Reading {
 /// Reads a run's record. With `again`, judges every experiment again from its samples.
 ///
 /// # Errors
-/// Where it is no readable record. An incomplete last line is only a warning.
+/// If the record is unreadable. An incomplete last line is only a warning.
 pub fn read_run(run: &Path, again: bool) -> Result<Reading, ReadError> {
     read(Records::open(run)?, again)
 }

@@ -1,5 +1,5 @@
-//! The record of a run. Every event goes to the listener and to the thread that writes the file (see `writer`). Only the
-//! events of the current experiment stay in memory. Nothing here waits for the disk, except where it says so.
+//! The record of a run. Every event goes to the listener and to the thread that writes the file (see `writer`). Only
+//! the events of the current experiment stay in memory. Methods do not wait for the disk unless documented.
 
 use std::{
     fs::{File, OpenOptions},
@@ -90,12 +90,12 @@ impl Recorder {
         self.clock
     }
 
-    /// Records an event as of now. [`Recorder::check_written`] says whether the file has refused it.
+    /// Records an event with the current time. Write errors are reported by [`Recorder::check_written`].
     pub fn record(&self, event: Event) {
         self.record_if(|_| true, event);
     }
 
-    /// Records an event of the experiment with this number (see [`Recorder::experiment_number`]), unless that is over.
+    /// Records an event unless the experiment with this number (see [`Recorder::experiment_number`]) has ended.
     pub(crate) fn record_in(&self, experiment: u64, event: Event) {
         self.record_if(|current| current == experiment, event);
     }
@@ -130,13 +130,13 @@ impl Recorder {
         (self.listener)(&record);
     }
 
-    /// Tries to write all events; fails if the file refuses them.
+    /// Flushes all events; fails on a write error.
     pub async fn check_written(&self) -> Result<(), EngineError> {
         let writer = Arc::clone(&self.writer);
         self.or_refused(blocking(move || writer.check_written()).await)
     }
 
-    /// Tries to write all events every `period`, and calls `written` each time. Ends when the file refuses them.
+    /// Flushes all events every `period`, and calls `written` each time. Returns the first write error.
     pub(crate) async fn wait_for_refusal(&self, period: Duration, written: impl Fn()) -> EngineError {
         loop {
             sleep(period).await;
@@ -174,7 +174,7 @@ impl Recorder {
         self.experiment_from(0)
     }
 
-    /// The same without the first `skip` records.
+    /// Like [`Recorder::experiment`], without the first `skip` records.
     pub fn experiment_from(&self, skip: usize) -> Vec<Record> {
         lock(&self.inner).kept.get(skip..).unwrap_or_default().to_vec()
     }
@@ -218,7 +218,7 @@ mod tests {
         assert!(Recorder::create(&path, Clock::start(), Arc::new(|_| {})).is_err());
     }
 
-    /// A disk may hang, as a network's does, or refuse data for a while. Neither blocks the harness or loses a line.
+    /// A disk (especially a network disk) may hang or fail for a while. Neither blocks the harness or loses a line.
     #[test]
     fn a_file_that_accepts_nothing_for_a_while_gets_everything_later() {
         let check = |refuses| {
@@ -227,7 +227,7 @@ mod tests {
             let recorder = recorder(File::from(OwnedFd::from(writer)), "a socket that nobody reads");
             let began = std::time::Instant::now();
             for _ in 0..800 {
-                // Too much random text to be compressed to what a socket buffers.
+                // Enough random text to overflow a socket's buffer even when compressed.
                 let text: String = (0..60).map(|_| format!("{:016x}", rand::random::<u64>())).collect();
                 recorder.record(note(&text));
             }

@@ -1,4 +1,4 @@
-//! Which experiments a cluster cannot run, known before anything is changed.
+//! Determines which experiments a cluster cannot run, before anything is changed.
 
 use recoup_clusters::{Cluster, Profile};
 use recoup_model::{

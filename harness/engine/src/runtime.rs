@@ -1,4 +1,4 @@
-//! The runtimes that runs are made in.
+//! The tokio runtimes for runs.
 
 use std::io;
 

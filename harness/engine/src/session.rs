@@ -48,7 +48,7 @@ use crate::{
 /// The default number of attempts for an inconclusive experiment.
 pub const ATTEMPTS: u32 = 2;
 
-/// Gives the command for the reaper of the run in a directory.
+/// Builds the command that starts the reaper for a run's directory.
 pub type ReaperCommand = Arc<dyn Fn(&Path) -> Command + Send + Sync>;
 
 /// The settings of a run.
@@ -70,10 +70,10 @@ pub struct Settings {
     pub ingress_class: Option<String>,
     /// Delete the clusters that this run creates when it ends.
     pub delete: bool,
-    /// The maximum number of attempts for an experiment that recoup or its machine spoils; at least one.
+    /// The maximum number of attempts if recoup or its machine makes an experiment inconclusive; at least one.
     pub attempts: u32,
-    /// How its reaper is started, if it is to have one (see [`crate::reaper`]). Runs on simulated clusters never have one:
-    /// the clusters end with the process.
+    /// How to start the run's reaper, if any (see [`crate::reaper`]). Simulated runs never have one, because their
+    /// clusters end with the process.
     pub reaper: Option<ReaperCommand>,
     /// Cancelled on Ctrl-C: the current experiment is aborted, and its faults are undone.
     pub cancel: CancellationToken,
@@ -107,7 +107,7 @@ pub struct Session {
     /// By profile.
     clusters: BTreeMap<String, KnownCluster>,
     locks: Locks,
-    /// The profile whose cluster the record names last.
+    /// The profile of the cluster that was recorded most recently.
     current: Option<String>,
     overhead: JoinSet<()>,
     reaper: Option<Reaper>,
@@ -119,7 +119,7 @@ struct KnownCluster {
     handle: Arc<dyn Cluster>,
     /// The last experiment was inconclusive, or nodes have joined or left, so the next one connects again.
     reconnect: bool,
-    /// The nodes in its API when it was connected to, if others may change them.
+    /// The cluster's nodes at the time of connecting; only for clusters that others may change.
     nodes: Option<BTreeSet<String>>,
     /// Node snapshots around an experiment that left something behind.
     leftovers: Option<ByNode>,
@@ -157,7 +157,7 @@ impl Session {
         })
     }
 
-    /// What is still to be undone, for the answer to a further Ctrl-C.
+    /// The pending undos, which are printed on a repeated Ctrl-C.
     pub fn undoing(&self) -> PendingUndos {
         PendingUndos { ledger: Arc::clone(&self.ledger.state), in_flight: self.in_flight.0.clone() }
     }
@@ -167,7 +167,7 @@ impl Session {
         &self.dir
     }
 
-    /// The cluster of a profile, created or adopted at the first call. What dead runs left on it is undone first.
+    /// The cluster of a profile, created or adopted on the first call. Faults left by dead runs are undone first.
     pub async fn cluster(&mut self, profile: &str) -> Result<Arc<dyn Cluster>, EngineError> {
         self.notice_changed_nodes(profile).await;
         let known = self.clusters.get(profile).filter(|known| !known.reconnect);
@@ -196,7 +196,7 @@ impl Session {
         Ok(cluster)
     }
 
-    /// Has the next experiment connect again if nodes of the cluster have joined or left.
+    /// Marks the cluster for reconnection if nodes have joined or left.
     async fn notice_changed_nodes(&mut self, profile: &str) {
         let Some(known) = self.clusters.get(profile).filter(|known| !known.reconnect) else { return };
         let (Some(before), Some(now)) = (&known.nodes, self.list_nodes(&known.handle).await) else { return };
@@ -212,7 +212,7 @@ impl Session {
         }
     }
 
-    /// The nodes in the API of a cluster that recoup did not create; none for others, and if they cannot be listed.
+    /// Lists the nodes of an adopted cluster through its API; `None` for other clusters or if the request fails.
     async fn list_nodes(&self, cluster: &Arc<dyn Cluster>) -> Option<BTreeSet<String>> {
         if !self.settings.adopt {
             return None;
@@ -224,7 +224,7 @@ impl Session {
         }
     }
 
-    /// What to do about a cluster on which something is left. Only clusters that recoup created may be deleted.
+    /// Advice for a cluster with leftovers. Only clusters that recoup created may be deleted.
     fn describe_remedy(&self, cluster: &Fingerprint) -> String {
         let heal = Remedy::heal_run(&self.dir);
         match (cluster.provider, &*cluster.profile) {
@@ -277,7 +277,7 @@ impl Session {
             let name = name.clone();
             self.ledger.write_within_limit(move |ledger| ledger.made(&name)).await?;
         }
-        // It may have been created since the last attempt to lock it.
+        // The cluster may have been created since the last attempt to lock it.
         unless_cancelled(&cancel, self.lock(name)).await??;
         Ok((cluster, created))
     }
@@ -299,7 +299,7 @@ impl Session {
         Ok(())
     }
 
-    /// Runs an experiment, or skips it if the cluster lacks something that it needs, which is returned.
+    /// Runs an experiment. If the cluster lacks something that it needs, skips it and returns what is missing.
     ///
     /// # Errors
     /// As [`Session::experiment`].
@@ -323,11 +323,11 @@ impl Session {
         Ok(Err(lacks))
     }
 
-    /// Runs and judges one experiment. Retries it if recoup or its machine spoiled it. An error of the harness makes the
-    /// result Inconclusive.
+    /// Runs and judges one experiment. Retries it if recoup or its machine made it inconclusive. An error in the
+    /// harness makes the result inconclusive.
     ///
     /// # Errors
-    /// Where the record cannot be written, the run was cancelled, or there is no usable cluster.
+    /// If the record cannot be written, the run was cancelled, or there is no usable cluster.
     pub async fn experiment(&mut self, plan: &Plan) -> Result<ExperimentResult, EngineError> {
         let mut plan = plan.clone();
         loop {
@@ -353,7 +353,7 @@ impl Session {
 
     async fn try_experiment(&mut self, plan: &Plan) -> Result<ExperimentResult, EngineError> {
         let cluster = self.cluster(&plan.profile).await?;
-        // A node that was restarted has lost the lock, and so has one whose connection broke.
+        // The lock is lost if a node restarts or its connection breaks.
         let cancel = self.settings.cancel.clone();
         unless_cancelled(&cancel, self.lock(&cluster.fingerprint().cluster)).await??;
         let lock = self.locks.get(&cluster.fingerprint().cluster).cloned();
@@ -377,13 +377,13 @@ impl Session {
         result
     }
 
-    /// Undoes what the experiment could not undo, on the nodes as they are now: a node may be gone, or Docker may have
-    /// been restarted.
+    /// Retries the undos that failed during the experiment, with a fresh connection to the nodes: a node may be gone,
+    /// or Docker may have restarted.
     async fn undo_the_rest(&self) {
         let in_flight = &self.in_flight.0;
         in_flight.settle().await;
         let mut pending = self.ledger.pending();
-        // An undo must not overtake its change. What is left is undone before the next use of the cluster.
+        // An undo must not overtake its change. Skipped entries are undone before the cluster is next used.
         pending.retain(|entry| !in_flight.is_changing(&entry.node, entry.step));
         let may_change = in_flight.may_change();
         for (entry, outcome) in undo_all(Some(&self.ledger), &*self.provider, pending, may_change).await {
@@ -412,8 +412,8 @@ impl Session {
         self.recorder.record(Event::ExperimentSkipped { id, hypothesis, reason });
     }
 
-    /// Ends the run, however it went: completes the record and reads the results from it. What is left to do to its
-    /// clusters is up to the [`Teardown`], so that reports can be written first.
+    /// Ends the run, whatever its outcome: completes the record and reads the results from it. Cluster cleanup is left
+    /// to the [`Teardown`], so that reports can be written first.
     ///
     /// The results are an error if the record cannot be written or read, or faults could not be undone.
     pub async fn finish(mut self) -> (Result<RunResult, EngineError>, Teardown) {
@@ -455,7 +455,7 @@ async fn keep_locked(
             Some(lock) => lock.renew().await,
             None => provider.lock(cluster, holder).await.map(|taken| *lock = Some(taken)),
         };
-        // A process that heals the cluster releases it soon.
+        // A process that is healing the cluster releases the lock soon.
         if let Err(error @ ClusterError::InUse { briefly: false, .. }) = taken {
             return error;
         }
@@ -463,7 +463,7 @@ async fn keep_locked(
     }
 }
 
-/// Creates a run's directory with a record that has its first line.
+/// Creates a run's directory and writes the first line of its record.
 pub(crate) fn start_record(
     runs: &Path,
     seed: u64,

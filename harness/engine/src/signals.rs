@@ -29,7 +29,7 @@ pub(crate) async fn unless_cancelled<T>(
     cancel.run_until_cancelled(wait).await.ok_or(EngineError::Interrupted)
 }
 
-/// What a run still has to undo. It does not keep the ledger locked: the reaper may need that before this process ends.
+/// A run's pending undos. Does not keep the ledger file locked: the reaper may need it before this process exits.
 #[derive(Clone)]
 pub struct PendingUndos {
     pub(crate) ledger: Arc<Mutex<State>>,
@@ -48,10 +48,10 @@ impl PendingUndos {
     }
 }
 
-/// The signals that this process gets. Clones share them.
+/// The signals that this process receives. Clones share them.
 #[derive(Clone)]
 pub struct Signals {
-    /// Their number so far.
+    /// The number of signals so far.
     received: Receiver<u32>,
     undoing: Arc<Mutex<Option<PendingUndos>>>,
 }
@@ -109,7 +109,7 @@ impl Signals {
     }
 }
 
-/// The first line of the answer to a further signal.
+/// The first line that is printed for a repeated signal.
 fn summary(since: Duration, left: usize) -> String {
     let since = format!("interrupted {} ago", Span(since));
     let faults = match left {
@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_further_signal_is_answered_with_how_much_is_left() {
+    fn a_repeated_signal_prints_the_number_of_pending_undos() {
         let summary = |left| summary(Duration::from_millis(1420), left);
         assert!(summary(2).starts_with("interrupted 1.42 s ago: 2 faults are still being undone"));
         assert!(summary(1).contains(": 1 fault is still being undone"));

@@ -10,7 +10,7 @@ use crate::{EngineError, ledger::Ledger, reaper::Reaper};
 /// The locks that a run holds until its end, by cluster.
 pub(crate) type Locks = BTreeMap<String, Arc<dyn ClusterLock>>;
 
-/// What is left to do after [`crate::Session::finish`]. The reaper keeps watching until [`Teardown::tear_down`] has succeeded.
+/// The cleanup after [`crate::Session::finish`]. The reaper keeps watching until [`Teardown::tear_down`] succeeds.
 pub struct Teardown {
     pub(crate) ledger: Ledger,
     pub(crate) provider: Arc<dyn Provider>,
@@ -22,13 +22,12 @@ pub struct Teardown {
 }
 
 impl Teardown {
-    /// Removes what the run has put into clusters that recoup did not create, deletes those of its own that are unfinished
-    /// or not to be kept, and dismisses the reaper. Does nothing while undos are pending: the reaper does it all as soon
-    /// as the process has ended. The same is true for what is left when `called_off` completes. Returns what became of
-    /// the clusters that the run created, by name.
+    /// Removes the run's objects from clusters that recoup did not create, deletes its own clusters if they are
+    /// unfinished or not to be kept, and dismisses the reaper. If undos are pending, or once `called_off` completes,
+    /// the remaining work is left to the reaper. Returns what happened to each cluster that the run created, by name.
     ///
     /// # Errors
-    /// Where a cluster cannot be deleted; [`EngineError::Interrupted`] if it was called off.
+    /// If a cluster cannot be deleted; [`EngineError::Interrupted`] if the teardown was called off.
     pub async fn tear_down(
         self,
         progress: Progress<'_>,
@@ -41,7 +40,7 @@ impl Teardown {
         let withdrawing = async {
             for cluster in &self.clusters {
                 let name = &cluster.fingerprint().cluster;
-                // A run that has taken the cluster since needs its objects, which have the same names.
+                // If another run has taken over the cluster, it needs its objects, which have the same names.
                 if let Some(lock) = self.locks.get(name)
                     && let Err(error @ (ClusterError::InUse { .. } | ClusterError::Missing { .. })) =
                         lock.renew().await

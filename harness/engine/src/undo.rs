@@ -1,4 +1,4 @@
-//! Undoes faults of runs that are dead or have lost contact with a node, whose last commands may still arrive there.
+//! Undoes the faults of runs that are dead or have lost contact with a node, and may still have commands in flight.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,7 +22,7 @@ pub(crate) const PASSES: u32 = 4;
 /// Flags are restored after them, because that restarts static pods that the undo of a step may need. Returns for each
 /// undo whether it changed something, or why it failed.
 ///
-/// `in_flight` says that commands may still be on their way: then undos are repeated until one pass changes nothing.
+/// If `in_flight` is set, commands may still arrive, so undos are repeated until a pass changes nothing.
 pub(crate) async fn undo_all(
     ledger: Option<&Ledger>,
     provider: &dyn Provider,
@@ -35,16 +35,16 @@ pub(crate) async fn undo_all(
     for entries in [steps, setup] {
         let mut outcomes = undo_once(provider, &entries, |_| !in_flight).await;
         // Entries that still changed something in the last pass.
-        let mut restless: BTreeSet<u64> = BTreeSet::new();
+        let mut still_changing: BTreeSet<u64> = BTreeSet::new();
         let (mut passes, mut limit) = (1, PASSES);
         while in_flight && !entries.is_empty() && passes < limit {
             sleep(IN_FLIGHT.saturating_sub(began.elapsed()).max(IN_FLIGHT / 3)).await;
             let again = undo_once(provider, &entries, |changed| !changed).await;
             passes += 1;
             let changed = again.iter().filter(|(_, outcome)| matches!(outcome, Ok(true)));
-            restless = changed.map(|(id, _)| *id).collect();
+            still_changing = changed.map(|(id, _)| *id).collect();
             // A node that was reached only in the last pass gets another one.
-            if passes == limit && restless.iter().any(|id| matches!(outcomes.get(id), Some(Err(_)))) {
+            if passes == limit && still_changing.iter().any(|id| matches!(outcomes.get(id), Some(Err(_)))) {
                 limit += 1;
             }
             let settled = again.values().all(|outcome| matches!(outcome, Ok(false)));
@@ -58,7 +58,7 @@ pub(crate) async fn undo_all(
         }
         for entry in entries {
             let Some(mut outcome) = outcomes.remove(&entry.id) else { continue };
-            if restless.contains(&entry.id) {
+            if still_changing.contains(&entry.id) {
                 outcome = Err(unsettled(&entry.undo, &entry.node));
             }
             if outcome.is_ok()
@@ -73,7 +73,7 @@ pub(crate) async fn undo_all(
     finished
 }
 
-/// Why an undo that still changes something after [`PASSES`] does not count as done.
+/// The error for an undo that still changes something after [`PASSES`] passes.
 pub(crate) fn unsettled(undo: &NodeAction, node: &str) -> ClusterError {
     ClusterError::TimedOut {
         waited: IN_FLIGHT * (PASSES - 1),
@@ -82,8 +82,8 @@ pub(crate) fn unsettled(undo: &NodeAction, node: &str) -> ClusterError {
     }
 }
 
-/// Carries out each undo once. `is_final` says, from whether an undo changed something, that nothing can arrive after it.
-/// Only then is the node's own deadline cleared: until then it is the safety net should this process die, too.
+/// Carries out each undo once. `is_final` decides, given whether the undo changed something, if it was the last one
+/// needed. Only then is the node's deadline cleared: until then it is the safety net in case this process dies too.
 async fn undo_once(
     provider: &dyn Provider,
     entries: &[Entry],

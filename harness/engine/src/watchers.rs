@@ -64,8 +64,8 @@ impl Watchers {
         Watchers { tasks, logs, recorder: recorder.clone(), streams: writes }
     }
 
-    /// Waits until every watcher has seen every acknowledged write, at most for [`CATCH_UP`]. Call this when nothing writes
-    /// any more.
+    /// Waits up to [`CATCH_UP`] until every watcher has seen every acknowledged write. Call this after writes have
+    /// stopped.
     pub async fn catch_up(&self) {
         let written = self.recorder.experiment().into_iter().filter_map(|record| match record.event {
             Event::Sample(sample) if self.streams.contains(&sample.stream) => match sample.observed {
@@ -84,7 +84,7 @@ impl Watchers {
         .await;
     }
 
-    /// Stops them, and records the changes that are still pending.
+    /// Stops the watchers, and records the changes that are still pending.
     pub async fn stop(mut self) {
         self.tasks.shutdown().await;
         self.logs.iter().for_each(|log| log.flush(&mut lock(&log.state)));

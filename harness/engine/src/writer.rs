@@ -1,5 +1,5 @@
-//! The thread that compresses a run's record and writes it to its file. Callers wait neither for the compression nor for
-//! the disk. What a full disk refuses is kept and tried again.
+//! The thread that compresses a run's record and writes it to its file. Callers wait for neither compression nor the
+//! disk. If a write fails (for example on a full disk), the data is kept and retried.
 
 use std::{
     fs::File,
@@ -14,12 +14,12 @@ use zstd::Encoder;
 
 use crate::sync::lock;
 
-/// Samples and the changes that watchers see wait at most this long in memory; everything else is written at once. Refused
-/// data is tried again after as long. A shorter period makes more blocks, and a larger file.
+/// Samples and watch events are buffered for at most this long; everything else is written at once. Failed writes are
+/// retried after the same time. A shorter period produces more blocks, and a larger file.
 pub(crate) const FLUSH_PERIOD: Duration = Duration::from_secs(1);
 /// zstd's level: higher ones take more memory than they save on the disk.
 const LEVEL: i32 = 6;
-/// A file that has accepted nothing for this long counts as one that refuses.
+/// A write that makes no progress for this long counts as failed.
 const HUNG: Duration = Duration::from_secs(30);
 /// How long [`Writer::check_written`] waits.
 const WRITE_LIMIT: Duration = Duration::from_secs(1);
@@ -28,7 +28,7 @@ const SYNC_LIMIT: Duration = Duration::from_secs(15);
 /// How long a dropped writer waits for the last lines.
 const END_LIMIT: Duration = Duration::from_secs(1);
 
-/// Hands lines to the thread, which ends with it.
+/// Passes lines to the writer thread, which ends when this is dropped.
 pub(crate) struct Writer(Arc<Shared>);
 
 #[derive(Default)]
@@ -44,14 +44,14 @@ struct Queue {
     waiting: Vec<u8>,
     /// Some of them must not wait for [`FLUSH_PERIOD`].
     urgent: bool,
-    /// How often lines were handed over, and how many of these times' lines are in the file.
+    /// The number of batches of lines that were queued, and the number that are in the file.
     handed: u64,
     written: u64,
-    /// Since when the file has not accepted what the thread writes.
+    /// When the current write began to block.
     stuck: Option<Instant>,
-    /// The file's last answer, if it was an error.
+    /// The error of the last write, if it failed.
     refused: Option<Arc<io::Error>>,
-    /// The number of syncs that were requested, and of those that are over.
+    /// The number of syncs requested, and the number completed.
     requested: u64,
     synced: u64,
     closed: bool,
@@ -63,7 +63,7 @@ impl Queue {
         self.written == self.handed
     }
 
-    /// Fails if the file has refused the last data, or has accepted nothing for [`HUNG`].
+    /// Fails if the last write failed, or has been blocked for [`HUNG`].
     fn check(&self) -> io::Result<()> {
         match (&self.refused, self.stuck.map(|since| since.elapsed())) {
             (Some(refused), _) => Err(io::Error::new(refused.kind(), Arc::clone(refused))),
@@ -81,7 +81,7 @@ impl Writer {
         Ok(Writer(shared))
     }
 
-    /// Hands lines over. Lines that are not `urgent` wait a little for others.
+    /// Queues lines. Lines that are not `urgent` are batched with later ones.
     pub fn write(&self, lines: &[u8], urgent: bool) {
         let mut queue = lock(&self.0.queue);
         let first = queue.waiting.is_empty();
@@ -94,16 +94,16 @@ impl Writer {
         }
     }
 
-    /// Tries to write everything that was handed over before. Fails if the file refuses it, or has accepted nothing for [`HUNG`].
+    /// Flushes everything that was queued so far. Fails if the write fails, or has been blocked for [`HUNG`].
     pub fn check_written(&self) -> io::Result<()> {
         let mut queue = lock(&self.0.queue);
         queue.urgent |= !queue.waiting.is_empty();
-        // Later lines may wait for others, and are not waited for.
+        // Do not wait for later lines, which may be held back for batching.
         let mine = queue.handed;
         self.wait_while(queue, WRITE_LIMIT, |queue| queue.written < mine && queue.refused.is_none()).0
     }
 
-    /// Waits until everything that was handed over is on the disk.
+    /// Waits until everything that was queued is on the disk.
     pub fn sync(&self) -> io::Result<()> {
         let mut queue = lock(&self.0.queue);
         queue.requested += 1;
@@ -141,7 +141,7 @@ fn hung(waited: Duration) -> io::Error {
     io::Error::new(io::ErrorKind::TimedOut, text)
 }
 
-/// Appends compressed lines to `packed` in such a way that a reader gets all of them. `ends` completes the zstd frame.
+/// Appends compressed lines to `packed`, flushed so that a reader can decode them all. `ends` completes the zstd frame.
 fn pack(
     lines: &[u8],
     frame: &mut Option<Encoder<'static, Vec<u8>>>,
@@ -166,7 +166,7 @@ fn pack(
 
 impl Shared {
     fn run(&self, mut file: File) {
-        // What is not in the file yet.
+        // Compressed data that is not in the file yet.
         let mut packed = Vec::new();
         let mut frame = None;
         loop {
@@ -194,14 +194,14 @@ impl Shared {
         }
     }
 
-    /// Waits until there is something to do. `refused` says that there is refused data to try again.
+    /// Waits until there is work to do. `refused` means that a failed write must be retried.
     fn wait_for_lines(&self, refused: bool) -> MutexGuard<'_, Queue> {
         let can_wait = |queue: &mut Queue| {
             queue.requested == queue.synced && !queue.closed && (refused || !queue.urgent)
         };
         let queue = self.changed.wait_while(lock(&self.queue), |queue| queue.is_written() && can_wait(queue));
         let queue = queue.unwrap_or_else(PoisonError::into_inner);
-        // Samples wait for others, and refused data for its next attempt.
+        // Wait to batch samples, or to delay the retry of a failed write.
         let waited = self.changed.wait_timeout_while(queue, FLUSH_PERIOD, can_wait);
         waited.unwrap_or_else(PoisonError::into_inner).0
     }
@@ -230,7 +230,7 @@ mod tests {
 
     use super::*;
 
-    /// It waited for samples that came meanwhile, too, and they wait for others: a second before every fault.
+    /// Regression: the check also waited for later samples, which are batched. That delayed every fault by a second.
     #[test]
     fn a_check_waits_for_earlier_lines_only() {
         let writer = Arc::new(Writer::start(tempfile::tempfile().unwrap()).unwrap());

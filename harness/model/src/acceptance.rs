@@ -119,7 +119,7 @@ pub fn selects(wanted: &str, id: &str) -> bool {
     id.strip_prefix(wanted.trim_end_matches('/')).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
-/// The beginning of the reason for skipping an experiment that could have run.
+/// The prefix of the skip reason for an experiment that could have run.
 pub const LEFT_OUT: &str = "stopped by --fail-fast";
 
 /// The answer to a question.
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn the_gravest_result_answers_and_what_was_skipped_alone_is_not_testable() {
+    fn the_worst_result_decides_and_only_skipped_results_are_not_testable() {
         use Verdict::{Fail, Inconclusive, Pass, Skipped};
         let of = |results| answers(results);
         assert_eq!(of(&[("a/x", Pass), ("b/c", Skipped)]), (vec![Answer::Yes, Answer::NotTestable], Pass));
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn problems_have_their_places() {
+    fn problems_are_reported_with_their_locations() {
         let problems = load("x.yaml", &FILE.replace("Acceptance", "Acceptence").replace("[d]", "[]"));
         let problems = problems.expect_err("it is not valid").to_string();
         assert!(problems.contains("x.yaml:2") && problems.contains("expected Acceptance"), "{problems}");

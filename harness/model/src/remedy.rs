@@ -9,7 +9,7 @@ use std::{
     sync::OnceLock,
 };
 
-/// What users type for recoup, if it is not `recoup`.
+/// The command that users type to run recoup, if it is not `recoup`.
 static PROGRAM: OnceLock<&str> = OnceLock::new();
 
 /// Makes every remedy of this process begin with `program`, as in `cargo recoup`. Only the first call counts.
@@ -165,7 +165,7 @@ mod tests {
 
     use super::*;
 
-    /// A new kind of remedy makes this fail to compile, or the test below fail.
+    /// Adding a kind of remedy breaks either this match or the test below.
     fn kind(remedy: &Remedy) -> usize {
         match remedy {
             Remedy::Doctor => 0,

@@ -86,7 +86,7 @@ proptest! {
         let series = series(samples, None);
         let measured = outages(&series.attempts);
         for outage in &measured {
-            // What is most likely is possible.
+            // The estimates lie within the bounds.
             prop_assert!((outage.start_low..=outage.start_high).contains(&outage.start()), "{outage:?}");
             prop_assert!(outage.end().is_none_or(|end| end >= outage.end_low && outage.to >= Some(end)), "{outage:?}");
             let starts = truths.iter().any(|t| (outage.start_low.0..=outage.start_high.0).contains(&t.from));
@@ -97,14 +97,14 @@ proptest! {
             }
         }
         for truth in &truths {
-            // A refusal is met by the next attempt; an attempt that hangs must reach its deadline.
+            // The next attempt detects a refusal; a hanging attempt must first reach its deadline.
             let seen = if truth.hangs { TIMEOUT + 2 * PERIOD } else { 2 * PERIOD };
             if truth.to - truth.from > seen && truth.to < 29_000_000 {
                 let met = measured.iter().any(|o| o.from.0 < truth.to && o.to.is_none_or(|to| to.0 > truth.from));
                 prop_assert!(met, "{truth:?} was not seen: {measured:?}");
             }
         }
-        // What was not seen was shorter than the resolution says.
+        // An undetected outage is no longer than the resolution.
         if measured.is_empty() {
             let finest = resolution(&series.attempts, Offset(0), Offset(31_000_000));
             for truth in truths.iter().filter(|truth| truth.to < 31_000_000) {
@@ -116,7 +116,7 @@ proptest! {
 }
 
 #[test]
-fn what_the_observer_lost_is_no_outage() {
+fn attempts_lost_by_the_observer_are_not_an_outage() {
     let lost = series(
         vec![sample(0, 5, None), sample(100, 200, Some(FailureClass::Observer)), sample(200, 205, None)],
         None,
@@ -145,14 +145,14 @@ fn a_slow_answer_is_an_outage_from_request_to_answer() {
 }
 
 #[test]
-fn an_outage_that_lasts_has_no_end() {
+fn an_ongoing_outage_has_no_end() {
     let down = series(vec![sample(0, 5, None), sample(100, 110, Some(FailureClass::Refused))], None);
     let found = outages(&down.attempts);
     assert_eq!(found.iter().map(|o| o.to).collect::<Vec<_>>(), [None]);
 }
 
 #[test]
-fn a_good_answer_that_says_nothing_new_repeats_the_last_one() {
+fn a_sample_without_an_answer_repeats_the_previous_answer() {
     let mut news = sample(0, 5, None);
     news.observed = Some(Observed::Served { pod: "a".into() });
     let mut same = sample(100, 105, None);
@@ -161,7 +161,7 @@ fn a_good_answer_that_says_nothing_new_repeats_the_last_one() {
     assert_eq!(series.attempts[2].answer(), Some(&Observed::Served { pod: "a".into() }));
 }
 
-/// Attempts every 10 ms that take 1 ms where nothing is wrong, asked until 300 ms; an answer after 10 ms is slow.
+/// Attempts every 10 ms for 300 ms. They normally take 1 ms, and count as slow after 10 ms.
 fn probed(mut answer: impl FnMut(u64) -> (u64, Option<FailureClass>)) -> Series {
     let samples = (0..30).map(|n| {
         let sent = n * 10_000;
@@ -171,7 +171,7 @@ fn probed(mut answer: impl FnMut(u64) -> (u64, Option<FailureClass>)) -> Series 
     series(samples.collect(), Some(Span::millis(10)))
 }
 
-/// The only outage: most likely start, end, and what bounds both.
+/// The estimated start and end of the only outage, and their bounds.
 fn only(series: &Series) -> (u64, u64, [u64; 4]) {
     let found = outages(&series.attempts);
     let [o] = found.as_slice() else { panic!("{found:?}") };
@@ -180,20 +180,20 @@ fn only(series: &Series) -> (u64, u64, [u64; 4]) {
 }
 
 #[test]
-fn a_hang_shorter_than_the_deadline_ends_with_the_answers_that_it_held_up() {
-    // From 104 to 143 ms: what was sent meanwhile is answered then, the last of it in time.
+fn a_hang_shorter_than_the_deadline_ends_with_the_delayed_answers() {
+    // Requests sent from 104 to 143 ms are answered at 143 ms, the last one in time.
     let hang =
         probed(
             |sent| if (104_000..143_000).contains(&sent) { (144_000, None) } else { (sent + 1_000, None) },
         );
-    // Between 101 and 111 ms, without a bias to either side; what was sent at 110 was slow at 120.
+    // The start is estimated midway between 101 and 111 ms; the request sent at 110 became slow at 120.
     assert_eq!(only(&hang), (106_000, 143_000, [100_000, 120_000, 130_000, 144_000]));
 }
 
-/// A frozen API server took 20 ms to answer what had waited, in any order, and its outage was thought to have ended half
-/// a period before.
+/// A thawed API server took 20 ms to answer its queued requests, out of order, so the end of its outage was estimated
+/// half a period too early.
 #[test]
-fn what_a_service_answers_in_any_order_when_it_is_back_was_held_up_by_the_same_thing() {
+fn out_of_order_answers_after_a_thaw_belong_to_the_same_outage() {
     let thawed = probed(|sent| {
         let at = match sent {
             110_000 => 147_000,
@@ -208,18 +208,18 @@ fn what_a_service_answers_in_any_order_when_it_is_back_was_held_up_by_the_same_t
 }
 
 #[test]
-fn refusals_began_and_ended_in_the_middle_between_good_and_bad() {
+fn refusals_are_estimated_to_begin_and_end_midway_between_attempts() {
     let refused = |sent| (sent + 200, Some(FailureClass::Refused));
     let down =
         probed(|sent| if (104_000..143_000).contains(&sent) { refused(sent) } else { (sent + 1_000, None) });
     let (start, end, _) = only(&down);
-    // Good at 101 ms, refused at 110.2; refused at 140.2, met well at 150.
+    // Good at 101 ms, refused at 110.2; refused at 140.2, good again at 150.
     assert_eq!((start, end), (105_600, 145_100));
 }
 
 #[test]
 fn a_late_answer_that_others_overtook_does_not_end_an_outage() {
-    // Each request of 104 to 143 ms is answered 30 ms late; the one of 150 ms long before the one of 140.
+    // Requests sent from 104 to 143 ms are answered 30 ms late, so the one sent at 150 overtakes the one sent at 140.
     let late = probed(|sent| (sent + if (104_000..143_000).contains(&sent) { 30_000 } else { 1_000 }, None));
     let (start, end, bounds) = only(&late);
     assert_eq!((start, end), (106_000, 146_000));
@@ -239,7 +239,7 @@ fn the_first_attempt_on_a_new_connection_does_not_make_an_outage_longer() {
 }
 
 #[test]
-fn an_answer_later_than_what_is_allowed_is_an_outage_even_where_no_answer_is_slow() {
+fn an_answer_over_budget_is_an_outage_even_if_it_is_not_slow() {
     let held = series(
         vec![sample(0, 5, None), sample(100_000, 800_000, None), sample(200_000, 800_100, None)],
         None,

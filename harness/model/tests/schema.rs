@@ -8,7 +8,7 @@ use serde_json::Value;
 fn the_schema_of_suites_is_up_to_date() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../suites/schema.json");
     let mut wanted = schemars::schema_for!(ExperimentFile).to_value();
-    // Whether a map keeps its order depends on what else is built along with this.
+    // Whether a map keeps its order depends on the features that other crates in the build enable.
     wanted.sort_all_objects();
     if std::env::var_os("UPDATE_SCHEMA").is_some() {
         let text = serde_json::to_string_pretty(&wanted).expect("a schema is JSON") + "\n";

@@ -1,4 +1,4 @@
-//! The statistics against what they promise: coverage, levels and identities, with seeds.
+//! Seeded tests of the statistical guarantees: coverage, significance levels and identities.
 
 use proptest::prelude::*;
 use recoup_model::{
@@ -12,7 +12,7 @@ use recoup_model::{
     },
 };
 
-/// The same figures on every machine.
+/// A random generator that gives the same numbers on every machine.
 struct Dice(SplitMix64);
 
 impl Dice {
@@ -28,7 +28,7 @@ impl Dice {
 
 const ROUNDS: usize = 2000;
 
-/// The share of rounds in which the interval held the true quantile.
+/// The share of rounds in which the interval contained the true quantile.
 fn covered(n: usize, p: f64, seed: u64, seen: impl Fn(f64, &mut Dice) -> Value) -> f64 {
     let mut dice = Dice(SplitMix64(seed));
     let truth = -(1.0_f64 - p).ln();
@@ -44,17 +44,17 @@ fn covered(n: usize, p: f64, seed: u64, seen: impl Fn(f64, &mut Dice) -> Value) 
 }
 
 #[test]
-fn intervals_of_measured_values_hold_the_truth_as_often_as_they_say() {
+fn intervals_of_measured_values_have_their_nominal_coverage() {
     for (n, p) in [(6, 0.5), (20, 0.5), (20, 0.9), (20, 0.99), (60, 0.9), (100, 0.5)] {
         let share = covered(n, p, 1, |x, _| Value::Exactly(x));
         assert!(share >= 0.94, "p{} of {n}: {share}", p * 100.0);
     }
-    // They are not simply endless.
+    // The intervals are not trivially wide.
     assert!(covered(100, 0.5, 1, |x, _| Value::Exactly(x)) < 0.985);
 }
 
 #[test]
-fn intervals_hold_where_short_values_are_not_seen_and_long_ones_cut_off() {
+fn intervals_keep_their_coverage_with_left_and_right_censoring() {
     let cut = |x: f64, _: &mut Dice| match x {
         x if x < 0.3 => Value::LessThan(0.3),
         x if x > 2.0 => Value::MoreThan(2.0),
@@ -67,8 +67,8 @@ fn intervals_hold_where_short_values_are_not_seen_and_long_ones_cut_off() {
 }
 
 #[test]
-fn intervals_hold_where_each_was_watched_for_another_time() {
-    // Watched for 0.5 to 3 means: Kaplan–Meier with Greenwood's variance, an approximation for few values.
+fn intervals_keep_their_coverage_with_random_censoring_times() {
+    // Censored after 0.5 to 3 times the mean. Kaplan–Meier with Greenwood's variance is approximate for few values.
     let watched = |x: f64, dice: &mut Dice| {
         let until = 0.5 + 2.5 * dice.next();
         if x > until { Value::MoreThan(until) } else { Value::Exactly(x) }
@@ -92,7 +92,7 @@ fn twenty_trials_give_no_upper_end_of_the_99th_percentile() {
 }
 
 #[test]
-fn a_percentile_among_those_that_never_came_is_no_value() {
+fn a_percentile_among_censored_values_is_only_a_bound() {
     let mut values = vec![Value::Exactly(1.0); 15];
     values.extend([Value::MoreThan(60.0); 5]);
     let p90 = percentile(&values, 0.9, 0.05).expect("there are values");
@@ -103,7 +103,7 @@ fn a_percentile_among_those_that_never_came_is_no_value() {
 }
 
 #[test]
-fn without_a_difference_one_in_twenty_is_called_one() {
+fn the_rank_sum_test_has_five_percent_false_positives() {
     let mut dice = Dice(SplitMix64(4));
     let mut called = 0;
     let mut outside = 0;
@@ -123,7 +123,7 @@ fn without_a_difference_one_in_twenty_is_called_one() {
 }
 
 #[test]
-fn intervals_of_a_slope_hold_it_where_several_values_share_a_number() {
+fn slope_intervals_keep_their_coverage_with_repeated_x_values() {
     let mut dice = Dice(SplitMix64(6));
     let mut held = 0;
     for _ in 0..ROUNDS {
@@ -140,7 +140,7 @@ fn intervals_of_a_slope_hold_it_where_several_values_share_a_number() {
 }
 
 #[test]
-fn without_drift_one_in_a_hundred_is_called_so() {
+fn the_drift_test_has_one_percent_false_positives() {
     let mut dice = Dice(SplitMix64(5));
     let mut called = 0;
     for round in 0..ROUNDS {
@@ -188,10 +188,10 @@ proptest! {
     }
 
     #[test]
-    fn the_truth_behind_what_was_not_seen_stays_within_the_bounds(
+    fn left_censoring_only_widens_an_interval(
         seen in prop::collection::vec((1_u32..50, 0_u32..3, 1_u32..20), 6..30)
     ) {
-        // What the probes saw of a truth: itself, or that it was shorter than something.
+        // The probes see either the true value or an upper bound for it.
         let truth: Vec<f64> = seen.iter().map(|(x, _, _)| f64::from(*x)).collect();
         let shown: Vec<Value> = seen.iter().map(|(x, how, more)| match how {
             0 => Value::LessThan(f64::from(x + more)),
@@ -206,7 +206,7 @@ proptest! {
     }
 
     #[test]
-    fn to_compare_the_other_way_round_only_turns_the_sign(
+    fn swapping_the_samples_only_flips_the_sign(
         a in prop::collection::vec(value(), 1..12), b in prop::collection::vec(value(), 1..12)
     ) {
         let (there, back) = (rank_sum(&a, &b).expect("two"), rank_sum(&b, &a).expect("two"));

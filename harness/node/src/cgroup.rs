@@ -1,5 +1,5 @@
-//! Control groups: which one bears a component's limits, and how it is read and changed. The version (1 or 2) is decided per
-//! controller, because a machine may have both.
+//! Control groups: finds the group for a component's limits, reads it and changes it. The version (1 or 2) is decided
+//! per controller, because a machine may have both.
 
 use std::{
     collections::BTreeSet,
@@ -199,8 +199,8 @@ fn find(controller: &str, cgroup: &str, mounts: &str) -> Option<Group> {
     })
 }
 
-/// The group that bears a component's limit, found from its process's own group: the pod's, so that a restarted container
-/// is limited too, or the unit's. None if neither is among the parents.
+/// The group on which a component's limit is set, found from its process's own group: the pod's, so that a restarted
+/// container is limited too, or the unit's. None if neither is among the parents.
 fn find_bearer(own: &Path) -> Option<&Path> {
     own.ancestors().find(|path| {
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
@@ -218,7 +218,7 @@ impl Node {
         Some(Group { path: self.path(&group.path.to_string_lossy()), ..group })
     }
 
-    /// The group that bears the limits of the component that a process belongs to.
+    /// The group on which the limits of a process's component are set.
     pub fn component_group(&self, pid: u32, controller: &str) -> Result<Group> {
         let own = self.own_group(pid, controller).filter(|own| own.path.is_dir());
         let own = own.ok_or_else(|| {
@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn the_group_of_the_pod_or_of_the_unit_bears_the_limit() {
+    fn the_limit_is_set_on_the_group_of_the_pod_or_of_the_unit() {
         let slice = "/c/kubelet-kubepods.slice/kubelet-kubepods-burstable-pod1_2.slice";
         for (own, bearer) in [
             ("/c/kubelet/kubepods/burstable/pod12/ab", Some("/c/kubelet/kubepods/burstable/pod12")),

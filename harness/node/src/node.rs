@@ -141,8 +141,8 @@ impl Node {
         Span(Duration::try_from_secs_f64(seconds).unwrap_or_default())
     }
 
-    /// Removes the agent from a cluster that recoup did not create, unless somebody still needs it: the holder of the lock,
-    /// or a pending rollback. So nothing is left after a run, however the run ended.
+    /// Removes the agent from a cluster that recoup did not create, unless the lock holder or a pending rollback still
+    /// needs it. So nothing is left after a run, however the run ended.
     pub fn clean_up(&self) {
         let needed = self.path(OWNED).exists()
             || !list(&self.path(PENDING_ROLLBACKS)).is_empty()
@@ -211,7 +211,7 @@ pub mod tests {
 
     use super::*;
 
-    /// A node in a folder: files, commands and processes are the test's own, so that nothing else is ever hit.
+    /// A fake node in a folder, with the test's own files, commands and processes, so that nothing else is affected.
     pub struct Lab {
         pub dir: tempfile::TempDir,
         pub node: Node,
@@ -297,7 +297,7 @@ pub mod tests {
     }
 
     #[test]
-    fn a_file_is_written_whole_and_removed_with_its_empty_folder() {
+    fn a_file_is_written_atomically_and_removed_with_its_empty_folder() {
         let lab = Lab::new();
         let path = lab.write("/run/recoup/x", "one");
         write(&path, "two").unwrap();

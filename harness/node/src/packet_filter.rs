@@ -1,5 +1,5 @@
-//! Rules of the node's packet filter. Ours are found by their comment, which is compared whole, because one tag may begin
-//! with another. Each change is one transaction of iptables-restore, so that no packet meets half of the rules.
+//! Rules of the node's packet filter. recoup finds its rules by an exact match of their comment, because one tag may be
+//! a prefix of another. Each change is one transaction of iptables-restore, so that no packet sees half of the rules.
 
 use std::{collections::BTreeSet, fmt::Display, net::IpAddr};
 

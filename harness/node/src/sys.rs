@@ -32,7 +32,7 @@ pub fn open_queue_socket() -> io::Result<File> {
     };
     // Packets that do not fit into the buffer pass without being held; reading does not fail.
     set(libc::SOL_NETLINK, libc::NETLINK_NO_ENOBUFS, 1)?;
-    // Needs root; the default size must do without.
+    // Needs root; otherwise the default size has to suffice.
     let _ = set(libc::SOL_SOCKET, libc::SO_RCVBUFFORCE, RECEIVE_BUFFER);
     Ok(socket)
 }

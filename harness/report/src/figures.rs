@@ -190,7 +190,7 @@ fn user_outage(experiment: &ExperimentResult, views: &[(&str, &str)]) -> Option<
 /// The outages of the API and of the workload, as clauses. If there were none, the second one says so.
 fn user_outages(experiment: &ExperimentResult) -> [Option<String>; 2] {
     let (api, pods) = (user_outage(experiment, &API), user_outage(experiment, &PODS));
-    // Nobody answers at the address of a pod that was replaced.
+    // A replaced pod no longer answers at its old address.
     let replaced = pods.is_some()
         && experiment.milestones.iter().any(|one| {
             matches!(one.milestone.when, When::Replaced | When::Deleted | When::Evicted | When::StaleGone)
@@ -215,7 +215,7 @@ fn user_outages(experiment: &ExperimentResult) -> [Option<String>; 2] {
 
 pub(crate) use recoup_model::{figure::duration, trials::simulated};
 
-/// What happened in an experiment, in one sentence.
+/// Summarizes an experiment in one sentence.
 pub fn summarize(experiment: &ExperimentResult) -> String {
     let reason = experiment.reasons.first().map_or("no reason was recorded", String::as_str);
     if matches!(experiment.verdict, Verdict::Skipped | Verdict::Inconclusive) {
@@ -241,7 +241,7 @@ pub fn summarize(experiment: &ExperimentResult) -> String {
     let grown = experiment.assertions.iter().filter(|one| one.name == "growth" && !failed(one.verdict));
     parts.extend(grown.map(|one| one.detail.clone()));
     if parts.is_empty() && experiment.milestones.is_empty() {
-        // The outages below say the same as an assertion `gap`.
+        // Skip `gap` assertions, which the outages below would repeat.
         let mut passed = experiment.assertions.iter().filter(|one| one.verdict == Verdict::Pass);
         let assertion = passed.find(|one| !one.name.starts_with("gap "));
         parts.extend(assertion.map(|one| one.detail.clone()));

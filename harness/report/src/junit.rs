@@ -48,7 +48,7 @@ pub fn junit(run: &RunResult) -> Result<String, ReportError> {
         report.add_test_suite(suite);
     }
     let text = report.to_string()?;
-    // The schema has no such attribute of the root.
+    // The schema does not allow this attribute on the root.
     let text = text.replacen(&format!(" skipped=\"{}\"", report.skipped), "", 1);
     // XML forbids these two as well as the control characters that quick_junit leaves out.
     Ok(text.replace(['\u{fffe}', '\u{ffff}'], ""))
@@ -120,7 +120,7 @@ fn cases(experiment: &ExperimentResult, trial: &str, simulated: bool) -> Vec<Tes
     }
     let mut cases = Vec::new();
     let (effect, seen) = effect(experiment);
-    // Observations have none.
+    // An observation has no faults.
     if !experiment.faults.is_empty() {
         cases.push(case("fault took effect", effect, &seen));
     }
@@ -144,7 +144,7 @@ fn cases(experiment: &ExperimentResult, trial: &str, simulated: bool) -> Vec<Tes
     if let Some(worst) = experiment.bystanders.iter().map(|one| one.verdict).max() {
         cases.push(case("bystanders", worst, &bystanders));
     }
-    // Some verdicts follow from none of these, for example after an unhealthy cluster.
+    // Some verdicts follow from none of these cases, for example if the cluster was unhealthy.
     let worst = cases.iter().map(|c| c.verdict).max().unwrap_or(Verdict::Pass);
     if cases.is_empty() || (experiment.verdict != Verdict::Pass && worst < experiment.verdict) {
         cases.push(case("experiment", experiment.verdict, &reasons));

@@ -11,7 +11,7 @@ use crate::{figures::longest_outage, summary::section};
 /// The largest number of changes that are printed; the report's timeline shows all.
 const CHANGES: usize = 30;
 
-/// The table, one row per stream, with what could not be observed below it.
+/// The table with a row per stream, followed by notes on anything that could not be observed.
 pub fn observation(result: &ExperimentResult) -> String {
     let head = ["stream", "answered", "median", "p99", "outages", "longest", "failed in a row"];
     let mut rows = vec![head.map(str::to_owned)];
@@ -33,7 +33,7 @@ pub fn observation(result: &ExperimentResult) -> String {
     out + &section("\nNotes\n", result.notes.iter().map(|note| format!("  {note}\n")), "")
 }
 
-/// Requests on new connections compared with the same on kept ones, where either had an outage.
+/// Compares requests on new connections with those on kept connections, if either had an outage.
 fn connections(result: &ExperimentResult) -> impl Iterator<Item = String> {
     result.streams.iter().filter_map(move |new| {
         let request = new.name.strip_suffix("/new")?;
@@ -50,7 +50,7 @@ fn connections(result: &ExperimentResult) -> impl Iterator<Item = String> {
     })
 }
 
-/// What the cluster said of itself, each change with its time since the beginning.
+/// The state changes that the cluster reported, each with its time since the beginning.
 fn changes(result: &ExperimentResult) -> Vec<String> {
     let changes = result.states.iter().flat_map(|row| {
         let pairs = row.spans.iter().zip(row.spans.iter().skip(1));
@@ -83,7 +83,7 @@ fn row(stream: &StreamResult, ended: Offset) -> [String; 7] {
     ]
 }
 
-/// Never rounded up to 100 %. Attempts that recoup itself lost are in no share.
+/// Never rounded up to 100 %. Attempts that recoup itself lost are not counted.
 fn share(stream: &StreamResult) -> String {
     let lost = if stream.lost > 0 { format!(", {} lost", stream.lost) } else { String::new() };
     if stream.attempts == 0 {

@@ -22,8 +22,8 @@ const SCREEN: usize = 40;
 /// With more experiments than this, the table shows only those that did not pass.
 const ROWS: usize = 12;
 
-/// A Markdown summary for GitHub: a table of the experiments, then details of what did not pass. What does not fit on one
-/// screen is folded.
+/// A Markdown summary for GitHub: a table of the experiments, then details of those that did not pass. Anything beyond
+/// one screen is folded.
 pub fn summary(run: &RunResult) -> String {
     let (body, foot) = (body(run), foot(run));
     let room = LIMIT - foot.len();
@@ -33,7 +33,7 @@ pub fn summary(run: &RunResult) -> String {
 /// Keeps as many complete rows as possible, and names the experiments of the others.
 fn shorten(body: &str, room: usize, run: &RunResult) -> String {
     let end = body.floor_char_boundary(room - NAMES - 500);
-    // Before a line that names its experiment.
+    // Cut before a line that names its experiment.
     let rows = ["\n| ", "\n### "].iter().filter_map(|row| body[..end].rfind(row));
     let (kept, left_out) = body.split_at(rows.max().map_or(0, |end| end + 1));
     let rows = left_out.lines().filter(|line| !line.is_empty()).count();
@@ -112,7 +112,7 @@ fn body(run: &RunResult) -> String {
             continue;
         }
         room -= lines;
-        // Some have a heading for each experiment.
+        // Some sections already have a heading for each experiment.
         if !text.is_empty() && !text.starts_with("\n### ") {
             out += &format!("\n### {title}\n\n");
         }

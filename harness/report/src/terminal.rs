@@ -65,7 +65,7 @@ fn block(experiment: &ExperimentResult, trial: &str) -> String {
     others.for_each(|text| line(&format!("- {text}")));
     predicted::missed(experiment).iter().for_each(|text| line(text));
     for one in load::measured(experiment) {
-        // The summary of a verdict includes the capacity.
+        // The summary of a conclusive experiment already includes the capacity.
         if one.capacity.is_none() || experiment.verdict == Verdict::Inconclusive {
             out += &wrap(&load::capacity(one), INDENT);
         }

@@ -60,7 +60,7 @@ fn results_contain_everything_but_outages_that_do_not_affect_the_verdict() {
     assert!(read.experiments[0].streams.iter().any(|stream| !stream.outages.is_empty()));
 }
 
-/// The outages of `recoup observe` were only in its record.
+/// The outages of `recoup observe` used to be only in its record.
 #[test]
 fn results_of_an_observation_contain_all_outages() {
     let mut run = fixtures::mixed();

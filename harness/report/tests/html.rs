@@ -64,7 +64,7 @@ fn the_first_screen_says_what_was_broken_and_how_long_recovery_took() {
 
 /// The table of the experiments is in the order of the run, and may be long.
 #[test]
-fn what_failed_is_named_before_a_long_table() {
+fn failed_experiments_are_named_before_a_long_table() {
     let mut experiments: Vec<_> = (1..=60).map(|_| fixtures::skipped()).collect();
     experiments[49] = fixtures::lease_expiry();
     for (number, experiment) in experiments.iter_mut().enumerate() {
@@ -147,7 +147,7 @@ fn median(millis: u64) -> Percentile {
 }
 
 #[test]
-fn nodes_that_lose_each_other_are_named_and_marked() {
+fn nodes_that_cannot_reach_each_other_are_named_and_marked() {
     let mut experiment = fixtures::kubelet_down();
     let window = |part, answered, failed, millis| {
         let connect = (part == Window::Before).then_some(Span::millis(1));

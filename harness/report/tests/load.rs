@@ -33,7 +33,7 @@ fn a_constant_rate_has_no_drawing_by_rate() {
 }
 
 #[test]
-fn results_keep_a_load_by_its_rates() {
+fn results_keep_the_stages_of_a_load() {
     let run = loads::loaded();
     let text = json(&run).expect("a report");
     let read: recoup_model::result::RunResult = serde_json::from_str(&text).expect("results");

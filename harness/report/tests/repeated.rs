@@ -15,7 +15,7 @@ use recoup_report::{
 
 use crate::fixtures::{self, repeated as trials};
 
-/// A run whose lease holders change later by that much.
+/// A run in which Lease takeovers happen `by` seconds later.
 fn shifted(by: f64, count: u32) -> RunResult {
     let seconds = |number: u32| 15.0 + by + f64::from(number * 7 % 11) * 0.1;
     let experiments: Vec<ExperimentResult> = (1..=count)
@@ -103,7 +103,7 @@ fn a_timeout_is_never_part_of_a_percentile() {
 fn the_page_has_details_of_the_first_trial_and_those_that_did_not_pass() {
     let run = trials::drifting();
     let page = html(&run);
-    // Six trials each: of the one the first, of the other the first and the sixth.
+    // Six trials each: the first trial of one experiment, and the first and sixth of the other.
     assert_eq!(page.matches("Waterfall of ").count(), 3);
     assert!(page.contains("id=\"r1\"") && page.contains("href=\"#r1\""));
     assert!(page.contains("12 trials of 2 experiments"));
@@ -146,7 +146,7 @@ fn results_of_repeated_experiments_can_be_read_again() {
 }
 
 #[test]
-fn twenty_trials_show_half_a_second_but_not_a_tenth() {
+fn twenty_trials_detect_a_shift_of_half_a_second_but_not_of_a_tenth() {
     let change = |by: f64, count: u32| {
         let found = compare(&shifted(0.0, count), &shifted(by, count));
         (found.experiments[0].milestones[0].clone(), found.slower())

@@ -92,7 +92,7 @@ fn the_summary_of_an_experiment_without_milestones_says_what_its_assertion_found
     assert_eq!(summarize(&experiment), says);
 }
 
-/// Some said that no request had failed, although single API servers were down.
+/// Some summaries claimed that no request had failed, although individual API servers were down.
 #[test]
 fn a_summary_is_right_about_failed_requests() {
     let of = |broken: &str, decisive: &str, milestones: Vec<recoup_model::result::MilestoneResult>| {

@@ -1,5 +1,5 @@
-//! `accuracy`: every kind of outage at every period, idle and busy; a table, the figures, and whether the
-//! goals were reached.
+//! `accuracy`: measures every kind of outage at every probe period, on an idle and a busy machine. Reports a table, the
+//! raw figures, and whether the goals were met.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -32,7 +32,7 @@ pub struct Key {
     pub period: Duration,
     /// How the target was down.
     pub mode: Mode,
-    /// A new connection each time.
+    /// Whether each request uses a new connection.
     pub new: bool,
     /// Through TLS.
     pub tls: bool,
@@ -48,9 +48,9 @@ impl Key {
 /// A row's figures.
 #[derive(Clone, Debug, Default)]
 pub struct Figures {
-    /// Against the truth.
+    /// The comparison with the ground truth.
     pub score: Score,
-    /// Attempts in all.
+    /// The total number of attempts.
     pub attempts: usize,
     /// Attempts without a result because the observer failed or stalled.
     pub lost: usize,
@@ -147,7 +147,7 @@ pub fn cpu_state(busy: bool) -> &'static str {
     if busy { "busy" } else { "idle" }
 }
 
-/// How much of all processor time was used between two readings, by whomever.
+/// The share of total CPU time that all processes used between two readings.
 fn share(before: Option<Processors>, after: Option<Processors>) -> Option<f64> {
     let used = |all: &Processors| all.busy_ms + all.stolen_ms;
     let (before, after) = (before?, after?);
@@ -178,7 +178,7 @@ impl Row {
 mod tests {
     use super::*;
 
-    /// Wide intervals: the machine may stall for a period and more, and the truth must still be met.
+    /// A long period: the machine may stall for a period or more, and the bounds must still contain the true times.
     const PERIOD: Duration = Duration::from_millis(50);
 
     fn quick(seed: u64) -> Rows {
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn known_outages_are_met_and_bounded() {
+    fn known_outages_are_detected_within_their_bounds() {
         for seed in 1..=5 {
             let rows = quick(seed);
             assert_eq!(rows.len(), 2 * 2 * Mode::OWN.len(), "{:?}", rows.keys());

@@ -6,23 +6,23 @@ use recoup_model::{cluster::observation::Conn, probes::Rate, time::Span};
 
 use super::script::{Mode, seeds};
 
-/// Attempts' deadline, in periods: as the default probes have it (1 s at 100 ms).
+/// The timeout of an attempt, in periods. Matches the default probes (1 s at 100 ms).
 const TIMEOUT: u32 = 10;
 /// How late [`Mode::Late`] answers, in periods.
 const LATE: u32 = 3;
-/// Both are probed on every target, each by a stream of its own.
+/// Both connection types are probed on every target, each by its own stream.
 pub const CONNS: [Conn; 2] = [Conn::New, Conn::Reused];
 
 /// The configuration of one target.
 #[derive(Clone, Copy, Debug)]
 pub struct Cell {
-    /// How it is down.
+    /// How the target fails.
     pub mode: Mode,
     /// TLS rather than plain HTTP.
     pub tls: bool,
-    /// Its outages.
+    /// The number of outages.
     pub outages: usize,
-    /// Their randomness.
+    /// The seed of its outage script.
     pub seed: u64,
 }
 
@@ -32,19 +32,19 @@ pub fn rate(period: Duration) -> Rate {
     Rate { period: Span(period), timeout: Span(period * TIMEOUT), slow: Some(Span(period)) }
 }
 
-/// How late a late answer is.
+/// The response delay in [`Mode::Late`].
 pub fn late(period: Duration) -> Duration {
     period * LATE
 }
 
-/// Groups of targets that are measured one after the other: `outages` of each mode in all, half of them through
-/// TLS, with at most `limit` probes a second at a time (one target's at least).
+/// Groups of targets that are measured one after another. Each mode gets `outages` outages in total, half of them over
+/// TLS. A group needs at most `limit` probes a second, but has at least one target.
 pub fn groups(period: Duration, outages: usize, limit: u32, seed: u64) -> Vec<Vec<Cell>> {
     let mut seeds = seeds(seed ^ u64::try_from(period.as_micros()).unwrap_or_default());
     let each = CONNS.len() as f64 / period.as_secs_f64();
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a small positive number")]
     let at_once = ((f64::from(limit) / each) as usize).max(1);
-    // Of both protocols equally many, and none without an outage.
+    // Equally many targets with and without TLS, each with at least one outage.
     let pairs = (at_once / (2 * Mode::OWN.len())).clamp(1, outages.div_ceil(8).max(1));
     let both = [false, true].repeat(pairs);
     let cells = Mode::OWN.into_iter().flat_map(|mode| both.iter().map(move |tls| (mode, *tls)));

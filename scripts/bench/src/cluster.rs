@@ -17,7 +17,7 @@ pub struct Targets {
     servers: BTreeMap<String, HttpTarget>,
 }
 
-/// A server that can be asked.
+/// The address of a test server.
 #[derive(Serialize, Deserialize)]
 pub struct Address {
     /// Its name.
@@ -29,7 +29,7 @@ pub struct Address {
 }
 
 impl Targets {
-    /// Connects to none of them yet.
+    /// Does not connect yet.
     pub fn new(addresses: &[Address]) -> Result<Targets> {
         let mut servers = BTreeMap::new();
         let mut nodes = Vec::new();
@@ -46,7 +46,7 @@ impl Targets {
     }
 }
 
-/// Only the nodes are looked at.
+/// A fingerprint in which only the nodes matter.
 pub fn fingerprint(nodes: Vec<Node>) -> Fingerprint {
     let none = || "none".to_owned();
     Fingerprint {

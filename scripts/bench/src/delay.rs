@@ -27,7 +27,7 @@ const SIZE: usize = 200;
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DelayResult {
-    /// What was asked for, in milliseconds.
+    /// The requested delay, in milliseconds.
     delay: f64,
     /// Packets a second.
     rate: u32,
@@ -70,7 +70,7 @@ impl DelayResult {
     }
 }
 
-/// Sends datagrams on schedule through a rule that delays so much; none: without a rule.
+/// Sends datagrams on schedule with this packet delay, or without one if `delay` is `None`.
 fn measure(pair: &Pair, delay: Option<Duration>, rate: u32, duration: Duration) -> Result<DelayResult> {
     let holder = delay.map(|delay| pair.hold(delay, duration + Duration::from_secs(30))).transpose()?;
     let count = (duration.as_secs_f64() * f64::from(rate)) as usize;
@@ -136,7 +136,7 @@ fn receive(socket: &UdpSocket, began: Instant, count: usize) -> Result<Vec<Durat
                 let sent = bytes.first_chunk().map(|first| u64::from_le_bytes(*first)).unwrap_or_default();
                 times.push(began.elapsed().saturating_sub(Duration::from_nanos(sent)));
             }
-            // What is missing is counted as lost.
+            // Missing datagrams are counted as lost.
             Err(error)
                 if matches!(error.kind(), std::io::ErrorKind::WouldBlock | std::io::ErrorKind::TimedOut) =>
             {
@@ -185,7 +185,7 @@ mod tests {
         let duration = Duration::from_secs(1);
         let held = measure(&pair, Some(Duration::from_millis(50)), 200, duration).expect("measured");
         assert!(held.lost == 0 && held.p50 >= 50.0 && held.p50 < 100.0, "{held:?}");
-        // The rule is still there, and nobody at its queue: it fails open.
+        // The rule still exists, but no program reads its queue, so it fails open.
         let open = measure(&pair, None, 200, duration).expect("measured");
         assert!(open.lost == 0 && open.p50 < 25.0, "{open:?}");
     }

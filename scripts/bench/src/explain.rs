@@ -10,7 +10,7 @@ use recoup_model::{
 
 use super::{heartbeat::Stall, target::Truth};
 
-/// What is shown before and after, in periods.
+/// How much context to show before and after an outage, in periods.
 const AROUND: u32 = 3;
 
 /// Lists the true and the measured outage, and nearby attempts and stalls. Times are in milliseconds since the start of

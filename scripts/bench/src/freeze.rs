@@ -113,7 +113,7 @@ async fn cluster(name: &str) -> Result<Arc<dyn Cluster>> {
     Ok(provider.obtain(&wanted, &|message| eprintln!("{message}")).await?.0)
 }
 
-/// Of the lengths, in milliseconds.
+/// The median length of the spans, in milliseconds.
 fn median(spans: &[(Offset, Offset)]) -> f64 {
     let mut all: Vec<Duration> = spans.iter().map(|(from, to)| to.since(*from)).collect();
     all.sort_unstable();
@@ -153,7 +153,7 @@ struct Frozen {
 }
 
 impl Frozen {
-    /// The API server that announces that address, among the processes of this machine.
+    /// Finds the local API server process that advertises this address.
     fn find(address: IpAddr) -> Result<Frozen> {
         let flag = format!("--advertise-address={address}");
         let mut found = Vec::new();
@@ -172,14 +172,14 @@ impl Frozen {
             bail!("{} processes of this machine are the API server of {address}; one is needed", found.len());
         };
         let process = Pid::from_raw(number).context("invalid process ID")?;
-        // Reads until this process ends, however it ends; then continues the API server.
+        // The guard reads until this process exits for any reason, then resumes the API server.
         let mut guard = Command::new("sh");
         guard.arg("-c").arg(format!("trap '' INT TERM; cat >/dev/null; kill -CONT {number} 2>/dev/null"));
         let guard = guard.stdin(Stdio::piped()).stdout(Stdio::null()).spawn()?;
         Ok(Frozen { process, guard })
     }
 
-    /// The certificate and the key with which it calls kubelets, which kubeadm lets read everything.
+    /// The API server's client certificate and key for kubelets. kubeadm allows this identity to read everything.
     fn identity(&self) -> Result<Vec<u8>> {
         let mut both = Vec::new();
         for end in ["crt", "key"] {
@@ -219,7 +219,7 @@ impl Frozen {
         let tasks = fs::read_dir(tasks).context("the API server ended")?.flatten();
         let states = tasks.filter_map(|task| {
             let stat = fs::read_to_string(task.path().join("stat")).ok()?;
-            // The state follows the name, which may hold anything but its own closing parenthesis last.
+            // The state follows the name, which is in parentheses and may contain any character.
             stat.rsplit_once(") ").and_then(|(_, rest)| rest.chars().next())
         });
         Ok(states.filter(|state| *state != 'T').collect())

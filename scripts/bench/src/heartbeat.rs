@@ -16,12 +16,12 @@ const BEAT: Duration = Duration::from_millis(1);
 /// Shorter delays are normal timer and scheduling jitter.
 const USUAL: Duration = Duration::from_millis(2);
 
-/// A time in which a thread that only sleeps was not woken.
+/// An interval in which a sleeping thread was overdue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stall {
-    /// When it was to be woken.
+    /// When the thread should have woken.
     pub from: Offset,
-    /// When it was.
+    /// When it woke.
     pub to: Offset,
 }
 
@@ -32,7 +32,7 @@ pub struct Heartbeat {
 }
 
 impl Heartbeat {
-    /// Begins to beat.
+    /// Starts the threads.
     pub fn start(clock: Clock) -> Heartbeat {
         let stalls = Arc::<Mutex<Vec<Stall>>>::default();
         let noted = Arc::clone(&stalls);
@@ -58,7 +58,7 @@ impl Heartbeat {
     }
 }
 
-/// Keeps the calling thread on that core, where the kernel lets it: a hypervisor takes one core at a time.
+/// Pins the calling thread to a core if possible, because a hypervisor stalls cores individually.
 fn stay_on(core: u32) {
     use rustix::thread::{CpuSet, sched_setaffinity};
     let mut only = CpuSet::new();
@@ -66,7 +66,7 @@ fn stay_on(core: u32) {
     let _ = sched_setaffinity(None, &only);
 }
 
-/// The longest, in milliseconds.
+/// The longest stall, in milliseconds.
 pub fn worst(stalls: &[Stall]) -> f64 {
     let longest = stalls.iter().map(|stall| stall.to.since(stall.from)).max();
     longest.unwrap_or_default().as_secs_f64() * 1e3

@@ -17,9 +17,9 @@ const TURN: Duration = Duration::from_millis(4);
 pub fn burners(share: f64) -> PerCore {
     PerCore::start(move |core| {
         // Avoid synchronizing with other threads or with a probe period.
-        let mut dice = StdRng::seed_from_u64(u64::from(core));
+        let mut rng = StdRng::seed_from_u64(u64::from(core));
         move || {
-            let turn = TURN.mul_f64(dice.random_range(0.5..1.5));
+            let turn = TURN.mul_f64(rng.random_range(0.5..1.5));
             let (begun, burnt) = (Instant::now(), turn.mul_f64(share));
             while begun.elapsed() < burnt {
                 burn();

@@ -4,7 +4,7 @@ use std::fs;
 
 use serde::Serialize;
 
-/// The machine, and how busy others kept it.
+/// The machine, and how busy it was before the measurement.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Machine {
@@ -12,14 +12,14 @@ pub struct Machine {
     pub kernel: String,
     /// Logical processors.
     pub cores: u32,
-    /// Processor model, where the kernel tells.
+    /// Processor model, if the kernel reports it.
     pub model: String,
-    /// Load average of the last minute before.
+    /// The 1-minute load average before the measurement.
     pub load: f64,
 }
 
 impl Machine {
-    /// As it is now.
+    /// Reads the current values.
     pub fn read() -> Machine {
         let text = |path: &str| fs::read_to_string(path).unwrap_or_default();
         let model = text("/proc/cpuinfo")
@@ -38,7 +38,7 @@ impl Machine {
         }
     }
 
-    /// In one line.
+    /// A one-line description.
     pub fn describe(&self) -> String {
         let Machine { kernel, cores, model, load } = self;
         format!("Linux {kernel}, {cores} cores ({model}), load average {load} before")

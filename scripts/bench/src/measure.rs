@@ -30,7 +30,7 @@ use super::{
 
 /// Undisturbed probing before the first outage, in periods.
 const SETTLE: u32 = 40;
-/// After the last one: longer than any attempt's deadline.
+/// Probing after the last outage, in periods: longer than any attempt's timeout.
 const AFTER: u32 = 15;
 
 /// One stream's measurements, with the ground truth of its target.
@@ -61,7 +61,7 @@ pub fn read(name: &str, conn: Conn) -> Observation {
     Observation::ApiRead { via: Endpoint::Node(name.to_owned()), conn, from: Freshness::Cache }
 }
 
-/// The probes' record, made and read as in a run.
+/// Running probes, recorded and read back as in a real run.
 pub struct Probing {
     plan: Plan,
     observer: Arc<dyn Observer>,
@@ -80,7 +80,7 @@ impl Probing {
         Ok(Probing { plan: plan(streams)?, observer, recorder, probes, _dir: dir })
     }
 
-    /// Ends it: every stream's attempts, as they are judged.
+    /// Stops probing, and returns each stream's attempts as the judge sees them.
     pub async fn stop(mut self) -> Vec<Vec<Attempt>> {
         self.probes.shutdown().await;
         let mut timeline = Timeline::new(&self.plan, self.observer.fingerprint());
@@ -91,10 +91,10 @@ impl Probing {
     }
 }
 
-/// Plays and probes one group. The targets have a runtime, and so threads, of their own.
+/// Runs the outage scripts of one group while probing it. The targets run on a separate runtime.
 ///
 /// # Errors
-/// If a target cannot be opened, or not again after an outage.
+/// If a target cannot be opened, or reopened after an outage.
 pub fn measure(group: &[Cell], period: Duration) -> Result<Vec<Measured>> {
     let (servers, harness) = (real_time()?, real_time()?);
     let measured = harness.block_on(play_and_probe(group, period, &servers));

@@ -1,5 +1,5 @@
-//! `mesh`: what the probe `mesh` costs each node. The nodes are simulated: each has a loopback address and a prober, the
-//! program of real nodes. One process listens on all of these addresses, as the pods of all nodes.
+//! `mesh`: measures the cost of the `mesh` probe per node. Each simulated node has a loopback address and runs the same
+//! prober as a real node. One process listens on all of these addresses and stands in for the pods.
 
 use std::{
     io,
@@ -125,7 +125,7 @@ impl Observer for Nodes {
         &self.fingerprint
     }
 
-    /// With the requests that a real cluster gets.
+    /// Sends the same requests as on a real cluster.
     async fn observe(&self, observation: &Observation, attempt: Attempt) -> Result<Observed, Failure> {
         let address =
             |node: &str| node.parse::<IpAddr>().map_err(|error| Failure::new(FailureClass::Observer, error));

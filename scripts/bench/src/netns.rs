@@ -28,7 +28,7 @@ const STARTS: Duration = Duration::from_secs(10);
 const HERE: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
 const THERE: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 2);
 
-/// The namespaces; gone when it is dropped.
+/// The two namespaces. They are deleted on drop.
 pub struct Pair {
     names: [String; 2],
     dir: TempDir,
@@ -40,7 +40,7 @@ pub struct Pair {
 pub struct Namespace(File);
 
 impl Namespace {
-    /// This thread's new sockets are there from now on.
+    /// Moves this thread into the namespace; its new sockets are created there.
     pub fn enter(&self) -> Result<()> {
         move_into_link_name_space(self.0.as_fd(), Some(LinkNameSpaceType::Network))
             .context("entering a network namespace")
@@ -48,7 +48,7 @@ impl Namespace {
 }
 
 impl Pair {
-    /// Makes them, with a rule that hands what arrives at the far end to the program's queue.
+    /// Creates the namespaces, with a rule that sends packets arriving at the far end to the program's queue.
     pub fn new() -> Result<Pair> {
         let id = std::process::id();
         let dir = tempfile::tempdir().context("a folder")?;
@@ -83,12 +83,12 @@ impl Pair {
         command
     }
 
-    /// Where packets come from.
+    /// The sending namespace.
     pub fn near(&self) -> Result<Namespace> {
         self.open(0)
     }
 
-    /// Where they arrive.
+    /// The receiving namespace.
     pub fn far(&self) -> Result<Namespace> {
         self.open(1)
     }
@@ -98,7 +98,7 @@ impl Pair {
         File::open(&path).map(Namespace).with_context(|| path)
     }
 
-    /// Holds what arrives at the far end.
+    /// Starts delaying the packets that arrive at the far end.
     pub fn hold(&self, delay: Duration, life: Duration) -> Result<Holder> {
         let stats = self.dir.path().join("stats");
         // Left over from an earlier run of the program.
@@ -131,13 +131,13 @@ impl Pair {
 impl Drop for Pair {
     fn drop(&mut self) {
         for name in &self.names {
-            // One that was not made is gone already.
+            // This fails harmlessly if the namespace was never created.
             let _ = Command::new("ip").args(["netns", "delete", name]).stderr(Stdio::null()).status();
         }
     }
 }
 
-/// Writes recoup's program there.
+/// Writes recoup's node agent to this path.
 pub fn install(program: &Path) -> Result<()> {
     std::fs::write(program, node_agent()?)?;
     Ok(std::fs::set_permissions(program, std::fs::Permissions::from_mode(0o755))?)
@@ -149,13 +149,13 @@ fn run(command: &mut Command) -> Result<()> {
     Ok(())
 }
 
-/// The program at work; ended when it is dropped.
+/// A running program, which is stopped on drop.
 pub struct Holder(pub Child);
 
 impl Holder {
-    /// Asks it to end, and waits until it has.
+    /// Sends SIGTERM and waits for the program to exit.
     pub fn end(mut self) -> Result<()> {
-        // `ip netns exec` has become the program.
+        // `ip netns exec` has exec'd the program, so the PID is the same.
         if let Some(pid) = i32::try_from(self.0.id()).ok().and_then(Pid::from_raw) {
             kill_process(pid, Signal::TERM)?;
         }

@@ -47,15 +47,15 @@ const GOAL: f64 = 0.8;
 #[serde(rename_all = "camelCase")]
 struct Cost {
     what: String,
-    /// Good answers a second.
+    /// Successful responses per second.
     rate: f64,
-    /// Good answers for each second of one core.
+    /// Successful responses per CPU second.
     per_core_second: f64,
-    /// Requests that left on time, of all that were due; a closed loop has no schedule.
+    /// The share of due requests that were sent on time; `None` for a closed loop, which has no schedule.
     on_time: Option<f64>,
 }
 
-/// What was seen of the stall.
+/// The latencies that a tool reported for the stall.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Stall {
@@ -152,7 +152,7 @@ fn generate(
     })
 }
 
-/// Stops the server's process for a second in the middle of that time.
+/// Stops the server's process for a second, halfway through `length`.
 fn stop_in_the_middle(pid: u32, length: Duration) -> Result<thread::JoinHandle<()>> {
     let pid = i32::try_from(pid).ok().and_then(Pid::from_raw).context("invalid server process ID")?;
     Ok(thread::spawn(move || {

@@ -26,7 +26,7 @@ use super::{
     table::write,
 };
 
-/// As the default probes: ten a second and stream.
+/// The same as the default probes: ten per second for each stream.
 const PERIOD: Duration = Duration::from_millis(100);
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// Connections are made and the first records written before anything is counted.
@@ -34,20 +34,20 @@ const SETTLE: Duration = Duration::from_secs(2);
 /// The highest rate measured with new TLS connections, which are expensive and rare in suites.
 const MOST_NEW: u32 = 300;
 
-/// What was used at one rate.
+/// The resource usage at one rate.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Used {
     connection: &'static str,
-    /// Probes a second that were wanted, …
+    /// The requested probes per second.
     rate: u32,
-    /// … and that were made.
+    /// The achieved probes per second.
     made: f64,
     failed: usize,
     lost: usize,
     /// Thousandths of one core.
     cpu: f64,
-    /// Resident memory at the end, and what it grew by meanwhile, in MiB.
+    /// Resident memory at the end, and its growth during the measurement, in MiB.
     memory: f64,
     growth: f64,
     /// How late attempts were sent, in milliseconds.
@@ -143,7 +143,7 @@ fn markdown(machine: &Machine, all: &[Used]) -> Result<String> {
     Ok(text)
 }
 
-/// The servers' process; ends with this one, which holds its standard input.
+/// The servers' process. It exits with this process, which holds its standard input.
 pub(super) struct Servers {
     process: Child,
     pub(super) addresses: Vec<Address>,

@@ -10,15 +10,15 @@ use super::{heartbeat::Stall, target::Truth};
 /// The result of the comparison. Errors are measured minus true, in milliseconds.
 #[derive(Clone, Debug, Default)]
 pub struct Score {
-    /// True outages that had to be seen.
+    /// True outages that were long enough that they had to be detected.
     pub outages: usize,
-    /// Those that were not.
+    /// The number of these that were not detected.
     pub missed: usize,
-    /// True outages that were seen as one with an earlier one.
+    /// True outages that were merged with an earlier one.
     pub merged: usize,
     /// Measured outages that match no true outage.
     pub invented: usize,
-    /// Measured outages of which a bound did not hold.
+    /// Measured outages whose bounds did not contain the true times.
     pub outside: usize,
     /// Errors of the duration.
     pub length: Vec<f64>,
@@ -26,17 +26,17 @@ pub struct Score {
     pub start: Vec<f64>,
     /// Errors of the end time.
     pub end: Vec<f64>,
-    /// True outages whose exact times are unknown, because the machine ran nothing.
+    /// True outages whose exact times are unknown because of a scheduler stall.
     pub unknown: usize,
-    /// Between the stated bounds of the length, from the longest possible to the shortest.
+    /// For each outage, the difference between the upper and lower bound of its length.
     pub width: Vec<f64>,
-    /// How long the target itself needed to go down or up, at most.
+    /// The longest time that the target itself took to go down or come up.
     pub fuzzy: f64,
-    /// What was missed, or measured with bounds that did not hold; of one stream alone.
+    /// Outages that were missed or had wrong bounds. Only for a single stream.
     pub odd: Vec<(Truth, Option<Outage>)>,
 }
 
-/// Errors in a few figures, in milliseconds.
+/// Summary statistics of errors, in milliseconds.
 #[derive(Clone, Copy, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Errors {
@@ -47,9 +47,9 @@ pub struct Errors {
     pub uncertainty: f64,
     /// Median of the absolute error.
     pub p50: f64,
-    /// 99th percentile of it.
+    /// 99th percentile of the absolute error.
     pub p99: f64,
-    /// The worst.
+    /// The largest absolute error.
     pub max: f64,
 }
 
@@ -127,9 +127,9 @@ impl Score {
 
 /// Allowed error beyond one period, in milliseconds.
 const ALLOWED_ERROR: f64 = 10.0;
-/// In milliseconds.
+/// Allowed mean error, in milliseconds.
 const ALLOWED_BIAS: f64 = 1.0;
-/// Outages of which one mean is taken.
+/// The number of outages per batch mean.
 const BATCH: usize = 20;
 /// The significance threshold, in standard errors. Chance exceeds it for one figure in 370, and a table has on the
 /// order of a hundred.
@@ -155,7 +155,7 @@ pub fn score(truths: &[Truth], outages: &[Outage], certain: Duration, stalls: &[
     let mut unknown = Vec::new();
     let befores = std::iter::once(Offset(0)).chain(truths.iter().map(|truth| truth.end.0));
     for (truth, before) in truths.iter().zip(befores) {
-        // As long as the longest service between outages of a script.
+        // Look back as far as the longest uptime between two scripted outages.
         let since = before.max(truth.start.0.minus(certain * 5 / 2));
         if stalled(since, truth.end.1.plus(certain)) {
             unknown.push(truth);
@@ -189,7 +189,7 @@ pub fn score(truths: &[Truth], outages: &[Outage], certain: Duration, stalls: &[
     score
 }
 
-/// How long both were so at the same time.
+/// How long the true and the measured outage overlap.
 fn overlap(truth: &Truth, outage: &Outage) -> Duration {
     let from = outage.start().max(truth.start.0);
     outage.end().unwrap_or(Offset(u64::MAX)).min(truth.end.1).since(from)
@@ -201,7 +201,7 @@ fn width_ms((from, to): (Offset, Offset)) -> f64 {
 
 fn measured(score: &mut Score, truth: Truth, outage: &Outage) {
     let Some((end, to)) = outage.end().zip(outage.to) else {
-        // Observation went on well beyond the last one.
+        // The measured outage never ended, although probing continued long after the last true outage.
         score.outside += 1;
         score.odd.push((truth, Some(outage.clone())));
         return;
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn missed_merged_invented_and_wrong_bounds_are_told_apart() {
+    fn missed_merged_invented_and_out_of_bounds_outages_are_distinguished() {
         let truths = [truth(100_000, 150_000), truth(200_000, 250_000), truth(300_000, 350_000)];
         let right = [outage(105_000, 155_000), outage(205_000, 255_000), outage(305_000, 355_000)];
         let score = |outages: &[Outage]| super::score(&truths, outages, CERTAIN, &[]);
@@ -277,7 +277,7 @@ mod tests {
     fn outages_hidden_by_a_stall_count_as_unknown() {
         let truths = [truth(100_000, 150_000), truth(200_000, 250_000), truth(600_000, 650_000)];
         let stall = |length: u64| [Stall { from: Offset(160_000), to: Offset(160_000 + length) }];
-        // Nothing was seen of the first two but one long one, and another beside the stall.
+        // The first two outages were measured as one long outage, and another coincides with the stall.
         let seen = [outage(105_000, 255_000), outage(605_000, 655_000)];
         let found = score(&truths, &seen, CERTAIN, &stall(30_000));
         assert_eq!(

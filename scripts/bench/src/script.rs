@@ -14,13 +14,13 @@ use tokio::time::Instant;
 pub enum Mode {
     /// Its listener and its connections are closed.
     Refuse,
-    /// Connections are taken and reset.
+    /// Connections are accepted and then reset.
     Reset,
     /// Connections and requests wait until the outage ends.
     Hang,
     /// Each request is answered three periods late.
     Late,
-    /// As `refuse`, with short times of service between.
+    /// Like `refuse`, with short uptimes between outages.
     Flap,
     /// The process is stopped (SIGSTOP) and continued.
     Freeze,
@@ -44,7 +44,7 @@ impl fmt::Display for Mode {
     }
 }
 
-/// A time of service and the outage after it.
+/// An uptime and the outage that follows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OutageCycle {
     /// In service for this long.
@@ -55,17 +55,17 @@ pub struct OutageCycle {
 
 /// The shortest outage, in periods. Outages longer than two periods must always be detected.
 const SHORTEST: f64 = 2.2;
-/// The usual ones end here, …
+/// The upper limit for most outages, in periods.
 const USUAL: f64 = 6.0;
-/// … and one in ten goes on to here: beyond the attempts' own deadline (see `cell`).
+/// The upper limit for one outage in ten. It exceeds the timeout of an attempt (see `cell`).
 const LONGEST: f64 = 13.0;
-/// Neither service nor an outage is shorter than this, in periods, however late the machine was to begin it.
+/// The minimum length of an uptime or outage, in periods, even if it starts late.
 const LEAST: f64 = 2.1;
-/// Service between outages, in periods.
+/// The uptime between outages, in periods.
 const BETWEEN: (f64, f64) = (2.6, 5.0);
-/// The same inside of a burst of flaps: at least one attempt meets the service and is over before it ends.
+/// The uptime within a burst of flaps: long enough for at least one attempt to start and finish.
 const FLAP: (f64, f64) = (2.2, 3.3);
-/// Outages of a burst.
+/// The number of outages in a burst.
 const BURST: usize = 3;
 
 /// Multiples of these, modulo one, fill a square evenly, however many are taken (the inverse of the plastic number, and
@@ -74,10 +74,10 @@ const EVENLY: [f64; 2] = [0.754_877_666_246_692_7, 0.569_840_290_998_053_2];
 
 /// `count` outages of a target that is probed with that period.
 pub fn script(mode: Mode, period: Duration, count: usize, seed: u64) -> Vec<OutageCycle> {
-    let mut dice = StdRng::seed_from_u64(seed);
-    // In periods since the beginning; its fraction is the place between two probes.
+    let mut rng = StdRng::seed_from_u64(seed);
+    // The time since the start, in periods. Its fractional part is the phase between two probes.
     let mut at = 0.0_f64;
-    let mut places: [f64; 2] = [dice.random_range(0.0..1.0), dice.random_range(0.0..1.0)];
+    let mut places: [f64; 2] = [rng.random_range(0.0..1.0), rng.random_range(0.0..1.0)];
     (0..count)
         .map(|n| {
             for (place, step) in places.iter_mut().zip(EVENLY) {
@@ -85,7 +85,7 @@ pub fn script(mode: Mode, period: Duration, count: usize, seed: u64) -> Vec<Outa
             }
             // Pick a random length, then extend it to the required phase.
             let mut until = |(low, high): (f64, f64), place: f64| {
-                let least = dice.random_range(low..high - 1.0);
+                let least = rng.random_range(low..high - 1.0);
                 let length = least + (place - at - least).rem_euclid(1.0);
                 at += length;
                 period.mul_f64(length)
@@ -108,10 +108,10 @@ pub fn end(planned: Instant, began: Instant, period: Duration) -> Instant {
     planned + period * periods
 }
 
-/// Seeds of targets, one after the other.
+/// An endless sequence of seeds for targets.
 pub fn seeds(seed: u64) -> impl Iterator<Item = u64> {
-    let mut dice = StdRng::seed_from_u64(seed);
-    std::iter::repeat_with(move || dice.next_u64())
+    let mut rng = StdRng::seed_from_u64(seed);
+    std::iter::repeat_with(move || rng.next_u64())
 }
 
 #[cfg(test)]
@@ -130,7 +130,7 @@ mod tests {
                 let fifth = |at: f64| (at.fract() * 5.0) as usize;
                 counts[fifth(start)][fifth(at)] += 1;
             }
-            // At random, 40 ± 6 would be in each.
+            // With random phases, each bin would have 40 ± 6.
             assert!(counts.iter().flatten().all(|count| (37..=43).contains(count)), "{counts:?}");
         }
     }

@@ -1,4 +1,4 @@
-//! `serve`: targets that are always up, for a measurement of what the probing process alone uses.
+//! `serve`: targets that are always up, so that the probing process can be measured on its own.
 
 use anyhow::Result;
 use recoup_engine::runtime::real_time;
@@ -11,7 +11,7 @@ pub fn run(count: usize) -> Result<()> {
     let addresses = runtime.block_on(async {
         let mut addresses = Vec::new();
         for number in 0..u16::try_from(count)? {
-            // Beside those of an accuracy measurement.
+            // Avoid the addresses that an accuracy measurement uses.
             let mut target =
                 Target::open(0x8000 + number, Mode::Hang, true, std::time::Duration::ZERO).await?;
             let authority = target.authority().map(<[u8]>::to_vec);

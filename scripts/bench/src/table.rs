@@ -22,15 +22,15 @@ pub struct Row {
     pub figures: Figures,
 }
 
-/// All that was measured, with its conditions.
+/// All measurements, with the conditions under which they were taken.
 pub struct Report {
     machine: Machine,
     seed: u64,
-    /// By period, load, kind of outage, connection and protocol.
+    /// By period, CPU state, kind of outage, connection and protocol.
     pub rows: Rows,
-    /// Processor time in use while it was measured, as a share of all, by load.
+    /// The share of total CPU time in use during the measurement, by CPU state.
     pub loads: Vec<(bool, Option<f64>)>,
-    /// Real clusters that were measured, in words.
+    /// Descriptions of the real clusters that were measured.
     pub clusters: Vec<String>,
 }
 
@@ -40,7 +40,7 @@ impl Report {
         Report { machine, seed, rows: Rows::new(), loads: Vec::new(), clusters: Vec::new() }
     }
 
-    /// What missed its goal, by row of the table.
+    /// The missed goals, by table row.
     pub fn complaints(&self) -> Vec<String> {
         let mut rows = self.summary();
         rows.extend(self.detail());
@@ -58,7 +58,7 @@ impl Report {
         write(dir, "accuracy", &markdown, &figures)
     }
 
-    /// By load and period, whatever the outage was.
+    /// Rows by CPU state and period, across all kinds of outage.
     fn summary(&self) -> Vec<Row> {
         let keys: BTreeSet<(bool, bool, Duration)> =
             self.rows.keys().map(|k| (k.frozen(), k.busy, k.period)).collect();
@@ -72,7 +72,7 @@ impl Report {
         keys.into_iter().filter_map(row).collect()
     }
 
-    /// By load, period, kind of outage and connection.
+    /// Rows by CPU state, period, kind of outage and connection.
     fn detail(&self) -> Vec<Row> {
         let keys: BTreeSet<Key> = self.rows.keys().map(|key| Key { tls: false, ..*key }).collect();
         let row = |wanted: Key| {

@@ -23,7 +23,7 @@ use tokio_rustls::TlsAcceptor;
 
 use super::script::{Mode, OutageCycle, end};
 
-/// An outage as it was: each moment lies between two readings of the clock, just before and just after.
+/// A true outage. Its start and end each lie between two clock readings, taken just before and just after.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Truth {
     /// Its beginning.
@@ -41,7 +41,7 @@ enum Behavior {
     Late,
 }
 
-/// A server of its own address; lives in the runtime that opened it.
+/// A server with its own address. It runs on the runtime that opened it.
 pub struct Target {
     mode: Mode,
     late: Duration,
@@ -54,8 +54,8 @@ pub struct Target {
 }
 
 impl Target {
-    /// Opens a server on a loopback address that no client sends from, so that its port stays its own while it
-    /// is closed. `late` is how late it answers in [`Mode::Late`].
+    /// Opens a server on a loopback address that no client sends from, so that no client takes its port while it is
+    /// closed. `late` is the response delay in [`Mode::Late`].
     pub async fn open(number: u16, mode: Mode, tls: bool, late: Duration) -> Result<Target> {
         let [high, low] = number.to_be_bytes();
         let listener = TcpListener::bind(SocketAddr::from(([127, 77, high, low], 0)))
@@ -95,7 +95,7 @@ impl Target {
         }
     }
 
-    /// Serves for so many periods, then plays a script that was written for the period. It is up afterwards.
+    /// Serves for `settle` periods, then runs an outage script made for this period. The server is up afterwards.
     pub async fn play(
         &mut self,
         settle: u32,
@@ -163,7 +163,7 @@ impl Target {
                     if let Ok(stream) = accepted {
                         let behavior = self.behavior.subscribe();
                         if *behavior.borrow() == Behavior::Reset || self.mode == Mode::Reset {
-                            // Closed with a reset, now or when its turn comes.
+                            // Make any close of this connection send a reset.
                             let _ = stream.set_zero_linger();
                         }
                         if *behavior.borrow() != Behavior::Reset {
@@ -217,7 +217,7 @@ async fn answer(
     Ok(Response::new(Full::new(Bytes::from_static(b"well"))))
 }
 
-/// A certificate of its own for one address, and what serves it.
+/// A self-signed certificate for one address, and its TLS acceptor.
 fn identity(address: SocketAddr) -> Result<(Vec<u8>, TlsAcceptor)> {
     let pair = rcgen::generate_simple_self_signed([address.ip().to_string()])?;
     let certificate = pair.cert.der().clone();

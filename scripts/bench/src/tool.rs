@@ -5,7 +5,7 @@ use std::{process::Command, time::Duration};
 use anyhow::{Context as _, Result, bail};
 use recoup_engine::overhead::used;
 
-/// A tool. All of them are closed loops: a connection waits for its answer before it asks again.
+/// A load tool. All are closed-loop: a connection waits for its answer before it sends the next request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tool {
     /// hey, in Go, with HTTP/2.
@@ -18,11 +18,11 @@ pub enum Tool {
 
 /// The result of running a tool.
 pub struct ToolResult {
-    /// Requests that it says were answered.
+    /// The number of answered requests that the tool reports.
     pub requests: u64,
     /// Processor time that it used.
     pub cpu: Duration,
-    /// How long each request took by itself, in seconds; empty where the tool does not tell.
+    /// The latency of each request, in seconds; empty if the tool does not report it.
     pub times: Vec<f64>,
 }
 
@@ -47,7 +47,7 @@ impl Tool {
         }
     }
 
-    /// It is installed.
+    /// True if the tool is installed.
     pub fn is_there(self) -> bool {
         let paths = std::env::var_os("PATH").unwrap_or_default();
         std::env::split_paths(&paths).any(|dir| dir.join(self.program()).is_file())
@@ -56,14 +56,14 @@ impl Tool {
     /// Runs the tool at its maximum rate. With `times`, also collects the latency of each request.
     ///
     /// # Errors
-    /// If it fails, or its answer is not understood.
+    /// If the tool fails, or its output cannot be parsed.
     pub fn run(self, url: &str, connections: u32, length: Duration, times: bool) -> Result<ToolResult> {
         let (count, seconds) = (connections.to_string(), length.as_secs().max(1).to_string());
         let lasts = format!("{seconds}s");
         let mut command = Command::new(self.program());
         match self {
             Tool::Hey => {
-                // It sends the address as the server's name otherwise, which TLS forbids.
+                // Otherwise hey sends the IP address as the server name, which TLS forbids.
                 command.args(["-h2", "-host", "localhost", "-c", &count, "-z", &lasts]);
                 if times {
                     command.args(["-o", "csv"]);
@@ -85,7 +85,7 @@ impl Tool {
             bail!("{command:?}: {}: {text}{}", out.status, String::from_utf8_lossy(&out.stderr));
         }
         if times && self == Tool::Hey {
-            // response-time first; a header before.
+            // After a header line, the first column is the response time.
             let first = |line: &str| line.split(',').next()?.parse::<f64>().ok();
             let times: Vec<f64> = text.lines().skip(1).filter_map(first).collect();
             return Ok(ToolResult { requests: times.len() as u64, cpu, times });
@@ -94,7 +94,7 @@ impl Tool {
         Ok(ToolResult { requests, cpu, times: Vec::new() })
     }
 
-    /// The number of good answers in what it prints.
+    /// Parses the number of successful responses from the tool's output.
     fn requests(self, text: &str) -> Option<u64> {
         let before = |line: &str, word: &str| {
             let words: Vec<&str> = line.split([' ', '\t', ',']).filter(|part| !part.is_empty()).collect();

@@ -24,14 +24,14 @@ use super::{heartbeat::Stall, target::Truth};
 
 /// The port of a node's API server: kubeadm's bindPort.
 const PORT: u16 = 6443;
-/// What it reads: an object of every cluster that kubeadm made, from memory, as the probes read theirs.
+/// The object to read. It exists in every kubeadm cluster, and is served from the cache, like the probes' reads.
 const OBJECT: &str = "/api/v1/namespaces/kube-system/configmaps/kubeadm-config?resourceVersion=0";
 /// Number of persistent connections, used in turn. A resumed server answers them about 10 ms apart; with too few, the
 /// measured connection would often be the last.
 const CONNECTIONS: usize = 10;
 /// Total requests per period, at least 10 ms apart, because a backlog slows the server's recovery.
 const IN_TURN: (u32, Duration) = (3, Duration::from_millis(10));
-/// A server that has not answered by then is slow, not thawing.
+/// A server that has not answered by then is slow for a reason other than the freeze.
 const PATIENCE: Duration = Duration::from_secs(2);
 
 /// A request of the witness.
@@ -54,9 +54,9 @@ impl WitnessRequest {
 /// One freeze: each end of it lies between two readings of the clock.
 #[derive(Clone, Copy, Debug)]
 pub struct Freeze {
-    /// Before the signal that stopped it, and after all of its threads stood still.
+    /// Just before SIGSTOP, and just after all threads had stopped.
     pub stopped: (Offset, Offset),
-    /// Just before and just after the signal that continued it.
+    /// Just before and just after SIGCONT.
     pub continued: (Offset, Offset),
 }
 
@@ -88,7 +88,7 @@ pub fn slow_by_itself(asked: &[WitnessRequest], frozen: &[Truth], slow: Duration
     unheld.chain(ends.filter(|end| end.to.since(end.from) > 2 * slow)).collect()
 }
 
-/// Clients of a kind of connection, with a thread of their own.
+/// Clients for one connection type, on their own thread.
 pub struct Witness {
     /// Present until drop, which runs on another runtime's thread and must not block.
     runtime: Option<Runtime>,
@@ -105,7 +105,7 @@ impl Witness {
         period: Duration,
         clock: Clock,
     ) -> Result<Witness> {
-        // Another may be installed already: either serves.
+        // Another provider may already be installed; either one works.
         let _ = ring::default_provider().install_default();
         let client = || {
             let client = reqwest::Client::builder().identity(Identity::from_pem(identity)?);
@@ -177,7 +177,7 @@ mod tests {
     fn a_freeze_ends_between_its_signal_and_the_last_answer_that_was_held_up() {
         let end = |all: &[(u64, u64)]| FREEZE.truth(&asked(all), Duration::from_millis(10)).end;
         assert_eq!(end(&[(1, 130), (50, 110), (105, 108)]), (at(100), at(130)));
-        // Sent after it was continued, and slow all the same: it is not back yet.
+        // A request sent after SIGCONT is still slow, so the server has not recovered yet.
         assert_eq!(end(&[(1, 130), (120, 145), (140, 160), (170, 200)]), (at(100), at(160)));
         assert_eq!(end(&[(1, 130), (120, 128), (131, 139)]), (at(100), at(130)));
         assert_eq!(end(&[(1, 50)]), (at(100), at(101)), "nothing waited");

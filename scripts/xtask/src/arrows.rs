@@ -1,4 +1,4 @@
-//! Who may depend on whom, as `cargo tree` shows it.
+//! Checks the dependency rules between crates, using `cargo tree`.
 
 use std::{collections::BTreeSet, path::Path, process::Command};
 
@@ -9,7 +9,7 @@ use crate::output;
 /// What one crate may not depend on.
 struct Rule {
     package: &'static str,
-    /// Only its own manifest counts, not what it reaches through other crates.
+    /// If set, only direct dependencies count, not transitive ones.
     direct: bool,
     forbidden: &'static [&'static str],
     why: &'static str,
@@ -19,7 +19,7 @@ const RULES: &[Rule] = &[
     Rule {
         package: "recoup-model",
         direct: false,
-        // The other crates depend on the model, and cargo refuses circles.
+        // The other crates depend on the model, and cargo rejects cycles.
         forbidden: &["tokio", "kube", "bollard", "reqwest", "etcd-client"],
         why: "the model is pure: the same record always gives the same verdict",
     },
@@ -57,13 +57,13 @@ const RULES: &[Rule] = &[
     },
 ];
 
-/// What the node agent is compiled from, and all that each may name.
+/// The crates of the node agent, each with its allowed dependencies.
 const ON_NODES: &[(&str, &[&str])] = &[
     ("recoup-node", &["hmac-sha256", "libc", "recoup-action", "serde", "serde_json"]),
     ("recoup-action", &["schemars", "serde"]),
 ];
 
-/// Every arrow that points the wrong way.
+/// All dependencies that break a rule.
 pub fn check(root: &Path) -> Result<Vec<String>> {
     let mut found = Vec::new();
     for Rule { package, direct, forbidden, why } in RULES {
@@ -84,7 +84,7 @@ pub fn check(root: &Path) -> Result<Vec<String>> {
     Ok(found)
 }
 
-/// What a package depends on: by its own manifest, or at all.
+/// The direct dependencies of a package, or all transitive ones.
 fn dependencies(root: &Path, package: &str, direct: bool) -> Result<BTreeSet<String>> {
     let depth: &[&str] = if direct { &["--depth", "1"] } else { &[] };
     let mut names = tree(root, &[&["--package", package], depth].concat())?;
@@ -92,7 +92,7 @@ fn dependencies(root: &Path, package: &str, direct: bool) -> Result<BTreeSet<Str
     Ok(names)
 }
 
-/// The names that `cargo tree` prints, without what only tests use.
+/// The names that `cargo tree` prints, without dev-dependencies.
 fn tree(root: &Path, arguments: &[&str]) -> Result<BTreeSet<String>> {
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(["tree", "--locked", "--target", "all", "--edges", "normal,build", "--prefix", "none"]);
@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_dependency_is_found_directly_or_through_others_but_not_if_only_tests_use_it() {
+    fn direct_and_transitive_dependencies_are_found_but_not_dev_dependencies() {
         let root = crate::root().unwrap();
         let [direct, all] = [true, false].map(|direct| dependencies(&root, "recoup-engine", direct).unwrap());
         assert!(direct.contains("recoup-clusters") && !direct.contains("kube") && all.contains("kube"));

@@ -8,7 +8,7 @@ use serde::Deserialize;
 
 use crate::tables::table;
 
-/// By control, by Kubernetes version: what real clusters said, as `UPDATE_CONTROLS=1` notes it.
+/// Results on real clusters, by control and Kubernetes version, as saved by `UPDATE_CONTROLS=1`.
 const CAUGHT: &str = "suites/controls/caught.json";
 
 /// The fields of a control's file that the table shows; tests/controls/control.rs defines all of them.
@@ -32,10 +32,10 @@ struct Expect {
     on_kind: Option<Verdict>,
 }
 
-/// One row per control, by name. Links lead from docs/.
+/// One row per control, by name. Links are relative to docs/.
 ///
 /// # Errors
-/// Where a control's file is wrong, or what was noted cannot be read or names no control.
+/// If a control's file is invalid, or the saved results cannot be read or name an unknown control.
 pub fn rows(root: &Path) -> Result<String> {
     let read = |path: &Path| fs::read_to_string(path).with_context(|| path.display().to_string());
     let mut caught: BTreeMap<String, BTreeMap<String, bool>> =
@@ -54,10 +54,10 @@ pub fn rows(root: &Path) -> Result<String> {
     Ok(table(&["control", "defect that must be noticed", "experiment", "expected verdict", "noticed"], rows))
 }
 
-/// `real` is what real clusters said, by Kubernetes version.
+/// `real` has the results on real clusters, by Kubernetes version.
 fn row(name: &str, Spec { why, experiment, on, expect }: Spec, real: BTreeMap<String, bool>) -> Vec<String> {
     let mut due = expect.verdict.to_string();
-    // The simulation's are asserted by every `cargo test`.
+    // Every `cargo test` asserts the results on the simulation.
     let mut caught: Vec<String> =
         on.contains(&ProviderKind::Sim).then(|| "sim: yes".to_owned()).into_iter().collect();
     if on.contains(&ProviderKind::Kind) {
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_control_that_a_real_cluster_missed_says_so() {
+    fn the_table_shows_a_control_that_a_real_cluster_missed() {
         let text = "{why: w, experiment: e, on: [sim, kind], expect: {verdict: fail, onKind: pass}}";
         let spec = || yaml::parse("control.yaml", text).unwrap();
         let real = BTreeMap::from([("v1".to_owned(), false)]);

@@ -15,10 +15,10 @@ use crate::{
     tables::{replace, table},
 };
 
-/// Writes every generated part, or with `check` fails where one would change.
+/// Writes every generated part, or with `check` fails if one would change.
 ///
 /// # Errors
-/// Where a source cannot be read, a marker is missing, or (with `check`) a part is stale.
+/// If a source cannot be read, a marker is missing, or (with `check`) a part is stale.
 pub fn run(root: &Path, check: bool) -> Result<()> {
     let read = |path: &str| fs::read_to_string(root.join(path)).with_context(|| path.to_owned());
     let exit_rs = read("harness/cli/src/exit.rs")?;
@@ -68,7 +68,7 @@ fn experiments(plans: &[Plan]) -> Vec<(&str, Vec<&Plan>)> {
     group(named)
 }
 
-/// One row per area with its experiments, those with a variant in the quick set in bold. Links lead from the root.
+/// One row per area with its experiments, in bold if a variant is in the quick set. Links are relative to the root.
 fn areas(plans: &[Plan]) -> String {
     let links = experiments(plans).into_iter().filter_map(|(experiment, variants)| {
         let (area, name) = experiment.split_once('/')?;
@@ -80,7 +80,7 @@ fn areas(plans: &[Plan]) -> String {
     table(&["area", "experiments"], rows)
 }
 
-/// One row per experiment: its variants, the quick set's marked. Links lead from docs/.
+/// One row per experiment with its variants; those in the quick set are marked. Links are relative to docs/.
 fn suites(plans: &[Plan]) -> String {
     let variant = |plan: &&Plan| {
         let variant = plan.id.splitn(3, '/').nth(2).unwrap_or("default");

@@ -1,4 +1,4 @@
-//! House rules for files: sizes, words, paths that stay inside, links that lead somewhere.
+//! Repository rules for files: size limits, banned words, no paths outside the repository, no broken links.
 
 use std::{collections::BTreeSet, fs, path::Path, process::Command};
 
@@ -10,12 +10,12 @@ use crate::output;
 
 /// The maximum size of README.md in bytes; everything else belongs in docs/.
 const README_BYTES: usize = 8192;
-/// The one file that may look beside the repository.
+/// The only file that may refer to paths outside the repository.
 const LOOKS_OUTSIDE: &str = ".ci/run";
-/// This file, which must name the words.
+/// This file, which has to contain the banned words.
 const HERE: &str = "scripts/xtask/src/files.rs";
 
-/// Words that have no place in files of an ending (none: in any), and why.
+/// Banned words: the file suffix (empty for all files), the word, and the reason.
 const WORDS: &[(&str, &str, &str)] = &[
     (".rs", "todo!(", "write it or leave it out"),
     (".rs", "unimplemented!(", "write it or leave it out"),
@@ -31,17 +31,17 @@ const WORDS: &[(&str, &str, &str)] = &[
     ("", "ghcr.io", "nothing is pulled from a registry"),
 ];
 
-/// Every breach of a rule.
+/// All rule violations.
 pub fn check(root: &Path) -> Result<Vec<String>> {
     let mut problems = Vec::new();
     let git = ["ls-files", "--cached", "--others", "--exclude-standard", "-z"];
     for path in output(Command::new("git").current_dir(root).args(git))?.split('\0') {
-        // Listed, but deleted since: git says so until that is committed.
+        // git lists a deleted file until the deletion is committed.
         if path.is_empty() || !root.join(path).is_file() {
             continue;
         }
         let bytes = fs::read(root.join(path)).with_context(|| path.to_owned())?;
-        // A picture has no lines.
+        // Skip binary files such as images.
         let Ok(text) = String::from_utf8(bytes) else { continue };
         problems.extend(breaches(path, &text));
         if path.ends_with(".md") {
@@ -116,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_readme_beyond_its_size_is_found() {
+    fn an_oversized_readme_is_reported() {
         let found = breaches("README.md", &"x".repeat(README_BYTES + 1));
         assert_eq!(found.len(), 1, "{found:?}");
         assert!(found[0].starts_with("README.md: 8193 bytes"), "{found:?}");
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_word_is_found_with_its_place() {
+    fn a_banned_word_is_reported_with_its_location() {
         let found = breaches("a/b.rs", "fine\n// TODO: later\n");
         assert_eq!(found.len(), 1, "{found:?}");
         assert!(found[0].starts_with("a/b.rs:2: \"TODO\""), "{found:?}");
@@ -135,13 +135,13 @@ mod tests {
     }
 
     #[test]
-    fn a_workflow_that_is_no_yaml_is_found() {
+    fn a_workflow_with_invalid_yaml_is_reported() {
         assert_eq!(breaches("ci.yml", "run: cargo test | grep 'kill: test'\n").len(), 1);
         assert!(breaches("ci.yml", "run: |\n  cargo test | grep 'kill: test'\n").is_empty());
     }
 
     #[test]
-    fn links_are_those_to_files() {
+    fn only_local_links_are_checked() {
         let text = "[a](b.md#part) ![p](docs/p.png) [here](#part) [out](https://example.org/x) no (link)";
         assert_eq!(links(text), ["b.md#part", "docs/p.png", "#part"]);
     }
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_may_go_up_but_not_out() {
+    fn a_path_may_go_up_but_not_leave_the_repository() {
         assert!(breaches("a/b/c.rs", "include_str!(\"../../x\")").is_empty());
         assert_eq!(breaches("a/b/c.rs", "include_str!(\"../../../x\")").len(), 1);
         assert_eq!(breaches("README.md", "see ../other").len(), 1);

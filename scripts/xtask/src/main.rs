@@ -1,4 +1,4 @@
-//! `cargo xtask`: what this repository checks and generates about itself.
+//! `cargo xtask`: checks this repository and generates parts of its documentation.
 
 mod arrows;
 mod controls;
@@ -64,7 +64,7 @@ fn run(task: &Task) -> Result<()> {
         Task::Check => {
             let mut problems = arrows::check(&root)?;
             problems.extend(files::check(&root)?);
-            // All at once, each on its line.
+            // Report all problems, one per line.
             problems.iter().for_each(|problem| eprintln!("{problem}"));
             ensure!(problems.is_empty(), "{} problem(s)", problems.len());
             println!("dependencies, file sizes, words and links are in order");
@@ -79,7 +79,7 @@ fn run(task: &Task) -> Result<()> {
 fn picture(root: &Path, run: &Path) -> Result<()> {
     let report = run.join("report.html");
     let page = fs::read_to_string(&report).with_context(|| report.display().to_string())?;
-    // Only the experiments: Chromium takes its picture before it has scrolled to one.
+    // Show only the experiments, because Chromium takes its screenshot before it scrolls.
     let page =
         page.replace("</style>", "main > :not(.experiment), button { display: none !important; }</style>");
     let copy = run.canonicalize()?.join("picture.html");

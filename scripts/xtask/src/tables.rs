@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, Result};
 
-/// A Markdown table. Cells are made one line, and safe for the table.
+/// A Markdown table. Each cell is joined into one line and escaped.
 pub fn table(head: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
     let line = |cells: Vec<String>| {
         let cells: Vec<String> = cells.iter().map(|cell| escape(cell)).collect();
@@ -23,7 +23,7 @@ fn escape(cell: &str) -> String {
 /// `file` with the part between its markers of that name replaced.
 ///
 /// # Errors
-/// Where a marker is missing: then nothing would ever be replaced, unnoticed.
+/// If a marker is missing. Otherwise the part would silently never be updated.
 pub fn replace(file: &str, name: &str, part: &str) -> Result<String> {
     let (begin, end) = (format!("<!-- generated: {name} -->"), "<!-- end of generated -->");
     let start = file.find(&begin).with_context(|| format!("no {begin}"))? + begin.len();
@@ -42,7 +42,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_marked_part_is_replaced_and_twice_is_once() {
+    fn only_the_marked_part_is_replaced_and_replacing_is_idempotent() {
         let file = "before\n<!-- generated: t -->\nold\n<!-- end of generated -->\nafter\n";
         let once = replace(file, "t", "new\n").unwrap();
         assert_eq!(once, "before\n<!-- generated: t -->\nnew\n<!-- end of generated -->\nafter\n");

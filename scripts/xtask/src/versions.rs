@@ -25,7 +25,7 @@ struct Version {
 /// Prints the versions, one a line with its image and kind release, or as a JSON list of objects.
 ///
 /// # Errors
-/// Where the file cannot be read, is empty or names a version twice.
+/// If the file cannot be read, is empty or names a version twice.
 pub fn run(root: &Path, json: bool) -> Result<()> {
     let text = fs::read_to_string(root.join(FILE)).with_context(|| FILE.to_owned())?;
     let versions = parse(&text)?;
@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_list_without_versions_or_with_one_twice_is_refused() {
+    fn an_empty_list_or_a_duplicate_version_is_rejected() {
         let entry = "  - {kubernetes: \"1.33\", image: a, kind: v0}\n";
         assert_eq!(parse(&format!("versions:\n{entry}")).unwrap().len(), 1);
         assert!(parse("versions: []").is_err());

@@ -2,7 +2,7 @@
 
 use std::{env, fs, os::unix::fs::PermissionsExt, path::Path, process::Command};
 
-/// Writes its arguments and, unless it ends with 4, the results of a run. Ends with `$STATUS`.
+/// A fake recoup that writes its arguments and, unless `$STATUS` is 4, the results of a run. Exits with `$STATUS`.
 const RECOUP: &str = r#"#!/bin/sh
 echo "$@" >arguments
 if [ "$STATUS" = 4 ]; then exit 4; fi
@@ -20,7 +20,7 @@ exit "$STATUS"
 "#;
 
 #[test]
-fn the_action_shows_a_summary_and_annotations_and_ends_as_fail_on_says() {
+fn the_action_shows_a_summary_and_annotations_and_respects_fail_on() {
     if Command::new("jq").arg("--version").output().is_err() {
         return eprintln!("left out: no jq");
     }
@@ -33,7 +33,7 @@ fn the_action_shows_a_summary_and_annotations_and_ends_as_fail_on_says() {
         ::error title=etcd/quorum-loss::100 %25 of the writes were late; two%0Alines\n\
         ::warning title=kubelet/down::no evidence\n";
     let shown = ("## recoup: FAIL\n", annotations);
-    // Those of the earlier steps are still there.
+    // The results of earlier steps are still on disk.
     let no_results = ("There are no results: the log of this job says why.\n", "");
     // 1 is a failed experiment, 3 an inconclusive one, and 4 a cluster that is missing.
     for (fail_on, status, ends, (text, annotations)) in [
@@ -41,7 +41,7 @@ fn the_action_shows_a_summary_and_annotations_and_ends_as_fail_on_says() {
         ("fail", "3", 0, shown),
         ("inconclusive", "3", 3, shown),
         ("fail", "4", 4, no_results),
-        // Its name comes before those of earlier runs.
+        // This run's name sorts before those of earlier runs.
         ("inconclusive", "1", 1, shown),
     ] {
         let summary = dir.path().join(format!("summary-{fail_on}-{status}"));

@@ -1,4 +1,4 @@
-//! scripts/setup where something is missing or old, with stand-ins for everything that would change this machine.
+//! Tests scripts/setup with missing or old tools, using stand-ins for everything that would change this machine.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 use std::{
@@ -8,7 +8,7 @@ use std::{
     process::Command,
 };
 
-/// Runs scripts/setup with these stand-ins. Returns what it says, and kind's program if it installed one.
+/// Runs scripts/setup with these stand-ins. Returns its output, and the kind binary if it installed one.
 fn set_up(stand_ins: &[(&str, &str)]) -> (String, Option<String>) {
     let (succeeded, said, installed) = call(r#""$SETUP""#, stand_ins);
     assert!(succeeded, "{said}");
@@ -16,7 +16,7 @@ fn set_up(stand_ins: &[(&str, &str)]) -> (String, Option<String>) {
 }
 
 /// Runs a shell command that calls scripts/setup, with these stand-ins and the harmless tools that it needs. Returns
-/// whether it succeeded, what it said, and kind's program if it installed one.
+/// whether it succeeded, its output, and the kind binary if it installed one.
 fn call(command: &str, stand_ins: &[(&str, &str)]) -> (bool, String, Option<String>) {
     let dir = tempfile::tempdir().unwrap();
     let tools = dir.path().join("tools");
@@ -81,7 +81,7 @@ fn a_kind_that_is_too_old_for_the_default_node_image_is_replaced() {
     assert_eq!(installed.as_deref(), Some("program\n"), "{said}");
     let (said, installed) = set_up(&[("kind", "echo 'kind v0.32.0 go1.26.1 linux/amd64'"), ("curl", CURL)]);
     assert!(!said.contains("too old") && installed.is_none(), "{said}");
-    // Without a newer one, it takes a node image that the old one can use, although a newer image is there.
+    // If no newer kind is available, setup pulls a node image that the old kind supports, even if a newer one exists.
     let docker = r#"case "$1 $2" in
         "image inspect") case $3 in *:v1.36.*) ;; *) exit 1 ;; esac ;;
         "pull "*) echo "pulled $2" >&2 ;;
@@ -206,7 +206,7 @@ fn on_fedora_it_also_installs_the_static_libc() {
 }
 
 #[test]
-fn where_docker_runs_in_a_virtual_machine_it_shows_how_to_use_a_container() {
+fn if_docker_runs_in_a_virtual_machine_setup_shows_how_to_use_a_container() {
     let stopped = [("uname", "echo Darwin"), ("docker", "exit 1")];
     let on_linux = [("docker", "echo Docker Desktop")];
     for (stand_ins, starts) in [(&stopped[..], true), (&on_linux[..], false)] {

@@ -50,7 +50,7 @@ fn edit(file: &Path, from: &str, to: &str) {
     fs::write(file, text.replacen(from, to, 1)).unwrap();
 }
 
-/// The same in the record.
+/// Like [`edit`], for the compressed record.
 fn edit_record(bundle: &Path, from: &str, to: &str) {
     let record = bundle.join("events.jsonl.zst");
     fs::write(&record, zstd::decode_all(fs::File::open(&record).unwrap()).unwrap()).unwrap();
@@ -58,14 +58,14 @@ fn edit_record(bundle: &Path, from: &str, to: &str) {
     fs::write(&record, zstd::encode_all(fs::File::open(&record).unwrap(), 0).unwrap()).unwrap();
 }
 
-/// Replaces the checksums by correct ones, as somebody does who manipulates a bundle.
+/// Recomputes the checksums, as someone who tampers with a bundle would.
 fn write_sums(bundle: &Path) {
     let script = "rm SHA256SUMS; sums=$(sha256sum *); echo \"$sums\" > SHA256SUMS";
     assert!(Command::new("sh").args(["-c", script]).current_dir(bundle).status().unwrap().success());
 }
 
 #[test]
-fn a_bundle_is_verified_and_whatever_is_changed_in_it_is_named() {
+fn a_bundle_verifies_and_any_change_to_it_is_reported() {
     let lab = tempfile::tempdir().unwrap();
     let dir = lab.path();
     fs::write(dir.join("x.yaml"), FILE.replace("  questions:", "  include: [o.yaml]\n  questions:")).unwrap();
@@ -104,7 +104,7 @@ fn a_bundle_is_verified_and_whatever_is_changed_in_it_is_named() {
 }
 
 #[test]
-fn tampering_with_new_checksums_is_found_by_the_record() {
+fn tampering_is_detected_from_the_record_despite_new_checksums() {
     let lab = tempfile::tempdir().unwrap();
     let dir = lab.path();
     let questions =
@@ -133,7 +133,7 @@ fn tampering_with_new_checksums_is_found_by_the_record() {
     let removed = manipulated(|dir| fs::remove_file(dir.join("events.jsonl.zst")).unwrap());
     assert_eq!(removed, (1, "events.jsonl.zst is missing\n".to_owned()));
 
-    // Another version may have other rules and texts, so its bundle is not called manipulated.
+    // Another version may have different rules and texts, so its bundle is not reported as tampered with.
     let (code, out) = manipulated(|dir| edit_record(dir, "\"recoup\":\"", "\"recoup\":\"9"));
     assert!(code == 3 && out.contains("README.md") && out.contains("use recoup 9"), "{code}: {out}");
     let (code, out) = manipulated(|dir| edit_record(dir, "\"format\":", "\"format\":99"));
@@ -158,7 +158,7 @@ fn a_driver_is_asked_for_its_operations_before_anything_is_run() {
 }
 
 #[test]
-fn an_acceptance_file_that_cannot_be_used_is_refused_with_its_place() {
+fn an_invalid_acceptance_file_is_rejected_with_the_error_location() {
     let lab = tempfile::tempdir().unwrap();
     let dir = lab.path();
     fs::write(dir.join("x.yaml"), FILE).unwrap();

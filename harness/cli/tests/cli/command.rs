@@ -1,4 +1,4 @@
-//! Usage, reports, records, and what is refused.
+//! Usage, reports, records, and rejected input.
 
 use std::{
     fs,
@@ -51,7 +51,7 @@ spec:
 ";
 
 #[test]
-fn wrong_usage_is_2() {
+fn wrong_usage_exits_with_2() {
     let dir = tempfile::tempdir().unwrap();
     let here = dir.path();
     refused(here, &["run", "--frobnicate"], 2, &["--frobnicate"]);
@@ -75,7 +75,7 @@ fn wrong_usage_is_2() {
 }
 
 #[test]
-fn a_bad_suite_file_is_2_and_every_problem_has_its_place() {
+fn a_bad_suite_file_exits_with_2_and_every_problem_has_a_location() {
     let dir = tempfile::tempdir().unwrap();
     let bad = SUITE.replace("within: 40s", "within: 40").replace("signal: KILL", "sginal: KILL");
     fs::write(dir.path().join("bad.yaml"), bad).unwrap();
@@ -85,7 +85,7 @@ fn a_bad_suite_file_is_2_and_every_problem_has_its_place() {
 }
 
 #[test]
-fn a_suite_for_a_profile_that_lacks_what_it_needs_is_2() {
+fn a_suite_with_an_insufficient_profile_exits_with_2() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("small.yaml"), SUITE.replace("profile: ha", "profile: single")).unwrap();
     let says = ["mine/first cannot run on profile \"single\"", "2 control planes", "nothing was run"];
@@ -93,7 +93,7 @@ fn a_suite_for_a_profile_that_lacks_what_it_needs_is_2() {
 }
 
 #[test]
-fn a_docker_socket_that_does_not_answer_is_4() {
+fn an_unresponsive_docker_socket_exits_with_4() {
     let dir = tempfile::tempdir().unwrap();
     let says = ["docker", "help: "];
     refused(dir.path(), &["run", "scheduler", "--cluster", "kind"], 4, &says);
@@ -114,7 +114,7 @@ fn a_docker_socket_that_does_not_answer_is_4() {
 }
 
 #[test]
-fn a_recoup_that_cargo_started_recommends_commands_for_cargo() {
+fn suggested_commands_use_cargo_if_cargo_started_recoup() {
     let dir = tempfile::tempdir().unwrap();
     let help = |variables: &[(&str, &str)]| {
         let mut run = recoup(dir.path(), &["run", "scheduler", "--cluster", "kind"]);
@@ -128,7 +128,7 @@ fn a_recoup_that_cargo_started_recommends_commands_for_cargo() {
 #[test]
 fn in_container_builds_the_image_in_a_checkout_and_runs_the_same_command_in_it() {
     let (dir, bin) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    // Notes its calls. There is an image once the file `docker-image` exists.
+    // A fake `docker` that logs its calls. It lists an image once the file `docker-image` exists.
     let docker = r#"echo "$*" >>"$0-calls"
         case "$1 $2" in
             "image ls") if [ -e "$0-image" ]; then echo 4f2a; fi ;;
@@ -169,7 +169,7 @@ fn in_container_builds_the_image_in_a_checkout_and_runs_the_same_command_in_it()
 fn doctor_only_warns_of_a_load_balancer_image_that_kind_will_download() {
     let dir = tempfile::tempdir().unwrap();
     let docker = engine(dir.path(), |stream| drop(answer(stream)));
-    // kind's program contains the image's name.
+    // The kind binary contains the image's name.
     write_script(dir.path(), "kind", "# envoyproxy/envoy:v1.36.2\necho kind v0.33.0 go1.26 linux/amd64");
     let mut doctor = recoup(dir.path(), &["doctor"]);
     let output = doctor.env("DOCKER_HOST", docker).env("PATH", dir.path()).output().unwrap();
@@ -214,7 +214,7 @@ fn plan_and_list_touch_nothing_and_need_no_docker() {
         1,
         "once for all variants: {stdout}"
     );
-    // Predictions prolong an experiment beyond what its file says: the list foresees what the plan does.
+    // Predictions make an experiment longer than its file says. `list` and `plan` must agree on the duration.
     let id = "controller-manager/lease-tuning/long";
     let most = rows.iter().find(|row| row["id"] == id).and_then(|row| row["mostSeconds"].as_u64()).unwrap();
     let (_, alone, _) = run_recoup(dir.path(), &["plan", id]);
@@ -227,7 +227,7 @@ fn plan_and_list_touch_nothing_and_need_no_docker() {
 }
 
 #[test]
-fn a_plan_says_whose_settings_its_intervals_follow_from() {
+fn a_plan_names_the_source_of_the_settings_behind_its_predictions() {
     let dir = tempfile::tempdir().unwrap();
     let here = dir.path();
     let before = listing(here);
@@ -269,7 +269,7 @@ fn a_plan_says_whose_settings_its_intervals_follow_from() {
 }
 
 #[test]
-fn a_plan_of_a_cluster_that_is_absent_is_4_and_makes_none() {
+fn a_plan_for_a_missing_cluster_exits_with_4_and_does_not_create_it() {
     let dir = tempfile::tempdir().unwrap();
     let asked = Arc::new(Mutex::new(Vec::new()));
     let noted = Arc::clone(&asked);
@@ -294,7 +294,7 @@ fn a_plan_of_a_cluster_that_is_absent_is_4_and_makes_none() {
 }
 
 #[test]
-fn a_plan_for_a_kubeconfig_s_cluster_names_what_would_be_skipped_and_changes_nothing() {
+fn a_plan_for_a_kubeconfig_context_lists_skipped_experiments_and_changes_nothing() {
     const NODES: &str = r#"{"items": [{"metadata": {"name": "w1"},
         "status": {"addresses": [{"type": "InternalIP", "address": "127.0.0.1"}]}}]}"#;
     let dir = tempfile::tempdir().unwrap();
@@ -335,7 +335,7 @@ fn a_plan_for_a_kubeconfig_s_cluster_names_what_would_be_skipped_and_changes_not
 }
 
 #[test]
-fn a_budget_that_is_not_kept_is_1_and_fail_fast_leaves_out_the_rest() {
+fn an_exceeded_budget_exits_with_1_and_fail_fast_skips_the_rest() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("strict.yaml"), SUITE.replace("within: 40s", "within: 1s")).unwrap();
     let args = ["run", "--cluster", "sim", "--seed", "7", "--runs", "others", "strict.yaml"];
@@ -362,7 +362,7 @@ fn ran(dir: &Path) -> std::path::PathBuf {
     fs::write(dir.join("mine.yaml"), SUITE).unwrap();
     let (code, stdout, stderr) = run_recoup(dir, &["run", "mine.yaml", "--seed", "7"]);
     assert_eq!(code, 0, "{stdout}{stderr}");
-    // auto, without Docker: sim, and it says so and why.
+    // Without Docker, `auto` falls back to the simulation and says why.
     assert!(stderr.starts_with("SIMULATED, because kind is not usable here (docker"), "{stderr}");
     assert!(stdout.starts_with("SIMULATED") && stdout.contains("mine/first"), "{stdout}");
     let lines = ["phase: baseline", "step 1: SIGKILL", "evidence: ", "a new process (", "mine/first: PASS"];
@@ -376,7 +376,7 @@ fn ran(dir: &Path) -> std::path::PathBuf {
 }
 
 #[test]
-fn a_run_writes_its_reports_and_is_judged_again_as_it_was() {
+fn a_run_writes_its_reports_and_judging_it_again_gives_the_same_result() {
     let dir = tempfile::tempdir().unwrap();
     let run = ran(dir.path());
     for file in ["events.jsonl.zst", "results.json", "junit.xml", "summary.md", "report.html"] {
@@ -400,8 +400,8 @@ fn a_run_writes_its_reports_and_is_judged_again_as_it_was() {
     records_that_cannot_be_read(dir.path(), &run);
 }
 
-/// Made from a good record and not compressed, as older versions left them: of a killed run, truncated, damaged, of
-/// another version, empty.
+/// Creates uncompressed records (as older versions wrote them) from a good one: killed, truncated, damaged, from
+/// another version, and empty.
 fn records_that_cannot_be_read(dir: &Path, good: &Path) {
     let events = zstd::decode_all(fs::File::open(good.join("events.jsonl.zst")).unwrap()).unwrap();
     let events = String::from_utf8(events).unwrap();
@@ -433,7 +433,7 @@ fn records_that_cannot_be_read(dir: &Path, good: &Path) {
 }
 
 #[test]
-fn what_a_dead_run_left_is_reported_and_a_ledger_that_cannot_be_read_is_named() {
+fn heal_reports_pending_rollbacks_and_unreadable_ledgers() {
     let dir = tempfile::tempdir().unwrap();
     let run = dir.path().join("recoup-runs/dead");
     fs::create_dir_all(&run).unwrap();
@@ -444,13 +444,13 @@ fn what_a_dead_run_left_is_reported_and_a_ledger_that_cannot_be_read_is_named() 
     };
     fs::write(run.join("ledger.jsonl"), entry("kind")).unwrap();
     refused(dir.path(), &["heal"], 8, &["could not be undone", "help: "]);
-    // A simulated cluster went with its process.
+    // A simulated cluster disappears with its process.
     fs::write(run.join("ledger.jsonl"), entry("sim")).unwrap();
     make_old(&run.join("ledger.jsonl"));
     let (code, stdout, stderr) = run_recoup(dir.path(), &["heal"]);
     assert_eq!(code, 0, "{stdout}{stderr}");
     assert!(stdout.contains("dead: unpausing the node on n of c: nothing was left to undo"), "{stdout}");
-    // One that cannot be read is named, and stops nobody whom it owes nothing.
+    // An unreadable ledger is reported, but is not an error if it lists no rollbacks.
     fs::write(run.join("ledger.jsonl"), "hello\n").unwrap();
     let (code, stdout, stderr) = run_recoup(dir.path(), &["heal"]);
     assert_eq!(code, 0, "{stdout}{stderr}");
@@ -464,7 +464,7 @@ fn what_a_dead_run_left_is_reported_and_a_ledger_that_cannot_be_read_is_named() 
 }
 
 #[test]
-fn a_directory_of_runs_that_cannot_be_written_is_7() {
+fn an_unwritable_runs_directory_exits_with_7() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("file"), "").unwrap();
     refused(
@@ -476,7 +476,7 @@ fn a_directory_of_runs_that_cannot_be_written_is_7() {
 }
 
 #[test]
-fn a_log_shows_to_which_step_its_lines_belong_and_any_experiment_can_measure_connections_between_nodes() {
+fn log_lines_name_their_step_and_any_experiment_can_use_the_mesh_probe() {
     let dir = tempfile::tempdir().unwrap();
     let run = ["run", "scheduler/lease-expiry/kill", "--cluster", "sim", "--seed", "7"];
     let (code, stdout, stderr) =
@@ -505,7 +505,7 @@ fn init_writes_an_experiment_that_runs_and_replaces_nothing() {
 }
 
 #[test]
-fn shells_and_man_know_the_commands() {
+fn completions_and_man_pages_include_the_commands() {
     let dir = tempfile::tempdir().unwrap();
     for shell in ["bash", "fish", "zsh"] {
         let (code, script, _) = run_recoup(dir.path(), &["completions", shell]);

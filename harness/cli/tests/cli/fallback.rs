@@ -1,4 +1,4 @@
-//! When `auto` simulates: never in CI, and always with a clear warning.
+//! `auto` falls back to the simulation only outside CI, and always with a clear warning.
 
 use std::{fs, os::unix::net::UnixListener, path::Path};
 
@@ -24,7 +24,7 @@ fn refused(variables: &[(&str, &str)], says: &[&str]) {
 }
 
 #[test]
-fn in_a_ci_a_missing_docker_is_4_and_not_a_green_simulation() {
+fn in_ci_missing_docker_exits_with_4_instead_of_simulating() {
     for variable in [
         ("CI", "true"),
         ("GITHUB_ACTION", "run"),
@@ -35,7 +35,7 @@ fn in_a_ci_a_missing_docker_is_4_and_not_a_green_simulation() {
             ["`auto` does not simulate", "docker does not answer", "help: ", "recoup run --cluster sim"];
         refused(&[variable], &says);
     }
-    // Asked for, it is given.
+    // The simulation is still used if it is requested explicitly.
     for (variables, args) in [
         (vec![("CI", "true"), ("RECOUP_CLUSTER", "sim")], vec![]),
         (vec![("CI", "true")], vec!["--cluster", "sim"]),
@@ -46,7 +46,7 @@ fn in_a_ci_a_missing_docker_is_4_and_not_a_green_simulation() {
     }
 }
 
-/// It was reported as a Docker that does not answer.
+/// Regression: Podman was reported as an unresponsive Docker.
 #[test]
 fn podman_is_refused_by_name() {
     let says = ["KIND_EXPERIMENTAL_PROVIDER is \"podman\"", "supports only Docker"];
@@ -61,7 +61,7 @@ fn podman_is_refused_by_name() {
 }
 
 #[test]
-fn in_a_ci_a_missing_kind_is_4() {
+fn in_ci_missing_kind_exits_with_4() {
     let dir = tempfile::tempdir().unwrap();
     let docker = engine(dir.path(), |stream| drop(answer(stream)));
     refused(&[("DOCKER_HOST", &docker), ("PATH", ""), ("CI", "true")], &["there is no `kind` in the PATH"]);
@@ -84,17 +84,17 @@ fn a_build_without_the_node_agent_creates_no_cluster() {
 
 /// The reason is the last cause in the chain of the client's error.
 #[test]
-fn a_docker_that_refuses_is_reported_with_the_reason() {
+fn a_refused_docker_connection_is_reported_with_the_reason() {
     let dir = tempfile::tempdir().unwrap();
     let socket = dir.path().join("docker.sock");
-    // The file stays, and nobody listens.
+    // The socket file remains, without a listener.
     drop(UnixListener::bind(&socket).unwrap());
     let docker = format!("unix://{}", socket.display());
     refused(&[("DOCKER_HOST", &docker), ("CI", "true")], &["docker does not answer (Connection refused"]);
 }
 
 #[test]
-fn a_fall_back_says_simulated_first_and_last_and_of_every_experiment() {
+fn a_fallback_prints_simulated_first_last_and_for_every_experiment() {
     let dir = tempfile::tempdir().unwrap();
     let (code, stdout, stderr) = run_recoup(dir.path(), &["run", "--seed", "7"]);
     assert_eq!(code, 0, "{stdout}{stderr}");

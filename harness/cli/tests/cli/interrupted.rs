@@ -1,4 +1,4 @@
-//! Runs that are stopped: by Ctrl-C, after which they clean up, and by SIGKILL, after which others must.
+//! Stopped runs. After Ctrl-C a run cleans up by itself; after SIGKILL the reaper or `recoup heal` must do it.
 
 use std::{
     fs,
@@ -11,7 +11,7 @@ use recoup_engine::EVENTS;
 
 use super::{make_old, only_run, read, recoup, run_recoup, send};
 
-/// A simulated run of several experiments, as soon as its first fault is in place.
+/// Starts a simulated run of several experiments, and returns once its first fault is in place.
 fn in_mid_fault(dir: &Path) -> (Child, BufReader<std::process::ChildStderr>) {
     let args = ["run", "--cluster", "sim", "--seed", "1", "controller-manager/lease-expiry/stop", "etcd"];
     let mut command = recoup(dir, &args);
@@ -26,7 +26,7 @@ fn in_mid_fault(dir: &Path) -> (Child, BufReader<std::process::ChildStderr>) {
 }
 
 #[test]
-fn ctrl_c_undoes_writes_the_reports_and_is_130() {
+fn ctrl_c_rolls_back_writes_the_reports_and_exits_with_130() {
     for signal in ["INT", "TERM", "HUP"] {
         let dir = tempfile::tempdir().unwrap();
         let (child, stderr) = in_mid_fault(dir.path());
@@ -64,7 +64,7 @@ fn a_killed_run_can_be_healed_judged_and_reported() {
     assert_eq!((code, stdout.starts_with("<?xml")), (0, true), "{stdout}");
 }
 
-/// The directory of a dead run that was to delete its cluster, which was simulated and went with it.
+/// The directory of a dead run that had yet to delete its cluster. The cluster was simulated, so it is already gone.
 fn left_by_a_dead_run(dir: &Path) -> PathBuf {
     let run = dir.join("recoup-runs/dead");
     fs::create_dir_all(&run).unwrap();
@@ -73,7 +73,7 @@ fn left_by_a_dead_run(dir: &Path) -> PathBuf {
     run
 }
 
-/// A reaper that is on watch over the run.
+/// Starts a reaper for the run.
 fn on_watch(dir: &Path, run: &Path) -> Child {
     let mut command = recoup(dir, &["reap", run.to_str().unwrap()]);
     let mut reaper = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
@@ -115,8 +115,8 @@ fn a_dismissed_reaper_does_nothing() {
     assert!(!fs::read_to_string(run.join("ledger.jsonl")).unwrap().contains("settled"));
 }
 
-/// A simulated run whose files may not grow beyond so many blocks of 512 bytes (as POSIX's sh counts): what goes
-/// beyond is refused, as by a full disk.
+/// A simulated run whose files are limited to `blocks` blocks of 512 bytes (the unit of POSIX `ulimit`). Writes beyond
+/// the limit fail, as on a full disk.
 fn run_within(dir: &Path, blocks: Option<usize>) -> Output {
     let limit = blocks.map_or("unlimited".to_owned(), |blocks| blocks.to_string());
     let script = format!("trap '' XFSZ; ulimit -f {limit}; exec \"$0\" \"$@\"");
@@ -126,19 +126,19 @@ fn run_within(dir: &Path, blocks: Option<usize>) -> Output {
     command.envs(run.get_envs().filter_map(|(name, value)| Some((name, value?)))).output().unwrap()
 }
 
-/// The whole lines of a record, or of the beginning of one.
+/// The complete lines of a record, which may be truncated.
 fn lines(record: &[u8]) -> Vec<String> {
     BufReader::new(zstd::Decoder::new(record).unwrap()).lines().map_while(Result::ok).collect()
 }
 
 #[cfg(target_os = "linux")]
 #[test]
-fn a_disk_that_fills_up_in_mid_fault_is_7_and_everything_is_undone_and_nothing_recorded_is_lost() {
+fn a_full_disk_during_a_fault_rolls_back_keeps_the_record_and_exits_with_7() {
     let whole = tempfile::tempdir().unwrap();
     let (code, stdout, stderr) = read(&run_within(whole.path(), None));
     assert_eq!(code, 0, "{stdout}{stderr}");
     let whole = fs::read(only_run(whole.path()).join(EVENTS)).unwrap();
-    // Half way from the second fault's evidence to the first undo.
+    // Put the limit halfway between the second fault's evidence and the first rollback.
     let until = |event: &str, times: usize| {
         let all: Vec<usize> = (0..=whole.len() / 512).collect();
         all.partition_point(|blocks| {

@@ -1,4 +1,4 @@
-//! The command as users meet it, without Docker: on the simulation, or refused.
+//! End-to-end tests of the command without Docker: it either runs on the simulation or fails with an error.
 #![cfg(unix)]
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
@@ -23,7 +23,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-/// recoup in a directory, without Docker, and without the settings of this environment (a CI, say).
+/// A recoup command that runs in `dir`, without Docker and without inherited environment variables such as `CI`.
 fn recoup(dir: &Path, args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_recoup"));
     command.env_clear().env("PATH", std::env::var_os("PATH").unwrap_or_default()).env("NO_COLOR", "1");
@@ -47,7 +47,7 @@ fn only_run(dir: &Path) -> PathBuf {
     fs::read_dir(dir.join("recoup-runs")).unwrap().next().unwrap().unwrap().path()
 }
 
-/// Makes a ledger look as if its run had died minutes ago: `recoup heal` does not wait for that run's last commands then.
+/// Backdates a ledger by minutes, so that `recoup heal` does not wait for the dead run's in-flight commands.
 fn make_old(ledger: &Path) {
     let ledger = fs::File::options().append(true).open(ledger).unwrap();
     ledger.set_modified(SystemTime::now() - Duration::from_secs(120)).unwrap();
@@ -58,7 +58,7 @@ fn send(signal: &str, child: &Child) {
     assert!(sent.success());
 }
 
-/// A Docker engine that does `each` with every connection; returns its address.
+/// Starts a fake Docker engine that calls `each` for every connection. Returns its address.
 fn engine(dir: &Path, each: impl Fn(UnixStream) + Send + 'static) -> String {
     let socket = dir.join("docker.sock");
     let listener = UnixListener::bind(&socket).unwrap();
@@ -85,7 +85,7 @@ fn api_server(answer: impl Fn(&str) -> (&'static str, &'static str) + Send + Syn
     kubeconfig
 }
 
-/// Answers the requests of a connection until its end.
+/// Answers requests until the connection is closed.
 fn serve(mut stream: &TcpStream, answer: impl Fn(&str) -> (&'static str, &'static str)) -> io::Result<()> {
     let mut reader = BufReader::new(stream);
     loop {
@@ -110,8 +110,8 @@ fn serve(mut stream: &TcpStream, answer: impl Fn(&str) -> (&'static str, &'stati
     }
 }
 
-/// Writes a shell script. Another process does it: this one may start a child at the same moment, which would keep the
-/// file open for writing, and then nobody could run it.
+/// Writes a shell script from a separate process. If this process wrote it, a child forked at the same moment would
+/// keep the file open for writing, and the script could not be executed.
 fn write_script(dir: &Path, name: &str, script: &str) {
     let write = r#"printf '#!/bin/sh\n%s\n' "$2" >"$1" && chmod +x "$1""#;
     let written = Command::new("sh").args(["-c", write, "sh", name, script]).current_dir(dir).status();

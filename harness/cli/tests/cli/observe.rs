@@ -1,4 +1,4 @@
-//! `recoup observe` on a server that answers as much of the Kubernetes API as it needs, and that the test takes down.
+//! `recoup observe` against a minimal fake API server that the test can take down.
 
 use std::{
     fs,
@@ -21,7 +21,7 @@ use super::{api_server, only_run, read, recoup, run_recoup, send};
 #[derive(Default)]
 struct Api {
     down: AtomicBool,
-    /// It was asked to delete what recoup had written.
+    /// The server received a request to delete recoup's objects.
     cleaned: AtomicBool,
 }
 
@@ -60,7 +60,7 @@ fn read_until(stderr: &mut impl BufRead, words: &str) {
     }
 }
 
-/// Both mostly wait, so they run at the same time.
+/// Both cases mostly wait, so they run in parallel.
 #[test]
 fn an_observation_with_and_without_a_command_can_be_ended() {
     thread::scope(|scope| {
@@ -79,7 +79,7 @@ fn an_outage_lies_within_its_bounds_and_sigterm_ends_the_observation_with_a_repo
     let mut stderr = BufReader::new(child.stderr.take().unwrap());
     read_until(&mut stderr, &format!("{stream} answers in"));
 
-    // The true length is between these two, however busy the machine is.
+    // The true length of the outage is between these two, however busy the machine is.
     let longest = Instant::now();
     api.down.store(true, SeqCst);
     let shortest = Instant::now();
@@ -134,7 +134,7 @@ fn a_command_is_not_cut_off_by_a_time_limit() {
 }
 
 #[test]
-fn a_budget_that_fits_no_stream_is_2_before_anything_is_observed() {
+fn a_budget_that_matches_no_stream_exits_with_2_before_observing() {
     let dir = tempfile::tempdir().unwrap();
     let api = Api::start(dir.path());
     let budget = "url/shop.example=5s";

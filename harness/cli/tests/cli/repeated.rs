@@ -4,7 +4,7 @@ use std::{fs, path::Path};
 
 use super::run_recoup;
 
-/// Runs it on the simulation and returns the run's name and output.
+/// Runs recoup on the simulation, and returns the run's name and output.
 fn run(dir: &Path, args: &[&str]) -> (String, String, String) {
     let before = runs(dir);
     let (code, stdout, stderr) = run_recoup(dir, &[&["run", "--cluster", "sim"], args].concat());
@@ -47,7 +47,7 @@ fn trials_run_in_rounds_and_are_reported_together(
     let lease = results["experiments"].as_array().unwrap().iter().filter(|e| e["id"] == TWO[0]);
     let figures: std::collections::BTreeSet<String> = lease.map(|e| holder(e).to_string()).collect();
     assert!(figures.len() > 1, "{figures:?}");
-    // The record alone gives the same again.
+    // Judging the record again gives the same result.
     let (code, judged, stderr) = run_recoup(dir, &["judge", name]);
     assert_eq!(code, 0, "{stderr}");
     assert!(judged.contains("6 trials: 6 passed") && judged.contains("No verdict differs"), "{judged}");
@@ -90,9 +90,9 @@ fn trials_are_reported_together_and_a_run_is_compared_with_another() {
     assert!(code == 0 && markdown.contains("| experiment | milestone |"), "{markdown}");
 }
 
-/// The profile with short leases takes over sooner; the other way round is slower, and only then is it 1.
+/// Failover is faster with short leases. `--fail-on-slower` exits with 1 only if the later run is the slower one.
 #[test]
-fn slower_leases_are_found_and_fail_only_where_that_was_asked_for() {
+fn compare_detects_slower_failover_and_fails_only_on_request() {
     let dir = tempfile::tempdir().unwrap();
     let of = |profile: &str| {
         let suite = format!(

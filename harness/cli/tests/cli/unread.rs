@@ -1,4 +1,4 @@
-//! A terminal that does not read (Ctrl-S, a pipe whose reader is busy) keeps neither a run nor its end waiting.
+//! A blocked terminal (Ctrl-S, or a pipe whose reader is busy) blocks neither a run nor its exit.
 
 use std::{
     fs,
@@ -14,8 +14,7 @@ use recoup_model::record::event::Event;
 
 use super::{recoup, run_recoup, send};
 
-/// A socket that accepts no more bytes, behind the end that nobody reads. A process that writes to it goes on when that
-/// end is dropped.
+/// A socket pair with a full buffer: the unread end and the writing end. Writers block until the unread end is dropped.
 fn full_socket() -> (UnixStream, OwnedFd) {
     let (unread, mut writer) = UnixStream::pair().unwrap();
     writer.set_nonblocking(true).unwrap();
@@ -38,9 +37,9 @@ fn wait(child: &mut Child, limit: Duration) -> Option<i32> {
 
 const RUN: [&str; 6] = ["run", "--cluster", "sim", "--seed", "7", "scheduler/lease-expiry/kill"];
 
-/// At its end, a run waits for a terminal that does not read. These runs do so at the same time.
+/// Each of these runs waits for the blocked terminal before it exits, so they run in parallel.
 #[test]
-fn a_run_whose_output_nobody_reads_comes_to_its_end_or_can_be_interrupted() {
+fn a_run_with_blocked_output_finishes_or_can_be_interrupted() {
     thread::scope(|scope| {
         scope.spawn(a_run_whose_stderr_nobody_reads_comes_to_its_end);
         scope.spawn(a_run_whose_result_nobody_reads_can_be_interrupted);

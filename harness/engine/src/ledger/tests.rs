@@ -1,4 +1,4 @@
-//! What a ledger keeps when its process dies or its disk is full.
+//! Tests that a ledger survives the death of its process and a full disk.
 
 use super::*;
 
@@ -24,7 +24,7 @@ fn pending_rollbacks_are_found_by_the_next_process_latest_first() {
 }
 
 #[test]
-fn a_line_cut_by_death_is_passed_over_and_later_ones_count() {
+fn a_line_truncated_by_a_crash_is_skipped_and_later_lines_are_read() {
     let dir = tempfile::tempdir().unwrap();
     let ledger = Ledger::open(dir.path()).unwrap();
     register_rollback(&ledger, "a");
@@ -50,7 +50,7 @@ fn foreign(ledgers: &[(&str, &str)]) -> tempfile::TempDir {
 }
 
 #[test]
-fn a_ledger_of_another_version_stops_only_runs_on_a_cluster_for_which_it_may_have_rollbacks() {
+fn a_ledger_of_another_version_blocks_only_clusters_that_it_may_have_rollbacks_for() {
     let armed = r#"{"armed":{"id":1,"provider":"kind","cluster":"c","node":"n","undo":{"do":"unheardOf"}}}"#;
     let runs = foreign(&[
         ("later", &format!("{{\"format\":{{\"version\":9,\"recoup\":\"9.1.0\"}}}}\n{armed}\n")),
@@ -72,7 +72,7 @@ fn a_ledger_of_another_version_stops_only_runs_on_a_cluster_for_which_it_may_hav
 }
 
 #[test]
-fn a_ledger_names_its_format_once_and_one_without_is_read() {
+fn the_format_line_is_written_once_and_is_optional_when_reading() {
     let dir = tempfile::tempdir().unwrap();
     register_rollback(&Ledger::open(dir.path()).unwrap(), "a");
     register_rollback(&Ledger::open(dir.path()).unwrap(), "b");
@@ -85,7 +85,7 @@ fn a_ledger_names_its_format_once_and_one_without_is_read() {
 }
 
 #[test]
-fn a_full_disk_under_the_ledger_stops_neither_opening_nor_what_comes_after_it() {
+fn a_ledger_stays_usable_after_a_full_disk() {
     let dir = tempfile::tempdir().unwrap();
     let ledger = Ledger::open(dir.path()).unwrap();
     let first = register_rollback(&ledger, "a");
@@ -103,7 +103,7 @@ fn a_full_disk_under_the_ledger_stops_neither_opening_nor_what_comes_after_it() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_disk_that_hangs_is_an_error_and_delays_nobody_who_reads_the_ledger() {
+async fn a_hanging_disk_is_an_error_and_does_not_block_readers() {
     let dir = tempfile::tempdir().unwrap();
     let ledger = Ledger::open(dir.path()).unwrap();
     let id = register_rollback(&ledger, "a");
@@ -120,7 +120,7 @@ async fn a_disk_that_hangs_is_an_error_and_delays_nobody_who_reads_the_ledger() 
         let ledger = ledger.clone();
         async move { ledger.write_within_limit(move |ledger| ledger.done(id)).await }
     });
-    // Time stands still while a thread works.
+    // Paused time does not advance while a blocking thread runs.
     while !ledger.pending().is_empty() {
         tokio::task::yield_now().await;
     }

@@ -24,11 +24,11 @@ use tokio_util::sync::CancellationToken;
 use super::tally::Tally;
 use crate::recorder::Clock;
 
-/// The maximum number of requests that wait for an answer. Further ones are not sent, and counted as such. If answers take
-/// 10 s, that is a load of a thousand requests a second without any answer.
+/// The maximum number of requests in flight. Further requests are counted as unsent. This allows 1,000 requests a
+/// second if every answer takes 10 s.
 const MOST_UNDER_WAY: usize = 10_000;
 
-/// The sums of a load.
+/// The request totals of a load.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
     /// Requests that were due.
@@ -55,7 +55,7 @@ pub struct Generator {
     pub clock: Clock,
     /// Ends the load at once.
     pub cancel: CancellationToken,
-    /// Requests of this slice of the schedule and of later ones are not sent. Set it to slices that have not begun only.
+    /// Requests from this slice of the schedule onward are not sent. Only set it to a slice that has not begun.
     pub end: Arc<AtomicUsize>,
 }
 
@@ -67,8 +67,8 @@ struct Running {
 }
 
 impl Generator {
-    /// Sends all requests, with the first second at `begin`, and waits until each has ended. Calls `record` with each slice
-    /// once all of its requests have ended. Drops the requests that are under way when it is cancelled.
+    /// Sends all requests, starting at `begin`, and waits until each has ended. Calls `record` with each slice once all
+    /// of its requests have ended. On cancellation, drops the requests that are in flight.
     pub async fn run(
         self,
         begin: Instant,
@@ -149,7 +149,7 @@ mod tests {
 
     use super::*;
 
-    /// Answers after some time. Stalls requests that arrive within a time until its end.
+    /// A fake server with a fixed latency. Requests that arrive during its stall wait until the stall ends.
     struct Server {
         begin: Instant,
         takes: Duration,
@@ -206,7 +206,7 @@ mod tests {
     const NEVER: (Duration, Duration) = (Duration::MAX, Duration::MAX);
 
     #[tokio::test(start_paused = true)]
-    async fn requests_are_sent_on_schedule_whatever_the_answers() {
+    async fn requests_are_sent_on_schedule_regardless_of_the_answers() {
         let (totals, slices) = run(100, Duration::from_secs(2), NEVER).await;
         assert_eq!((totals.due, totals.sent, totals.answered), (400, 360, 320), "a tenth is not sent");
         assert_eq!(slices.len(), 4);

@@ -1,7 +1,7 @@
 //! Sends requests in an open loop: each one when it is due, even if earlier ones have no answer yet.
 //!
-//! A closed loop, which waits for an answer before it sends the next request, sends less to a server that stalls, and then
-//! shows hardly any slow request. Here, the time of an answer counts from when the request was due.
+//! A closed loop waits for an answer before it sends the next request, so it sends less to a stalled server and reports
+//! few slow requests (coordinated omission). Here, latency is measured from when the request was due.
 
 mod generator;
 mod tally;

@@ -19,7 +19,7 @@ pub(super) struct Tally {
 }
 
 struct Counts {
-    /// Each with the number of its requests that have not ended; none once it is recorded.
+    /// Each slice with its number of unfinished requests; `None` once it is recorded.
     slices: Vec<Option<(Slice, u64)>>,
     totals: Totals,
 }
@@ -55,7 +55,7 @@ impl Tally {
         Tally { record, counts: Mutex::new(Counts { slices, totals }) }
     }
 
-    /// Counts a request that is sent, this much after it was due.
+    /// Counts a request that was sent `late` after it was due.
     pub(super) fn sent(&self, slice: usize, late: Duration) {
         let mut counts = lock(&self.counts);
         counts.totals.sent += 1;
@@ -74,7 +74,7 @@ impl Tally {
     /// Counts a request that has ended, with the time since it was due or the reason for its failure.
     pub(super) fn ended(&self, slice: usize, verb: LoadVerb, answer: Result<Duration, FailureClass>) {
         if answer == Err(FailureClass::Observer) {
-            // The generator's own failure: it was never sent.
+            // The generator itself failed, so the request was never sent.
             lock(&self.counts).totals.sent -= 1;
             return self.close(slice, |slice| slice.sent -= 1);
         }
@@ -110,7 +110,7 @@ impl Tally {
         }
     }
 
-    /// Drops the slices from this one on. None of their requests was sent.
+    /// Drops the slices from `end` onward. None of their requests was sent.
     pub(super) fn cut(&self, end: usize) {
         let mut counts = lock(&self.counts);
         let end = end.min(counts.slices.len());

@@ -12,7 +12,7 @@ use std::{
 
 use super::{END, LOG, WATCHING};
 
-/// The reaper is ready within some 20 ms; a busy machine needs longer.
+/// The reaper is ready within about 20 ms; a busy machine needs longer.
 const START_LIMIT: Duration = Duration::from_secs(10);
 /// A dismissed reaper ends within milliseconds.
 const END_LIMIT: Duration = Duration::from_secs(2);
@@ -29,11 +29,11 @@ impl Reaper {
     /// Starts a process that calls [`super::watch`] for the run in `dir`, and waits until it is ready.
     ///
     /// # Errors
-    /// Where it cannot be started. Then only the nodes' own deadlines and `recoup heal` clean up after a killed run.
+    /// If it cannot be started. Only the nodes' own deadlines and `recoup heal` then clean up after a killed run.
     pub fn start(mut process: Command, dir: &Path) -> io::Result<Reaper> {
         let log = OpenOptions::new().create(true).append(true).open(dir.join(LOG))?;
         process.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log);
-        // A process group of its own, so that it survives Ctrl-C and whatever kills the harness' group.
+        // A separate process group, so that the reaper survives Ctrl-C and any other signal to the harness' group.
         process.process_group(0);
         let mut child = process.spawn()?;
         let gone = || io::Error::other("it ended at once");
@@ -70,7 +70,7 @@ fn read_line(mut from: impl BufRead + Send + 'static, limit: Duration) -> Option
     std::thread::spawn(move || {
         let mut line = String::new();
         if from.read_line(&mut line).is_ok() {
-            // Nobody listens after the limit.
+            // The receiver is gone after the time limit.
             tell.send(line).ok();
         }
     });
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn the_reaper_hears_of_an_orderly_end_and_of_none() {
+    fn the_reaper_can_distinguish_an_orderly_end_from_a_crash() {
         for (orderly, expected) in [(true, "end\n"), (false, "")] {
             let dir = tempfile::tempdir().expect("a directory");
             let script = r#"echo watching; cat > "$1/heard"; touch "$1/over""#;
@@ -97,7 +97,7 @@ mod tests {
             if orderly {
                 reaper.dismiss().expect("it listened");
             } else {
-                // As at the harness' death: the pipe is closed by the kernel.
+                // Simulate the death of the harness, when the kernel closes the pipe.
                 let Reaper { mut child, pipe } = reaper;
                 drop(pipe);
                 child.wait().expect("it ended");

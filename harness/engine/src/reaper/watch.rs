@@ -25,7 +25,7 @@ use crate::{
 /// The reaper's log in the run's directory.
 pub const LOG: &str = "reaper.log";
 
-/// The kernel closes a dead process' files one after the other: the ledger's lock may go after the pipe.
+/// The kernel closes a dead process' files one by one, so the ledger may still be locked after the pipe has closed.
 const LEDGER_LIMIT: Duration = Duration::from_secs(5);
 /// A cluster whose nodes do not answer for this long is healed without its lock.
 const LOCK_LIMIT: Duration = Duration::from_secs(40);
@@ -33,8 +33,8 @@ const LOCK_LIMIT: Duration = Duration::from_secs(40);
 const RETRY_LIMIT: Duration = Duration::from_secs(300);
 const RETRY_PERIOD: Duration = Duration::from_secs(2);
 
-/// Watches over a run: reports to `out` that it is ready, reads `from` to its end, and cleans up if the run was killed.
-/// Returns how much could not be done, and is left for `recoup heal`. Ignores the signals that end a process at a terminal.
+/// Watches a run: reports readiness to `out`, reads `from` to its end, and cleans up if the run was killed. Returns the
+/// number of cleanup tasks left for `recoup heal`. Ignores SIGINT, SIGTERM, SIGHUP and SIGQUIT.
 pub async fn watch(
     dir: &Path,
     mut from: impl Read + Send + 'static,
@@ -44,16 +44,16 @@ pub async fn watch(
     ignore_signals();
     let log = |message: &str| {
         let line = format!("{} {message}\n", jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%S%.3fZ"));
-        // A disk that refuses the log must not stop the reaper.
+        // A failure to write the log must not stop the reaper.
         let file = OpenOptions::new().create(true).append(true).open(dir.join(LOG));
         file.and_then(|mut file| file.write_all(line.as_bytes())).ok();
     };
     log(&format!("watching (process {})", std::process::id()));
-    // A harness that does not get this ends the reaper.
+    // If the harness does not receive this line, it kills the reaper.
     out.write_all(WATCHING.as_bytes()).and_then(|()| out.flush()).ok();
     let reading = move || {
         let mut heard = Vec::new();
-        // A pipe that cannot be read has no final message either.
+        // A read error counts as a missing final message.
         from.read_to_end(&mut heard).ok();
         heard
     };
@@ -70,7 +70,7 @@ pub async fn watch(
     ended
 }
 
-/// Does what the ledger of a killed run lists, and returns how much of it could not be done.
+/// Carries out the pending work in a killed run's ledger. Returns the number of tasks that could not be done.
 pub async fn reap(
     dir: &Path,
     provider: impl Fn(ProviderKind) -> Arc<dyn Provider>,
@@ -103,7 +103,7 @@ pub async fn reap(
     }
 }
 
-/// Returns how much could not be done.
+/// Returns the number of tasks that could not be done.
 async fn reap_cluster(
     ledger: &Ledger,
     provider: &dyn Provider,
@@ -135,7 +135,7 @@ async fn reap_cluster(
 /// A signal to the whole process group of the harness must not end the reaper as well. SIGKILL still does.
 fn ignore_signals() {
     for kind in [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup(), SignalKind::quit()] {
-        // Once tokio listens to a signal, it has no other effect for the rest of the process' life.
+        // Once tokio handles a signal, its default action stays disabled for the life of the process.
         if let Err(error) = signal(kind) {
             tracing::warn!(%error, "a signal cannot be ignored");
         }

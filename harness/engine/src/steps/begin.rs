@@ -26,7 +26,7 @@ use crate::{
 /// A static pod's restart back-off grows to five minutes.
 const RESTART_LIMIT: Duration = Duration::from_secs(330);
 
-/// Begins a step. What remains to be done later runs in the background.
+/// Begins a step. The rest of the step, such as its rollback, runs in the background.
 #[tracing::instrument(name = "step", skip_all, fields(number = number, key = step.key()))]
 pub async fn begin(context: &Context, number: u32, step: &Step) -> Result<(), ExperimentError> {
     match step {
@@ -63,7 +63,7 @@ pub async fn begin(context: &Context, number: u32, step: &Step) -> Result<(), Ex
     Ok(())
 }
 
-/// Waits until the component runs again, and records between which two looks that happened.
+/// Waits until the component runs again, and records the two polls between which it restarted.
 async fn record_restart(step: &StepContext, component: Process, hit: &Hit) -> Result<(), ExperimentError> {
     let context = &step.context;
     let change = ProcessChange::OtherThan(hit.processes.clone());

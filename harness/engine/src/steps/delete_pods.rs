@@ -1,4 +1,4 @@
-//! `deletePods:` asks the API to delete pods of the workload until it agrees.
+//! `deletePods:` deletes pods of the workload through the API, and retries until the request succeeds.
 
 use std::time::Duration;
 

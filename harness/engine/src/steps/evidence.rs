@@ -39,7 +39,7 @@ impl Expected {
 }
 
 impl StepContext {
-    /// Prepares to look for a sign: takes the reading from before the injection if the sign needs one.
+    /// Prepares an evidence check: takes a reading before the injection if the check compares with one.
     pub(super) async fn expect(&self, sign: &EvidenceCheck) -> Result<Expected, ClusterError> {
         let expected = Expected::new(sign.clone());
         if sign.compare == Compare::Before {
@@ -60,8 +60,8 @@ impl StepContext {
         Ok(Reading { at: self.context.recorder.clock().now(), report })
     }
 
-    /// Takes readings until the sign shows or the time is over, and records the outcome. `how` names the means by which the
-    /// fault was injected, if there are several.
+    /// Takes readings until the check succeeds or times out, and records the outcome. `how` names the mechanism that
+    /// injected the fault, if there are several.
     pub(super) async fn gather(
         &self,
         expected: &Expected,

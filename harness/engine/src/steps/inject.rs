@@ -63,13 +63,13 @@ pub(super) async fn inject(
         let over = prepared.iter().flat_map(|on| on.injection.over_signs.clone()).collect();
         step.roll_back_after(hold, std::mem::take(&mut pending), last, over);
     }
-    // Only now: even if one node refused, the others' rollbacks are scheduled.
+    // Check for errors only now, so that rollbacks are scheduled even if one node failed.
     let injected = injected.into_iter().collect::<Result<Vec<_>, _>>()?;
     let evidence = prepared.iter().zip(&injected).flat_map(|(on, (_, how))| {
         on.signs.iter().map(move |sign| step.gather(sign, sign.sign.within, how.as_deref()))
     });
     try_join_all(evidence).await?;
-    // What has no duration is complete. Its undo was only for the case that it fails.
+    // A fault without a duration is complete now. Its undo was only needed in case the injection failed.
     try_join_all(pending.into_iter().map(PendingUndo::settle)).await?;
     Ok(injected.into_iter().map(|(hit, _)| hit).collect())
 }

@@ -14,7 +14,7 @@ use crate::{context::Context, error::ExperimentError};
 
 const ATTEMPT: Duration = Duration::from_secs(2);
 const LIST_PERIOD: Duration = Duration::from_millis(200);
-/// The API removes a pod that is deleted without a grace period with its answer.
+/// A pod that is deleted without a grace period is gone by the time the API responds.
 const GONE_LIMIT: Duration = Duration::from_secs(5);
 /// The restart back-off of a crash-looping replacement grows to five minutes.
 const REPLACED_LIMIT: Duration = Duration::from_secs(330);

@@ -1,4 +1,4 @@
-//! `load:` sends requests to the API servers on schedule, whatever the answers.
+//! `load:` sends requests to the API servers on schedule, without waiting for earlier answers.
 
 use std::{
     sync::{
@@ -30,12 +30,12 @@ use crate::{
     signals::unless_cancelled,
 };
 
-/// Time between two judgements of a ramp that looks for the limit: they must not be a load of their own.
+/// Time between two evaluations of a ramp that searches for the limit. More frequent ones would cost too much CPU.
 const JUDGE_PERIOD: Duration = Duration::from_secs(5);
-/// A load can only end with a second that begins after this time, so that none of its requests was sent.
+/// A load can only be cut at a slice that begins at least this far ahead, so that none of its requests was sent yet.
 const NOTICE: Duration = Duration::from_millis(100);
 
-/// Arms the removal of a load's objects, and creates what it needs.
+/// Registers the removal of a load's objects, then creates the objects that it needs.
 pub(super) async fn prepare(
     step: &StepContext,
     load: &dyn Fault,
@@ -44,15 +44,15 @@ pub(super) async fn prepare(
     let StepContext { context, step: number } = step;
     let number = *number;
     let node = context.any_control_plane();
-    // The node's own deadline must not come before the load is over.
+    // The node's own deadline must not expire before the load ends.
     let lasts = load.set_up().0 + load.hold().unwrap_or_default().0;
     let pending = step.register_rollback(&node, NodeAction::LoadClear, lasts).await?;
     let (preparing, on) = (context.clone(), node.clone());
-    // Its objects are created even if nobody waits for them any more, and then removed.
+    // If the caller stops waiting, the objects are still created, and then removed.
     let preparing = context.in_flight.change(&node, number, LOAD_PREPARED, async move {
         let Context { cluster, cancel, in_flight, .. } = preparing;
         let target = unless_cancelled(&cancel, cluster.load(&wanted)).await.inspect_err(|_| {
-            // A request that is on its way may still create something.
+            // A request in flight may still create an object.
             in_flight.mark_lost(&on, number);
         })?;
         in_flight.note_answer(&on, number, &target);
@@ -65,8 +65,8 @@ pub(super) async fn prepare(
 pub(super) async fn remove(step: &StepContext, pending: PendingUndo, began: Offset, seconds: Option<usize>) {
     let recorder = &step.context.recorder;
     if let Err(error) = pending.undo().await {
-        // The removal needs an API server that answers. If none does, that is for the judge; the ledger keeps what is
-        // left, and it is tried again at the end.
+        // The removal needs a responsive API server. If there is none, that counts against the cluster, not the
+        // harness. The entry stays in the ledger and is retried at the end.
         recorder.note(format!("the load's objects could not be removed yet: {error}"));
     }
     recorder.record(Event::LoadEnded { step: step.step, began, ended: recorder.clock().now(), seconds });
@@ -115,7 +115,7 @@ pub(super) async fn run(context: &Context, number: u32, load: &LoadStep) -> Resu
     Ok(())
 }
 
-/// Ends a load with the current second once the cluster did not sustain a step of its ramp.
+/// Ends a load after the current second once the cluster fails to sustain a step of the ramp.
 async fn end_at_limit(context: Context, step: u32, schedule: Schedule, began: Offset, end: Arc<AtomicUsize>) {
     let recorder = &context.recorder;
     let (mut live, mut read) = (None, 0);

@@ -1,6 +1,5 @@
-//! Carries out the steps of an experiment. What a fault does, how its effect is proven and what undoes it is data
-//! (`recoup_model::faults`). It is injected in the one safe order: the undo is written down, then the fault is injected,
-//! then its evidence is gathered.
+//! Carries out the steps of an experiment. Each fault's injection, evidence and undo are defined as data in
+//! `recoup_model::faults`. The order is always the same: register the undo, inject the fault, gather the evidence.
 
 mod begin;
 mod delete_pods;

@@ -16,10 +16,10 @@ use crate::{context::StepContext, error::ExperimentError, ledger::Entry};
 /// How long before the end of a hold the last readings begin, so that the rollback is on time: a reading is a
 /// `docker exec` of 0.1 to 0.3 s.
 const LAST_READINGS: Duration = Duration::from_millis(500);
-/// A rollback has taken effect by then.
+/// The time limit for a rollback to take effect.
 const OVER_LIMIT: Duration = Duration::from_secs(5);
 
-/// An undo in the ledger. Its holder must carry it out; if nobody does, the ledger's readers will.
+/// An undo in the ledger. The holder must carry it out; otherwise it is left to the cleanup that reads the ledger.
 #[must_use = "a fault with a registered rollback must be undone"]
 pub struct PendingUndo {
     step: StepContext,
@@ -27,7 +27,7 @@ pub struct PendingUndo {
 }
 
 impl PendingUndo {
-    /// Carries the undo out. If nothing was left to undo, records that the fault has ended too early.
+    /// Carries out the undo. If nothing was left to undo, records that the fault ended too early.
     pub async fn undo(self) -> Result<(), ClusterError> {
         let PendingUndo { step, entry } = self;
         let effective = step.context.undo(&entry).await?;
@@ -56,8 +56,8 @@ impl StepContext {
         Ok(PendingUndo { step: self.clone(), entry })
     }
 
-    /// Rolls a fault back in the background, after `hold` or once its milestones were reached. Checks just before whether the
-    /// fault still lasts, and afterwards whether it is over.
+    /// Rolls a fault back in the background, after `hold` or once its milestones are reached. Checks that the fault is
+    /// still in effect just before the rollback, and that it is gone afterwards.
     pub(super) fn roll_back_after(
         &self,
         hold: Duration,
@@ -80,7 +80,7 @@ impl StepContext {
         self.context.spawn(async move {
             let last_readings = deadline - LAST_READINGS.min(hold / 4);
             let reached = timeout_at(last_readings, step.context.reached.cancelled()).await.is_ok();
-            // Until an early end, a counter may have had too little time to grow since half time.
+            // If the fault ends early, a counter may need more time to grow past its reading at the middle of the hold.
             let left = last_readings.saturating_duration_since(Instant::now());
             let (grown, lasted) =
                 join(step.gather_all(&counters, left), step.gather_all(&states, Duration::ZERO)).await;
@@ -88,7 +88,7 @@ impl StepContext {
                 sleep_until(deadline).await;
             }
             let undone = join_all(pending.into_iter().map(PendingUndo::undo)).await;
-            // Only now: a node without a last reading is rolled back all the same.
+            // Check for errors only now, so that a node is rolled back even if its last reading failed.
             undone.into_iter().collect::<Result<(), _>>()?;
             grown.and(lasted)?;
             let over: Vec<Expected> = over.into_iter().map(Expected::new).collect();

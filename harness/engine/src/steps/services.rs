@@ -1,4 +1,4 @@
-//! `services:` creates Services part by part, and measures new ones after each part.
+//! `services:` creates Services in batches, and measures new ones after each batch.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -23,7 +23,7 @@ use crate::{
 
 /// Enough for a median whose 95 % confidence interval leaves out the shortest and the longest.
 const MEASUREMENTS: u32 = 9;
-/// A Service that has answered before answers at once. Many requests fit into this time, also on a busy machine.
+/// A Service that has answered before should answer at once. This allows many retries, even on a busy machine.
 const LOST_AFTER: Duration = Duration::from_secs(10);
 
 pub(super) async fn run(context: &Context, number: u32, wanted: ServicesStep) -> Result<(), ExperimentError> {
@@ -44,7 +44,7 @@ pub(super) async fn run(context: &Context, number: u32, wanted: ServicesStep) ->
         step.record_evidence("the API servers", "the Services were created", effective, seen);
         let ended = clock.now();
         if let Some(services) = target.services() {
-            // The namespace's own removal, which deletes the rest, deletes one after the other.
+            // Deleting the namespace would also remove them, but only one at a time.
             let all = wanted.count + MEASUREMENTS * (wanted.parts + 1);
             let (recorder, deleting) = (&step.context.recorder, Instant::now());
             recorder.progress("deleting the Services".to_owned());
@@ -72,8 +72,8 @@ fn describe_timeout(ServicesStep { count, hold, .. }: ServicesStep, measured_wit
     }
 }
 
-/// Creates all Services, and notes in `measured_with` next to how many of them new ones have been measured. Ends early if
-/// two in a row do not answer the same node.
+/// Creates all Services. `measured_with` tracks how many existed at the last measurement. Ends early if two measured
+/// Services in a row do not answer the same node.
 async fn create(
     step: &StepContext,
     wanted: ServicesStep,
@@ -88,7 +88,7 @@ async fn create(
     for part in 0..=wanted.parts {
         let services = wanted.count / wanted.parts * part;
         let creating = Instant::now();
-        // Those that have been measured are among them.
+        // The count includes the Services that were measured.
         target.create(count..services, wanted.endpoints).await?;
         took.0 += creating.elapsed();
         if services > count {
@@ -125,15 +125,15 @@ async fn create(
     Ok(format!("{count} Services; creating them, without the measured ones, took {took}"))
 }
 
-/// Requests the measured Services again, until one no longer answers a node that it had answered. Nothing has changed
-/// them since, but kube-proxy has written the rules of others.
+/// Requests the measured Services again, to find one that no longer answers a node that it answered before. They are
+/// unchanged, but kube-proxy has since written rules for other Services.
 async fn find_lost(
     step: &StepContext,
     services: u32,
     measured: &[(u32, BTreeMap<String, RouteTime>)],
     target: &dyn ServiceTarget,
 ) -> Result<(), ExperimentError> {
-    // With many parts, a sample: otherwise the time would grow with the square of their number.
+    // With many batches, check only a sample: otherwise the time would grow quadratically.
     for (service, before) in measured.iter().step_by(measured.len().div_ceil(45).max(1)) {
         let had_answered = |node: &String| before.get(node).is_some_and(|time| time.high.is_some());
         let mut nodes = target.unanswered(*service, LOST_AFTER).await?;

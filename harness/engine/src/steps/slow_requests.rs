@@ -1,4 +1,4 @@
-//! `slowRequests:` sends requests that the workload answers later than the ingress controller waits.
+//! `slowRequests:` sends requests that take the workload longer than the ingress controller's timeout.
 
 use recoup_model::{
     faults::{Fault as _, SlowRequestsStep},

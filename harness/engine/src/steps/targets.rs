@@ -14,7 +14,7 @@ use recoup_model::{
 
 use crate::{context::Context, error::ExperimentError};
 
-/// The timeout of a question. While the API is down, the probes' last answer is used.
+/// The timeout of a query. While the API is down, the probes' last answer is used.
 const ATTEMPT: Attempt = Attempt { number: 0, timeout: Duration::from_secs(2) };
 
 impl Context {
@@ -54,7 +54,7 @@ impl Context {
         nodes
     }
 
-    /// Asks the cluster, or else takes the probes' last answer.
+    /// Queries the cluster, and falls back to the probes' last answer.
     async fn ask(&self, observation: &Observation) -> Option<Observed> {
         match self.cluster.observe(observation, ATTEMPT).await {
             Ok(answer) => Some(answer),

@@ -27,13 +27,13 @@ pub struct Attempt {
     pub due: Offset,
     pub sent: Offset,
     pub done: Offset,
-    /// From when on an answer counts as slow.
+    /// The moment after which an answer counts as slow.
     pub late: Offset,
     /// For how long recoup itself was stalled during the attempt.
     pub stalled: Duration,
-    /// It is a long operation instead of a request
-    /// ([`Observation::unscheduled`](crate::cluster::observation::Observation::unscheduled)), which is not completed for as
-    /// long as it runs.
+    /// True for a long operation rather than a request
+    /// ([`Observation::unscheduled`](crate::cluster::observation::Observation::unscheduled)). Its result is missing
+    /// while it runs.
     pub operation: bool,
     pub outcome: Outcome,
 }
@@ -56,13 +56,13 @@ impl Attempt {
         if self.operation { self.done } else { self.sent }
     }
 
-    /// A moment by which the service was down, for a failed attempt. An operation lacks its result from its start on.
+    /// For a failed attempt, a moment by which the service was down. For an operation, this is its start.
     pub(crate) fn down_from(&self) -> Offset {
         if self.operation { self.sent } else { self.known_at() }
     }
 
-    /// Until when the service was down at least, for a failed attempt. An operation lacks its result until its end; time
-    /// in which recoup was stalled does not count.
+    /// For a failed attempt, the last moment at which the service is known to have been down. For an operation, this is
+    /// its end, less the time for which recoup was stalled.
     pub(crate) fn down_until(&self) -> Offset {
         if self.operation { self.sent.plus(self.response_time()) } else { self.sent }
     }

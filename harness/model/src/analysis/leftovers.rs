@@ -47,16 +47,16 @@ pub fn collect_snapshots<'a>(records: impl IntoIterator<Item = &'a Record>) -> B
     snapshots
 }
 
-/// The differences between before and after, each in a sentence. If the cluster is not `well`, units that are down are its
-/// own failure.
-pub fn find_leftovers(snapshots: &ByNode, well: bool) -> Vec<String> {
+/// The differences between the snapshots, one sentence each. If the cluster is not `healthy`, units that are down count
+/// as its own failure.
+pub fn find_leftovers(snapshots: &ByNode, healthy: bool) -> Vec<String> {
     let mut sentences = Vec::new();
     for (node, found) in snapshots {
         match (&found.before, &found.after) {
             (Some(before), Some(after)) => {
                 let stays = |line: &&String| !(found.restarted && line.starts_with(STARTED));
                 let stay = |all: &[String]| all.iter().filter(stays).cloned().collect::<Vec<_>>();
-                sentences.extend(compare(node, &stay(before), &stay(after), well));
+                sentences.extend(compare(node, &stay(before), &stay(after), healthy));
             }
             (Some(_), None) => {
                 sentences.push(format!("{node} was not checked for leftovers after the experiment"));
@@ -72,9 +72,9 @@ pub fn find_leftovers(snapshots: &ByNode, well: bool) -> Vec<String> {
     sentences
 }
 
-fn compare(node: &str, before: &[String], after: &[String], well: bool) -> Vec<String> {
+fn compare(node: &str, before: &[String], after: &[String], healthy: bool) -> Vec<String> {
     let mut sentences = Vec::new();
-    let counts = |line: &&String| well || ![STATE, NAMESPACE].iter().any(|begin| line.starts_with(begin));
+    let counts = |line: &&String| healthy || ![STATE, NAMESPACE].iter().any(|begin| line.starts_with(begin));
     let new: Vec<&String> = surplus(after, before).into_iter().filter(counts).collect();
     let gone = surplus(before, after).into_iter().filter(counts);
     let gone: Vec<&String> = gone.filter(|line| !line.starts_with(NAMESPACE)).collect();
@@ -131,11 +131,11 @@ mod tests {
     }
 
     /// The leftovers on a node with these snapshots.
-    fn left(before: &[&str], after: &[&str], well: bool) -> Vec<String> {
+    fn left(before: &[&str], after: &[&str], healthy: bool) -> Vec<String> {
         let mut found = ByNode::new();
         push(&mut found, &snapshot_taken(Stage::Before, before));
         push(&mut found, &snapshot_taken(Stage::After, after));
-        find_leftovers(&found, well)
+        find_leftovers(&found, healthy)
     }
 
     fn with(line: &'static str) -> Vec<&'static str> {

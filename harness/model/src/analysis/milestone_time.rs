@@ -84,7 +84,7 @@ fn fails(timeline: &Timeline, pattern: &Pattern, fault: BoundedTime) -> Result<M
     Ok(first.map_or_else(|| not_seen(timeline, &matching, fault), MilestoneOutcome::At))
 }
 
-/// The coarsest of the streams decides what would have been seen.
+/// The stream with the coarsest resolution determines the longest outage that could have been missed.
 fn not_seen(timeline: &Timeline, matching: &[&Series], from: BoundedTime) -> MilestoneOutcome {
     let each = matching.iter().map(|series| resolution(&series.attempts, from.low, timeline.ended()));
     MilestoneOutcome::NotSeen(each.max().unwrap_or_default())
@@ -112,8 +112,8 @@ fn slowest(
     if let Some(latest) = latest {
         return Ok(MilestoneOutcome::At(latest));
     }
-    // Until an attempt that was sent after the fault is answered nothing is known: a long operation that the fault delays
-    // shows only when it ends.
+    // Nothing is known until an attempt sent after the fault is answered: a long operation that the fault delays is
+    // recorded only when it ends.
     let answered =
         |series: &&Series| series.attempts.iter().any(|attempt| attempt.good() && attempt.sent >= fault.at);
     if !matching.iter().all(answered) {
@@ -159,7 +159,7 @@ fn stable(series: &Series, outages: &[Outage], window: Duration) -> Option<Bound
     None
 }
 
-/// The latest response of another pod. It is the last one if the streams were then observed for the window of
+/// The latest response from a wrong pod. It counts as the last if the streams were then observed for the window of
 /// stability.
 fn last_wrong_answer(
     timeline: &Timeline,

@@ -65,7 +65,7 @@ impl Stalls {
     }
 }
 
-/// One or two attempts may be lost on their way to a prober; as many as this are the prober's own.
+/// The number of lost attempts that indicates a stalled prober. One or two may be lost on their way to it.
 const LOST: usize = 3;
 
 /// Describes a node without a fault whose prober lost all of its attempts during the whole outage, if there is one.

@@ -19,10 +19,10 @@ use std::{cell::LazyCell, collections::BTreeMap, sync::Arc, time::Duration};
 use super::attempt::{Attempt, Outcome};
 use crate::{cluster::observation::FailureClass, result::Outage, time::Offset};
 
-/// An answer that took longer than three median response times and this was delayed by more than a new connection.
+/// An answer slower than three median response times plus this margin was delayed by more than connection setup.
 const DELAYED: Duration = Duration::from_millis(10);
 
-/// Answers that a thawed service gives at once arrive within this time, or within a median response time.
+/// When a service is thawed, its pending answers arrive within this time, or within a median response time.
 const TOGETHER: Duration = Duration::from_millis(1);
 
 /// The outages in attempts that are ordered by the moment of sending. A slow answer counts as down from its sending, and as
@@ -31,7 +31,7 @@ pub fn outages(attempts: &[Attempt]) -> Vec<Outage> {
     outages_until(attempts, |_| false)
 }
 
-/// The same, but an attempt that `ends` an outage is its last.
+/// Like [`outages`], but an attempt for which `ends` is true is the last of its outage.
 fn outages_until(attempts: &[Attempt], ends: fn(&Attempt) -> bool) -> Vec<Outage> {
     let counted: Vec<&Attempt> = attempts.iter().filter(|attempt| attempt.outcome != Outcome::Lost).collect();
     let usual = LazyCell::new(|| median(&counted));
@@ -46,8 +46,8 @@ fn outages_until(attempts: &[Attempt], ends: fn(&Attempt) -> bool) -> Vec<Outage
     all
 }
 
-/// The same, but answers that took longer than `longest` count as slow, even if the stream's own limit is higher, and an
-/// operation that is completed ends an outage, however slow it was: the times of several are not added up.
+/// Like [`outages`], but answers that took longer than `longest` count as slow, even if the stream's own limit is
+/// higher. A completed operation ends an outage however slow it was, so consecutive operations are not added up.
 pub fn outages_beyond(attempts: &[Attempt], longest: Duration) -> Vec<Outage> {
     let completed = |attempt: &Attempt| attempt.operation && attempt.answer().is_some();
     if attempts.iter().all(|attempt| !attempt.good() || attempt.response_time() <= longest) {
@@ -60,8 +60,8 @@ pub fn outages_beyond(attempts: &[Attempt], longest: Duration) -> Vec<Outage> {
     outages_until(&others, completed)
 }
 
-/// The same, but only attempts without any answer count. Those that were sent after `last` and cut off by the end of
-/// observation do not.
+/// Like [`outages`], but only unanswered attempts count, except those that were sent after `last` and cut off by the
+/// end of observation.
 pub(crate) fn outages_unanswered(attempts: &[Attempt], last: Offset) -> Vec<Outage> {
     let others = with_outcomes(attempts, |attempt| match &attempt.outcome {
         Outcome::Slow(answer) => Outcome::Good(Arc::clone(answer)),
@@ -86,7 +86,7 @@ fn took(attempt: &Attempt) -> Duration {
     attempt.done.since(attempt.sent)
 }
 
-/// It was not refused, but got no answer or a late one.
+/// True if the attempt was not refused, but got a late answer or none.
 fn hung(attempt: &Attempt) -> bool {
     matches!(attempt.outcome, Outcome::Bad(FailureClass::Timeout) | Outcome::Slow(_))
 }
@@ -152,11 +152,11 @@ fn likely_end(bad: &[&Attempt], good: Option<&Attempt>, to: Offset, usual: Durat
     }
     let delayed = took(good) > usual * 3 + DELAYED;
     Some(match (hung(last), delayed) {
-        // The last one was overtaken, or timed out: if the good answer was delayed too, it came with the service.
+        // The last attempt was overtaken or timed out. If the good answer was delayed too, it marks the recovery.
         (true, true) => back,
         (true, false) => middle(last.sent.plus(usual), good.done),
         (false, true) => middle(last.done, back),
-        // A new connection takes longer than a kept one: the first attempt met the service when it was sent.
+        // A new connection is slower than a kept one, so assume that the service was up when the attempt was sent.
         (false, false) => middle(last.done, good.sent),
     })
 }

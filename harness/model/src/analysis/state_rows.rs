@@ -14,7 +14,7 @@ use crate::{
     time::Offset,
 };
 
-/// The value of what a list lacks, and another one has.
+/// The state of an item that is missing from one list but present in another.
 const ABSENT: &str = "absent";
 
 /// The rows of the raft leader, of each Lease's holder, of each node's condition and version, and of the control plane's

@@ -20,7 +20,7 @@ pub(crate) fn leases(timeline: &Timeline) -> impl Iterator<Item = (&str, &Series
     })
 }
 
-/// Who held the Lease, by the answers of its stream.
+/// The holders of the Lease, according to its stream.
 pub(crate) fn lease_holders(series: &Series) -> impl DoubleEndedIterator<Item = Answer<&str>> {
     answers(series).filter_map(|(sent, done, answer)| match answer {
         Observed::Lease { holder, .. } => Some((sent, done, holder.as_str())),
@@ -119,7 +119,7 @@ pub(crate) fn leader_before<'t>(
     leader.copied().ok_or_else(|| "no raft leader was seen before the fault".to_owned())
 }
 
-/// A leader of a later term, even if it is the same member: one that is back within an election timeout may win again.
+/// The election of a leader in a later term. It may be the same member, if that is back within an election timeout.
 pub(crate) fn new_leader(timeline: &Timeline, fault: BoundedTime) -> Result<MilestoneOutcome, String> {
     let (count, statuses) = member_statuses(timeline);
     leader_before(count, &statuses, fault)?;
@@ -170,7 +170,7 @@ pub(crate) fn no_leader(timeline: &Timeline, fault: BoundedTime) -> Result<Miles
     Ok(MilestoneOutcome::NotSeen(period))
 }
 
-/// The target members that failed are back, and have applied what others had.
+/// When the failed target members were back and had applied the entries that the others had applied.
 pub(crate) fn caught_up(timeline: &Timeline, fault: BoundedTime) -> Result<MilestoneOutcome, String> {
     let targets = timeline.targets();
     let applied = |answer: &Observed| match answer {

@@ -92,7 +92,7 @@ impl Series {
 pub(crate) struct BoundedTime {
     /// The true moment is not earlier.
     pub(crate) low: Offset,
-    /// When the record shows it: the true moment is not later.
+    /// The upper bound: the moment at which the record shows it.
     pub(crate) at: Offset,
 }
 
@@ -352,7 +352,7 @@ impl Timeline {
         numbered.filter(|(_, step)| step.is_fault()).map(|(n, step)| (n, step, self.steps.get(&n)))
     }
 
-    /// The steps that times are counted from: request load during another fault is background.
+    /// The steps from which times are measured. Request load during another fault is only background.
     fn decisive(&self) -> impl Iterator<Item = (&Step, Option<&Trace>)> {
         let steps = &self.plan.steps;
         self.faults().filter(|(_, step, _)| counts(steps, step)).map(|(_, step, trace)| (step, trace))
@@ -373,10 +373,10 @@ impl Timeline {
         self.series.iter().filter(|series| pattern.fits(&series.stream.name, &targets, &self.nodes)).collect()
     }
 
-    /// The same, but at least one.
+    /// Like [`Timeline::matching`], but requires at least one series.
     ///
     /// # Errors
-    /// Where there is none.
+    /// If no series matches.
     pub(crate) fn require(&self, pattern: &Pattern) -> Result<Vec<&Series>, String> {
         let matching = self.matching(pattern);
         let missing = || format!("no stream fits {:?} on this cluster", pattern.0);
@@ -405,7 +405,7 @@ impl Timeline {
         breaks_nothing.then_some(BoundedTime { low: from, at: from })
     }
 
-    /// What times are measured from: the fault, or the beginning of an observation.
+    /// The origin of all times: the fault, or the beginning of an observation.
     pub(crate) fn origin(&self) -> Option<BoundedTime> {
         self.fault().or_else(|| self.observation())
     }

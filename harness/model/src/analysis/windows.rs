@@ -89,7 +89,7 @@ pub(crate) fn response_times(series: &Series, span: &WindowSpan) -> WindowResult
     }
 }
 
-/// The percentiles of sorted response times and of failed attempts, which took longer than all of these and `patience`.
+/// The percentiles of sorted response times. Failed attempts count as longer than all of these and than `patience`.
 fn percentiles(times: &[Duration], failed: usize, patience: Duration) -> Vec<Percentile> {
     let beyond = times.last().copied().unwrap_or_default().max(patience);
     let answered = times.iter().map(|time| Value::Exactly(time.as_secs_f64()));

@@ -95,7 +95,7 @@ impl Setting {
     }
 }
 
-/// Another value than a duration, with its source.
+/// A value other than a duration, with its source.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[expect(missing_docs, reason = "as in `Setting`")]
@@ -201,7 +201,7 @@ impl Certificate {
         }
     }
 
-    /// Certificates by file and day, the first to expire first: one of each group, and the nodes of all.
+    /// Groups certificates by file and expiry day, earliest first. Returns one certificate and all nodes of each group.
     pub fn by_expiry(certificates: &[Certificate]) -> Vec<(&Certificate, Vec<&str>)> {
         let mut groups: BTreeMap<(i64, &str), (&Certificate, Vec<&str>)> = BTreeMap::new();
         for one in certificates {

@@ -143,7 +143,7 @@ mod tests {
         }
     }
 
-    /// The findings after a change of a sound member list.
+    /// The findings after changing a correct member list.
     fn found(change: impl FnOnce(&mut Vec<ListedMember>)) -> Vec<String> {
         let mut members = vec![member("a", "cp1", 2), member("b", "cp2", 3), member("c", "cp3", 4)];
         change(&mut members);
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn one_voting_member_for_each_control_plane_is_sound() {
+    fn one_voting_member_per_control_plane_has_no_findings() {
         assert!(found(|_| {}).is_empty());
         assert!(found(|members| members[1].name = "etcd-two".into()).is_empty(), "found by its address");
         assert!(found(|members| members[0].reachable = None).is_empty());

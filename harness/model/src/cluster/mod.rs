@@ -1,4 +1,4 @@
-//! What is known of the cluster under test: its nodes, its settings, and what can be asked of it.
+//! The cluster under test: its nodes, its settings, and the observations that probes can make.
 
 pub mod configuration;
 pub mod membership;

@@ -66,7 +66,7 @@ pub enum Freshness {
     Cache,
 }
 
-/// The way of a request to the workload.
+/// The route of a request to the workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Route {
@@ -156,7 +156,7 @@ pub enum Observation {
 }
 
 impl Observation {
-    /// True if each attempt waits for the end of the one before, because they work on the same object.
+    /// True if each attempt waits for the previous one to end, because they work on the same object.
     pub fn unscheduled(&self) -> bool {
         matches!(self, Observation::Converge | Observation::Schedule)
     }
@@ -287,7 +287,7 @@ impl ContainerState {
 pub enum Observed {
     /// A response whose content does not matter.
     Answered,
-    /// The same on a new connection, which was open after this time.
+    /// Like `Answered`, on a new connection that took this long to open.
     Connected { after: Span },
     /// A response from an API server. `certificate` is the newest one that was seen at its address.
     Identified { certificate: String },
@@ -343,7 +343,7 @@ pub enum FailureClass {
     Rejected,
     /// The response could not be understood.
     Malformed,
-    /// Another party than the requested one responded (stale route).
+    /// The wrong party responded (stale route).
     Misrouted,
     /// The observer itself failed: the sample is missing and does not count against the cluster.
     Observer,

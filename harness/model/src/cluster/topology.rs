@@ -66,7 +66,7 @@ impl Node {
     }
 }
 
-/// The worker after that one, whose node port it requests with `routing: external`; after the last one comes the first.
+/// The worker whose node port `worker` requests with `routing: external`: the next one, or the first after the last.
 pub fn next_worker<'a>(nodes: &'a [Node], worker: &str) -> Option<&'a Node> {
     let workers = || nodes.iter().filter(|node| node.role == NodeRole::Worker);
     let mut after = workers().chain(workers()).skip_while(|node| node.name != worker);
@@ -108,7 +108,7 @@ pub struct Fingerprint {
 }
 
 impl Fingerprint {
-    /// Where it comes from, as in `kind, profile ha`.
+    /// The cluster's origin, as in `kind, profile ha`.
     pub fn origin(&self) -> String {
         match (self.provider, &*self.profile) {
             (ProviderKind::Existing, _) => "known by its kubeconfig".to_owned(),

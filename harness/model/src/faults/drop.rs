@@ -111,14 +111,14 @@ impl Fault for DropFault {
             only = self.one_way.then_some(if sends { Direction::Outgoing } else { Direction::Incoming });
         }
         let rule = DropRule { tag: tag.clone(), peers, ports: self.ports.clone(), only };
-        // What the other zone does not send does not arrive, so a rule for incoming packets drops none.
+        // The other zone already drops these packets when it sends them, so a rule for incoming packets counts none.
         let dropped = (only != Some(Direction::Incoming)).then(|| EvidenceCheck {
             node: site.node.to_owned(),
             check: "the rules dropped packets".into(),
             look: NodeAction::DropCount { tag: tag.clone() },
             within: TRAFFIC_LIMIT.min(self.hold.0),
             compare: Compare::Since,
-            // The counter must grow: rules that somebody has removed drop nothing any more.
+            // The counter must grow, which shows that nobody has removed the rules.
             shows: Arc::new(|earlier, now| {
                 shown(now.report.packets > earlier.map_or(0, |earlier| earlier.report.packets))
             }),

@@ -45,7 +45,7 @@ pub enum Effect {
     EtcdFull,
     /// The API servers or the ingress controller get more requests.
     RequestLoad,
-    /// Whatever an operation of the cluster's provider does.
+    /// The unspecified effects of an operation of the cluster's provider.
     Operation,
 }
 

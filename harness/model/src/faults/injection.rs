@@ -40,7 +40,7 @@ pub struct Site<'a> {
 }
 
 impl Site<'_> {
-    /// Waits until those processes of a component are gone that ran before.
+    /// Evidence that the component's earlier processes are gone.
     pub fn gone(&self, process: Process, check: impl Into<String>, within: Duration) -> EvidenceCheck {
         let change = ProcessChange::Gone(self.processes.to_vec());
         let look = NodeAction::AwaitProcess(ProcessWait { process, change, within: LONGEST_WAIT });
@@ -131,7 +131,7 @@ pub(super) fn shown(condition: bool) -> Result<String, String> {
 }
 
 impl EvidenceCheck {
-    /// A sign that needs no earlier reading.
+    /// A check that needs no earlier reading.
     pub fn new(
         node: &str,
         check: impl Into<String>,
@@ -149,7 +149,7 @@ impl EvidenceCheck {
         }
     }
 
-    /// The same sign with another sentence.
+    /// The same check with a different description.
     pub fn again(&self, check: impl Into<String>) -> EvidenceCheck {
         EvidenceCheck { check: check.into(), ..self.clone() }
     }

@@ -10,7 +10,7 @@ use crate::{
     time::Span,
 };
 
-/// By then the limit must have slowed the component: even an idle one wakes up many times per second.
+/// Time limit for the component to be throttled: even an idle one wakes up many times per second.
 const BITES_LIMIT: Duration = Duration::from_secs(15);
 
 /// Rates over a shorter time are not exact: the kernel grants I/O in slices of 100 ms, and a reading takes up to 0.5 s.

@@ -198,7 +198,7 @@ pub trait Fault: Sync {
     /// A description for people; `nodes` are the nodes that it hits.
     fn describe(&self, nodes: &str) -> String;
 
-    /// Refuses settings on a condition: with the field, as in `.times` (empty for the step itself), and a message.
+    /// Validates the settings. `refuse` takes a condition, the field (`.times`; empty for the step) and a message.
     fn check(&self, _refuse: &mut dyn FnMut(bool, &str, &str)) {}
 
     /// The component whose processes are needed for [`Fault::injection`].
@@ -223,7 +223,7 @@ impl Step {
         self.has(|effect| *effect != Effect::RequestLoad)
     }
 
-    /// True if one of its effects is wanted.
+    /// True if one of its effects matches.
     pub fn has(&self, wanted: impl Fn(&Effect) -> bool) -> bool {
         self.fault().effects().iter().any(wanted)
     }
@@ -244,7 +244,7 @@ pub fn counts(steps: &[Step], step: &Step) -> bool {
     step.breaks() || (step.is_fault() && !steps.iter().any(Step::breaks))
 }
 
-/// What a cluster must have so that this component runs where recoup finds it.
+/// The capability that recoup needs to find this component.
 fn capability_of(process: Process) -> Option<Capability> {
     match process {
         Process::Containerd => Some(Capability::Systemd),
@@ -277,7 +277,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_are_those_that_the_schema_has() {
+    fn step_keys_match_the_schema() {
         let schema = schemars::schema_for!(Step).to_value();
         let variants = schema["oneOf"].as_array().expect("one schema per step");
         let keys: Vec<&str> =

@@ -37,8 +37,8 @@ pub struct SignalFault {
 impl SignalFault {
     fn freeze(&self, site: &Site<'_>) -> Injection {
         let (process, hit) = (self.process, site.processes.to_vec());
-        // In a container, commands of scripts and health checks come and go. All that run get the signal at once, and
-        // only the oldest process must stay.
+        // In a container, short-lived scripts and health checks get the signal too, but only the oldest process has to
+        // stay.
         let is_container = !process.containers().is_empty();
         let only: Vec<_> = if is_container { vec![None] } else { hit.iter().cloned().map(Some).collect() };
         let each = |signal| {
@@ -135,7 +135,7 @@ impl Fault for SignalFault {
         if signal == Signal::Stop {
             return Ok(self.freeze(site));
         }
-        // Wait for those that ran before: if another process had got the signal, they would still run.
+        // Wait for the earlier processes to end: they would still run if the signal had hit the wrong process.
         let within = if signal == Signal::Term { TERM_LIMIT } else { AT_ONCE };
         let gone = site.gone(process, format!("the {process} that received {signal} has ended"), within);
         let actions = vec![NodeAction::Signal { process, signal, only: None }];

@@ -25,7 +25,7 @@ const HANDSHAKES: u32 = 11;
 /// … or fewer, so that they take no longer than this in total.
 const HANDSHAKES_TAKE: Duration = Duration::from_secs(3);
 
-/// The same for the last handshakes, for which the rollback has to wait.
+/// The total time for the final handshakes, which delay the rollback.
 const LAST_HANDSHAKES_TAKE: Duration = Duration::from_millis(400);
 
 /// A handshake has a time limit of 5 s. With a longer delay than this, a busy machine loses all of them.
@@ -141,7 +141,7 @@ impl Fault for SlowFault {
     }
 }
 
-/// Evidence: handshakes take longer by the rule's delay, neither less nor much more.
+/// Evidence that handshakes take longer by at least the rule's delay, and not by much more.
 fn handshakes_late(path: &Path, rule: &SlowRule, within: Duration) -> EvidenceCheck {
     let (expected, tolerance) = (path.delay(rule.delay.0), path.tolerance(rule));
     EvidenceCheck {
@@ -160,7 +160,7 @@ fn handshakes_late(path: &Path, rule: &SlowRule, within: Duration) -> EvidenceCh
     }
 }
 
-/// The same before the rollback, with so few handshakes that they cannot show whether the delay is too long.
+/// Evidence that the delay still applies before the rollback, from too few handshakes to check its upper bound.
 fn handshakes_still_late(path: &Path, rule: &SlowRule) -> EvidenceCheck {
     let least = path.delay(rule.delay.0).saturating_sub(path.tolerance(rule));
     EvidenceCheck {
@@ -220,7 +220,7 @@ fn count(rule: &SlowRule, seen: &ActionReport) -> (u64, bool) {
 struct Path {
     /// The node that connects.
     from: String,
-    /// `ADDRESS:PORT` of the one that listens.
+    /// `ADDRESS:PORT` of the listening node.
     to: String,
     /// How often a packet of the handshake is delayed: twice if both nodes are slowed.
     times: u32,
@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn late_is_neither_less_nor_much_more_than_the_delay() {
+    fn handshakes_must_be_late_by_about_the_delay() {
         let rule = rule(&[1], &[2380]);
         let reading = |millis: u64| Reading {
             at: Offset(0),

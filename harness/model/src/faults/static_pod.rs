@@ -37,7 +37,7 @@ pub struct StaticPodFault {
 #[serde(transparent)]
 pub struct ManifestFault(pub StaticPodFault);
 
-/// Of fewer control planes, no majority can be lost while a member is left.
+/// With fewer control planes, losing a majority means losing all members.
 const SMALLEST_QUORUM: usize = 3;
 
 fn is_one(count: &Count) -> bool {

@@ -25,13 +25,13 @@ use crate::{
     time::{Offset, Span},
 };
 
-/// The least number of attempts for a share of them.
+/// The minimum number of attempts for computing a share.
 pub(super) const ENOUGH: usize = 10;
 
 /// A shorter time without attempts is ignored.
 const MOMENT: Duration = Duration::from_secs(1);
 
-/// If no attempt may fail, recoup itself may lose one in this many. On a quiet machine it loses almost none.
+/// If no attempt may fail, recoup itself may lose one in this many. On an idle machine it loses almost none.
 const FEW: usize = 50;
 
 pub(crate) fn check(
@@ -131,7 +131,7 @@ fn gap(timeline: &Timeline, settings: &Gap, fault: BoundedTime) -> Judged {
     Ok(outcome)
 }
 
-/// How long the longest operation took, or for requests, how long an outage can have been without a failed attempt.
+/// The duration of the longest operation or, for requests, of the longest outage that the probes could have missed.
 fn without_outage(matching: &[&Series], fault: BoundedTime, end: Offset) -> Measure {
     let attempts = matching.iter().flat_map(|series| &series.attempts);
     let operations = attempts.filter(|one| one.operation && one.good() && one.done >= fault.low);
@@ -143,7 +143,7 @@ fn without_outage(matching: &[&Series], fault: BoundedTime, end: Offset) -> Meas
     Measure::NotSeen { resolution: Span(each.max().unwrap_or_default()) }
 }
 
-/// What an outage means, up to its length.
+/// The beginning of a sentence that describes an outage; its length follows.
 fn describe(observation: &Observation, slow: bool) -> String {
     let server = |via: &Endpoint| match via {
         Endpoint::Lb => "the API".to_owned(),
@@ -170,7 +170,7 @@ fn describe(observation: &Observation, slow: bool) -> String {
     format!("{requests} {} for", if slow { "were slow" } else { "failed" })
 }
 
-/// One outage against its budget, and its length.
+/// Checks one outage against its budget, and returns its length too.
 fn check_outage(
     timeline: &Timeline,
     observation: &Observation,
@@ -210,7 +210,7 @@ fn check_outage(
     (AssertionOutcome { verdict, detail, measure: Some(measure), lasted, cause }, value)
 }
 
-/// By stream: the number of attempts since the fault that recoup itself lost or cut off, and of all of them.
+/// Per stream: how many attempts since the fault recoup itself lost or cut off, and the total number.
 fn lost<'t>(matching: &[&'t Series], fault: BoundedTime, end: Offset) -> Vec<(usize, usize, &'t str)> {
     let each = matching.iter().map(|series| {
         let since = || series.attempts.iter().filter(|attempt| attempt.sent >= fault.low);

@@ -26,15 +26,15 @@ use crate::{
 
 /// The chance that a balanced Service fails.
 const LEVEL: f64 = 0.001;
-/// Half a share less for one pod, spread over the others, makes a noncentrality of connections / (4 (pods - 1)), here 25.
-/// With two workers, the power is then 82 % with four pods and 59 % with ten.
+/// If one pod loses half of its share to the others, the noncentrality is connections / (4 (pods - 1)), here 25. With
+/// two workers, the power is then 82 % with four pods and 59 % with ten.
 const EACH: u64 = 100;
 
 pub(crate) fn balance(timeline: &Timeline, streams: &Pattern, from: Offset) -> Judged {
     let matching = timeline.require(streams)?;
     let lists = pod_lists(timeline);
     let pods = lists.last().map(|(.., pods)| *pods).unwrap_or_default();
-    // A small bias that all nodes share may show only in all of their connections.
+    // A small bias that all nodes share may show only when their connections are pooled.
     let even = timeline.plan.workload.routing == Routing::Even;
     let together = even.then_some((streams.0.as_str(), &matching[..]));
     let each = matching.chunks(1).map(|one| (one[0].stream.name.as_str(), one));
@@ -53,7 +53,7 @@ pub(crate) fn balance(timeline: &Timeline, streams: &Pattern, from: Offset) -> J
     Ok(worst)
 }
 
-/// The connections of these streams together, with the chance of such a difference in any of that number of `tests`.
+/// Checks the pooled connections of these streams, correcting the p-value for the number of `tests`.
 fn check(
     timeline: &Timeline,
     listed: &[PodState],

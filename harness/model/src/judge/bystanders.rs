@@ -1,9 +1,9 @@
 //! Bystanders: nodes, Leases, etcd members and containers that changed although no fault affected them.
 //!
-//! Direct effects of a fault are left out: the readiness of a node whose kubelet, runtime, network or own control plane is a
-//! target (from Kubernetes 1.33 on, a control plane's kubelet uses the API server beside it), the Leases and leadership of a
-//! target process, and containers that the fault ends. Every other change after the first injection is reported, and fails
-//! the experiment unless its suite expects it.
+//! Direct effects of a fault are left out: the readiness of a node whose kubelet, runtime, network or own control plane
+//! is a target (since Kubernetes 1.33, a control plane's kubelet uses the local API server), the Leases and leadership
+//! of a target process, and containers that the fault ends. Every other change after the first injection is reported,
+//! and fails the experiment unless its suite expects it.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -23,7 +23,7 @@ use crate::{
     time::{Offset, Span},
 };
 
-/// A change, before it is compared with what is expected.
+/// An observed change, before it is compared with the suite's `expects`.
 struct Seen {
     change: Change,
     who: String,
@@ -145,7 +145,7 @@ fn nodes(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
             let excuse = if is_operation && timeline.control_planes.contains(node) {
                 Some("the provider's operation may restart it")
             } else if has_left && to.is_none() && !is_operation && !targets.contains(node) {
-                // As by an autoscaler. That spoils the experiment: another attempt may come to a verdict.
+                // For example by an autoscaler. This spoils the experiment, but a retry may reach a verdict.
                 Some("it was removed from the cluster")
             } else {
                 let thawed = old_state.as_ref().filter(|window| is_brief && window.contains(&from));
@@ -261,7 +261,7 @@ fn restarts(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
                 // period of CSI's controllers). For kube-vip, it is 3 s and 1 s.
                 let may_exit = match name.as_str() {
                     "kube-vip" => silence.as_secs() >= 2,
-                    // Kubernetes' own components are the suite's to expect, and daemons hold no Lease.
+                    // Kubernetes' own components must be in `expects`, and daemons hold no Lease.
                     other => silence.as_secs() >= 5 && !CONTAINERS.contains(&other) && !is_everywhere(other),
                 };
                 let excuse = may_exit

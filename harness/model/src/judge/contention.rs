@@ -78,7 +78,7 @@ pub(crate) fn contention(used: Option<&MachineUse>, timeline: &Timeline) -> Opti
     let since = if timeline.fault().is_some() { "since the fault" } else { "of observation" };
     let (fault, ended) = (timeline.origin()?.low, timeline.ended());
     let observed = ended.since(fault);
-    // Readings overlap the ends.
+    // The first and last readings extend beyond the observed time.
     let contended = used.contended.min(Span(observed));
     let description = if used.too_small {
         format!(
@@ -114,7 +114,7 @@ impl Contention {
         inside.map(|(began, ended)| ended.since(*began)).sum()
     }
 
-    /// True if something that lasted from one moment to another might have kept the limit without contention.
+    /// True if a measurement might have stayed within its limit without contention.
     fn explains(&self, measure: Measure, limit: Span, (from, to): (Offset, Offset)) -> bool {
         let time = self.during(from, to);
         match measure {
@@ -167,7 +167,7 @@ pub(crate) fn excuse(
         Assertion::ComesBack(back) => explained(back.within),
         // Whether nodes reach each other at all does not depend on the machine.
         Assertion::Mesh(mesh) => mesh.expect != MeshChange::OnlyZones,
-        // A short delay is enough for these.
+        // Even a short delay can make these fail.
         Assertion::Succeeds(_)
         | Assertion::SameLeader(_)
         | Assertion::SameHolder(_)

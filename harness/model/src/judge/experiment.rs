@@ -119,19 +119,19 @@ impl Live {
             && timeline.series.iter().all(|series| recovered(series, now, plan.stable))
     }
 
-    /// True if the faults are to end before their time: the plan says so, every milestone that counts from them was reached,
-    /// and this has lasted for the window of stability.
+    /// True if the faults can be rolled back early: the plan allows it, and every milestone that counts from them was
+    /// reached at least one window of stability ago.
     pub fn reached(&self, now: Offset) -> bool {
         let (timeline, plan) = (&self.timeline, &self.timeline.plan);
         let Some(fault) = timeline.fault().filter(|_| plan.until_reached) else { return false };
         let longest = plan.steps.iter().filter_map(Step::hold).max().unwrap_or_default();
-        // At half time, readings are taken that the last ones are compared with.
+        // Wait until half time, when the reference readings for the final evidence are taken.
         let half = fault.at.plus(longest.0 / 2);
         let latest = || self.last_milestone(half, now, |one| one.since == Since::Fault);
         now >= half && latest().is_some_and(|latest| now >= latest.plus(plan.stable.0))
     }
 
-    /// When the last of these milestones was reached, or `from` if that is later; none while one may still be.
+    /// When the last of these milestones was reached, or `from` if that is later; none while one is still pending.
     fn last_milestone(
         &self,
         from: Offset,
@@ -143,7 +143,7 @@ impl Live {
             match milestone_time::find(&self.timeline, one) {
                 Ok(MilestoneOutcome::At(time)) => latest = latest.max(time.at),
                 Ok(MilestoneOutcome::Never) => return None,
-                // It may still be seen.
+                // The milestone may still be observed.
                 Ok(MilestoneOutcome::NotSeen(_)) | Err(_) if now < from.plus(UNSEEN.0) => return None,
                 Ok(MilestoneOutcome::NotSeen(_)) | Err(_) => {}
             }

@@ -24,10 +24,10 @@ use crate::{
     time::{Offset, Span},
 };
 
-/// One Service may have met a single slow change of the rules.
+/// The number of unanswered Services that count as stuck. A single one may be due to one slow rule update.
 const STUCK: u32 = 2;
 
-/// The last [`STUCK`] Services were created and measured in a longer time than this.
+/// Creating and measuring the last [`STUCK`] Services takes longer than this.
 const RECENT: Span = Span::seconds(120);
 
 pub(crate) fn service_growth(timeline: &Timeline) -> Vec<ServiceGrowth> {
@@ -64,7 +64,7 @@ fn growth_on(timeline: &Timeline, node: &str) -> ServiceGrowth {
     }
 }
 
-/// What kube-proxy did between the reading after the measurements with that number of Services and the one before.
+/// kube-proxy's work between the reading for that number of Services and the previous reading.
 fn proxy_use(timeline: &Timeline, node: &str, services: u32) -> Option<ProxyUse> {
     let readings = &timeline.proxies;
     let last = readings.iter().rposition(|(_, of, _)| *of == services)?;
@@ -194,7 +194,7 @@ fn judge_node(
     AssertionOutcome::new(verdict, detail)
 }
 
-/// Between which seconds the median is; none with too few values.
+/// The confidence interval of the median, in seconds; none with too few values.
 fn interval(median: &Percentile) -> Option<(f64, f64)> {
     let high = match median.high? {
         Length::MoreThan { .. } => f64::INFINITY,

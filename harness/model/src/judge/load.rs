@@ -27,7 +27,7 @@ pub(crate) const KEPT: f64 = 0.99;
 /// If a larger share of the requests was refused or failed, the rate is too high for the API servers.
 const ERRORS: f64 = 0.01;
 
-/// For how long a Lease may go without renewal if the record does not say it: client-go's default `LeaseDuration`.
+/// How long a Lease may go without renewal if the record has no setting: client-go's default `LeaseDuration`.
 const LEASE: Span = Span::seconds(15);
 
 pub(crate) fn load_results(timeline: &Timeline) -> Vec<LoadResult> {

@@ -109,7 +109,7 @@ fn zones_are_cut(timeline: &Timeline) -> Judged {
             .is_some_and(|(one, other)| one.zone != other.zone && one.is_in(cut) && other.is_in(cut));
         match (is_cut, answered) {
             (true, 0) => apart += 1,
-            // The fault is incomplete, which is not the cluster's doing.
+            // The fault is incomplete, which is not a failure of the cluster.
             (true, _) => return Err(format!("{other} still answered {answered} of {all} requests of {one}")),
             (false, 0) => lost.push(format!("{one} to {other}")),
             (false, _) => joined += 1,

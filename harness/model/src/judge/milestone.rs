@@ -104,7 +104,7 @@ fn too_soon(milestone: &Milestone, least: Span, measure: Measure) -> bool {
     }
 }
 
-/// True if the milestone is a failure: it is missed if it is not seen. A recovery that is not seen is not missed.
+/// True if the milestone waits for a failure. Such a milestone is missed if it is not seen, unlike a recovery.
 fn is_failure(milestone: &Milestone) -> bool {
     matches!(milestone.when, When::Fails(_) | When::NoLeader)
 }

@@ -5,7 +5,7 @@ use crate::{
     time::Offset,
 };
 
-/// Why a condition was not tested that depends on requests of recoup's pods on the nodes.
+/// The reason for skipping a condition that depends on requests from recoup's pods on the nodes.
 pub(crate) const OUT_OF_REACH: &str = "not testable: recoup could not reach its pods on the nodes";
 
 /// The result of an assertion or invariant, or why the record does not show it.
@@ -23,7 +23,7 @@ pub(crate) struct AssertionOutcome {
 }
 
 impl AssertionOutcome {
-    /// Something that the cluster did.
+    /// A result that the cluster caused.
     pub(crate) fn new(verdict: Verdict, detail: impl Into<String>) -> AssertionOutcome {
         let detail = detail.into();
         AssertionOutcome { verdict, detail, measure: None, lasted: None, cause: Cause::Finding }

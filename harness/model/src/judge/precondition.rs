@@ -25,7 +25,7 @@ use crate::{
 
 /// Everything that prevents a verdict, each in a sentence.
 pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<String> {
-    // If it was aborted or never started, other reasons are only consequences.
+    // If the experiment was aborted or never started, other reasons are only consequences.
     let leftovers =
         || find_leftovers(&timeline.snapshots, timeline.after.as_ref().is_some_and(Vec::is_empty));
     if let Some(reason) = &timeline.aborted {
@@ -36,11 +36,11 @@ pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<String>
         return vec![format!("the cluster was not healthy before: {}", problems.join("; "))];
     }
     if timeline.observation().is_some() {
-        // `recoup observe` has no steps, and its baseline is everything.
+        // `recoup observe` has no steps, so the whole observation is its baseline.
         if timeline.plan.steps.is_empty() || timeline.phases.contains_key(&Phase::Fault) {
             return too_many_lost(timeline).collect();
         }
-        // In older records.
+        // This occurs only in older records.
         let reason = "nothing was measured, because the cluster was never in a steady state".to_owned();
         return std::iter::once(reason).chain(unsteady(timeline)).collect();
     }
@@ -80,10 +80,10 @@ pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<String>
     reasons
 }
 
-/// The streams that decide and of which recoup itself lost more than a tenth of the attempts.
+/// The decisive streams in which recoup itself lost more than a tenth of the attempts.
 fn too_many_lost(timeline: &Timeline) -> impl Iterator<Item = String> {
     decisive(timeline).into_iter().filter_map(|series| {
-        // Attempts of an earlier baseline do not count, nor those of a prober that the experiment froze or killed.
+        // Ignore attempts of an earlier baseline, and those of a prober that the experiment froze or killed.
         let absent = [prober_frozen(timeline, series), pods_killed(timeline, series)].concat();
         let counted = series.attempts.iter().filter(|attempt| {
             let is_absent = absent.iter().any(|(from, to)| attempt.done >= *from && attempt.sent <= *to);
@@ -96,7 +96,7 @@ fn too_many_lost(timeline: &Timeline) -> impl Iterator<Item = String> {
     })
 }
 
-/// What differs between etcd's member list and the control planes, and whether the experiment depends on it.
+/// The differences between etcd's member list and the control planes, and whether they affect the experiment.
 pub(crate) fn membership(timeline: &Timeline) -> Option<(String, bool)> {
     let found = findings(timeline.membership.as_ref()?, &timeline.topology);
     let matters = majority::depends_on_majority(&timeline.plan, &timeline.topology);
@@ -264,7 +264,7 @@ fn may_lose_nothing(timeline: &Timeline, series: &Series) -> bool {
     })
 }
 
-/// The least number of attempts in a baseline, however short it is.
+/// The minimum number of attempts in a baseline, however short it is.
 const FEWEST: u128 = 10;
 
 fn baseline(timeline: &Timeline, series: &Series, reasons: &mut Vec<String>) {

@@ -28,7 +28,7 @@ pub enum RecordError {
     Format {
         /// Its format.
         found: u32,
-        /// Who wrote it.
+        /// The version of recoup that wrote it.
         recoup: String,
     },
     /// An experiment started without a cluster.
@@ -89,7 +89,7 @@ impl ResultCollector {
             }
             Event::ExperimentStarted { plan } => {
                 run.experiments.extend(self.live.take().map(cut));
-                // A retry includes the spoiled attempt before it. By today's rules that may be a finding: then both remain.
+                // A retry replaces the spoiled attempt before it, unless the current rules see a finding in that one.
                 if !plan.earlier.is_empty() {
                     let same = |last: &ExperimentResult| last.id == plan.id && last.trial == plan.trial;
                     run.experiments.pop_if(|last| last.spoiled() && same(last));

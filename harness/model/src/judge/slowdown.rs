@@ -23,8 +23,8 @@ use crate::{
 /// on an idle machine every baseline is that short.
 const FLOOR: Duration = Duration::from_millis(10);
 
-/// A shorter baseline counts as this. A delay that a fault adds is as long on a fast machine, where responses take 1 to 2 ms:
-/// its ratio to them says nothing.
+/// A shorter baseline is rounded up to this. A fault adds the same delay on a fast machine, where responses take 1 to 2
+/// ms, so the ratio would be meaningless there.
 const SHORTEST: Duration = Duration::from_millis(5);
 
 pub(crate) fn slowdown(timeline: &Timeline, settings: &Slowdown) -> Judged {

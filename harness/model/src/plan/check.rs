@@ -64,7 +64,7 @@ pub(crate) fn flags(flags: &Flags, at: &str, found: &mut Findings<'_>) {
 
 /// Steps, milestones and assertions of a variant.
 pub(crate) fn variant(spec: &ExperimentSpec, variant: &Variant, at: &str, found: &mut Findings<'_>) {
-    // `wait` alone observes the cluster as it is: nothing is to happen.
+    // A variant with only `wait` steps observes the undisturbed cluster.
     let observes = spec.milestones.is_empty()
         && variant.milestones.is_empty()
         && !variant.steps.is_empty()
@@ -243,7 +243,7 @@ const NODES: [(&str, NodeRole); 3] = [
     ("any other worker", NodeRole::Worker),
 ];
 
-/// The pattern can match a stream of the experiment's probes, on some cluster.
+/// Checks that the pattern can match a stream of the experiment's probes on some cluster.
 fn matches_something(pattern: &Pattern, spec: &ExperimentSpec, at: &str, found: &mut Findings<'_>) {
     if let Some(lease) =
         pattern.0.strip_prefix("lease/").filter(|lease| *lease != "*" && !LEASES.contains(lease))
@@ -261,7 +261,7 @@ fn matches_something(pattern: &Pattern, spec: &ExperimentSpec, at: &str, found: 
         let message = format!("the probe of {:?} is off: switch it on under spec.probes", pattern.0);
         return found.add(at, message);
     }
-    // With `*` for the node.
+    // Suggest the names with `*` in place of the node.
     let general =
         |stream: &Stream| NODES.iter().fold(stream.name.clone(), |name, (node, _)| name.replace(node, "*"));
     let names: BTreeSet<String> = every.iter().map(general).collect();

@@ -1,4 +1,4 @@
-//! The schedule of a load: when each request is due. It follows from the step and the seed.
+//! The schedule of a load: when each request is due. The step and the seed determine it.
 
 use std::time::Duration;
 

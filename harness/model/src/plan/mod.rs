@@ -108,7 +108,7 @@ pub struct Earlier {
     pub started: Offset,
     /// Why it was inconclusive; each a sentence.
     pub reasons: Vec<String>,
-    /// Violations in spite of that ([`crate::result::ExperimentResult::seen`]).
+    /// Violations that the attempt observed nevertheless ([`crate::result::ExperimentResult::seen`]).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub seen: Vec<String>,
 }

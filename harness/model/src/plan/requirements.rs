@@ -22,7 +22,7 @@ pub struct Requirements {
     pub zones: Vec<String>,
     /// Kubernetes' minor version, at least.
     pub minor: u32,
-    /// recoup's own pods.
+    /// Whether it needs recoup's own pods.
     pub workload: bool,
 }
 
@@ -48,7 +48,7 @@ impl Requirements {
     }
 }
 
-/// Everything without which the plan cannot run or be judged.
+/// Everything that the plan needs in order to run and be judged.
 pub fn requirements(plan: &Plan) -> Requirements {
     let mut needs = Requirements::default();
     for step in &plan.steps {
@@ -89,7 +89,7 @@ pub fn requirements(plan: &Plan) -> Requirements {
     }
     if plan.workload.routing == Routing::External {
         needs.workers = needs.workers.max(2);
-        // Cilium's replacement leads the cluster's own requests to pods on any node, as its documentation says.
+        // Cilium's kube-proxy replacement routes in-cluster requests to pods on any node, as its documentation says.
         needs.capabilities.push(Capability::KubeProxy);
     }
     if !plan.flags.is_empty() {
@@ -112,7 +112,7 @@ pub fn requirements(plan: &Plan) -> Requirements {
     }
     let others = |pattern: &str, prefix: &str| pattern.starts_with(prefix) && pattern.contains("@others");
     let milestones = || plan.milestones.iter().filter_map(Milestone::pattern);
-    // Lost writes are looked for wherever something was written.
+    // Every endpoint that receives writes is checked for lost writes.
     let asserted = plan.assertions.iter().filter(|one| !matches!(one, Assertion::NoLostWrites(_)));
     let mut asked = milestones().chain(asserted.flat_map(Assertion::patterns));
     if asked.any(|pattern| pattern.0.starts_with("etcd/")) {
@@ -125,7 +125,7 @@ pub fn requirements(plan: &Plan) -> Requirements {
     if needs.workload {
         needs.workers = needs.workers.max(1);
     }
-    // These pods may start on any node, also if the API shows none.
+    // The pods of these probes may start on any node, even if the API lists none.
     needs.workload |= decisive.iter().any(|pattern| ["converge", "schedule"].contains(&pattern.0.as_str()));
     for pattern in milestones().chain(plan.assertions.iter().flat_map(Assertion::patterns)) {
         if pattern.0.starts_with("podmesh/") {
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_kills_or_asks_recoups_pods_needs_them() {
+    fn only_plans_that_kill_or_probe_the_workload_need_it() {
         for id in ["workload/kill/one", "kube-proxy/balance/even", "kubelet/down"] {
             assert!(of(id).workload, "{id}");
         }

@@ -170,7 +170,7 @@ pub enum Event {
     },
     /// The ingress controller has given up on requests, or has answered them.
     SlowRequestsSent { step: u32, requests: SlowRequests },
-    /// What kube-proxy had done by then on each node where it said so: before the first Service, and after the
+    /// kube-proxy's work so far on each node that reported it. It is read before the first Service, and after the
     /// measurements with each number of Services.
     ProxiesRead { step: u32, services: u32, proxies: BTreeMap<String, ProxyWork> },
     /// Acknowledged writes that were read after recovery.
@@ -183,7 +183,7 @@ pub enum Event {
         /// Why they could not be read.
         failure: Option<Failure>,
     },
-    /// News for a watcher of the objects that write probes change.
+    /// An event of a watcher of the objects that write probes change.
     Watched {
         /// The API server, as named by [`read_back_name`].
         through: String,
@@ -245,7 +245,7 @@ pub struct SlowRequests {
     pub under_way: u64,
 }
 
-/// News for a watcher. Revisions are those of the objects (`resourceVersion`).
+/// An event of a watcher. Revisions are those of the objects (`resourceVersion`).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 #[expect(missing_docs, reason = "the variants explain their fields")]

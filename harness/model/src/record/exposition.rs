@@ -307,7 +307,7 @@ process_start_time_seconds 1.7e+09
     }
 
     #[test]
-    fn other_text_gives_nothing() {
+    fn unrelated_text_yields_no_metrics() {
         for text in ["", "\n\n", "Client sent an HTTP request to an HTTPS server.\n", "{\"kind\":\"Status\"}"]
         {
             assert!(read(StaticPod::Etcd, text).is_empty(), "{text}");

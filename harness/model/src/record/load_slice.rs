@@ -29,7 +29,7 @@ pub struct Slice {
     /// The offered rate.
     pub rate: Frequency,
     pub due: u64,
-    /// The others were not sent because too many were in progress, or the generator failed.
+    /// The number of sent requests. The rest were dropped because too many were in progress, or the generator failed.
     pub sent: u64,
     /// Sent more than [`ON_TIME`] after they were due.
     pub late: u64,

@@ -87,7 +87,7 @@ impl Processors {
     }
 }
 
-/// In thousandths. On a quiet machine with a cluster of five nodes, others use 0 to 30; a compiler on two processors uses 500.
+/// In thousandths. Others use 0 to 30 on an idle machine with five nodes; a compiler on two processors uses 500.
 const OTHERS: u32 = 200;
 
 /// In thousandths. With less idle time, processes wait for as long as they run. In a baseline, five nodes and recoup's probes

@@ -155,7 +155,7 @@ impl ExperimentResult {
             .filter(|(verdict, cause, _)| stands(*verdict, *cause))
             .map(|one| one.2)
             .collect();
-        // The findings repeat some of these, but only they mention the cluster's health.
+        // The findings repeat some of these reasons, but also cover the cluster's health.
         let known = all.len();
         for finding in &self.findings {
             if !all[..known].iter().any(|reason| finding.contains(reason)) {

@@ -19,9 +19,9 @@ mod tests {
     use super::*;
     use crate::stats::tests::near;
 
-    /// R: p.adjust(c(0.01, 0.04, 0.03, 0.005), "holm").
+    /// Reference values from R: p.adjust(c(0.01, 0.04, 0.03, 0.005), "holm").
     #[test]
-    fn it_is_r_s() {
+    fn corrected_p_values_match_r() {
         let got = holm(&[0.01, 0.04, 0.03, 0.005]);
         got.iter().zip([0.03, 0.06, 0.06, 0.02]).for_each(|(got, wanted)| near(*got, wanted));
         assert!(holm(&[]).is_empty());

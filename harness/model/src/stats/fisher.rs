@@ -2,15 +2,14 @@
 
 use super::special::ln_choose;
 
-/// The two-sided p-value. `first` and `second` each count two outcomes, such as passes and fails. 1 where a total is
-/// zero.
+/// The two-sided p-value. `first` and `second` each count two outcomes, such as passes and fails. 1 if a total is zero.
 pub fn fisher(first: (u64, u64), second: (u64, u64)) -> f64 {
     let (a, b) = (first.0 + first.1, second.0 + second.1);
     let ones = first.0 + second.0;
     let chance = |x: u64| ln_choose(a, x) + ln_choose(b, ones - x) - ln_choose(a + b, ones);
     let observed = chance(first.0);
     let tables = ones.saturating_sub(b)..=ones.min(a);
-    // Equal chances differ in their last digits.
+    // Equal probabilities may differ by rounding.
     tables.map(chance).filter(|ln| *ln <= observed + 1e-7).map(f64::exp).sum::<f64>().min(1.0)
 }
 
@@ -20,7 +19,7 @@ mod tests {
 
     /// The lady tasting tea (Fisher 1935), and values of scipy.stats.fisher_exact.
     #[test]
-    fn it_is_fisher_s_and_scipy_s() {
+    fn p_values_match_fisher_and_scipy() {
         for (first, second, p) in [
             ((3, 1), (1, 3), 0.485_714_285_714_285_7),
             ((8, 2), (1, 5), 0.034_965_034_965_034_96),

@@ -15,13 +15,13 @@ use super::{
 pub struct Percentile {
     /// The estimate.
     pub estimate: Value,
-    /// The interval's lower end; none where there are too few values for one.
+    /// The interval's lower end; none if there are too few values for one.
     pub low: Option<Value>,
-    /// The interval's upper end; none where there are too few values for one.
+    /// The interval's upper end; none if there are too few values for one.
     pub high: Option<Value>,
 }
 
-/// True where a length was right-censored before another one ended, so that the ranks are not known.
+/// True if a length was right-censored before another one ended, so that the ranks are unknown.
 pub fn interleaved(values: &[Value]) -> bool {
     let longest = values.iter().filter(|v| !matches!(v, Value::MoreThan(_))).map(|v| v.known());
     let longest = longest.fold(f64::NEG_INFINITY, f64::max);
@@ -44,7 +44,7 @@ fn by_rank(values: &[Value], p: f64, alpha: f64) -> Option<Percentile> {
     up.sort_by(Value::by_most);
     down.sort_by(Value::by_least);
     let n = values.len();
-    // The least number of values that make up a share of p; products like 0.9 * 10 are slightly off.
+    // The smallest number of values that make up a share of p; products like 0.9 * 10 are slightly off.
     let rank = ((p * n as f64 - 1e-9).ceil().max(1.0) as usize).min(n);
     let (low, high) = ranks(n, p, alpha);
     Some(Percentile {
@@ -55,7 +55,7 @@ fn by_rank(values: &[Value], p: f64, alpha: f64) -> Option<Percentile> {
 }
 
 /// The ranks, from 1, between which the quantile lies at confidence `1 - alpha`, with half of the error on each side;
-/// none where even the outermost rank is not far enough out.
+/// none if even the outermost rank is not far enough out.
 pub fn ranks(n: usize, p: f64, alpha: f64) -> (Option<usize>, Option<usize>) {
     // The value of rank l lies above the quantile if fewer than l values lie below it, and the one of rank u below it if
     // at least u do. Their number is binomial: summed up in one pass, by logarithms because its tails are tiny.
@@ -76,7 +76,7 @@ pub fn ranks(n: usize, p: f64, alpha: f64) -> (Option<usize>, Option<usize>) {
     (low, high)
 }
 
-/// The least number of values for an interval with both ends.
+/// The minimum number of values for a two-sided interval.
 pub fn enough(p: f64, alpha: f64) -> u32 {
     let least = |share: f64| ((alpha / 2.0).ln() / share.ln() - 1e-9).ceil().max(1.0) as u32;
     least(p).max(least(1.0 - p))

@@ -18,7 +18,7 @@ pub enum Test {
     /// Ties, but no censored values: all permutations.
     #[serde(rename = "Mann–Whitney with ties, by all permutations")]
     MannWhitneyTies,
-    /// No censored values, but too many for the others.
+    /// No censored values, but too many values for an exact test.
     #[serde(rename = "Mann–Whitney with ties, by the normal distribution")]
     MannWhitneyNormal,
     /// Censored values: all permutations.
@@ -52,7 +52,7 @@ pub(super) const COUNTED: usize = 50;
 /// The largest number of permutations that are enumerated: those of nine and nine values.
 const ENUMERATED: f64 = 50_000.0;
 
-/// Compares two samples. None where one is empty.
+/// Compares two samples. None if one is empty.
 pub fn rank_sum(first: &[Value], second: &[Value]) -> Option<RankSum> {
     if first.is_empty() || second.is_empty() {
         return None;
@@ -80,7 +80,7 @@ pub fn rank_sum(first: &[Value], second: &[Value]) -> Option<RankSum> {
 
 /// Mann and Whitney's distribution of U (1947) for two samples of these sizes without ties: the probability of each U.
 pub fn distribution(first: usize, second: usize) -> Vec<f64> {
-    // By the sample that the largest value belongs to. Nothing is subtracted, so no precision is lost.
+    // Recursion on which sample has the largest value. Nothing is subtracted, so no precision is lost.
     let mut rows: Vec<Vec<f64>> = vec![vec![1.0]; first + 1];
     for n in 1..=second {
         let mut next: Vec<Vec<f64>> = vec![vec![1.0]];
@@ -109,7 +109,7 @@ fn counted(first: usize, second: usize, score: i64) -> f64 {
 
 /// The p-value from all choices of `size` of the scores.
 fn permuted(scores: &[i64], size: usize, observed: i64) -> f64 {
-    // By the number of chosen scores: each sum, and in how many ways it comes about.
+    // For each number of chosen scores: the possible sums, and how many choices give each.
     let mut ways: Vec<BTreeMap<i64, f64>> = vec![BTreeMap::new(); size + 1];
     ways[0].insert(0, 1.0);
     for score in scores {
@@ -141,7 +141,7 @@ mod tests {
 
     /// scipy.stats.mannwhitneyu(b, a, method='exact'): U = 51.
     #[test]
-    fn without_ties_it_is_scipy_s() {
+    fn results_without_ties_match_scipy() {
         let a = exact(&[1.1, 1.4, 1.2, 1.9, 1.6, 1.3, 1.8]);
         let b = exact(&[1.7, 2.1, 1.5, 2.3, 2.6, 2.0, 2.4, 1.95]);
         let found = rank_sum(&a, &b).unwrap();
@@ -151,9 +151,9 @@ mod tests {
         near(rank_sum(&b, &a).unwrap().p, found.p);
     }
 
-    /// Enumerated in another language: all 6435 choices.
+    /// Reference values from an independent enumeration of all 6435 choices.
     #[test]
-    fn the_distribution_is_the_enumerated_one() {
+    fn the_distribution_matches_a_full_enumeration() {
         let shares = distribution(7, 8);
         assert_eq!(shares.len(), 57);
         near(shares[..=7].iter().sum(), 0.006_993_006_993_006_993);
@@ -161,10 +161,10 @@ mod tests {
         near(distribution(50, 50).iter().sum(), 1.0);
     }
 
-    /// The first from the rank sums of all 462 choices by scipy.stats.rankdata, the second from
+    /// The first reference value is from the rank sums of all 462 choices (scipy.stats.rankdata), the second from
     /// scipy.stats.mannwhitneyu with method='asymptotic'.
     #[test]
-    fn with_ties_it_is_scipy_s() {
+    fn results_with_ties_match_scipy() {
         let found = rank_sum(&exact(&[1.0, 2.0, 2.0, 3.0, 4.0]), &exact(&[2.0, 3.0, 3.0, 5.0, 6.0, 6.0]));
         assert_eq!(found.unwrap().test, Test::MannWhitneyTies);
         near(found.unwrap().p, 57.0 / 462.0);
@@ -177,7 +177,7 @@ mod tests {
 
     /// Gehan (1965) has 271 for the remissions of Freireich et al.; the permutation variance is 5644.39.
     #[test]
-    fn with_censoring_it_is_gehan_s() {
+    fn results_with_censoring_match_gehan() {
         let placebo = exact(&[
             1.0, 1.0, 2.0, 2.0, 3.0, 4.0, 4.0, 5.0, 5.0, 8.0, 8.0, 8.0, 8.0, 11.0, 11.0, 12.0, 12.0, 15.0,
             17.0, 22.0, 23.0,

@@ -13,12 +13,12 @@ pub struct Shift {
     pub least: f64,
     /// The upper bound of the estimate; equal to `least` where no value that matters is censored.
     pub most: f64,
-    /// The confidence interval; none where there are too few values for one.
+    /// The confidence interval; none if there are too few values for one.
     pub interval: Option<(f64, f64)>,
 }
 
-/// The median of all differences of a value of the second sample and one of the first, with its interval at
-/// confidence `1 - alpha`. None where a sample is empty.
+/// The median of all differences of a value of the second sample and one of the first, with its interval at confidence
+/// `1 - alpha`. None if a sample is empty.
 ///
 /// A censored value makes each of its differences a range. The ranges' lower ends give the lower bounds, and the upper
 /// ends the upper bounds, so that both hold for any true values.
@@ -40,7 +40,7 @@ pub fn shift(first: &[Value], second: &[Value], alpha: f64) -> Option<Shift> {
 }
 
 /// The rank, from 1, of the difference at which the interval begins: the largest that leaves no more than half of
-/// `alpha` outside. None where even the outermost leaves more.
+/// `alpha` outside. None if even the outermost leaves more.
 fn rank(first: usize, second: usize, alpha: f64) -> Option<usize> {
     if first.max(second) > COUNTED {
         let (a, b) = (first as f64, second as f64);
@@ -83,7 +83,7 @@ mod tests {
         let (low, high) = found.interval.unwrap();
         near(low, 0.2);
         near(high, 1.0);
-        // Moved by a little more than either end, the samples differ; by a little less, they do not.
+        // Shifted slightly beyond either end of the interval, the samples differ; just inside it, they do not.
         for (by, differs) in
             [(low - 1e-6, true), (low + 1e-6, false), (high - 1e-6, false), (high + 1e-6, true)]
         {
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn what_never_came_opens_the_upper_end() {
+    fn right_censored_values_leave_the_upper_bound_open() {
         let a = exact(&[1.0, 1.1, 1.2, 1.3, 1.4, 1.5]);
         let mut b = exact(&[2.0, 2.1, 2.2]);
         b.extend(vec![Value::MoreThan(60.0); 3]);
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn three_and_three_can_show_nothing() {
+    fn three_values_per_sample_cannot_show_a_difference() {
         let (a, b) = (exact(&[1.0, 1.1, 1.2]), exact(&[9.0, 9.1, 9.2]));
         assert_eq!(shift(&a, &b, 0.05).unwrap().interval, None);
         near(least_probability(3, 3), 0.1);

@@ -1,8 +1,8 @@
-//! The few functions of probability that the tests and intervals here need.
+//! The probability functions that the statistical tests and intervals need.
 
 use std::f64::consts::PI;
 
-/// P(Z > z) for a standard normal Z, to about 1e-14 of itself.
+/// P(Z > z) for a standard normal Z, with a relative error of about 1e-14.
 ///
 /// A power series near zero, the continued fraction of Laplace in the tail (Abramowitz and Stegun 26.2.11 and
 /// 26.2.14).
@@ -61,7 +61,7 @@ pub fn chi_squared_tail(x: f64, freedom: u32) -> f64 {
     tail.min(1.0)
 }
 
-/// The logarithm of n over k; minus infinity outside of the triangle.
+/// The logarithm of the binomial coefficient (n choose k); minus infinity if k > n.
 pub fn ln_choose(n: u64, k: u64) -> f64 {
     if k > n {
         return f64::NEG_INFINITY;
@@ -70,7 +70,7 @@ pub fn ln_choose(n: u64, k: u64) -> f64 {
     (1..=k).map(|i| ((n - k + i) as f64 / i as f64).ln()).sum()
 }
 
-/// The median of sorted numbers; NaN where there is none.
+/// The median of sorted numbers; NaN if there is none.
 pub fn median(sorted: &[f64]) -> f64 {
     match sorted.len() {
         0 => f64::NAN,
@@ -89,7 +89,7 @@ mod tests {
 
     /// Reference values from scipy.stats.norm.sf and norm.isf.
     #[test]
-    fn the_normal_distribution_is_scipy_s() {
+    fn the_normal_distribution_matches_scipy() {
         near(normal_tail(0.0), 0.5);
         near(normal_tail(1.0), 0.158_655_253_931_457_05);
         near(normal_tail(-1.0), 0.841_344_746_068_542_9);
@@ -102,7 +102,7 @@ mod tests {
 
     /// Critical values of scipy.stats.chi2.isf.
     #[test]
-    fn the_chi_squared_distribution_is_scipy_s() {
+    fn the_chi_squared_distribution_matches_scipy() {
         near(chi_squared_tail(3.841_458_820_694_124, 1), 0.05);
         near(chi_squared_tail(5.991_464_547_107_979, 2), 0.05);
         near(chi_squared_tail(7.814_727_903_251_179, 3), 0.05);

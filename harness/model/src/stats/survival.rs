@@ -9,7 +9,7 @@ pub struct Step {
     pub at: f64,
     /// The estimated share of lengths beyond it.
     pub beyond: f64,
-    /// Greenwood's sum: the variance of `beyond` divided by its square. Infinite where `beyond` is 0.
+    /// Greenwood's sum: the variance of `beyond` divided by its square. Infinite if `beyond` is 0.
     pub greenwood: f64,
 }
 
@@ -36,7 +36,7 @@ pub fn kaplan_meier(lengths: &[(f64, bool)]) -> Vec<Step> {
     steps
 }
 
-/// The first length at which no more than `1 - p` is estimated to be beyond; none where observation ended before.
+/// The first length with an estimated survival of at most `1 - p`; none if observation ended earlier.
 pub fn quantile(steps: &[Step], p: f64) -> Option<f64> {
     first(steps, p, |step| step.beyond)
 }
@@ -45,7 +45,7 @@ pub fn quantile(steps: &[Step], p: f64) -> Option<f64> {
 /// scale, at confidence `1 - alpha`; none on a side that the confidence band never reaches.
 pub fn quantile_interval(steps: &[Step], p: f64, alpha: f64) -> (Option<f64>, Option<f64>) {
     let z = normal_quantile(alpha / 2.0);
-    // Greenwood's variance does not exist where nothing is left: the band stays where it was.
+    // Greenwood's variance is undefined once survival is zero, so the band keeps its last value.
     let band = |step: &Step, z: f64| {
         if step.beyond <= 0.0 {
             return if z > 0.0 { 0.0 } else { f64::INFINITY };

@@ -12,7 +12,7 @@ pub struct Trend {
     pub score: i64,
     /// The two-sided p-value.
     pub p: f64,
-    /// Seconds per trial; none where no pair of trials shows one.
+    /// Seconds per trial; none if no pair of trials shows one.
     pub slope: Option<f64>,
 }
 
@@ -22,7 +22,7 @@ const COUNTED: usize = 60;
 /// The largest number of values with ties for which all orders are enumerated: 40320 of them.
 const ENUMERATED: usize = 8;
 
-/// The least number of trials that can show drift at `level`.
+/// The minimum number of trials that can show drift at `level`.
 pub fn enough(level: f64) -> u32 {
     let mut orders = 1.0;
     (2..=170)
@@ -166,7 +166,7 @@ fn slopes(series: &[(u32, Value)]) -> Vec<(f64, i64, i64)> {
             let steps = f64::from(second - first);
             let (rises, falls) = match (a, b) {
                 (Value::Exactly(_), Value::Exactly(_)) => (1, -1),
-                // The later one may be any longer, or the earlier one any shorter: the pair can only be known to rise.
+                // The later value has no upper bound, or the earlier one no lower bound: only a rise can be certain.
                 (Value::Exactly(_) | Value::LessThan(_), Value::MoreThan(_))
                 | (Value::LessThan(_), Value::Exactly(_)) => (1, 0),
                 (Value::MoreThan(_), Value::Exactly(_) | Value::LessThan(_))
@@ -203,7 +203,7 @@ mod tests {
 
     /// scipy.stats.kendalltau(range(n), x, method='exact') and scipy.stats.theilslopes.
     #[test]
-    fn without_ties_it_is_scipy_s() {
+    fn results_without_ties_match_scipy() {
         let values = [2.1, 1.9, 2.4, 2.2, 2.8, 2.3, 3.1, 2.9, 2.7, 3.3];
         let found = trend(&exact(&values)).unwrap();
         assert_eq!(found.score, 29);

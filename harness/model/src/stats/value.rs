@@ -37,13 +37,13 @@ impl Value {
         }
     }
 
-    /// True where it was measured.
+    /// True if it was measured.
     pub fn exact(self) -> bool {
         matches!(self, Value::Exactly(_))
     }
 
-    /// 1 where `self` is certainly longer than `other`, -1 where it is certainly shorter, 0 otherwise: the score of
-    /// Gehan's test, and of Kendall's for censored values.
+    /// 1 if `self` is certainly longer than `other`, -1 if it is certainly shorter, 0 otherwise: the score of Gehan's
+    /// test, and of Kendall's for censored values.
     pub fn beyond(self, other: Value) -> i32 {
         i32::from(longer(self, other)) - i32::from(longer(other, self))
     }
@@ -59,7 +59,7 @@ impl Value {
     }
 }
 
-/// A bound is never reached itself: "more than 5" is longer than a measured 5.
+/// Bounds are exclusive: "more than 5" is longer than a measured 5.
 fn longer(a: Value, b: Value) -> bool {
     match (a, b) {
         (Value::Exactly(a), Value::Exactly(b)) => a > b,
@@ -73,7 +73,7 @@ mod tests {
     use crate::stats::Value::{Exactly, LessThan, MoreThan};
 
     #[test]
-    fn only_a_certain_order_counts() {
+    fn values_are_ordered_only_if_the_order_is_certain() {
         assert_eq!(MoreThan(5.0).beyond(Exactly(5.0)), 1);
         assert_eq!(Exactly(5.0).beyond(LessThan(5.0)), 1);
         assert_eq!(LessThan(1.0).beyond(MoreThan(1.0)), -1);

@@ -56,7 +56,7 @@ impl SuiteError {
     /// Fails if there are problems.
     pub(crate) fn check(mut problems: Vec<Problem>) -> Result<(), SuiteError> {
         problems.sort_by(|a, b| (&a.file, a.line, a.column).cmp(&(&b.file, b.line, b.column)));
-        // What is common to several variants is checked for each of them.
+        // Common settings are checked once per variant, so remove duplicates.
         let mut known = BTreeSet::new();
         problems.retain(|problem| known.insert(problem.clone()));
         if problems.is_empty() { Ok(()) } else { Err(SuiteError(problems)) }
@@ -237,7 +237,7 @@ fn bare(message: &str) -> String {
     }
 }
 
-/// Adds what to change to messages of the library that do not say it.
+/// Adds advice to those messages of the library that do not say what to change.
 fn advise(message: String) -> String {
     const QUOTES: &str = "put the text in quotes";
     const INDENT: &str = "check the indentation of this line";

@@ -53,7 +53,7 @@ pub struct Pair {
 pub struct VerdictChange {
     pub before: Verdicts,
     pub after: Verdicts,
-    /// The corrected p-value of Fisher's exact test; none where either run has neither passes nor fails.
+    /// The corrected p-value of Fisher's exact test; none if either run has neither passes nor fails.
     pub p: Option<f64>,
     pub finding: Finding,
 }
@@ -76,9 +76,9 @@ pub enum Finding {
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Range {
-    /// The lower bound; none where there is no such bound.
+    /// The lower bound; none if there is no such bound.
     pub low: Option<f64>,
-    /// The upper bound; none where there is no such bound.
+    /// The upper bound; none if there is no such bound.
     pub high: Option<f64>,
 }
 
@@ -99,24 +99,24 @@ pub struct Change {
     pub after: Distribution,
     /// How much longer the second run took (Hodges and Lehmann). Both ends are the same unless values are censored.
     pub shift: Range,
-    /// The shift's 95 % confidence interval; none where there are too few trials.
+    /// The shift's 95 % confidence interval; none if there are too few trials.
     pub interval: Option<Range>,
     pub test: Test,
     /// The corrected p-value.
     pub p: f64,
     /// The conclusion at 0.05.
     pub finding: Finding,
-    /// Longer is worse: true for all milestones but those of something failing.
+    /// True for all milestones except those that wait for a failure.
     pub slower_is_worse: bool,
-    /// The smallest difference that these trials would have shown; none where that is unknown, or where there are too few
+    /// The smallest difference that these trials would have shown; none if that is unknown, or if there are too few
     /// trials for any.
     pub would_have_shown: Option<f64>,
-    /// The least number of trials in each run that can show a difference, however large, with this number of tests.
+    /// The minimum number of trials per run that can show any difference, given this number of tests.
     pub needs: u32,
 }
 
 impl Comparison {
-    /// True where anything got worse: it takes longer or fails more often.
+    /// True if anything got worse: it takes longer or fails more often.
     pub fn slower(&self) -> bool {
         self.experiments.iter().any(|pair| {
             pair.verdicts.finding == Finding::Slower
@@ -204,7 +204,7 @@ fn pair_milestones<'a>(
                 .push(format!("{id}: {name} is defined differently in the other run, and was not compared"));
             continue;
         }
-        // Where the settings behind a prediction differ, the times may differ as well.
+        // If the settings behind a prediction differ, the times may differ as well.
         if let (Some(one), Some(other)) = (predicted(&a), predicted(b))
             && one != other
         {
@@ -234,7 +234,7 @@ impl MilestonePair<'_> {
             _ if shift::least_probability(a.len(), b.len()) > level => Finding::TooFew,
             _ => Finding::NotShown,
         };
-        // An estimate must lie as far from 0 as the interval reaches from the estimate.
+        // To be significant, a shift must exceed the distance from the estimate to the end of the interval.
         let reach = strict.and_then(|s| s.interval.map(|(low, high)| (s.most - low).max(high - s.least)));
         let first = self.after.first().map(|(_, one)| &one.milestone.when);
         Change {
@@ -275,7 +275,7 @@ fn more_fails(before: Verdicts, after: Verdicts, p: Option<f64>) -> Finding {
     }
 }
 
-/// Trials of a run on another cluster than most: they are left out.
+/// Warns about trials that are left out because they ran on a different cluster than most.
 fn on_other_clusters(id: &str, trials: &[&ExperimentResult], run: &str) -> Vec<String> {
     let describe = |other: OtherInstance| {
         let numbers: Vec<String> = other.trials.iter().map(u32::to_string).collect();
@@ -288,7 +288,7 @@ fn on_other_clusters(id: &str, trials: &[&ExperimentResult], run: &str) -> Vec<S
     elsewhere(trials).into_iter().map(describe).collect()
 }
 
-/// True where any part of the run is simulated.
+/// True if any part of the run is simulated.
 pub fn simulated(run: &RunResult) -> bool {
     run.simulated
         || run.experiments.iter().any(|e| e.simulated)

@@ -1,9 +1,9 @@
-//! Several runs as one: the parts of a suite that ran in processes of their own, or on several machines.
+//! Merges runs, such as the parts of a suite that ran in separate processes or on several machines.
 
 use super::repetition::repetitions;
 use crate::result::{Overhead, RunResult};
 
-/// The results of all runs in one, in their order; none without runs. Trials of one experiment are counted through.
+/// The merged results, in order; none without runs. The trials of each experiment are renumbered consecutively.
 pub fn merge(runs: Vec<RunResult>) -> Option<RunResult> {
     let number = runs.len();
     let mut runs = runs.into_iter();

@@ -9,7 +9,7 @@ use crate::{
     stats::{Value, percentile::interleaved, trend},
 };
 
-/// Drift is flagged where its p-value is below this.
+/// Drift is flagged if its p-value is below this.
 const DRIFT: f64 = 0.01;
 
 /// The results of one milestone with the numbers of their trials.
@@ -48,9 +48,9 @@ pub fn trial_seed(seed: u64, id: &str, trial: u32) -> u64 {
     mixed(mixed(mixed(seed) ^ id) ^ u64::from(trial))
 }
 
-/// True where the experiment's times are valid measurements of the cluster. Those of an inconclusive experiment are valid
-/// if only conditions were in doubt, such as a time too close to its budget. They are not if the experiment itself was in
-/// doubt, or if other processes used the machine, which may have delayed the cluster.
+/// True if the experiment's times are valid measurements of the cluster. Those of an inconclusive experiment are valid
+/// if only conditions were in doubt, such as a time too close to its budget. They are not if the experiment itself was
+/// in doubt, or if other processes used the machine, which may have delayed the cluster.
 pub fn counts(experiment: &ExperimentResult) -> bool {
     match experiment.verdict {
         Verdict::Pass | Verdict::Fail => true,
@@ -99,7 +99,7 @@ pub(crate) fn elsewhere(trials: &[&ExperimentResult]) -> Vec<OtherInstance> {
     others.map(other).collect()
 }
 
-/// A measure as a value for statistics; none where it is unknown.
+/// A measure as a value for statistics; none if it is unknown.
 pub(crate) fn value(measure: &Measure) -> Option<Value> {
     match measure {
         Measure::Measured { value, .. } => Some(Value::Exactly(value.0.as_secs_f64())),
@@ -131,7 +131,7 @@ fn repetition(id: &str, trials: &[&ExperimentResult]) -> Repetition {
     }
 }
 
-/// What `gap` assertions measured in valid trials on one cluster.
+/// The measurements of `gap` assertions in valid trials on one cluster.
 fn outages(trials: &[&ExperimentResult]) -> Vec<Distribution> {
     let valid = of_one_cluster(trials).into_iter().filter(|trial| counts(trial));
     let results = valid.flat_map(|trial| trial.assertions.iter().map(move |one| (trial.trial, one)));

@@ -36,7 +36,7 @@ fn routed(
 }
 
 #[test]
-fn a_pod_with_half_of_its_share_or_nothing_is_found() {
+fn a_pod_with_half_of_its_share_or_no_connections_is_detected() {
     let even = judged(60.0, |number| number % 4);
     assert_eq!(even.verdict, Verdict::Pass, "{}", even.detail);
     let half = judged(60.0, |number| if number < 3 { 0 } else { 1 + number % 3 });
@@ -67,7 +67,7 @@ fn a_pod_that_was_unready_for_some_time_may_have_a_smaller_share() {
 }
 
 #[test]
-fn a_few_connections_say_nothing() {
+fn too_few_connections_are_inconclusive() {
     let few = judged(20.0, |number| number % 4);
     assert_eq!(few.verdict, Verdict::Inconclusive, "{}", few.detail);
     assert!(few.detail.contains("a verdict needs 300 to 4 pods"), "{}", few.detail);

@@ -23,7 +23,7 @@ fn only(judged: &ExperimentResult) -> &Bystander {
     one
 }
 
-/// The bystander is the only reason for the failure. The entry excuses it, `wrong` does not.
+/// Asserts that the bystander is the only reason for the failure, and that `entry` excuses it but `wrong` does not.
 fn assert_reported(story: impl Fn(&str) -> Story, change: Change, side: Side, entry: &str, wrong: &str) {
     let unexpected = story(EXPECTS_NOTHING).expecting(EXPECTS_NOTHING).judged();
     assert_eq!(unexpected.verdict, Verdict::Fail, "{:?}", unexpected.reasons);
@@ -63,7 +63,7 @@ fn an_unready_node_that_no_fault_targeted_is_reported() {
 /// Recorded on Kubernetes 1.36: a zone with the holder of the Lease was paused for 145 s. 3 s after its return, a worker of
 /// another zone was not ready for 6 s.
 #[test]
-fn a_thawed_controller_manager_may_briefly_take_nodes_for_lost() {
+fn a_thawed_controller_manager_may_briefly_mark_nodes_as_not_ready() {
     let of = |holder: &'static str, from: f64, length: f64| {
         let step = "signal: {process: kube-controller-manager, on: {node: cp1}, signal: STOP, for: 30s}";
         let story = Story { undo: Some(FAULT + 30.0), ..Story::new(step, EXPECTS_NOTHING, "cp1") };
@@ -83,7 +83,7 @@ fn a_thawed_controller_manager_may_briefly_take_nodes_for_lost() {
     assert_eq!(of("cp3_c", FAULT + 33.0, 6.0), Some(Verdict::Fail), "the frozen one was not at work");
 }
 
-/// From Kubernetes 1.33 on its kubelet talks to the API server beside it, which needs the member that was hit.
+/// Since Kubernetes 1.33, its kubelet uses the local API server, which needs the target member.
 #[test]
 fn the_node_whose_own_control_plane_is_hit_is_no_bystander() {
     assert_eq!(not_ready(EXPECTS_NOTHING, "cp1").judged().bystanders, []);
@@ -103,7 +103,7 @@ fn a_lease_that_moves_though_its_holder_was_not_hit_is_reported() {
     assert_eq!(hit.judged().bystanders, [], "its holder was hit");
 }
 
-/// A request that hung was answered with the new holder, after one that was sent later and still met the old one.
+/// A hanging request returned the new holder, after a later request had still returned the old one.
 #[test]
 fn a_lease_that_moved_once_is_reported_once() {
     let hung = |t: f64| (FAULT + 15.0..FAULT + 15.2).contains(&t);
@@ -158,7 +158,7 @@ fn control_plane_changes_during_a_provider_operation_are_expected() {
     assert_eq!((verdict("cp2"), verdict("w2")), (Verdict::Pass, Verdict::Fail));
 }
 
-/// An autoscaler ends a machine. Its node is not ready, and leaves: another try on the remaining nodes is worth it.
+/// An autoscaler removes a machine: its node becomes unready and leaves. A retry on the remaining nodes may succeed.
 #[test]
 fn a_node_that_is_removed_is_no_finding() {
     let story = kill(EXPECTS_NOTHING).answering("nodes", |_, _, t| {

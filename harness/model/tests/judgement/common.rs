@@ -64,7 +64,7 @@ pub struct Story {
     pub target: String,
     /// Other targets of the same fault.
     pub also: Vec<String>,
-    /// The answers of streams by attempt number and second. Other streams are well.
+    /// The answers of streams by attempt number and second. Other streams are healthy.
     pub observed: Vec<(String, Answer)>,
     /// The seconds that attempts of streams take, by attempt number and second. Others take 5 ms.
     pub takes: Vec<(String, Took)>,
@@ -370,7 +370,7 @@ pub fn process(pid: u32) -> ProcessState {
     ProcessState { id: ProcessId { pid, started: 1 }, state: 'S' }
 }
 
-/// The answer of a stream if all is well.
+/// The answer of a stream on a healthy cluster.
 pub fn well(stream: &Stream, n: u64) -> Observed {
     match &stream.observation {
         Observation::ApiWrite { .. } | Observation::EtcdPut { .. } => {

@@ -21,7 +21,7 @@ fn held(step: &str, target: &str) -> Story {
     Story { undo: Some(FAULT + 30.0), ..story(step, target) }
 }
 
-/// Whether a check of that text is among the evidence and held, and what was seen.
+/// Finds the evidence check that contains this text: whether it held, and what was seen.
 fn shown(result: &ExperimentResult, check: &str) -> Option<(bool, String)> {
     let evidence = result.faults.iter().flat_map(|fault| &fault.evidence);
     evidence.clone().find(|(text, ..)| text.contains(check)).map(|(_, held, seen)| (*held, seen.clone()))
@@ -69,7 +69,7 @@ fn led_by(leader: &str, stream: &Stream, n: u64) -> Observed {
     }
 }
 
-/// The leader was chosen, and at the injection another led.
+/// Leadership moved between the choice of the target and the injection.
 #[test]
 fn leadership_that_moves_between_choice_and_injection_is_named() {
     let moved = |stream: &str, step: &str| {
@@ -101,17 +101,17 @@ fn the_leader_is_unknown_without_a_recent_response() {
 const QUORUM: &str = "staticPod: {pod: etcd, on: raftFollower, count: 2, for: 30s}";
 
 #[test]
-fn quorum_was_really_lost() {
+fn a_lost_quorum_is_confirmed_by_failed_writes() {
     let both = || Story { also: vec!["cp3".into()], ..held(QUORUM, "cp2") };
     let seen = holds(&both(), "quorum was lost");
     assert!(seen.ends_with("writes of 3 streams failed"), "{seen}");
-    // One write in the midst of it is one too many.
+    // A single successful write during the outage disproves it.
     let out = |from: f64, t: f64| (FAULT + from..FAULT + 29.9).contains(&t);
     let taken = both().fails("etcd/put/cp1", FailureClass::Timeout, move |n, t| out(0.0, t) && n != 250);
     assert!(broken(&taken, "quorum was lost").contains("1 of 2"), "{:?}", taken.judged().reasons);
-    // The first two seconds may still answer.
+    // Writes may still succeed in the first two seconds.
     holds(&both().fails("etcd/put/cp1", FailureClass::Timeout, move |_, t| out(1.5, t)), "quorum was lost");
-    // With one member of three nothing of the kind is looked for.
+    // Losing one member of three needs no evidence of a lost quorum.
     assert_eq!(shown(&held(QUORUM, "cp2").judged(), "quorum"), None);
 }
 
@@ -125,11 +125,11 @@ fn lease(revision: impl Fn(f64) -> u64 + 'static) -> Story {
 }
 
 #[test]
-fn the_node_lease_stopped() {
+fn a_stopped_kubelet_is_confirmed_by_its_node_lease() {
     let check = "the kubelet of w1 did not renew its lease";
     holds(&held(KUBELET, "w1"), check);
     assert!(broken(&lease(renewed), check).contains("it was renewed"), "it went on");
-    // A baseline may hold no renewal; one after the return shows that the probe sees them.
+    // A baseline may contain no renewal; a renewal after the rollback shows that the probe works.
     holds(&lease(|t| if t > FAULT + 30.5 { 2 } else { 1 }), check);
     assert!(broken(&lease(|_| 1), check).contains("was not renewed before"));
     let few = held(KUBELET, "w1").down("nodelease/w1", FAULT, FAULT + 25.0);
@@ -143,7 +143,7 @@ fn the_node_lease_stopped() {
 }
 
 #[test]
-fn a_long_baseline_without_a_renewal_is_held_against_the_lease() {
+fn a_long_baseline_without_a_renewal_invalidates_the_lease_evidence() {
     let mut story = lease(|t| if t > 75.0 { 2 } else { 1 });
     story.ends = 100.0;
     let mut records = story.records();
@@ -194,14 +194,14 @@ fn a_quick_restart_is_reported_if_observed_but_not_required() {
         assert_eq!((unseen.verdict, shown(&unseen, &check)), (Verdict::Pass, None), "{:?}", unseen.reasons);
         holds(&story(&kill(process, on), node).down(stream, FAULT, FAULT + 1.0), &check);
     }
-    // Frozen for long, it must show.
+    // A long freeze must be visible to the probes.
     let frozen = || held("signal: {process: kube-proxy, on: worker, signal: STOP, for: 30s}", "w1");
     holds(&frozen(), "kube-proxy of w1 stopped answering");
     broken(&frozen().answering("health", |stream, n, _| Ok(well(stream, n))), "kube-proxy of w1");
 }
 
 #[test]
-fn leadership_that_moves_within_the_baseline_makes_it_inconclusive() {
+fn a_leadership_change_in_the_baseline_is_inconclusive() {
     let moved = |stream: &str, at: f64| {
         story(FOLLOWER, "cp3")
             .answering(stream, move |stream, n, t| Ok(led_by(if t < at { "cp2" } else { "cp1" }, stream, n)))
@@ -218,9 +218,9 @@ fn leadership_that_moves_within_the_baseline_makes_it_inconclusive() {
     }
 }
 
-/// A node that is left out of the routes stays out, unless the experiment is about this very node.
+/// A node without Service routes is left out, unless the experiment is about that node.
 #[test]
-fn an_unrouted_node_is_left_out_where_it_is_not_needed() {
+fn an_unrouted_node_is_left_out_unless_it_is_needed() {
     let judged = |pattern: &str| {
         let lines = format!("  assertions:\n    - gap: {{of: {pattern}, max: 5s}}");
         let mut story = Story::new(&KUBELET.replace("30s", "15s"), &lines, "w1");

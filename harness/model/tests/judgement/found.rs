@@ -19,7 +19,7 @@ fn writes_within(budget: &str) -> String {
     within("{stable: api/write/cp2/reused}", budget)
 }
 
-/// A stall of a second when a frozen API server thawed counted as 62 s since the freeze.
+/// A one-second stall when a frozen API server thawed was reported as 62 s, counted from the freeze.
 #[test]
 fn an_outage_caused_by_the_rollback_is_timed_from_the_rollback() {
     let back = FAULT + 20.0;
@@ -66,7 +66,7 @@ fn readings(mut spend: impl FnMut(f64, &mut Processors)) -> Vec<Record> {
     readings.collect()
 }
 
-/// Other processes use so many permille, and the cluster 300.
+/// Other processes use the given permille of the CPU, and the cluster 300.
 fn used(others: impl Fn(f64) -> u64) -> Vec<Record> {
     readings(|second, sum| {
         let others = others(second) * 10;
@@ -76,12 +76,12 @@ fn used(others: impl Fn(f64) -> u64) -> Vec<Record> {
     })
 }
 
-/// Other processes use so much for a moment after the fault.
+/// The CPU usage of other processes, with a short burst after the fault.
 fn moment(second: f64) -> u64 {
     if (second - FAULT).abs() < 1.0 { 700 } else { 0 }
 }
 
-/// A compiler held both processors: a failure that a quiet machine would not have shown.
+/// A compiler used both processors and caused a failure that an idle machine would not have shown.
 #[test]
 fn lateness_under_cpu_contention_is_not_a_cluster_failure() {
     let late = |others: fn(f64) -> u64, lasts: f64| {
@@ -117,7 +117,7 @@ fn the_container_runtime_does_not_count_as_contention() {
     let judged = |runtime: bool| {
         let story = kill(&writes_within("5s")).down("api/write/cp2", FAULT, FAULT + 8.0);
         let mut more = used(|second| if second < FAULT { 0 } else { 600 });
-        // All but 100 of these 600 thousandths are the runtime's.
+        // The runtime accounts for 500 of these 600 thousandths.
         let mut runtime_ms = 0;
         for record in more.iter_mut().filter(|_| runtime) {
             let Event::Processors(processors) = &mut record.event else { continue };
@@ -150,7 +150,7 @@ fn contention_excuses_only_lateness() {
 
 /// A long outage that was over in time hid a shorter one that was not over when observation ended.
 #[test]
-fn the_gravest_outage_decides_and_not_the_longest() {
+fn the_worst_outage_decides_and_not_the_longest() {
     let story = kill(&asserted("gap: {of: api/write/*/reused, max: 5s}"));
     let judged = story.down("api/write/cp2", FAULT, FAULT + 4.0).down("api/write/cp3", 57.0, 1000.0).judged();
     assert_eq!(judged.verdict, Verdict::Inconclusive, "{:?}", judged.reasons);
@@ -181,7 +181,7 @@ fn an_assertion_of_no_failures_tolerates_few_lost_samples() {
     );
 }
 
-/// A burst of five seconds excused a cluster that was not healthy after minutes of patience.
+/// A five-second burst excused a cluster that was still unhealthy minutes later.
 #[test]
 fn brief_contention_does_not_excuse_a_cluster_that_stays_unhealthy() {
     let unhealthy = |others: fn(f64) -> u64| {
@@ -212,7 +212,7 @@ fn a_node_stall_is_not_attributed_to_the_fault() {
     let still = judged("cp1", to);
     assert_eq!(still.verdict, Verdict::Inconclusive, "{:?}", still.reasons);
     assert!(still.reasons[0].contains("w2 stalled completely"), "{:?}", still.reasons);
-    // The node was hit, or its prober answered but for one attempt.
+    // Either the node was a target, or its prober lost only one attempt.
     for (why, judged) in [("hit", judged("w2", to)), ("well", judged("cp1", from + 0.05))] {
         assert_eq!(judged.verdict, Verdict::Fail, "{why}: {:?}", judged.reasons);
     }
@@ -266,10 +266,10 @@ fn only_external_contention_excuses_flapping() {
     assert_eq!(judged(6_000).verdict, Verdict::Inconclusive);
 }
 
-/// Five nodes and their probes filled a slow machine of two processors before anything was broken, and the load balancer
-/// took its servers back 25 s after a killed etcd leader instead of 9 s: the machine's doing, not the cluster's.
+/// Five nodes and their probes saturated a slow two-processor machine before the fault. After the etcd leader was
+/// killed, the load balancer took 25 s instead of 9 s to use its servers again. The machine was the cause.
 #[test]
-fn a_machine_that_was_full_before_the_fault_is_too_small_to_blame_the_cluster() {
+fn a_machine_saturated_before_the_fault_excuses_the_cluster() {
     let judged = |idle_before: u64, budget: &str| {
         let more = readings(|second, sum| {
             let idle = if second < FAULT { idle_before } else { 300 };

@@ -32,7 +32,7 @@ fn judged(answers: impl Fn(u64) -> Option<u64>) -> ExperimentResult {
     story(answers).judged()
 }
 
-/// What w1's kube-proxy has done by then.
+/// A reading of the work of w1's kube-proxy.
 fn read(services: u32, work: ProxyWork) -> Event {
     Event::ProxiesRead { step: 1, services, proxies: BTreeMap::from([("w1".to_owned(), work)]) }
 }
@@ -42,7 +42,7 @@ fn growth(answers: impl Fn(u64) -> Option<u64>) -> AssertionResult {
 }
 
 #[test]
-fn a_growth_within_its_limits_is_a_curve_with_a_slope() {
+fn growth_within_its_limits_is_reported_with_its_slope() {
     let result = judged(|n| Some(100 + n / 10 * 300));
     assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
     let [cp1, .., w1, _] = &result.services[..] else { panic!("{:?}", result.services) };
@@ -68,7 +68,7 @@ fn a_time_at_the_limit_is_inconclusive() {
 }
 
 #[test]
-fn a_slow_kube_proxy_is_not_a_stuck_one() {
+fn a_slow_kube_proxy_is_not_reported_as_stuck() {
     let slow = growth(|n| (n < 20 || n == 29).then_some(100));
     assert!(slow.verdict == Verdict::Fail && slow.detail.contains("after more than 60 s"), "{}", slow.detail);
     let stuck = growth(|n| (n < 28).then_some(100));
@@ -113,7 +113,7 @@ fn kube_proxys_metrics_tell_why_new_services_do_not_answer() {
 }
 
 #[test]
-fn each_number_of_services_has_the_work_of_kube_proxy() {
+fn kube_proxy_work_is_reported_for_each_number_of_services() {
     let work = |seconds, syncs, rules| ProxyWork {
         cpu: Span::seconds(seconds),
         syncing: Span::seconds(seconds),

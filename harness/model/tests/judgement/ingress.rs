@@ -54,6 +54,6 @@ fn a_slow_request_that_the_workload_gets_again_is_a_failure() {
         story("slowRequests: {for: 30s}", "noRetries: {}").and(FAULT + 6.0, sent).judged().assertions[0]
             .verdict
     };
-    // With fewer, some were not counted.
+    // If the workload got fewer requests than were sent, some were not counted.
     assert_eq!([20, 21, 19].map(judged), [Verdict::Pass, Verdict::Fail, Verdict::Inconclusive]);
 }

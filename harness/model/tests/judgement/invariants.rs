@@ -14,7 +14,7 @@ const STEP: &str =
     "signal: {process: kube-scheduler, on: {leaseHolder: kube-scheduler}, signal: STOP, for: 30s}";
 const QUIET: &str = "  assertions:\n    - gap: {of: workload/pod/*, max: 5s}";
 
-/// When it was thawed.
+/// When the target is thawed.
 const THAWED: f64 = FAULT + 30.0;
 
 fn story() -> Story {
@@ -57,7 +57,7 @@ fn a_lost_acknowledged_write_fails_even_without_an_assertion() {
     assert!(refused.reasons[0].contains("etcd/cp3 could not be read back"), "{:?}", refused.reasons);
 }
 
-/// Its writes are looked for through the others.
+/// Its writes are read back through the other API servers.
 #[test]
 fn nothing_is_read_back_through_an_api_server_whose_node_was_replaced() {
     let judged = |replaced: bool, lost: bool| {
@@ -106,7 +106,7 @@ fn a_lost_write_whose_slot_was_overwritten_is_not_reported_as_present() {
         let overwritten = "1376 were overwritten by later ones of their stream and cannot be checked";
         assert!(checked.detail.contains(overwritten), "{}", checked.detail);
     }
-    // The last one of its slot, an older one is found in its place.
+    // The last write to a slot is lost, so an older one is found in its place.
     let lost = wrapping(16).read_back(|stream, n| stream == "api/write/cp2/reused" && n == 599 * 16).judged();
     assert_eq!(lost.verdict, Verdict::Fail);
     assert!(lost.reasons[0].contains("number 9584 first"), "{:?}", lost.reasons);
@@ -117,7 +117,7 @@ fn writes_during_the_fault_are_unverified_if_all_were_overwritten() {
     let asserted = |probes: &str, assertions: &str| {
         let lines = format!("{probes}  assertions:\n    - {assertions}");
         let story = Story { undo: Some(THAWED), ..Story::new(STEP, &lines, "cp1") };
-        // Every 64th write meets the same slot again: what was written under the fault is gone at the end.
+        // Every 64th write reuses a slot, so all writes during the fault are overwritten by the end.
         let numbers = |_: &_, n: u64, _| Ok(Observed::Acknowledged { number: n * 64, revision: None });
         story.answering("api/write", numbers).read_back(|_, _| false).judged()
     };
@@ -142,7 +142,7 @@ fn a_write_replaced_by_an_unacknowledged_one_is_not_reported_as_present() {
         if let Event::WritesReadBack { found, .. } = &mut record.event
             && let Some(slots) = found.get_mut("api/write/cp2/reused")
         {
-            // Number 5 with SLOTS added was never answered, and was carried out all the same.
+            // Write number 5 + SLOTS was applied but never acknowledged.
             slots.insert(5, 4101);
         }
     }
@@ -154,7 +154,7 @@ fn a_write_replaced_by_an_unacknowledged_one_is_not_reported_as_present() {
 }
 
 #[test]
-fn without_evidence_a_lost_write_is_named_and_decides_nothing() {
+fn without_evidence_a_lost_write_is_reported_but_does_not_decide() {
     let lost = Story { effective: false, ..story().read_back(|_, n| n == 150) }.judged();
     assert_eq!(lost.verdict, Verdict::Inconclusive);
     assert!(
@@ -187,7 +187,7 @@ fn listed(revision: u64) -> WatchNews {
     WatchNews::Listed { revision }
 }
 
-/// Judges what a watcher received: the verdict and a part of its detail, which is also the verdict on the experiment.
+/// Asserts the verdict on a watcher's events, which is also the experiment's verdict, and a part of its detail.
 #[track_caller]
 fn judge_watcher(news: Vec<WatchNews>, verdict: Verdict, text: &str) {
     let story = (1_u32..).zip(news).fold(revised(), |story, (second, news)| {
@@ -216,7 +216,7 @@ fn a_watcher_that_received_everything_once_passes() {
     let gone = WatchNews::Expired;
     let all = [changed(991, 1200), closed(), gone, closed(), listed(1300), opened(1300), changed(1301, 1600)];
     watch(all, pass, "once with a new list, because its revision had expired");
-    // None of our writes is between the last change and the bookmark.
+    // No probe write lies between the last change and the bookmark.
     let bookmark = WatchNews::Bookmark { revision: 1700 };
     watch([changed(991, 1600), bookmark, closed(), opened(1700)], pass, "all 600");
     assert_eq!(invariant(&revised().judged(), "watch").verdict, Verdict::Skipped);
@@ -241,7 +241,7 @@ fn gaps_duplicates_and_disorder_fail() {
 /// Whether it would have received the rest in order is unknown. The judgement once panicked on a watcher that had received
 /// nothing since its list.
 #[test]
-fn a_watcher_that_receives_nothing_any_more_is_inconclusive() {
+fn a_watcher_that_stops_receiving_events_is_inconclusive() {
     let inconclusive = Verdict::Inconclusive;
     watch([changed(991, 1200), closed()], inconclusive, "it has been closed since");
     watch([changed(991, 1200)], inconclusive, "and 400 later ones were not");
@@ -294,11 +294,11 @@ fn an_old_leaders_write_after_the_take_over_fails() {
     assert_eq!(verdict, Verdict::Fail);
     assert!(detail.contains("cp1 wrote (create pods/binding default/web-1)"), "{detail}");
     assert!(detail.contains("after cp2 had taken over"), "{detail}");
-    // Even where the new holder had nothing to write yet.
+    // This holds even if the new holder has not written yet.
     assert_eq!(of(led(&[(5.0, "cp1"), (THAWED + 17.0, "cp1")], 1000.0)).0, Verdict::Fail);
-    // One that has come to hold the lease again may write again.
+    // An instance that has regained the Lease may write again.
     assert_eq!(of(led(&[(5.0, "cp1"), (27.0, "cp2"), (50.0, "cp1")], 45.0)).1, Verdict::Pass);
-    // Before the fault it is no different.
+    // The same rule applies before the fault.
     assert_eq!(of(led(&[(5.0, "cp3"), (27.0, "cp2")], 1000.0)).0, Verdict::Fail);
     // Around the take-over the clocks may differ by a little.
     assert_eq!(of(led(&[(FAULT + 15.3, "cp1"), (FAULT + 14.8, "cp2")], 1000.0)).1, Verdict::Pass);
@@ -350,7 +350,7 @@ fn writers_are_not_checked_without_audit_data() {
     assert_eq!(invariant(&quiet, "leadership kube-scheduler").verdict, Verdict::Skipped);
 }
 
-/// A request that had waited in a frozen API server was sent while its sender led.
+/// The request was sent while its sender held the Lease, and then waited in a frozen API server.
 #[test]
 fn a_write_queued_in_a_frozen_api_server_is_not_a_violation() {
     let step = "signal: {process: kube-apiserver, on: controlPlane, signal: STOP, for: 30s}";

@@ -38,7 +38,7 @@ fn measured(result: &ExperimentResult) -> (f64, f64, f64) {
     }
 }
 
-/// The truth, in seconds after the fault, lies within the bounds, and these are no wider than `wide`.
+/// Asserts that the bounds contain the true time, in seconds after the fault, and are at most `wide` apart.
 pub fn assert_bounds(result: &ExperimentResult, truth: f64, wide: f64) {
     let (value, low, high) = measured(result);
     assert!(low <= truth && truth <= high, "{truth} is not in {low}..{high}");
@@ -61,7 +61,7 @@ fn a_new_holder_is_found_with_its_bounds() {
 }
 
 #[test]
-fn later_than_the_budget_fails() {
+fn a_milestone_over_budget_fails() {
     assert_eq!(lease(15.0).judged().verdict, Verdict::Fail);
 }
 
@@ -75,7 +75,7 @@ fn an_unreached_milestone_is_censored_and_fails_once_over_budget() {
 }
 
 #[test]
-fn sooner_than_possible_fails() {
+fn a_milestone_reached_before_its_minimum_time_fails() {
     let lines = "  milestones:\n    - {name: m, when: {newHolder: kube-scheduler}, atLeast: 8s, within: 30s}";
     let mut story = lease(2.0);
     story.plan.milestones = super::common::plan(KILL, lines).milestones;
@@ -113,7 +113,7 @@ fn an_unstable_or_empty_baseline_is_inconclusive() {
 }
 
 #[test]
-fn a_flap_does_not_end_the_clock() {
+fn a_brief_recovery_does_not_count_as_stable() {
     let flapping = |when: &str| {
         let down =
             |_: u64, t: f64| (FAULT..FAULT + 2.0).contains(&t) || (FAULT + 4.0..FAULT + 6.0).contains(&t);
@@ -124,7 +124,7 @@ fn a_flap_does_not_end_the_clock() {
 }
 
 #[test]
-fn a_window_that_is_cut_off_is_not_stability() {
+fn a_truncated_stability_window_does_not_count_as_stable() {
     let story =
         kill(&within("{stable: api/write/cp2/reused}", "10s")).down("api/write/cp2", FAULT, FAULT + 20.0);
     let cut = Story { ends: FAULT + 22.0, ..story }.judged();
@@ -236,7 +236,7 @@ fn election(lines: &str, elected: f64) -> Story {
 fn an_old_leader_that_is_back_within_an_election_timeout_may_win_again() {
     let again = kill(&within("newLeader", "10s")).answering("etcd/status", |stream, n, t| match t {
         t if stream.name.ends_with("cp1") && (FAULT..FAULT + 0.8).contains(&t) => Err(FailureClass::Refused),
-        // Its followers go on naming it until they vote.
+        // Its followers still report it as the leader until they vote.
         t => Ok(status(stream, Some("cp1"), if t < FAULT + 1.4 { 2 } else { 3 }, n)),
     });
     assert_bounds(&again.judged(), 1.4, 0.4);
@@ -352,7 +352,7 @@ fn an_assertion_about_lost_writes_needs_a_read_back() {
 }
 
 #[test]
-fn an_old_holder_that_holds_again_fails() {
+fn an_old_holder_that_regains_the_lease_fails() {
     let story = |back: f64| {
         kill(&asserted("oldHolderStaysOut: kube-scheduler"))
             .leads(move |t| if (FAULT + 5.0..FAULT + back).contains(&t) { "cp2_b" } else { "cp1_a" })
@@ -409,8 +409,8 @@ fn judging_again_gives_the_same_result() {
     assert!(story.judged().started < Offset(1));
 }
 
-/// Once a change that the fault held up was still under way when observation ended, and the controller-manager's
-/// loss passed as "not seen".
+/// A change delayed by the fault was still pending when observation ended, so the loss of the controller-manager passed
+/// as "not seen".
 #[test]
 fn an_unfinished_operation_is_not_reported_as_not_seen() {
     let milestone = within("{stable: converge}", "50s");
@@ -436,7 +436,7 @@ fn an_unsteady_baseline_restarts_and_the_last_one_counts() {
     assert_eq!(story.judged().verdict, Verdict::Pass);
 }
 
-/// The lease's takeover held against a prediction of 4 s to 8 s.
+/// Judges the takeover of the Lease against a prediction of 4 s to 8 s.
 fn predicted(from: f64) -> ExperimentResult {
     let mut story = lease(from);
     story.plan.milestones =
@@ -451,7 +451,7 @@ fn predicted(from: f64) -> ExperimentResult {
 const LEASE_KILL: &str = "signal: {process: kube-scheduler, on: {leaseHolder: kube-scheduler}, signal: KILL}";
 
 #[test]
-fn inside_of_the_predicted_interval_passes_and_later_fails() {
+fn a_time_within_the_prediction_passes_and_a_later_one_fails() {
     let inside = predicted(6.0);
     assert_eq!(inside.verdict, Verdict::Pass, "{:?}", inside.reasons);
     assert_eq!(inside.milestones[0].budget(), Some(Span::seconds(8)));
@@ -462,7 +462,7 @@ fn inside_of_the_predicted_interval_passes_and_later_fails() {
 }
 
 #[test]
-fn sooner_than_the_settings_allow_is_neither_pass_nor_fail() {
+fn a_time_below_the_prediction_is_inconclusive() {
     let soon = predicted(2.0);
     assert_eq!(soon.verdict, Verdict::Inconclusive);
     let reason = &soon.reasons[0];
@@ -470,13 +470,13 @@ fn sooner_than_the_settings_allow_is_neither_pass_nor_fail() {
 }
 
 #[test]
-fn a_figure_on_the_edge_of_a_prediction_is_too_close_to_tell() {
+fn a_time_at_the_edge_of_a_prediction_is_inconclusive() {
     assert_eq!(predicted(8.1).verdict, Verdict::Inconclusive);
     assert_eq!(predicted(3.95).verdict, Verdict::Pass, "the upper bound reaches into the interval");
 }
 
 #[test]
-fn a_predicted_budget_without_a_prediction_is_no_pass() {
+fn a_predicted_budget_without_a_prediction_does_not_pass() {
     let mut story = lease(6.0);
     story.plan.milestones[0].within = Some(Within::Predicted);
     let result = story.judged();
@@ -517,7 +517,7 @@ fn an_operation_of_the_provider_has_effects_while_it_is_carried_out() {
     assert_eq!((result.faults[0].from, result.faults[0].to), (at(FAULT), Some(at(FAULT + 20.0))));
 }
 
-/// The last of three machines is replaced after 90 s, and the API is away for a second: that is no recovery of 91 s.
+/// The last of three machines is replaced after 90 s, and the API is down for a second. Recovery did not take 91 s.
 #[test]
 fn the_duration_of_a_provider_operation_is_not_recovery_time() {
     let suite = include_str!("../../../../suites/acceptance/provider/operation.yaml");

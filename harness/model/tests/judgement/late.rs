@@ -54,7 +54,7 @@ fn a_late_response_is_not_a_lost_request() {
     let from = FAULT + 3.0;
     let late = frozen(none_lost(), from, from + 1.2).judged();
     assert_eq!(late.verdict, Verdict::Pass, "{:?}", late.reasons);
-    // It is an outage all the same.
+    // It still counts as an outage.
     assert_eq!(outages(&late)[0].reasons, [("slow".to_owned(), 2)]);
 
     let lost = frozen(none_lost(), from, from + 3.1).judged();
@@ -111,9 +111,9 @@ fn a_request_lost_before_the_fault_is_not_its_beginning() {
     assert_bounds(&judged, 10.0, 0.4);
 }
 
-/// What has hung for less than three seconds is not recorded yet.
+/// Requests that have hung for less than three seconds are not recorded yet.
 #[test]
-fn it_is_not_settled_while_requests_may_hang_unseen() {
+fn an_experiment_is_not_settled_while_requests_may_still_hang() {
     let down = FAULT..FAULT + 8.0;
     let hanging = |hangs: Range<f64>| {
         let story = kill(&within("{stable: api/write/cp2/reused}", "10s"));

@@ -59,7 +59,7 @@ fn refused(slice: &mut Slice, count: u64) {
     (verb.answered, verb.throttled) = (verb.answered - count, count);
 }
 
-/// The change of a Deployment that began at that second took so long, and the next ones began after it.
+/// Judges a story in which the Deployment change that starts at `from` takes `seconds` and delays the next ones.
 fn converged(story: &Story, from: f64, seconds: f64) -> ExperimentResult {
     let (index, mut records) = (story.stream("converge"), story.records());
     for record in &mut records {
@@ -99,7 +99,7 @@ fn a_sustained_load_has_no_knee() {
 }
 
 #[test]
-fn refusals_are_a_knee_and_the_rate_that_is_wanted_decides() {
+fn refusals_mark_the_knee_and_the_required_rate_decides() {
     let busy = |stage, slice: &mut Slice| {
         if stage >= 3 {
             refused(slice, slice.due / 20);
@@ -127,7 +127,7 @@ fn a_lease_may_go_without_renewal_for_as_long_as_its_settings_say() {
 }
 
 #[test]
-fn other_failures_count_as_refusals_do_and_a_single_one_does_not() {
+fn other_failures_count_like_refusals_but_a_single_one_is_tolerated() {
     let failing = |count: u64| {
         ramp("400/s", move |stage, slice| {
             if stage == 4 {
@@ -167,7 +167,7 @@ fn an_overloaded_generator_says_nothing_about_the_cluster() {
 }
 
 #[test]
-fn requests_that_never_left_are_not_on_time() {
+fn unsent_requests_are_not_on_time() {
     let result = ramp("400/s", |stage, slice| {
         if stage == 1 {
             slice.sent -= 10;
@@ -179,7 +179,7 @@ fn requests_that_never_left_are_not_on_time() {
 }
 
 #[test]
-fn a_load_that_was_cut_is_no_evidence() {
+fn a_truncated_load_is_inconclusive() {
     let mut story = ramp("100/s", |_, _| {});
     story.more.pop();
     let result = story.judged();
@@ -199,7 +199,7 @@ fn a_deadline_missed_within_one_stage_is_attributed_to_that_stage() {
 
 #[test]
 fn an_attempt_that_is_missed_in_a_later_stage_leaves_the_earlier_one_unclear() {
-    // Begun at 300/s and missed at 400/s: which of them it was is not known.
+    // It began at 300/s and missed its deadline at 400/s, so either rate may be the cause.
     let of = |wanted| converged(&ramp(wanted, |_, _| {}), 36.5, 12.0);
     let result = of("300/s");
     assert_eq!(states(&result), [Held, Held, Unclear, Ceased]);

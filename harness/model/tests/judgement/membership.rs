@@ -36,7 +36,7 @@ fn three() -> Vec<ListedMember> {
     ["cp1", "cp2", "cp3"].map(member).into()
 }
 
-/// Each way in which the list may differ, and what is said of it.
+/// Each kind of mismatch in the member list, with its message.
 fn differing() -> Vec<(Vec<ListedMember>, &'static str)> {
     let with = |change: fn(&mut Vec<ListedMember>)| {
         let mut members = three();

@@ -22,14 +22,14 @@ fn first(result: &ExperimentResult) -> &AssertionResult {
     &result.assertions[0]
 }
 
-/// A reading of that many events, of a process that began so many seconds ago.
+/// A reading with this event count and process start time.
 fn reading(name: &str, count: f64, started: f64) -> Result<Observed, FailureClass> {
     let whole = |value: f64| (value * 1e6).round() as i64;
     let values = BTreeMap::from([(name.to_owned(), whole(count)), (STARTED.to_owned(), whole(started))]);
     Ok(Observed::Metrics { values })
 }
 
-/// A hundred syncs of the log a second, which take so long.
+/// A hundred log syncs per second, with the given durations before and during the fault.
 fn syncs(t: f64, before: f64, during: f64) -> Result<Observed, FailureClass> {
     let bounds: Vec<f64> = (0..14).map(|n| 0.001 * 2_f64.powi(n)).collect();
     let (normal, slow) =
@@ -84,7 +84,7 @@ fn an_unresponsive_metrics_endpoint_is_inconclusive() {
 }
 
 #[test]
-fn a_counter_that_begins_anew_counts_from_zero() {
+fn a_reset_counter_counts_from_zero() {
     let failed = "{component: etcd, metric: proposalsFailed, atLeast: 2x}";
     let restarted = |after: f64| {
         story(failed).answering("metrics/etcd/cp2", move |_, _, t| match t > 30.0 {
@@ -100,7 +100,7 @@ fn a_counter_that_begins_anew_counts_from_zero() {
 
 /// All components seemed to have restarted when the clock of their machine was adjusted.
 #[test]
-fn an_adjusted_clock_restarts_nothing() {
+fn a_clock_adjustment_is_not_reported_as_a_restart() {
     let restarted = |by: f64| {
         let story = story(CHANGES).answering("metrics/etcd", move |_, _, t| {
             reading("leaderChanges", 3.0, 1000.0 + if t > 30.0 { by } else { 0.0 })
@@ -126,13 +126,13 @@ fn a_slow_disk_shows_in_mean_and_percentile() {
     assert!(mean.after.is_some_and(|mean| (mean - 0.0015).abs() < 1e-6), "{mean:?}");
     let same = syncs(0.0015).judged();
     assert_eq!(first(&same).verdict, Verdict::Fail, "{}", first(&same).detail);
-    // More than twice as long, and yet too little to mean anything.
+    // More than twice as long, but the absolute increase is too small to count.
     let little = syncs(0.0035).judged();
     assert!(little.metrics.iter().all(|one| !one.moved), "{:?}", little.metrics);
 }
 
 #[test]
-fn a_delay_cannot_show_where_a_time_was_long_already() {
+fn a_delay_cannot_show_in_a_metric_that_was_already_high() {
     let slow = "{component: etcd, metric: walFsync, atLeast: 3x}";
     let syncs = |before: f64, during: f64| {
         story(slow).answering("metrics/etcd/cp2", move |_, _, t| syncs(t, before, during)).judged()
@@ -150,7 +150,7 @@ fn a_delay_cannot_show_where_a_time_was_long_already() {
 }
 
 #[test]
-fn a_metric_that_moves_by_itself_shows_nothing() {
+fn a_metric_must_exceed_its_baseline_variation() {
     let gauge = "{component: kube-apiserver, metric: inflight, atLeast: 2x, on: any}";
     let restless = story(gauge).answering("metrics/kube-apiserver/cp1", |_, n, t| {
         let most = if (FAULT..UNDO).contains(&t) { 110.0 } else { 50.0 };
@@ -158,7 +158,7 @@ fn a_metric_that_moves_by_itself_shows_nothing() {
     });
     let result =
         restless.answering("metrics/kube-apiserver", |_, _, _| reading("inflight", 1.0, 1.0)).judged();
-    // 50 and 1 before: 110 is beyond what that varies.
+    // The baseline varies between 1 and 50, so 110 exceeds its variation.
     assert_eq!(first(&result).verdict, Verdict::Pass, "{}", first(&result).detail);
     let less = story(gauge).answering("metrics/kube-apiserver/cp1", |_, n, t| {
         let most = if (FAULT..UNDO).contains(&t) { 90.0 } else { 45.0 };

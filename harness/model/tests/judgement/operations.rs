@@ -1,4 +1,4 @@
-//! Long operations, such as a change that must converge, are not completed for as long as they run.
+//! Long operations, such as a change that must converge, count as an outage for as long as they run.
 
 use super::common::{FAULT, Story, at};
 use recoup_model::{
@@ -6,7 +6,7 @@ use recoup_model::{
     time::Span,
 };
 
-/// Changes of a Deployment, one after the other. The one that begins a second before the fault takes so long.
+/// Consecutive changes of a Deployment. The change that begins a second before the fault takes `seconds`.
 fn held_up(lines: &str, seconds: f64) -> ExperimentResult {
     let kill = "signal: {process: etcd, on: raftLeader, signal: KILL}";
     let lines = format!("  probes: {{convergence: {{enabled: true}}}}\n{lines}");
@@ -37,7 +37,7 @@ fn an_operation_longer_than_the_allowed_gap_fails() {
     assert_eq!(gap(59.9).verdict, Verdict::Pass);
 }
 
-/// Each change took 9 s, and the sum of all was compared with what one may take.
+/// Each change took 9 s, and their sum was compared with the budget for a single change.
 #[test]
 fn slow_operations_in_a_row_are_not_added_up() {
     let kill = "signal: {process: etcd, on: raftLeader, signal: KILL}";
@@ -51,9 +51,9 @@ fn slow_operations_in_a_row_are_not_added_up() {
     assert!((seconds(value) - 9.0).abs() < 0.01, "{value}");
 }
 
-/// Whether new pods keep a service level is one question, how soon they start is another.
+/// The startup time of new pods is reported even if it stays within the service level.
 #[test]
-fn a_gap_without_an_outage_has_the_longest_operation() {
+fn a_gap_without_an_outage_reports_the_longest_operation() {
     let quick = held_up("  assertions:\n    - gap: {of: converge, max: 60s}", 2.0);
     let Some(Measure::Measured { value, .. }) = quick.assertions[0].measure else {
         panic!("{:?}", quick.assertions)

@@ -45,7 +45,7 @@ fn run(provider: ProviderKind) -> Vec<Record> {
 }
 
 #[test]
-fn certificates_are_those_that_were_read_last() {
+fn the_latest_reading_of_certificates_is_reported() {
     let mut all = run(ProviderKind::Kind);
     for (node, days_left) in [("cp1", 20), ("cp2", 20), ("cp1", 365)] {
         let (node, file, expires) = (node.to_owned(), "apiserver.crt".to_owned(), "2027-01-01".to_owned());
@@ -97,7 +97,7 @@ fn simulated_results_say_so_everywhere() {
 }
 
 #[test]
-fn another_format_and_no_record_are_refused() {
+fn unknown_formats_and_invalid_records_are_refused() {
     assert_eq!(run_result(&[]), Err(RecordError::Empty));
     let other = RecordError::Format { found: FORMAT + 1, recoup: "0.1.0".into() };
     assert_eq!(run_result(&[start(FORMAT + 1)]), Err(other));
@@ -149,7 +149,7 @@ fn trials_of_two_clusters_are_not_pooled_in_one_statistic() {
     assert!(least.0.as_secs() >= 8, "a figure of the first cluster is in it: {least:?}");
     let [outage] = &found.outages[..] else { panic!("{:?}", found.outages) };
     assert_eq!((outage.name.as_str(), outage.measured), ("gap api/write/lb/reused", 4));
-    // One that was not run was on no cluster.
+    // A trial that did not run belongs to no cluster.
     assert_eq!(found.left_out, [7]);
 }
 
@@ -161,7 +161,7 @@ fn the_later_cluster_counts_if_trial_counts_are_equal() {
 }
 
 #[test]
-fn trials_of_a_record_without_identities_are_of_one_cluster() {
+fn trials_without_a_cluster_identity_count_as_one_cluster() {
     let found = of_trials(&["", "", ""]);
     assert_eq!((found.instance.as_str(), found.milestones[0].n), ("", 3));
     assert!(found.elsewhere.is_empty());

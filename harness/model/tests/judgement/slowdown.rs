@@ -32,7 +32,7 @@ fn checked(story: &Story) -> AssertionResult {
 }
 
 #[test]
-fn an_answer_that_takes_six_times_as_long_is_not_within_three() {
+fn a_sixfold_slowdown_exceeds_a_limit_of_three() {
     let one = slower("{of: api/write/lb/reused, p50: 3x}", 6.0);
     assert_eq!(one.verdict, Verdict::Fail, "{}", one.detail);
     assert!(one.detail.contains("6.0 times as long") && one.detail.contains("at most 3x"), "{}", one.detail);
@@ -64,7 +64,7 @@ fn a_few_extra_milliseconds_are_not_a_slowdown_at_any_ratio() {
 
 /// On a fast machine, 200 ms of network delay were 100 times a write's usual time, and apiserver/slow-network failed.
 #[test]
-fn a_fixed_delay_is_no_longer_on_a_fast_machine() {
+fn a_fixed_delay_is_not_judged_more_harshly_on_a_fast_machine() {
     let delayed = |during: f64| {
         checked(
             &story("{of: api/write/lb/reused, p50: 60x}")

@@ -10,7 +10,7 @@ use recoup_model::{
     result::{Cause, ExperimentResult, Verdict},
 };
 
-/// An API server answers nothing for so long, seen to a tenth of a second.
+/// An API server is down for `lasted` seconds, measured to a tenth of a second.
 fn gap(max: &str, lasted: f64) -> Story {
     let gap = format!("gap: {{of: api/write/cp2/reused, max: {max}}}");
     kill(&asserted(&gap)).down("api/write/cp2", FAULT + 1.0, FAULT + 1.0 + lasted)
@@ -58,7 +58,7 @@ fn lost_samples_or_an_ineffective_fault_spoil_the_attempt() {
     }
 }
 
-/// The nodes were fixed when recoup connected, so pods that belonged on the new one were the cluster's failure.
+/// The node list was read only when recoup connected, so pods missing on a new node counted as a cluster failure.
 #[test]
 fn a_node_that_joins_or_leaves_spoils_the_experiment() {
     // The removal of the node may have caused the outage.
@@ -77,7 +77,7 @@ fn a_node_that_joins_or_leaves_spoils_the_experiment() {
     assert!(judged.spoiled());
 }
 
-/// It may replace nodes.
+/// An operation may replace nodes, but must not leave fewer.
 #[test]
 fn a_node_that_an_operation_of_the_provider_loses_spoils_the_experiment() {
     let gap = asserted("gap: {of: api/write/lb/reused, max: 5s}");

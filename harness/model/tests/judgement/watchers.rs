@@ -12,7 +12,7 @@ use recoup_model::{
 
 use super::common::{FAULT, Story, cluster, record};
 
-/// What happens between two writes.
+/// An event between two writes.
 #[derive(Clone, Copy, Debug)]
 enum Happens {
     Nothing,
@@ -44,7 +44,7 @@ static STORY: LazyLock<(Vec<Record>, recoup_model::plan::Plan)> = LazyLock::new(
     let lines = "  assertions:\n    - gap: {of: workload/pod/*, max: 5s}\n  probes: {workload: {period: 1s}}";
     let step = "signal: {process: kube-scheduler, on: controlPlane, signal: KILL}";
     let mut story = Story::new(step, lines, "cp1").answering("api/write/lb", |_, n, _| {
-        // Others write too: ours are every third revision.
+        // Other clients write too: the probe's writes are every third revision.
         let revision = (n < WRITES as u64).then_some(100 + 3 * n);
         Ok(Observed::Acknowledged { number: n, revision })
     });

@@ -1,11 +1,11 @@
-//! Recorded runs, made small: `recorded/` holds a file per experiment. Its head (cluster, settings, steps, streams), the
-//! events that the judgement needs, and the samples of the streams that decide or that tell of bystanders, in rows. A row
-//! is what `took` from when the attempt was due, in units of `step` microseconds, after `d` and a colon the distance from
-//! the one before where it is not the period, then `l` and how late it was sent, `t` with the answer's number where it is
-//! another one than before, `f` with the failure's; `3x` before it stands for three alike. What was read back afterwards is
-//! left out.
+//! Recorded runs in a compact format. Each file in `recorded/` has a header (cluster, settings, steps, streams),
+//! the events that the judgement needs, and the samples of decisive and bystander streams. Read-backs are left out.
 //!
-//! The faults are as they were recorded, and what they are held against is what today's suites say.
+//! A sample is written as `[COUNTx][dDISTANCE:]TOOK[lLATE][tANSWER][fFAILURE]`, in units of `step` microseconds:
+//! the number of identical samples, the distance from the previous sample if it is not the period, the time since the
+//! attempt was due, how late it was sent, the index of the answer if it has changed, and the index of the failure.
+//!
+//! The recorded faults are judged by the conditions of the current suites.
 
 use std::{
     collections::BTreeMap,
@@ -99,10 +99,10 @@ fn samples(rows: &Rows, period: i64) -> Vec<Record> {
     all
 }
 
-/// Today's experiments, which are read once for all files.
+/// The current experiments, which are read once for all files.
 static TODAY: LazyLock<Vec<Plan>> = LazyLock::new(|| builtin().unwrap());
 
-/// The experiment of a file, with today's conditions, and its records.
+/// The experiment of a file, with the current conditions, and its records.
 pub fn recorded(path: &Path) -> (Plan, Fingerprint, Vec<Record>) {
     let text = fs::read_to_string(path).unwrap();
     let mut lines = text.lines();
@@ -141,13 +141,13 @@ pub fn files() -> BTreeMap<String, PathBuf> {
     files.map(|path| (path.file_stem().unwrap().to_str().unwrap().to_owned(), path)).collect()
 }
 
-/// What a file comes to.
+/// The result of judging a file.
 pub fn judged(path: &Path) -> ExperimentResult {
     let (plan, cluster, records) = recorded(path);
     judge(&plan, &cluster, &records)
 }
 
-/// What all files come to, by name. All processors share the work.
+/// The results of all files, by name, computed in parallel.
 pub fn all_judged() -> BTreeMap<String, ExperimentResult> {
     let files: Vec<(String, PathBuf)> = files().into_iter().collect();
     let processors = thread::available_parallelism().map_or(1, usize::from);

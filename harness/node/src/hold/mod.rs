@@ -1,5 +1,5 @@
-//! `hold`: takes the packets that a rule of the packet filter passes to a queue of the kernel (`NFQUEUE`), and lets each
-//! pass when its time has come. It fails open: when it ends, and when too many packets wait, they pass at once.
+//! `hold`: takes the packets that a rule of the packet filter passes to a kernel queue (`NFQUEUE`), and releases each
+//! when it is due. It fails open: if it exits, or too many packets wait, they pass at once.
 
 mod netlink;
 mod schedule;
@@ -21,7 +21,7 @@ use netlink::Message;
 use schedule::{Decision, MAX_WAITING, Schedule};
 pub use statistics::Statistics;
 
-/// The numbers of our packet queues. Each process takes the first that is free.
+/// The numbers of recoup's packet queues. Each process takes the first that is free.
 const QUEUES: std::ops::Range<u16> = 29_000..29_032;
 /// The interval at which the statistics are written.
 const REPORT: Duration = Duration::from_millis(200);
@@ -30,11 +30,11 @@ const BATCH: usize = 64;
 /// A message contains one byte of a packet, and about 100 with what the kernel knows about it.
 const BUFFER: usize = 4096;
 
-/// The settings of the program. None has a default, which nobody would have asked for.
+/// The settings of `hold`. There are deliberately no defaults.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct HoldSettings {
-    /// How packets are delayed and lost. Its peers and ports are the packet filter's affair.
+    /// How packets are delayed and lost. The packet filter applies the rule's peers and ports.
     pub rule: SlowRule,
     pub life: Span,
     pub seed: u64,
@@ -60,7 +60,7 @@ pub fn run(settings: HoldSettings) -> io::Result<()> {
     };
     queue.report()?;
     let held = queue.hold(settings.life.0);
-    // Whatever ended it, no packet that waits may be lost.
+    // Whatever ended the loop, no waiting packet may be lost.
     let released = queue.release_all();
     // Fails if the folder was removed.
     let _ = queue.report();
@@ -189,7 +189,7 @@ impl Queue {
         Ok(())
     }
 
-    /// Lets everything pass that waits or is not read yet: the kernel drops what is left in a queue that is closed.
+    /// Releases all packets, including unread ones: the kernel drops what is left in a queue when it is closed.
     fn release_all(&mut self) -> io::Result<()> {
         while self.read_packets(true)? {
             self.release_due(Duration::MAX)?;

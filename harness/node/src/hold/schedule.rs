@@ -35,7 +35,7 @@ impl Schedule {
         Schedule { rule, random: SplitMix64(seed), free_at: Duration::ZERO }
     }
 
-    /// Decides about a packet of that length that arrives `now`, while others wait.
+    /// Decides what happens to a packet of that length that arrives `now`, with `waiting` packets in the queue.
     pub fn arrive(&mut self, now: Duration, bytes: u32, waiting: usize) -> Decision {
         if self.random.draw() % 1_000_000 < u64::from(self.rule.loss.0) {
             return Decision::Drop;
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn jitter_fills_its_bounds_and_follows_from_the_seed() {
+    fn jitter_covers_its_range_and_is_determined_by_the_seed() {
         // At this interval no packet waits for its predecessor.
         let times = held_times(schedule("10ms", "0%", None), ms(100), 2000);
         let (min, max) = (*times.iter().min().unwrap(), *times.iter().max().unwrap());
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn the_share_of_dropped_packets_is_the_one_of_the_rule() {
+    fn the_share_of_dropped_packets_matches_the_rule() {
         for (loss, min, max) in [("0%", 0, 0), ("1%", 800, 1200), ("100%", 100_000, 100_000)] {
             let lost = 100_000 - held_times(schedule("0s", loss, None), ms(1), 100_000).len();
             assert!((min..=max).contains(&lost), "{loss}: {lost} of 100000");

@@ -25,7 +25,7 @@ fn files(address: SocketAddr, routes: &Routes, retries: bool) -> Vec<(&'static s
         if retries {
             let each = format!("{PATIENCE}s");
             action["retry_policy"] = json!({ "retry_on": "5xx", "num_retries": 2, "per_try_timeout": each });
-            // For all three, with the pauses between them.
+            // For all three attempts, including the pauses between them.
             action["timeout"] = json!(format!("{}s", 3 * PATIENCE + 1));
         }
         let others = json!({ "match": { "prefix": "/" }, "route": action });
@@ -61,7 +61,7 @@ fn cluster(host: &str, service: SocketAddr) -> Value {
     })
 }
 
-/// What stays the same: it names the files that change.
+/// The static configuration, which names the files that change.
 fn bootstrap(address: SocketAddr) -> Value {
     let source = |file: &str| {
         let path = format!("{INGRESS_FOLDER}/{file}");

@@ -212,7 +212,7 @@ impl Proxy {
         let mut command = Command::new(&self.program);
         command.args(self.kind.arguments).current_dir(INGRESS_FOLDER).stdin(Stdio::null());
         self.running = Some(command.spawn().map_err(with_path(&self.program))?);
-        // Before that, SIGHUP would end it.
+        // SIGHUP would kill a proxy that does not listen yet.
         let began = Instant::now();
         while TcpStream::connect(self.address).is_err() {
             if began.elapsed() > START_LIMIT {

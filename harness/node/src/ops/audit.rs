@@ -1,4 +1,4 @@
-//! What components with a Lease wrote, from the audit logs of an API server.
+//! The writes of lease-holding components, from the audit logs of an API server.
 
 use std::{
     fs::{self, File},
@@ -20,8 +20,8 @@ pub fn read(node: &Node, query: &AuditQuery) -> Result<AuditLines> {
     let since = node.format_time(began.saturating_sub(query.last.0), TIME)?;
     let folder = node.path(&query.folder);
     fs::read_dir(&folder).map_err(with_path(&folder))?;
-    // An API server creates the file with its first line, so behind standby components there may be none. The names of old
-    // files contain their time, and sort before the current one.
+    // An API server creates the file with its first line, so it may be missing if the node has only standbys. The names
+    // of old files contain their time, and sort before the current one.
     let mut files = list(&folder);
     files.retain(|path| file_name(path).ends_with(".log"));
     let mut lines = Vec::new();

@@ -1,7 +1,7 @@
-//! A wait until a process of a component has appeared or ended.
+//! Waits until a process of a component has appeared or ended.
 //!
-//! Stdin stays open while somebody waits for the answer. If that ends (Ctrl-C, a harness that dies), stdin is closed, and the
-//! wait ends at once instead of continuing for the rest of its time.
+//! Stdin stays open while the caller waits for the answer. If the caller goes away (Ctrl-C, a harness that dies), stdin
+//! is closed, and the wait ends at once.
 
 use std::{
     collections::HashMap,
@@ -23,8 +23,8 @@ use crate::{
 };
 
 const INTERVAL: Duration = Duration::from_millis(30);
-/// Every tenth look reads all processes again.
-const FULL_LOOK: u32 = 10;
+/// Every tenth scan is a full scan, which reads all processes again.
+const FULL_SCAN: u32 = 10;
 
 /// Waits, and reports when the change was seen and the component's processes.
 pub fn wait(node: &Node, wait: &ProcessWait) -> Result<ActionReport> {
@@ -44,18 +44,18 @@ fn wait_while_open(node: &Node, wait: &ProcessWait, closed: &Receiver<()>) -> Re
         ProcessChange::OtherThan(ids) | ProcessChange::Gone(ids) => ids.clone(),
         ProcessChange::NoneLeft => Vec::new(),
     };
-    let mut looks = HashMap::new();
-    // When the last look and the last full look began that did not show the change.
-    let (mut missed, mut missed_by_full_look, mut seen) = (None, None, None);
+    let mut scans = HashMap::new();
+    // The start times of the last scan and of the last full scan that did not show the change.
+    let (mut missed, mut missed_by_full_scan, mut seen) = (None, None, None);
     let mut report = ActionReport::default();
     for round in 0.. {
-        let look_began = began.elapsed();
-        let is_full = round % FULL_LOOK == 0;
+        let scan_began = began.elapsed();
+        let is_full = round % FULL_SCAN == 0;
         if let ProcessChange::OtherThan(known) = change {
-            if let Some(new) = find_new(node, *process, known, is_full, &mut looks) {
+            if let Some(new) = find_new(node, *process, known, is_full, &mut scans) {
                 seen = Some(new.seen);
-                if new.needs_full_look {
-                    missed = missed_by_full_look;
+                if new.needs_full_scan {
+                    missed = missed_by_full_scan;
                 }
                 report.processes.push(new.process);
             }
@@ -65,11 +65,11 @@ fn wait_while_open(node: &Node, wait: &ProcessWait, closed: &Receiver<()>) -> Re
         if seen.is_some() {
             break;
         }
-        missed = Some(look_began);
+        missed = Some(scan_began);
         if is_full {
-            missed_by_full_look = Some(look_began);
+            missed_by_full_scan = Some(scan_began);
         }
-        if look_began >= within.0 {
+        if scan_began >= within.0 {
             break;
         }
         if closed.recv_timeout(INTERVAL) != Err(RecvTimeoutError::Timeout) {
@@ -86,34 +86,34 @@ fn wait_while_open(node: &Node, wait: &ProcessWait, closed: &Receiver<()>) -> Re
 struct NewProcess {
     process: ProcessState,
     seen: Instant,
-    /// Only full looks read it.
-    needs_full_look: bool,
+    /// Only full scans read this process.
+    needs_full_scan: bool,
 }
 
 /// Finds a process of the component that is not one of the known ones.
 ///
-/// Processes that a container runtime or systemd has just started soon become the component. One that was read several times
-/// under another name hardly does, so only full looks read it again: waiting then costs next to nothing.
+/// A process that a container runtime or systemd has just started may soon exec the component. A process seen several
+/// times under another name rarely does, so only full scans read it again, which makes waiting cheap.
 fn find_new(
     node: &Node,
     process: Process,
     known: &[ProcessId],
     is_full: bool,
-    looks: &mut HashMap<u32, u32>,
+    scans: &mut HashMap<u32, u32>,
 ) -> Option<NewProcess> {
     if !process.containers().is_empty() {
         let new = node.find_component(process).into_iter().find(|process| !known.contains(&process.id));
-        return new.map(|process| NewProcess { process, seen: Instant::now(), needs_full_look: false });
+        return new.map(|process| NewProcess { process, seen: Instant::now(), needs_full_scan: false });
     }
     let program = process.program();
     for pid in node.pids() {
-        let looks = looks.entry(pid).or_default();
-        let needs_full_look = *looks >= FULL_LOOK;
-        if needs_full_look && !is_full {
+        let scans = scans.entry(pid).or_default();
+        let needs_full_scan = *scans >= FULL_SCAN;
+        if needs_full_scan && !is_full {
             continue;
         }
         if node.short_name_of(pid).is_none_or(|name| name != short_name(program)) {
-            *looks += 1;
+            *scans += 1;
             continue;
         }
         let Some(found) = node.process_state(pid) else { continue };
@@ -123,7 +123,7 @@ fn find_new(
             && node.is_in_node_network(pid)
             && node.main_process(process).is_none_or(|main| main == pid)
         {
-            return Some(NewProcess { process: found, seen, needs_full_look });
+            return Some(NewProcess { process: found, seen, needs_full_scan });
         }
     }
     None

@@ -44,7 +44,7 @@ pub fn find(node: &Node) -> Vec<Capability> {
     results.into_iter().filter(|(_, works)| *works).map(|(capability, _)| capability).collect()
 }
 
-/// A manifest is moved aside by one rename: the folder beside the kubelet's must be writable and on the same file system.
+/// A manifest is moved aside by one rename, so the target folder must be writable and on the same file system.
 fn has_movable_manifests(node: &Node) -> bool {
     let folders = ["/etc/kubernetes", "/etc/kubernetes/manifests"].map(|folder| node.path(folder));
     let is_writable = |folder: &Path| node.run("test", &["-w", &folder.display().to_string()]).is_ok();
@@ -52,13 +52,13 @@ fn has_movable_manifests(node: &Node) -> bool {
     folders.iter().all(|folder| is_writable(folder)) && device(&folders[0]) == device(&folders[1])
 }
 
-/// The network plugins name the one that gives out addresses.
+/// Whether the CNI configuration uses the host-local IPAM plugin.
 fn has_host_local(node: &Node) -> bool {
     let names_it = |file: &PathBuf| fs::read_to_string(file).is_ok_and(|text| text.contains("host-local"));
     list(&node.path("/etc/cni/net.d")).iter().any(names_it)
 }
 
-/// Tests a transaction that contains every match of our rules, without applying it.
+/// Tests a transaction with every match that recoup's rules use, without applying it.
 fn test_packet_filter(node: &Node) -> Result<String> {
     let rule = "-A INPUT -s 192.0.2.1 -p tcp --dport 1 -m comment --comment recoup:try -j DROP";
     let input = format!("*filter\n{rule}\nCOMMIT\n");

@@ -27,8 +27,8 @@ fn authority(process: Process) -> [&'static str; 2] {
     }
 }
 
-/// For each of a component's certificates its file, the original's place while it is replaced, and that of a file in the
-/// making. They are in one folder, so that renaming is enough, and the original is the same file or link afterwards.
+/// For each of a component's certificates: its path, the backup path of the original, and a temporary path. They are in
+/// one folder, so that renaming is enough, and the original is the same file or link afterwards.
 fn files(node: &Node, process: Process) -> Result<Vec<[PathBuf; 3]>> {
     let files: &[&str] = match process {
         Process::KubeApiserver => &["/etc/kubernetes/pki/apiserver.crt"],
@@ -45,8 +45,8 @@ fn files(node: &Node, process: Process) -> Result<Vec<[PathBuf; 3]>> {
     Ok(files.iter().map(places).collect())
 }
 
-/// True if certificates can be signed on this control plane, and its kubelet would neither use another certificate than the
-/// expired one nor request a new one.
+/// True if certificates can be signed on this control plane, and its kubelet would neither fall back to another
+/// certificate nor request a new one.
 pub fn is_possible(node: &Node) -> bool {
     let kubeconfig = node.text("/etc/kubernetes/kubelet.conf").unwrap_or_default();
     node.text(authority(Process::Kubelet)[1]).is_some()
@@ -148,7 +148,7 @@ fn with_dates<'a>(der: &'a [u8], dates: &[String; 2]) -> Option<(Vec<u8>, &'a [u
     }
     let [_, mut times, _] = element(fields)?;
     let mut changed = signed.to_vec();
-    // The header of the two dates has two bytes, and so has that of each.
+    // The sequence of the two dates has a two-byte header, and so does each date.
     let mut at = signed.len() - fields.len() + 2;
     for date in dates {
         let [_, old, next] = element(times)?;

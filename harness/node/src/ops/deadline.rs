@@ -1,7 +1,7 @@
 //! Rollbacks that the node carries out by itself after a time, even if nobody else is left to do it.
 //!
-//! The note about a pending rollback survives a restart of the node. It is also the deadline: whatever waits for the time
-//! first checks whether its note still exists. So a deadline is cancelled by removing a file, without finding a process.
+//! The note about a pending rollback survives a restart of the node. It is also the deadline: the timer first checks
+//! whether its note still exists. So a deadline is cancelled by removing a file, without finding a process.
 
 use std::{
     fs,
@@ -32,13 +32,13 @@ pub fn set(node: &Node, id: &str, after: Span, undo: &NodeAction, step: u32) -> 
     let token = format!("{}-{}", now().as_nanos(), std::process::id());
     let pending = Note { token: token.clone(), ..Note::new(step, undo) };
     write(&note(node, id), &to_json(&pending)?)?;
-    // A node that is frozen or off by then cannot do it by itself: the caller keeps the time.
+    // A node that is frozen or off by then cannot roll back by itself: the caller runs the timer.
     let needs_caller = matches!(undo, NodeAction::Unpause | NodeAction::StartNode);
     let how = (!needs_caller).then(|| schedule(node, id, after, &token)).transpose()?;
     Ok(ActionReport { changed: true, how, ..ActionReport::default() })
 }
 
-/// Lets systemd start this program after that time, or a process of our own if systemd cannot; returns which of them.
+/// Schedules this program with systemd or, failing that, with a detached process; returns which was used.
 fn schedule(node: &Node, id: &str, after: Span, token: &str) -> Result<String> {
     let (program, millis) = (this_program()?, after.0.as_millis().to_string());
     let (unit, after) = (format!("recoup-{id}"), format!("{millis}ms"));
@@ -84,11 +84,11 @@ pub fn carry_out(node: &Node, id: &str, token: &str, millis: &str) -> Result<()>
     Ok(())
 }
 
-/// Cancels a deadline, and removes the note. The note goes first: whatever is started after that finds nothing to do.
+/// Cancels a deadline. The note is removed first, so a timer that fires afterwards finds nothing to do.
 pub fn clear(node: &Node, id: &str) -> Result<ActionReport> {
     let changed = remove_file(&note(node, id))?;
     let (timer, service) = (format!("recoup-{id}.timer"), format!("recoup-{id}.service"));
-    // A rollback that has begun may finish: half of one is worse than a second one.
+    // A rollback that has begun may finish: a partial rollback is worse than a repeated one.
     let is_over = || node.run("systemctl", &["is-active", "--quiet", &service]).is_err();
     node.wait_until(is_over, 100, Duration::from_millis(100));
     let _ = node.run("systemctl", &["stop", &timer]);

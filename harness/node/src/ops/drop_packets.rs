@@ -36,7 +36,7 @@ pub fn add(node: &Node, rule: &DropRule) -> Result<ActionReport> {
     let servers = if cuts_api { find_api_servers(node)? } else { Vec::new() };
     let filter = RuleSet::new(node, "filter", &rule.tag)?;
     filter.replace(chains, &peers, &rule.ports, "DROP")?;
-    // Only these addresses, because many others have the port 443. Pods keep their connections: recoup may run in one.
+    // Only these addresses, as other servers use port 443 too. Pods keep their connections: recoup may run in one.
     filter.add_drops(servers.iter().flat_map(|server| {
         let (ip, port) = (server.ip(), server.port());
         let matches = [
@@ -48,7 +48,7 @@ pub fn add(node: &Node, rule: &DropRule) -> Result<ActionReport> {
     Ok(ActionReport { changed: true, ..ActionReport::default() })
 }
 
-/// Where the kubelet reaches the API, if not at the usual port. In managed clusters, it is port 443 of no node.
+/// Where the kubelet reaches the API, if not at the usual port. Managed clusters use port 443 of an external host.
 fn find_api_servers(node: &Node) -> Result<Vec<SocketAddr>> {
     let known = read_api_server(node).filter(|(_, port)| *port != API_PORT);
     let Some((host, port)) = known else { return Ok(Vec::new()) };
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_is_no_address_is_refused() {
+    fn a_peer_that_is_not_an_address_is_refused() {
         assert!(rules(&["worker2"], &[], None).is_err());
     }
 }

@@ -1,4 +1,4 @@
-//! etcd's quota, used up and freed.
+//! Exhausts etcd's quota, and frees it again.
 
 use std::time::Duration;
 
@@ -20,9 +20,9 @@ const MAX_FILL: u64 = 256 * MIB;
 /// The keys that are written lie between these two.
 const FIRST_KEY: &str = "/recoup/fill/";
 const END_KEY: &str = "/recoup/fill0";
-/// The process that fills notes itself here. The note exists for as long as something may have to be freed.
+/// The file in which the filling process records its identity. It exists for as long as space may have to be freed.
 const NOTE: &str = "/run/recoup/etcd-fill";
-/// The content of the note while somebody frees.
+/// The content of the note while space is being freed.
 const FREEING: &str = "freeing";
 
 /// The raised alarms, each with its name (`alarm`) and the member that raised it (`memberID`).
@@ -118,7 +118,7 @@ pub fn free(node: &Node) -> Result<ActionReport> {
         write(&note, FREEING)?;
     }
     if let Some(filler) = before.as_ref().and_then(|text| serde_json::from_str::<ProcessId>(text).ok()) {
-        // Its present write would come after the deletion.
+        // Wait for the filling process to exit: its current write could arrive after the deletion.
         node.wait_until(|| node.find_process(&filler).is_none(), 150, Duration::from_millis(100));
     }
     let range = json!({ "key": encode(node, FIRST_KEY)?, "range_end": encode(node, END_KEY)? });
@@ -130,7 +130,7 @@ pub fn free(node: &Node) -> Result<ActionReport> {
     // An interrupted attempt may have deleted everything, but not compacted and defragmented it.
     let changed = found > 0 || !full.is_empty() || before.as_deref() == Some(FREEING);
     if changed {
-        // From now on, a failure must not look as if deleting were all that there was to do.
+        // After a failure from here on, the next attempt must compact and defragment even if no keys are left.
         write(&note, FREEING)?;
         let failures = free_members(node, &range, &full);
         if !failures.is_empty() {

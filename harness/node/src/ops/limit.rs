@@ -111,7 +111,7 @@ pub fn clear(node: &Node, process: Process) -> Result<ActionReport> {
     let mut changed = false;
     let changes: Vec<Change> = node.read_note(&note(process))?.unwrap_or_default();
     for Change { group, setting, before, .. } in changes.iter().rev() {
-        // A group that no longer exists took its limits along.
+        // The limits of a removed group are gone with it.
         if !group.path.is_dir() || group.get(setting).is_ok_and(|now| now == *before) {
             continue;
         }
@@ -288,7 +288,7 @@ mod tests {
             assert!(clear(node, ETCD).unwrap().changed && !clear(node, ETCD).unwrap().changed);
             assert_eq!(node.text(&quota_file).unwrap(), unlimited);
             assert!(!node.path("/run/recoup").exists(), "the note and its folder are removed");
-            // A group that is gone took its limits along.
+            // The limits of a removed group are gone with it.
             set(node, ETCD, &limit).unwrap();
             for dir in [cpu, io] {
                 let _ = std::fs::remove_dir_all(node.path(&dir));

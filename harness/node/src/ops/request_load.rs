@@ -26,10 +26,10 @@ fn request(node: &Node, verb: &str, path: &str) -> Result<Option<Value>> {
     }
 }
 
-/// Removes what a load created, and only that: a namespace of this name without recoup's label belongs to somebody else. The
-/// ConfigMaps are deleted first, because deleting them with their namespace needs a working controller-manager. Then the
-/// function waits for the end of the namespace, so that its cost falls into this step; but not for long, because an empty
-/// one disturbs only the next load, which waits for its end too.
+/// Removes only what a load created: a namespace of this name without recoup's label belongs to somebody else. The
+/// ConfigMaps are deleted first, because deleting them with their namespace needs a working controller-manager. Then
+/// waits until the namespace is gone, so that the cost falls into this step; but only briefly, because an empty
+/// namespace affects only the next load, which waits for it too.
 pub fn clear(node: &Node) -> Result<ActionReport> {
     let namespace = format!("/api/v1/namespaces/{LOAD_NAMESPACE}");
     let Some(found) = request(node, "get", &namespace)? else { return Ok(ActionReport::default()) };

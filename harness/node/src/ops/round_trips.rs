@@ -39,7 +39,7 @@ mod tests {
         let address = listener.local_addr().unwrap().to_string();
         let trips = measure(&address, 3).unwrap().round_trips;
         assert!(trips.len() == 3 && trips.is_sorted() && trips[0] > Span::default(), "{trips:?}");
-        // Nothing listens on tcpmux, and no other test can be given its number.
+        // Nothing listens on port 1 (tcpmux), and no other test can be assigned that port.
         assert_eq!(measure("127.0.0.1:1", 1).unwrap().round_trips, []);
         assert!(measure("172.18.0.7", 3).is_err(), "it has no port");
     }

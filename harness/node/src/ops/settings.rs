@@ -9,7 +9,7 @@ use crate::node::{Node, file_name, list};
 const PODS: [Process; 4] =
     [Process::Etcd, Process::KubeApiserver, Process::KubeControllerManager, Process::KubeScheduler];
 
-/// Reads them. What does not exist is left out.
+/// Reads the settings, and omits those that do not exist.
 pub fn read(node: &Node) -> Settings {
     let mut settings = Settings::new();
     let mut add = |name: String, text: Option<String>| settings.extend(text.map(|text| (name, text)));

@@ -25,9 +25,9 @@ use crate::{
 
 /// A bit of the packet's mark that neither kube-proxy (0x4000, 0x8000) nor the usual pod networks use.
 const MARK: &str = "0x100000/0x100000";
-/// The packet filter's table with our rules.
+/// The packet filter's table with recoup's rules.
 const TABLE: &str = "mangle";
-/// The handle of our queueing discipline.
+/// The handle of recoup's queueing discipline.
 const ROOT: &str = "7265:";
 /// The handle of the netem in it.
 const NETEM: &str = "7266:";
@@ -41,7 +41,7 @@ pub fn add(
     by: Option<SlowMeans>,
 ) -> Result<ActionReport> {
     let ours = RuleSet::new(node, TABLE, &rule.tag)?;
-    // Errors in the rule must come before anything is changed.
+    // Validate the rule before anything is changed.
     parse_peers(&rule.peers)?;
     ours.let_pass()?;
     let added = match by {
@@ -63,7 +63,7 @@ pub fn remove(node: &Node, tag: &str) -> Result<ActionReport> {
     RuleSet::new(node, TABLE, tag)?.let_pass()
 }
 
-/// Reports what a rule has done so far; nothing if it does not work, or no longer.
+/// Reports what a rule has done so far; nothing if it is not in effect.
 pub fn count(node: &Node, tag: &str) -> Result<ActionReport> {
     let rule = RuleSet::new(node, TABLE, tag)?;
     let works = !rule.count_packets()?.is_empty() && (rule.device().is_some() || rule.holder().is_some());
@@ -105,7 +105,7 @@ impl RuleSet<'_> {
         Some(Slowed { packets: packets.parse().ok()?, lost: lost.parse().ok()?, ..Slowed::default() })
     }
 
-    /// Removes the rule: first the packet filter's part, then what holds the packets.
+    /// Removes the rule: first from the packet filter, then netem or the `hold` process.
     fn let_pass(&self) -> Result<ActionReport> {
         let mut report = ActionReport { changed: self.remove()?, ..ActionReport::default() };
         let folder = self.file("");
@@ -230,7 +230,7 @@ pub fn is_possible(node: &Node) -> bool {
     is_supported(node, SlowMeans::Netem) || is_supported(node, SlowMeans::Nfqueue)
 }
 
-/// Does what a means needs, on the loopback device of the present network namespace.
+/// Tries a method of delaying packets on the loopback device of the current network namespace.
 pub fn test_means(node: &Node, means: &str) -> Result<()> {
     if means == SlowMeans::Netem.name() {
         return create_netem(node, "lo", "limit 20000 delay 1000us 100us loss random 0.1000%");
@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn a_netem_that_is_half_made_is_removed() {
+    fn a_partly_configured_netem_is_removed() {
         let lab = lab();
         lab.write("/refuses", "");
         assert!(add_netem(&lab, &rule(&[])).is_err());

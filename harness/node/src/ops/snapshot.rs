@@ -46,7 +46,7 @@ pub fn take(node: &Node) -> Result<ActionReport> {
     Ok(ActionReport { snapshot, ..ActionReport::default() })
 }
 
-/// Adds our rules, and others that stop packets.
+/// Adds recoup's rules, and other rules that block packets.
 fn add_packet_filter(node: &Node, snapshot: &mut Vec<String>) {
     for tool in [V4, V6] {
         let rules = node.run(&format!("{tool}-save"), &[]).unwrap_or_default();
@@ -83,7 +83,7 @@ fn add_packet_filter(node: &Node, snapshot: &mut Vec<String>) {
 fn add_network(node: &Node, snapshot: &mut Vec<String>) {
     for device in ["eth0", "lo"] {
         let queues = if let Ok(found) = node.run("tc", &["qdisc", "show", "dev", device]) {
-            found.lines().map(without_users).collect()
+            found.lines().map(without_refcnt).collect()
         } else if let Ok(found) = node.run("ip", &["-o", "link", "show", "dev", device]) {
             let name = found.split_once(" qdisc ").and_then(|(_, rest)| rest.split(' ').next());
             vec![format!("qdisc {}", name.unwrap_or("unknown"))]
@@ -101,8 +101,8 @@ fn add_network(node: &Node, snapshot: &mut Vec<String>) {
     }
 }
 
-/// A line of tc without the number of users, which changes by itself.
-fn without_users(line: &str) -> String {
+/// A line of tc without its reference count, which changes by itself.
+fn without_refcnt(line: &str) -> String {
     let mut words: Vec<&str> = line.split_whitespace().collect();
     if let Some(place) = words.iter().position(|word| *word == "refcnt") {
         words.drain(place..(place + 2).min(words.len()));
@@ -121,7 +121,7 @@ fn add_processes(node: &Node, snapshot: &mut Vec<String>) {
         {
             snapshot.push(format!("stopped process: {name}"));
         }
-        // Our other processes end by themselves.
+        // recoup's other processes end by themselves.
         if node.program_of(pid).is_some_and(|name| name.starts_with(AGENT))
             && node.list_items(pid, "cmdline").get(1).is_some_and(|command| command == "hold")
         {
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn only_groups_that_stay_frozen_were_left_so() {
+    fn only_groups_that_stay_frozen_count_as_leftovers() {
         let find_left = |states: &[&[&str]]| {
             let mut states = states.iter().chain(std::iter::repeat(states.last().unwrap()));
             let find = |_: &Node| states.next().unwrap().iter().map(ToString::to_string).collect();

@@ -14,8 +14,7 @@ pub fn manifest(process: Process) -> String {
     format!("/etc/kubernetes/manifests/{process}.yaml")
 }
 
-/// The place of the manifest while the pod is held down. It is on the same file system, so that one rename moves it: it is
-/// never in both places, nor in none.
+/// The path of the manifest while the pod is held down. It is on the same file system, so the move is an atomic rename.
 pub fn held_manifest(process: Process) -> String {
     format!("/etc/kubernetes/recoup-held/{process}.yaml")
 }
@@ -54,8 +53,8 @@ pub fn hold_manifest(node: &Node, process: Process, kill: bool) -> Result<Action
     Err(format!("{process} does not end"))
 }
 
-/// Freezes the process that the container runtime runs beside the pod (containerd's shim, CRI-O's conmon), and then ends the
-/// pod's own. The frozen one would tell the kubelet about the end.
+/// Freezes the container runtime's monitor process (containerd's shim, CRI-O's conmon), and then ends the pod's
+/// process. Otherwise the monitor would report the exit to the kubelet.
 pub fn freeze_runtime(node: &Node, process: Process, kill: bool) -> Result<ActionReport> {
     let found = node.find_component(process);
     if found.is_empty() {
@@ -65,7 +64,7 @@ pub fn freeze_runtime(node: &Node, process: Process, kill: bool) -> Result<Actio
         };
     }
     if let Err(error) = found.iter().try_for_each(|child| freeze_parent(node, process, child)) {
-        // All or none: parents that are already frozen continue.
+        // All or none: thaw the parents that were already frozen.
         thaw_runtime(node, process)?;
         return Err(error);
     }
@@ -91,7 +90,7 @@ fn freeze_parent(node: &Node, process: Process, child: &ProcessState) -> Result<
 /// Thaws the processes that [`freeze_runtime`] has frozen for a pod.
 pub fn thaw_runtime(node: &Node, process: Process) -> Result<ActionReport> {
     let frozen: Vec<ProcessId> = node.read_note(&frozen_list(process))?.unwrap_or_default();
-    // One that has ended took its pod along, as after a restart of the node.
+    // If a frozen process has ended, so has its pod, as after a restart of the node.
     let frozen = frozen.iter().filter_map(|id| node.find_process(id)).collect();
     let changed = node.signal(Signal::Cont, frozen).changed;
     remove_with_folder(&node.path(&frozen_list(process)))?;

@@ -32,7 +32,7 @@ pub fn start(node: &Node, verb: &str, unit: Unit) -> Result<ActionReport> {
     Ok(ActionReport { processes: node.find_component(unit.process()), changed, ..ActionReport::default() })
 }
 
-/// Our drop-in. It is below /run, so a restart of the node removes it.
+/// recoup's drop-in. It is below /run, so a restart of the node removes it.
 fn drop_in(unit: Unit) -> String {
     format!("/run/systemd/system/{}.d/90-recoup.conf", name(unit))
 }
@@ -52,8 +52,8 @@ pub fn override_settings(
     Ok(ActionReport { changed: true, ..ActionReport::default() })
 }
 
-/// Removes our drop-in, and starts the unit if it does not run. Until both are done a renamed file stays, so that the next
-/// attempt completes a removal that was interrupted.
+/// Removes recoup's drop-in, and starts the unit if it is not running. A renamed file stays until both are done, so
+/// that the next attempt completes an interrupted removal.
 pub fn remove_override(node: &Node, unit: Unit) -> Result<ActionReport> {
     let file = node.path(&drop_in(unit));
     let removing = file.with_extension("removing");

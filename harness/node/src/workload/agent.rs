@@ -1,5 +1,5 @@
-//! The agent as a service in a privileged pod: it carries out commands on its node for a harness that has no other way
-//! there, also while kubelet and API server are down.
+//! The agent as a service in a privileged pod: it runs commands on its node for a harness that has no other access to
+//! it, even while kubelet and API server are down.
 //!
 //! `/nonce` gives a number that is valid for one request. `/run?nonce=N&command=HEX&mac=HEX` runs a command, which is a JSON
 //! list in hexadecimal digits, if its MAC (HMAC-SHA256 over nonce and command) was made with the key of this pod.
@@ -22,7 +22,7 @@ use crate::node::{Result, create_folder_of, to_json, with_path};
 
 /// The node's own file system, as a pod in the node's process namespace sees it.
 const ROOT: &str = "/proc/1/root";
-/// Numbers that were given out and not used.
+/// The maximum number of nonces that are issued and not yet used.
 const MAX_NONCES: usize = 64;
 /// The exit status of nsenter if the program does not exist.
 const NOT_FOUND: i32 = 127;
@@ -95,7 +95,7 @@ impl Agent {
     }
 }
 
-/// Keeps the command's stdin open until it has ended: its end would tell it that nobody waits any more.
+/// Keeps the command's stdin open until it exits: end of input would tell it that the caller is gone.
 fn run_on_node(arguments: &[String]) -> std::io::Result<Output> {
     let mut command = Command::new("/proc/self/exe");
     command.arg("enter").args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -112,7 +112,7 @@ fn from_hex(text: &str) -> Result<Vec<u8>> {
     bytes.collect::<Option<_>>().ok_or_else(|| "command is not hexadecimal".to_owned())
 }
 
-/// Copies this program to a path, where nobody sees half of it.
+/// Copies this program to a path atomically.
 pub fn install(to: &Path) -> Result<()> {
     let draft = to.with_extension(format!("draft-{}", std::process::id()));
     create_folder_of(to)?;

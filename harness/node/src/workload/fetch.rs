@@ -168,7 +168,7 @@ mod tests {
             let fetched = fetch_answer(answer, wait);
             assert!(fetched.class == class && fetched.micros < 2_000_000, "{answer:?}: {fetched:?}");
         }
-        // EMFILE: the server has said nothing.
+        // EMFILE is a local failure, not the server's.
         assert_eq!(classify(&io::Error::from_raw_os_error(24)), "local");
     }
 }

@@ -74,7 +74,7 @@ pub fn serve(
             continue;
         }
         let handler = Arc::clone(&handler);
-        // Without a free thread the connection is closed. What happens to one later concerns only its client.
+        // If no thread can be started, the connection is closed. Later errors affect only its client.
         let _ = thread::Builder::new().stack_size(STACK).spawn(move || serve_connection(&stream, &*handler));
     }
 }

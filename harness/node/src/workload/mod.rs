@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn a_prober_has_a_pod_ask_another_one() {
+    fn a_prober_relays_a_request_from_one_pod_to_another() {
         let serve = || {
             let listener = TcpListener::bind("127.0.0.1:0").unwrap();
             let address = listener.local_addr().unwrap();

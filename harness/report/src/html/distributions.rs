@@ -27,7 +27,7 @@ fn seconds(length: Length) -> f64 {
     length.span().0.as_secs_f64()
 }
 
-/// A drawing of the decisive streams, and a table of all.
+/// A drawing of the decisive streams, and a table of all streams.
 pub(super) fn distributions(experiment: &ExperimentResult, names: &Names) -> Markup {
     let all: Vec<&StreamResult> =
         experiment.streams.iter().filter(|stream| stream.windows.len() > 1).collect();

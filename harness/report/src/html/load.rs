@@ -17,7 +17,7 @@ use crate::load::{COLUMNS, NOTE, capacity, measured, rate, row, state};
 
 pub(super) const WIDTH: f64 = 1180.0;
 pub(super) const LEFT: f64 = 70.0;
-/// The names of the curves are after it.
+/// Right edge of the plot; the names of the curves are after it.
 pub(super) const RIGHT: f64 = 1040.0;
 /// Minimum distance between names of curves.
 const APART: f64 = 13.0;
@@ -176,7 +176,7 @@ fn by_rate(load: &LoadResult) -> Markup {
     let capacity = load.capacity.as_ref();
     let holds = capacity.and_then(|c| c.holds).map(|rate| f64::from(rate.0) / 1e3);
     let ceases = capacity.and_then(|c| c.ceases).map(|rate| f64::from(rate.0) / 1e3);
-    // From the highest rate down: the low ones of a ramp that grows by multiples are too close for a label each.
+    // Label from the highest rate down: the low rates of a geometric ramp are too close for a label each.
     let mut free = f64::INFINITY;
     let labels = load.stages.iter().rev().map(|stage| (x(of(stage)), stage.rate.to_string()));
     let labels = labels.filter(|(at, label)| {

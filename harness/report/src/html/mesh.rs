@@ -58,7 +58,7 @@ impl<'a> Pair<'a> {
         medians.is_some_and(|(before, now)| now >= before * 2 && now >= before + SLOWER)
     }
 
-    /// What changed during the fault, in words.
+    /// Describes the change during the fault.
     fn change(&self, names: &Names) -> Option<String> {
         let what = match (self.failures(Window::During), self.median(Window::Before)) {
             (Some(failures), _) => format!("{failures} during the fault"),

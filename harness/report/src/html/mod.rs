@@ -21,7 +21,7 @@ pub fn html(run: &RunResult) -> String {
     page::page(run, &[]).into_string()
 }
 
-/// The same with the questions of an acceptance.
+/// Like [`html`], with the questions of an acceptance.
 pub fn html_with_answers(run: &RunResult, answers: &[Answered<'_>]) -> String {
     page::page(run, answers).into_string()
 }

@@ -28,7 +28,7 @@ use crate::{
 
 const STYLE: &str = include_str!("style.css");
 const SCRIPT: &str = concat!(include_str!("hover.js"), include_str!("filter.js"));
-/// More experiments than this have a search and filters.
+/// With more experiments than this, the page has a search box and filters.
 const FEW: usize = 8;
 
 /// Texts from a record must not load anything.
@@ -237,7 +237,7 @@ fn used_budget(group: &Group) -> Markup {
 /// An experiment, or one trial of it.
 fn section(number: usize, experiment: &ExperimentResult, trial: &str, names: &Names) -> Markup {
     let scale = Scale::of(experiment);
-    // The summary of these is their first reason.
+    // For these verdicts, the summary already gives the first reason.
     let summarized = usize::from(matches!(experiment.verdict, Verdict::Skipped | Verdict::Inconclusive));
     html! {
         section class=(class(experiment.verdict)) id=(format!("e{number}")) {

@@ -17,7 +17,7 @@ pub(super) const RIGHT: f64 = 950.0;
 /// Width of a drawing, with room for about 45 letters after the plot.
 pub(super) const WIDTH: f64 = 1270.0;
 
-/// Longer budgets than this multiple of the events are not drawn to scale.
+/// Budgets longer than this multiple of the events' time span are not drawn to scale.
 const BUDGET_REACH: f64 = 2.0;
 
 /// Converts times to coordinates.

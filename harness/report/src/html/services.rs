@@ -17,7 +17,7 @@ use super::{
 use crate::{percentile::percentile, tradeoff::variants};
 
 const BOTTOM: f64 = 200.0;
-/// Curves have the colours of kinds of requests.
+/// Curves reuse the colours of the request verbs.
 const COLOURS: [&str; 5] = ["get", "list", "create", "delete", "update"];
 /// The highest number of labels on the horizontal axis.
 const TICKS: usize = 12;
@@ -98,7 +98,7 @@ fn plot(all: &[Series]) -> Markup {
                 @for ((name, one), colour) in drawn.iter().zip(COLOURS) {
                     (curve(colour, &points(one, |stage| Some(&stage.new)), &format!("{name}, new Service")))
                     @let old = points(one, |stage| stage.old.first());
-                    // Control planes do not request the existing one.
+                    // Control planes do not request the existing Service.
                     @if !old.is_empty() { (curve(&format!("thin {colour}"), &old, &format!("{name}, existing Service"))) }
                 }
                 (curve_names(names.collect()))

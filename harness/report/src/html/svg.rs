@@ -9,7 +9,7 @@ pub(super) fn n(value: f64) -> String {
     text.strip_suffix(".0").map(str::to_owned).unwrap_or(text)
 }
 
-/// The approximate width of a text, rather too large than too small.
+/// The approximate width of a text, erring on the large side.
 pub(super) fn text_width(text: &str) -> f64 {
     text.chars().count() as f64 * 6.9
 }

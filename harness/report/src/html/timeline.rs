@@ -19,7 +19,7 @@ const TOP: f64 = 30.0;
 const FAULT: f64 = 24.0;
 const HEADING: f64 = 26.0;
 const ROW: f64 = 20.0;
-/// Outages with a shorter distance are one bar.
+/// Outages that are closer than this are drawn as one bar.
 const APART: f64 = 2.0;
 /// Number of colours for values; every value is also written.
 const TONES: usize = 6;
@@ -130,7 +130,7 @@ fn outages(
             (line("calmline", (LEFT, top + 10.0), (scale.observed(), top + 10.0)))
             (text(class, RIGHT + 10.0, top + 14.0, &fit(&figure, WIDTH - RIGHT - 12.0)))
         }
-        // First, so that no line crosses a bar or its figure.
+        // Drawn first, so that no line crosses a bar or its label.
         @for first in bars.iter().filter_map(|found| found.first()) {
             (line("whisker", (scale.x(first.start_low), top + 10.0), (scale.x(first.from), top + 10.0)))
         }
@@ -163,7 +163,7 @@ fn outage(
         .map(|(why, counts)| format!("{} × {why}", counts.into_iter().sum::<u64>()))
         .collect();
     let open = if last.to.is_none() { ", not over" } else { "" };
-    // A single attempt among others has no measurable length.
+    // A single failed attempt has no measurable length.
     let (attempts, lasted) = (if failed == 1 { "attempt" } else { "attempts" }, !length.is_zero());
     let size = if lasted { duration(length) } else { format!("{failed} failed") };
     let label = format!("{several}{size}{open}");

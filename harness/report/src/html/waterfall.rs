@@ -76,7 +76,7 @@ fn milestone(one: &MilestoneResult, scale: &Scale, top: f64) -> Markup {
     }
 }
 
-/// The predicted one, behind the bar.
+/// Draws the predicted interval behind the bar.
 fn draw_prediction(one: &MilestoneResult, scale: &Scale, top: f64, height: f64) -> Markup {
     let Some(prediction) = &one.prediction else { return html! {} };
     let ends = (scale.x(one.from.plus(prediction.low.0)), scale.x(one.from.plus(prediction.high.0)));

@@ -11,20 +11,20 @@ use recoup_model::{
     plan::{Plan, builtin::SUITES, from_suite::load},
 };
 
-/// The soak's own experiments, for faults that no suite holds for so short a time.
+/// The soak's own experiments, for faults that all built-in suites hold for too long.
 const OWN: [(&str, &str); 1] = [("soak/short", include_str!("short.yaml"))];
 /// Longer holds would only make a soak longer.
 const LONGEST_HOLD_S: f64 = 60.0;
-/// From the steps' end on: the undo itself and a little of what comes after it.
+/// Extra time after the last step, which covers the rollback and a little more.
 const AFTER_S: f64 = 7.0;
 /// Candidate baseline lengths; the shortest that the fastest probe's rate allows is used. No verdict is needed, but a
 /// baseline restarts if no cluster change completes during it.
 const BASELINES: [&str; 2] = ["5s", "10s"];
-/// A node that removes what a load made waits for the namespace's end: 4 s, or 90 s if there are Services in it, and as much
-/// again for requests on a busy machine.
+/// A node that removes a load's objects waits until the namespace is deleted: 4 s, or 90 s if it contains Services. The
+/// rest allows for slow requests on a busy machine.
 const REMOVING: Duration = Duration::from_secs(120);
 
-/// An experiment and the suite file that makes it.
+/// An experiment and the suite file that defines it.
 pub struct Candidate {
     /// The plan, with its short baseline.
     pub plan: Plan,
@@ -122,10 +122,10 @@ fn alone(whole: &str, id: &str, baseline: &str) -> String {
     text
 }
 
-/// The choice for one kill. Each depends on the seed and its own number alone, so that a soak can be resumed.
+/// The choice for one kill. It depends only on the seed and the kill's number, so that a soak can be resumed.
 pub fn choose(seed: u64, kill: u64, of: usize) -> Choice {
-    let mut dice = StdRng::seed_from_u64(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) ^ kill);
-    Choice { index: dice.random_range(0..of), seed: dice.random_range(1..1_000_000), share: dice.random() }
+    let mut rng = StdRng::seed_from_u64(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) ^ kill);
+    Choice { index: rng.random_range(0..of), seed: rng.random_range(1..1_000_000), share: rng.random() }
 }
 
 /// How long the plan takes from its baseline to a little after its last undo, in seconds.
@@ -145,7 +145,7 @@ mod tests {
 
     use super::*;
 
-    /// A new kind of step needs a candidate: one here, where no suite is short enough.
+    /// Every new kind of step needs a candidate. If no suite is short enough, add one to short.yaml.
     #[test]
     fn every_kind_of_fault_is_covered() {
         let schema = schemars::schema_for!(Step).to_value();
@@ -172,14 +172,14 @@ mod tests {
     }
 
     #[test]
-    fn a_nodes_deadline_is_waited_for_whatever_the_fault() {
+    fn the_wait_covers_the_node_deadline_of_every_fault() {
         let found = candidates("ha", "").expect("some");
         let armed = |id: &str| {
             let one = found.iter().find(|one| one.plan.id == id).unwrap_or_else(|| panic!("no {id}"));
             one.pending_for().as_secs()
         };
         assert_eq!((armed("soak/short/unit"), armed("soak/short/load")), (20, 20 + 90 + 30));
-        // Its flags are kept for longer than its deadline lasts.
+        // This experiment's flags outlast the deadline of its fault.
         assert_eq!(armed("etcd/full-disk"), FLAGS_LIFE.as_secs());
         let full = found.iter().find(|one| one.plan.id == "etcd/full-disk").expect("it is short");
         assert_eq!(full.plan.steps.iter().map(pending_for).max(), Some(Duration::from_secs(20 + 120)));

@@ -1,4 +1,4 @@
-//! `soak`: arguments, the file of kills, the table.
+//! `soak`: parses the arguments, writes the results file and prints the table.
 
 use std::{
     fs::{self, OpenOptions},
@@ -56,10 +56,10 @@ pub enum On {
     Sim,
 }
 
-/// Kills, and prints the table.
+/// Runs the soak test and prints the table.
 ///
 /// # Errors
-/// If there is no cluster to do it on, or something was left behind.
+/// If there is no usable cluster, or something was left behind.
 pub fn run(soak: &Soak) -> Result<()> {
     let name = match soak.cluster {
         On::Kind => "kind",

@@ -16,47 +16,47 @@ pub struct Kill {
     pub seed: u64,
     /// The experiment.
     pub experiment: String,
-    /// When it was killed, from the process' start.
+    /// The time of the kill, from the start of the process.
     pub at_ms: u64,
-    /// The phase that it was in: the record's last, or that there was none yet.
+    /// The last recorded phase, or a placeholder if there was none yet.
     pub phase: String,
-    /// Undos that were pending then: armed faults.
+    /// The number of undos that were pending at the kill.
     pub armed: usize,
     /// Descriptions of the pending rollbacks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<String>,
     /// The reaper was killed as well.
     pub alone: bool,
-    /// Everything of the run was killed at once, and its directory removed: what is left is only on the cluster.
+    /// All of the run's processes were killed and its directory was removed, so only the cluster's state remains.
     #[serde(default)]
     pub whole_tree: bool,
-    /// When the reaper was gone; none where there was none yet, or it was killed.
+    /// When the reaper exited; `None` if it had not started yet, or was killed.
     pub reaper_ms: Option<u64>,
-    /// When every node was as before the first kill.
+    /// When all nodes were back in their state from before the first kill.
     pub clean_ms: Option<u64>,
     /// Differences that remained on the nodes after the cleanup deadline.
     pub leftovers: Vec<String>,
     /// Undos that the reaper left in the ledger.
     pub left: usize,
-    /// What `recoup heal` found afterwards, where it had something to look at.
+    /// The result of `recoup heal` afterwards, if it found anything.
     pub heal: Option<Heal>,
-    /// By how much the kill is later than the record's last event, where probes were running.
+    /// The time from the last recorded event to the kill, if probes were running.
     pub lost_ms: Option<u64>,
-    /// `recoup judge` took the record for a run that did not end properly.
+    /// Whether `recoup judge` recognized the run as incomplete.
     pub incomplete: Option<bool>,
     /// When the cluster was healthy again.
     pub healthy_ms: Option<u64>,
 }
 
-/// What `recoup heal` said of the ledger's undos.
+/// The outcomes that `recoup heal` reported for the ledger's undos.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Heal {
-    /// It had to change something.
+    /// Undos that changed something.
     pub undone: usize,
-    /// Nothing was left to undo.
+    /// Undos that found nothing left to undo.
     pub nothing: usize,
-    /// It could not.
+    /// Undos that failed.
     pub failed: usize,
 }
 
@@ -64,7 +64,7 @@ pub struct Heal {
 pub const OVER: &str = "over";
 
 impl Kill {
-    /// False where the run had ended before.
+    /// False if the run ended before it could be killed.
     #[must_use]
     pub fn happened(&self) -> bool {
         self.phase != OVER
@@ -85,7 +85,7 @@ impl Kill {
     pub fn failures(&self) -> Vec<String> {
         let mut found: Vec<String> = self.leftovers.clone();
         if self.whole_tree {
-            // An undo that was registered and is not noted on the node yet has nothing to undo: that shows in the leftovers.
+            // An undo that was not stored on the node yet has no fault to undo. If it had, the leftovers would show it.
             if let Some(heal) = self.heal.as_ref().filter(|heal| heal.failed > 0) {
                 found.push(format!("healing could not undo {} of the faults that it found", heal.failed));
             }

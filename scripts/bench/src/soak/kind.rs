@@ -29,7 +29,7 @@ use super::{
 
 /// Initial estimate of the time from process start to baseline: cluster inspection, workload setup and health check.
 const SETUP_S: f64 = 15.0;
-/// A node's own deadline is this long after the end of the hold; and a machine may be busy.
+/// A node's deadline expires 15 s after the end of the hold. The rest allows for a busy machine.
 const DEADLINE_GRACE: Duration = Duration::from_secs(15 + 15);
 /// A killed static pod's restart may be delayed by up to five minutes.
 const HEALTHY_LIMIT: Duration = Duration::from_secs(600);
@@ -49,10 +49,10 @@ struct Place<'a> {
     before: Snapshot,
 }
 
-/// Kills until there are as many as were asked for.
+/// Kills runs until the requested number is reached.
 ///
 /// # Errors
-/// If there is no healthy cluster of that name, or it does not get healthy again.
+/// If there is no healthy cluster of that name, or it does not become healthy again.
 pub fn soak(soak: &Soak, mut numbers: Range<u64>, on_kill: &mut dyn FnMut(Kill) -> Result<()>) -> Result<()> {
     let recoup = soak.recoup.clone().unwrap_or_else(|| PathBuf::from("target/debug/recoup"));
     let recoup = recoup.canonicalize().with_context(|| format!("{}: build it first", recoup.display()))?;
@@ -114,7 +114,7 @@ fn ms(value: Option<u64>) -> String {
     value.map_or("–".into(), |ms| Span::millis(ms).to_string())
 }
 
-/// The cluster as it is: a soak neither makes nor replaces one.
+/// Connects to an existing cluster. A soak never creates or replaces one.
 async fn connect(name: &str) -> Result<(KindProvider, Arc<dyn Cluster>)> {
     let provider = KindProvider;
     let listed = provider.list().await?;
@@ -218,15 +218,15 @@ impl Place<'_> {
         fs::write(&suite, &candidate.text)?;
         let log = File::create(self.runs.join(format!("{number}.log")))?;
         let mut command = Command::new(&self.recoup);
-        // Adopted: a cluster that is sick after all is a failure here, not one to be replaced.
+        // Adopt the cluster, so that an unhealthy one causes a failure instead of being replaced.
         command.arg("run").arg(&suite).args(["--cluster", "kind", "--adopt", &self.soak.name]);
         command.arg("--seed").arg(seed.to_string()).arg("--runs").arg(self.place_of(number));
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         Ok((command.spawn()?, Instant::now()))
     }
 
-    /// Where the runs of one kill are kept: a run that died before it made its directory must not be taken for the
-    /// one before.
+    /// The runs directory for one kill. Each kill has its own, so that a run that died before creating its directory is
+    /// not confused with the previous run.
     fn place_of(&self, number: u64) -> PathBuf {
         self.runs.join("runs").join(number.to_string())
     }
@@ -269,7 +269,7 @@ impl Place<'_> {
         }
     }
 
-    /// What `recoup heal` says of the killed run; none where there was nothing in its ledger.
+    /// The result of `recoup heal` for the killed run; `None` if its ledger was empty.
     fn heal(&self, number: u64) -> Result<Option<Heal>> {
         let mut command = Command::new(&self.recoup);
         let said = command.arg("heal").arg("--runs").arg(self.place_of(number)).output()?;
@@ -283,7 +283,7 @@ impl Place<'_> {
         Ok((heal != Heal::default()).then_some(heal))
     }
 
-    /// Does `recoup judge` see that the run did not end? None where the record holds no line to judge.
+    /// Whether `recoup judge` recognizes the run as incomplete; `None` if the record has no complete line.
     fn incomplete(&self, run: &Path) -> Option<bool> {
         let judged = Command::new(&self.recoup).arg("judge").arg(run).output().ok()?;
         let said = String::from_utf8_lossy(&judged.stderr);
@@ -331,7 +331,7 @@ impl Place<'_> {
     }
 }
 
-/// Waits until then; true where the process ended before.
+/// Waits until `until`; true if the process exited earlier.
 fn wait(child: &mut Child, until: Instant) -> Result<bool> {
     ensure!(until > Instant::now() - Duration::from_secs(3600), "the clock is wrong");
     loop {

@@ -1,5 +1,5 @@
-//! Kills runs with SIGKILL at random moments and counts what is left behind: on a real cluster, where a reaper or the
-//! nodes' own deadlines must put it right, and on simulated ones.
+//! Kills runs with SIGKILL at random moments and counts the leftovers, on a real or a simulated cluster. The reaper or
+//! the nodes' own deadlines must clean up.
 
 mod choose;
 mod command;

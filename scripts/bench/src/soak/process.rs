@@ -17,7 +17,7 @@ pub fn reaper_of(run: &Path) -> Option<u32> {
 
 /// True if the process is alive and its arguments name the run (PIDs can be reused).
 pub fn is_reaper(pid: u32, run: &Path) -> bool {
-    // A dead process that nobody has waited for has no arguments any more.
+    // A zombie process has no arguments.
     let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
     let run = run.to_string_lossy();
     line.split(|byte| *byte == 0).any(|word| word == run.as_bytes())
@@ -54,7 +54,7 @@ pub fn end_host_deadlines(run: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Waits until the reaper of a run is gone; false where it is still there after the limit.
+/// Waits until the reaper of a run has exited; false on timeout.
 pub fn reaper_gone(pid: u32, run: &Path, limit: Duration) -> bool {
     let deadline = Instant::now() + limit;
     while is_reaper(pid, run) {

@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../../../../suites/schema.json
-# Faults that the suites hold for long, or not at all, held for a short time.
+# Short versions of faults that the built-in suites hold for a long time, or do not use.
 apiVersion: recoup/v1
 kind: Experiment
 metadata: {name: soak/short}
@@ -9,7 +9,7 @@ spec:
   profile: ha
   observe: 20s
   assertions:
-    # Something must decide; a run that is killed is not judged.
+    # An experiment needs an assertion, although a killed run is never judged.
     - noLostWrites: {}
   variants:
     - name: unit

@@ -1,5 +1,5 @@
-//! The soak on simulated clusters, under virtual time: the session's future is dropped, which undoes nothing, and the
-//! ledger's file is all that the reaper gets.
+//! The soak on simulated clusters, under virtual time. A kill drops the session's future, which undoes nothing, and the
+//! reaper has only the ledger file to work from.
 
 use std::{ops::Range, sync::Arc, time::Duration};
 
@@ -21,10 +21,10 @@ use super::{
 const SETUP_S: f64 = 3.0;
 /// A node's own deadline is this long after the end of the hold.
 const DEADLINE_GRACE: Duration = Duration::from_secs(15 + 5);
-/// Faults end the restart of what they hit; static pods' manifests are looked for every 20 s.
+/// Faults cause restarts, which may be backed off; the kubelet checks static pod manifests every 20 s.
 const HEALTHY_LIMIT: Duration = Duration::from_secs(900);
 
-/// Kills until there are as many as were asked for.
+/// Kills runs until the requested number is reached.
 ///
 /// # Errors
 /// If a session cannot be started.
@@ -72,7 +72,7 @@ async fn kill_run(soak: &Soak, number: u64, candidates: &[Candidate]) -> Result<
     let began = Instant::now();
     let at = Duration::from_secs_f64(choice.share * (SETUP_S + length(&plan)));
     let running = plan.clone();
-    // A task of its own, so that it is dropped wherever it stands.
+    // A separate task, so that it can be aborted at any await point.
     let mut run = tokio::spawn(async move { session.experiment(&running).await.map(|_| ()) });
     let over = tokio::time::timeout(at, &mut run).await.is_ok();
     run.abort();
@@ -184,7 +184,7 @@ mod tests {
     use super::{super::command::On, *};
 
     #[test]
-    fn the_soaks_own_experiments_leave_nothing_with_the_reaper_and_without() {
+    fn soak_experiments_have_no_leftovers_with_or_without_the_reaper() {
         let soak = Soak {
             kills: 120,
             cluster: On::Sim,

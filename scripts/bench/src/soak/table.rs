@@ -6,7 +6,7 @@ use recoup_model::time::Span;
 
 use super::kill::Kill;
 
-/// The table, and a line for each kill that was not put right.
+/// The table, and a line for each kill whose cleanup failed.
 #[must_use]
 pub fn table(cluster: &str, kills: &[Kill]) -> String {
     let of = |alone: bool, whole_tree: bool| {
@@ -82,7 +82,7 @@ pub fn table(cluster: &str, kills: &[Kill]) -> String {
     text
 }
 
-/// Median and greatest, in seconds.
+/// Median and maximum, in seconds.
 fn spread(values: impl Iterator<Item = u64>) -> String {
     let mut values: Vec<u64> = values.collect();
     values.sort_unstable();

@@ -17,7 +17,7 @@ use crate::{
 /// A metric that grew by a smaller factor has not moved.
 const MOVED: f64 = 2.0;
 
-/// The least number of observations for a histogram.
+/// The minimum number of observations for a histogram.
 const ENOUGH: f64 = 4.0;
 
 /// The 97.5th percentile of the normal distribution.
@@ -78,7 +78,7 @@ pub(crate) fn instance_moves(
     found
 }
 
-/// Rounds to a fraction of one: further digits mean nothing, and would not all survive JSON.
+/// Rounds to a multiple of `1 / parts`: further digits are noise, and would not all survive JSON.
 fn round(value: f64, parts: f64) -> f64 {
     (value * parts).round() / parts
 }
@@ -174,7 +174,7 @@ impl<'a> InstanceReadings<'a> {
         // The largest and the smallest value.
         let range = |window: Window| {
             let span = self.window(window)?;
-            // As with counters, the next reading after the fault belongs to its time as well.
+            // As with counters, the first reading after the fault counts towards the fault window.
             let next = self.readings.iter().map(|(at, _)| *at).find(|at| *at >= span.to);
             let to = next.filter(|_| window == Window::During).unwrap_or(span.to);
             let inside = self.readings.iter().filter(|(at, _)| *at >= span.from && *at <= to);
@@ -231,7 +231,7 @@ impl<'a> InstanceReadings<'a> {
 /// The ranks of an interval are computed for at most this number of observations, and scaled for more.
 const MANY: f64 = 20_000.0;
 
-/// The ends of the 99th percentile's confidence interval.
+/// The bounds of the 99th percentile's confidence interval.
 fn p99_interval(found: &Histogram) -> (Option<f64>, Option<f64>) {
     let draws = found.count.min(MANY) as usize;
     let (low, high) = ranks(draws, 0.99, ALPHA);

@@ -27,7 +27,7 @@ pub(crate) fn from_millionths(value: i64) -> f64 {
 pub(crate) struct Interval<'a> {
     pub(crate) from: Offset,
     pub(crate) to: Offset,
-    /// None if another process answered since, whose counters began at zero.
+    /// None if the process has restarted since, which resets its counters.
     pub(crate) earlier: Option<&'a Values>,
     pub(crate) later: &'a Values,
 }
@@ -41,7 +41,7 @@ impl Interval<'_> {
     pub(crate) fn growth(&self, name: &str) -> Option<f64> {
         let now = from_millionths(*self.later.get(name)?);
         let before = self.earlier.and_then(|values| values.get(name)).map_or(0.0, |v| from_millionths(*v));
-        // Counters never decrease: a lower value means that it began again.
+        // Counters never decrease: a lower value means a reset.
         Some(if now < before { now } else { now - before })
     }
 }
@@ -89,7 +89,7 @@ pub(crate) fn restarts(timeline: &Timeline) -> Vec<(StaticPod, &str, Offset)> {
     found
 }
 
-/// For how much longer than a period a reading is awaited.
+/// A reading is overdue this long after its period.
 const LATE: Duration = Duration::from_secs(1);
 
 /// True if every instance that was ever read has been read since that moment, or a reading is overdue.

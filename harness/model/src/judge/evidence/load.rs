@@ -25,7 +25,7 @@ pub(crate) fn loads(timeline: &Timeline) -> Vec<Evidence> {
         let seen = format!("{recorded} of {planned} seconds are recorded");
         push("all of its requests are accounted for", recorded == planned, seen);
         let Some(result) = results.iter().find(|result| result.step == step) else { continue };
-        // The first stage at or above the wanted rate decides, and counts as well.
+        // Count all stages up to and including the first one at or above the required rate.
         let top = wanted
             .and_then(|wanted| result.stages.iter().map(|stage| stage.rate).find(|rate| *rate >= wanted));
         let counted = result.stages.iter().filter(|stage| top.is_none_or(|top| stage.rate <= top));

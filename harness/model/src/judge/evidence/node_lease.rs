@@ -59,8 +59,8 @@ pub(crate) fn stopped(timeline: &Timeline, losses: &[Loss]) -> Vec<Evidence> {
     all
 }
 
-/// Whether the revision stayed the same between two moments and changed at another time; none if it is not probed, or was
-/// never read: without access to etcd, the kubeconfig's user needs the right to.
+/// Whether the revision stayed the same between two moments and changed at another time. None if the Lease is not
+/// probed or was never read: without access to etcd, the kubeconfig's user needs permission to read it.
 fn check(timeline: &Timeline, hit: &Hit<'_>, from: Offset, to: Offset) -> Option<(bool, String)> {
     let of_node = |o: &Observation| matches!(o, Observation::NodeLease { node } if node == hit.node);
     let series = timeline.series.iter().find(|series| of_node(&series.stream.observation))?;

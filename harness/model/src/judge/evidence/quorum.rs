@@ -18,7 +18,7 @@ use crate::{
     time::Offset,
 };
 
-/// The least number of attempts.
+/// The minimum number of attempts.
 const ENOUGH: usize = 10;
 
 /// A time during which a majority of the members was down.

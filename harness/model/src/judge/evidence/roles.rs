@@ -17,7 +17,7 @@ use crate::{
     time::{Offset, Span},
 };
 
-/// The greatest age of an answer. The probes' periods are far shorter, which leaves room for a few lost attempts.
+/// The maximum age of an answer. The probes' periods are far shorter, which leaves room for a few lost attempts.
 const RECENT: Duration = Duration::from_secs(2);
 
 pub(crate) fn roles(timeline: &Timeline) -> Vec<Evidence> {

@@ -28,7 +28,7 @@ struct Silenced {
     process: Process,
     /// Requests hang instead of being refused.
     hangs: bool,
-    /// The least time for which it is silent; none if it may be back before the next attempt.
+    /// The minimum time for which it is silent; none if it may be back before the next attempt.
     lasts: Option<Duration>,
 }
 
@@ -88,7 +88,7 @@ pub(crate) fn silence(timeline: &Timeline) -> Vec<Evidence> {
     all
 }
 
-/// Whether the component was silent, and what was seen; none if no failure was seen and none was certain to be.
+/// Whether the component was silent, with details; none if no failure was seen and the probes could have missed it.
 fn check(streams: &[&Series], silenced: &Silenced, hit: &Hit<'_>, first: bool) -> Option<(bool, String)> {
     let certain = |series: &&&Series| {
         let rate = &series.stream.rate;
@@ -122,6 +122,6 @@ fn check(streams: &[&Series], silenced: &Silenced, hit: &Hit<'_>, first: bool) -
     if streams.iter().filter(certain).any(|series| answered_before(&series)) {
         return Some((false, "no request failed after the injection".into()));
     }
-    // An earlier step may have silenced it already, but nothing comes before the first.
+    // An earlier step may have silenced it already, so this is an error only for the first step.
     first.then(|| (false, "it did not answer before it was hit either".into()))
 }

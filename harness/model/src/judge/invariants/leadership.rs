@@ -175,7 +175,7 @@ fn intrusion(
     let (low, high) = (write.at.minus(CLOCKS), write.at.plus(CLOCKS));
     let others = earlier.iter().filter(|other| other.node != write.node && other.at <= low);
     let other = others.max_by_key(|other| other.at);
-    // Answers from before another instance acted no longer count for this one.
+    // Ignore answers from before another instance acted.
     let counts = |answer: &&Answer<&str>| other.is_none_or(|other| answer.1 >= other.at);
     let before = answers.iter().filter(|(_, done, _)| *done <= low).max_by_key(|(_, done, _)| *done);
     let around = answers.iter().filter(|(sent, done, _)| *done > low && *sent < high);

@@ -1,5 +1,5 @@
-//! Invariants: conditions that apply to every experiment, whatever its times are. One file per invariant; each says where it
-//! could not be checked.
+//! Invariants: conditions that apply to every experiment, regardless of timing. One file per invariant; each says when
+//! it cannot be checked.
 
 pub(super) mod leadership;
 pub(super) mod watch;

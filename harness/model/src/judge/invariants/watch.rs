@@ -17,7 +17,7 @@ use crate::{
     time::Offset,
 };
 
-/// The largest number of revisions in a list of them.
+/// The maximum number of revisions that a message lists.
 const NAMED: usize = 5;
 
 /// One result for each watcher, or a single one if there was none.

@@ -19,7 +19,7 @@ use crate::{
 
 pub(crate) const NAME: &str = "acknowledged writes";
 
-/// As an invariant: it is not checked if no write was read back.
+/// The check as an invariant, which is skipped if no write was read back.
 pub(crate) fn invariant(timeline: &Timeline) -> Judged {
     if timeline.read_backs.is_empty() { Err("nothing was read back".into()) } else { check(timeline) }
 }
@@ -63,7 +63,7 @@ type Slots<'t> = BTreeMap<&'t str, BTreeMap<u64, Slot>>;
 /// Writes through one kind of endpoint: API servers or members.
 #[derive(Default)]
 struct Kind<'t> {
-    /// How their read-backs are named.
+    /// The names of the endpoints through which writes are read back.
     through: BTreeSet<String>,
     slots: Slots<'t>,
 }

@@ -31,7 +31,7 @@ pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
             taken_out(context, balancer, &impact, !matches!(impact.how, How::Stop(_)))
         }
         ("lb", Some(balancer), Some(impact), _) => kept(context, balancer, &impact),
-        // Without a load balancer, the hit API server is the only one.
+        // Without a load balancer, the target is the only API server.
         ("lb" | "@target", None, Some(impact), _) | ("@target", Some(_), Some(impact), _) => {
             Ok(restart::static_pod(context, &impact, &DRAIN, &API_START))
         }

@@ -67,7 +67,7 @@ impl<'a> PredictionContext<'a> {
         impact(first).filter(|(hit, _)| *hit == process && other.is_none()).map(|(_, impact)| impact)
     }
 
-    /// The time of `wait:` steps between the first fault and the first wanted step, and the number of node commands.
+    /// The `wait:` time and the number of node commands between the first fault and the first matching step.
     pub(super) fn waits_before(&self, wanted: fn(&Step) -> bool) -> Option<(Duration, u32)> {
         let steps = &self.plan.steps;
         let first = steps.iter().position(Step::breaks)?;
@@ -130,7 +130,7 @@ pub(super) enum Missing {
 }
 
 impl Missing {
-    /// A clause for people.
+    /// The reason, as a clause.
     pub(super) fn describe(&self) -> String {
         match self {
             Missing::Formula => "there is no formula for it".into(),

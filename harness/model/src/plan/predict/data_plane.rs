@@ -26,7 +26,7 @@ fn kills(step: &Step) -> bool {
     step.has(|effect| *effect == Effect::PodsEnd)
 }
 
-/// From the first fault to a later step that deletes pods; none if that is the first fault itself.
+/// The time from the first fault to a later step that deletes pods; none if that step is the first fault.
 fn until(context: &PredictionContext<'_>, step: fn(&Step) -> bool) -> Option<Sum> {
     let (waited, acts) = context.waits_before(step)?;
     Some(Sum::new().each(waited, "pause between the fault and the deletion", "`wait` of the steps").high(

@@ -46,7 +46,7 @@ fn vote(sum: Sum, config: &Configuration) -> Sum {
         .allow(&VOTES)
 }
 
-/// Until a hit member works again.
+/// Until a target member works again.
 pub(super) fn member_back(context: &PredictionContext<'_>, impact: &FaultImpact<'_>) -> Result<Sum, Missing> {
     if impact.times > 1 {
         return Err(Missing::Formula);
@@ -67,7 +67,7 @@ fn hashes(sum: Sum, config: &Configuration) -> Sum {
     sum.allow(&HASHES).high(election.most().0 * 2, what, &election.source)
 }
 
-/// True if the remaining members are no majority.
+/// True if the remaining members are not a majority.
 pub(super) fn loses_quorum(context: &PredictionContext<'_>, impact: &FaultImpact<'_>) -> bool {
     (context.config.control_planes - impact.count.min(context.config.control_planes)) * 2
         <= context.config.control_planes
@@ -119,7 +119,7 @@ fn no_leader(context: &PredictionContext<'_>, impact: &FaultImpact<'_>) -> Sum {
         .high(acts, "the members are stopped one after the other", ACT.source)
 }
 
-/// How long writes through the hit members' API servers have failed at the end of the sum.
+/// How long writes through the target members' API servers have been failing when the time in `sum` has passed.
 pub(super) fn outage(sum: &Sum, context: &PredictionContext<'_>, impact: &FaultImpact<'_>) -> Duration {
     let before = if context.counts_from_undo() {
         impact.hold().unwrap_or_default() + ACT.value
