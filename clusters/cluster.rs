@@ -14,7 +14,7 @@ use recoup_model::{
     faults::{LoadVerb, PodSelector},
     figure,
     record::{
-        event::{RouteTime, SlowRequests, WatchNews},
+        event::{RouteTime, SlowRequests, WatchEvent},
         processors::Processors,
     },
     remedy::{Remedy, RunOn},
@@ -47,7 +47,7 @@ pub struct Fixture {
 pub type ReadBack = BTreeMap<String, BTreeMap<u64, u64>>;
 
 /// Receives the events of a watcher; must not block.
-pub type ReportNews<'a> = &'a (dyn Fn(WatchNews) + Send + Sync);
+pub type WatchCallback<'a> = &'a (dyn Fn(WatchEvent) + Send + Sync);
 
 /// A write of an instance of a lease-holding component; see [`recoup_model::record::event::ComponentWrite`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,7 +74,7 @@ pub struct LoadSettings {
 }
 
 /// Time limit of [`Cluster::load`]: removing a namespace takes seconds, or longer with a busy controller-manager.
-pub const LOAD_PREPARED: Duration = Duration::from_secs(90);
+pub const LOAD_SETUP_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// One request of a load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -218,11 +218,11 @@ pub trait Cluster: Observer + Nodes {
     /// The current settings: flags may have been changed since.
     ///
     /// # Errors
-    /// If the nodes cannot be found. A setting that cannot be read is listed in the result's `doubts`.
+    /// If the nodes cannot be found. A setting that cannot be read is listed in the result's `warnings`.
     async fn configuration_now(&self) -> Result<Configuration, ClusterError>;
 
     /// Watches the write probes' objects through one API server, from the given revision or after an initial list,
-    /// until the watch ends. Reports everything except [`WatchNews::Closed`].
+    /// until the watch ends. Reports everything except [`WatchEvent::Closed`].
     ///
     /// # Errors
     /// Why the watch ended, unless the server closed it normally.
@@ -230,7 +230,7 @@ pub trait Cluster: Observer + Nodes {
         &self,
         through: &Endpoint,
         after: Option<u64>,
-        tell: ReportNews<'_>,
+        tell: WatchCallback<'_>,
     ) -> Result<(), Failure>;
 
     /// The writes of lease-holding components through any API server, except for leader election, in order of arrival.

@@ -13,8 +13,8 @@ pub mod sim;
 mod subprocess;
 
 pub use cluster::{
-    Attempt, AuditedWrite, Cluster, ClusterError, Fixture, LOAD_PREPARED, LoadRequest, LoadSettings,
-    LoadTarget, Observer, ReadBack, ReportNews, ServiceTarget,
+    Attempt, AuditedWrite, Cluster, ClusterError, Fixture, LOAD_SETUP_TIMEOUT, LoadRequest, LoadSettings,
+    LoadTarget, Observer, ReadBack, ServiceTarget, WatchCallback,
 };
 pub use ownership::{ClusterLock, Holder, Note, PendingRollback};
 pub use profile::{LeaderElection, PROFILES, Profile, ProfileNode};

@@ -75,7 +75,7 @@ pub enum Discarded {
     /// It is complete, so it stays.
     Complete,
     /// It was not created with that token, so it stays.
-    NotOurs,
+    Foreign,
 }
 
 /// The cluster that a run needs.

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use recoup_clusters::{
     Attempt, AuditedWrite, Cluster, ClusterError, ClusterLock, ClusterRequest, Discarded, Fixture, Holder,
     ListedCluster, LoadSettings, LoadTarget, Nodes, Observer, PendingRollback, Progress, Provider, ReadBack,
-    ReportNews, sim::SimProvider,
+    WatchCallback, sim::SimProvider,
 };
 use recoup_model::{
     action::{ActionReport, Capability, NodeAction},
@@ -100,7 +100,7 @@ pub trait Interceptor: Send + Sync {
         cluster: &Arc<dyn Cluster>,
         through: &Endpoint,
         after: Option<u64>,
-        notify: ReportNews<'_>,
+        notify: WatchCallback<'_>,
     ) -> Result<(), Failure> {
         cluster.watch(through, after, notify).await
     }
@@ -150,7 +150,7 @@ pub trait Interceptor: Send + Sync {
 
 /// How an intercepted action is handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Meddling {
+pub enum Interception {
     /// It is carried out.
     None,
     /// It is skipped but reported as successful.
@@ -165,7 +165,7 @@ pub enum Meddling {
 struct Meddler<F>(F);
 
 #[async_trait]
-impl<F: Fn(&NodeAction) -> Meddling + Send + Sync> Interceptor for Meddler<F> {
+impl<F: Fn(&NodeAction) -> Interception + Send + Sync> Interceptor for Meddler<F> {
     /// An action that nobody awaits is not carried out.
     async fn act(
         &self,
@@ -174,10 +174,10 @@ impl<F: Fn(&NodeAction) -> Meddling + Send + Sync> Interceptor for Meddler<F> {
         action: &NodeAction,
     ) -> Result<ActionReport, ClusterError> {
         match (self.0)(action) {
-            Meddling::None => nodes.act(node, action).await,
-            Meddling::Swallow => Ok(ActionReport::default()),
-            Meddling::Panic => panic!("a panic on purpose: {}", action.name()),
-            Meddling::Refuse => Err(ClusterError::NoSuchNode(node.to_owned())),
+            Interception::None => nodes.act(node, action).await,
+            Interception::Swallow => Ok(ActionReport::default()),
+            Interception::Panic => panic!("a panic on purpose: {}", action.name()),
+            Interception::Refuse => Err(ClusterError::NoSuchNode(node.to_owned())),
         }
     }
 }
@@ -192,7 +192,7 @@ impl FaultyProvider {
     /// Wraps the simulation; `meddler` decides what becomes of each action on a node.
     pub fn new(
         sim: &Arc<SimProvider>,
-        meddler: impl Fn(&NodeAction) -> Meddling + Send + Sync + 'static,
+        meddler: impl Fn(&NodeAction) -> Interception + Send + Sync + 'static,
     ) -> Arc<FaultyProvider> {
         FaultyProvider::with(Arc::<SimProvider>::clone(sim), Arc::new(Meddler(meddler)))
     }
@@ -351,7 +351,7 @@ impl Cluster for Faulty {
         &self,
         through: &Endpoint,
         after: Option<u64>,
-        notify: ReportNews<'_>,
+        notify: WatchCallback<'_>,
     ) -> Result<(), Failure> {
         self.interceptor.watch(&self.inner, through, after, notify).await
     }

@@ -215,7 +215,7 @@ impl Live {
                 Discarded::Deleted => {
                     lines.push(format!("cluster {name} is deleted; RECOUP_KEEP=1 keeps it"));
                 }
-                Discarded::Nothing | Discarded::NotOurs => {}
+                Discarded::Nothing | Discarded::Foreign => {}
             }
         }
         Ok(lines)

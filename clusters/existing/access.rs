@@ -114,7 +114,7 @@ pub async fn observe(
         }
         let refused = found.not_testable.join("; ");
         let why = format!(
-            "nothing can be observed: {refused}; `{}` prints a manifest with the rights that recoup needs",
+            "nothing can be observed: {refused}; `{}` prints a manifest with the permissions that recoup needs",
             Remedy::Permissions
         );
         return Err(ClusterError::Kubeconfig { why, source: None });
@@ -246,7 +246,7 @@ impl Observed {
                     .nodes
                     .sort_by_key(|node| (node.role != NodeRole::ControlPlane, node.name.clone()));
                 if fingerprint.with_role(NodeRole::ControlPlane).next().is_none() {
-                    self.not_testable.push("control-plane nodes: the API shows none".into());
+                    self.not_testable.push("control-plane nodes: the API lists none".into());
                 }
             }
             Err(failure) => self.not_testable.push(format!("nodes: {}", failure.message)),

@@ -25,7 +25,7 @@ use crate::{
     ClusterError, Nodes, PendingRollback,
     kind::{agent_path, hash},
     kubernetes::{
-        api::{PATIENCE, Server},
+        api::{REQUEST_TIMEOUT, Server},
         etcd::Member,
         failure::{status, while_doing},
         host::{API_SERVER_MANIFEST, Hosts},
@@ -62,7 +62,7 @@ impl AgentHosts {
     }
 
     pub fn new(key: &str, nodes: Vec<Node>, minor: u32) -> Result<AgentHosts, ClusterError> {
-        let client = Http1Client::keeping(trust(Vec::new())?, Some(Duration::from_secs(1)));
+        let client = Http1Client::persistent(trust(Vec::new())?, Some(Duration::from_secs(1)));
         Ok(AgentHosts { client, key: hmac::Key::new(hmac::HMAC_SHA256, key.as_bytes()), nodes, minor })
     }
 
@@ -74,8 +74,8 @@ impl AgentHosts {
 
     /// Removes the agents from the cluster.
     pub async fn remove(lb: &Server) -> Result<(), Failure> {
-        lb.delete(manifests::apps("daemonsets", manifests::AGENT), PATIENCE).await?;
-        lb.delete(manifests::agent_key_path(), PATIENCE).await
+        lb.delete(manifests::apps("daemonsets", manifests::AGENT), REQUEST_TIMEOUT).await?;
+        lb.delete(manifests::agent_key_path(), REQUEST_TIMEOUT).await
     }
 
     /// Puts an agent on every node, in place of those that a killed run left, and waits until all of them answer.
@@ -200,7 +200,7 @@ fn parse_notes(node: &str, text: &str) -> Vec<PendingRollback> {
 
 /// The key of the agents on the cluster, if there are any.
 async fn read_key(lb: &Server) -> Result<Option<String>, ClusterError> {
-    match lb.read::<Secret>(manifests::agent_key_path(), PATIENCE).await {
+    match lb.read::<Secret>(manifests::agent_key_path(), REQUEST_TIMEOUT).await {
         Ok(secret) => {
             let key = secret.data.and_then(|mut data| data.remove("key"));
             Ok(key.and_then(|key| String::from_utf8(key.0).ok()))

@@ -36,7 +36,7 @@ use tower::{
 use super::{credentials::Credentials, kubeconfig::Target};
 use crate::kubernetes::{
     api::{AGENT, Requests},
-    failure::{observer, of_chain},
+    failure::{from_chain, observer},
     h2_connection::{PING_AFTER, PING_TIMEOUT},
     http::Call,
 };
@@ -71,7 +71,7 @@ pub(super) struct ApiClient {
     certificates: Certificates,
     kept: Service,
     new: Service,
-    apart: Service,
+    with_own_connections: Service,
 }
 
 impl ApiClient {
@@ -105,7 +105,7 @@ impl ApiClient {
         connector.set_nodelay(true);
         let certificates = Certificates::default();
         let seen = &certificates;
-        let [kept, new, apart] = match &target.proxy {
+        let [kept, new, with_own_connections] = match &target.proxy {
             None => services(config, &tls, &connector, seen)?,
             Some(proxy) if proxy.uri().scheme_str() == Some("socks5") => {
                 let mut through = SocksV5::new(proxy.uri().clone(), connector);
@@ -122,7 +122,15 @@ impl ApiClient {
                 services(config, &tls, &through, seen)?
             }
         };
-        Ok(ApiClient { base: config.cluster_url.clone(), credentials, tls, certificates, kept, new, apart })
+        Ok(ApiClient {
+            base: config.cluster_url.clone(),
+            credentials,
+            tls,
+            certificates,
+            kept,
+            new,
+            with_own_connections,
+        })
     }
 }
 
@@ -135,7 +143,7 @@ impl Requests for ApiClient {
             request.headers_mut().insert(AUTHORIZATION, header);
         }
         let service = if conn == Conn::New { self.new.clone() } else { self.kept.clone() };
-        let answer = service.oneshot(request).await.map_err(|error| of_chain(&*error))?;
+        let answer = service.oneshot(request).await.map_err(|error| from_chain(&*error))?;
         // Expired credentials are the observer's failure: the server works.
         match answer.status() {
             StatusCode::UNAUTHORIZED => Err(observer("401 Unauthorized: the credentials are not accepted")),
@@ -147,8 +155,8 @@ impl Requests for ApiClient {
         self.certificates.0.lock().unwrap_or_else(PoisonError::into_inner).last().cloned()
     }
 
-    fn apart(&self) -> Arc<dyn Requests> {
-        Arc::new(ApiClient { kept: self.apart.clone(), ..self.clone() })
+    fn with_own_connections(&self) -> Arc<dyn Requests> {
+        Arc::new(ApiClient { kept: self.with_own_connections.clone(), ..self.clone() })
     }
 }
 

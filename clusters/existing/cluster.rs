@@ -23,7 +23,7 @@ use crate::{
     Attempt, Observer,
     kubernetes::{
         api::Api,
-        failure::{observer, of_status, of_transport, timed_out},
+        failure::{from_status, from_transport, observer, timed_out},
         http::{APPLY, Call, METADATA_LIST, METADATA_ONLY, parse},
         manifests::pods_in,
         objects::{node_state, running_containers},
@@ -106,7 +106,7 @@ impl ExistingCluster {
     async fn url(&self, name: &str, limit: Duration) -> Result<Observed, Failure> {
         let (client, url) =
             self.urls.get(name).ok_or_else(|| observer(format!("there is no URL with the name {name}")))?;
-        let answer = client.get(url.clone()).timeout(limit).send().await.map_err(of_transport)?;
+        let answer = client.get(url.clone()).timeout(limit).send().await.map_err(from_transport)?;
         let status = answer.status();
         let target = answer.headers().get(reqwest::header::LOCATION).and_then(|to| to.to_str().ok());
         let target = target.and_then(|to| reqwest::Url::parse(to).ok());
@@ -116,10 +116,10 @@ impl ExistingCluster {
             let why = "it only redirects to HTTPS: give the URL with https://";
             return Err(Failure::new(FailureClass::Rejected, why));
         }
-        let body = answer.bytes().await.map_err(of_transport)?;
+        let body = answer.bytes().await.map_err(from_transport)?;
         // Many applications redirect to a login page.
         let is_answered = status.is_success() || status.is_redirection();
-        if is_answered { Ok(Observed::Answered) } else { Err(of_status(status.as_u16(), &body)) }
+        if is_answered { Ok(Observed::Answered) } else { Err(from_status(status.as_u16(), &body)) }
     }
 
     /// Whether persistent connections use HTTP/2.

@@ -25,7 +25,7 @@ use tokio::{
 use crate::{
     ClusterError, ClusterLock, Holder, kind,
     kubernetes::{
-        api::{PATIENCE, Server},
+        api::{REQUEST_TIMEOUT, Server},
         failure::{status, while_doing},
         http::{Call, MERGE, parse},
         manifests::NAMESPACE,
@@ -75,7 +75,7 @@ pub async fn take(
                 return Err(failed()(failure));
             }
         }
-        let lease = match lb.read::<Lease>(format!("{}/recoup", path()), PATIENCE).await {
+        let lease = match lb.read::<Lease>(format!("{}/recoup", path()), REQUEST_TIMEOUT).await {
             Ok(lease) => lease,
             Err(failure) if status(&failure) == Some(404) => continue,
             Err(failure) => return Err(failed()(failure)),
@@ -91,7 +91,7 @@ pub async fn take(
                 json!({ "uid": lease.metadata.uid, "resourceVersion": lease.metadata.resource_version });
             let options = json!({ "apiVersion": "v1", "kind": "DeleteOptions", "preconditions": seen });
             let call = Call { method: Method::DELETE, ..Call::post(format!("{}/recoup", path()), &options) };
-            match lb.call(Conn::Reused, call, PATIENCE).await {
+            match lb.call(Conn::Reused, call, REQUEST_TIMEOUT).await {
                 Err(failure) if !matches!(status(&failure), Some(404 | 409)) => {
                     return Err(failed()(failure));
                 }
@@ -109,7 +109,7 @@ pub async fn take(
 }
 
 async fn remove_namespace(lb: &Server) {
-    if let Err(failure) = lb.delete(namespace::manifest(NAMESPACE).path, PATIENCE).await {
+    if let Err(failure) = lb.delete(namespace::manifest(NAMESPACE).path, REQUEST_TIMEOUT).await {
         tracing::warn!(%failure, "the namespace {NAMESPACE} is still on the cluster");
     }
 }
@@ -135,14 +135,14 @@ async fn create(lb: &Server, identity: &str) -> Result<(), Failure> {
         "apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": { "name": "recoup" },
         "spec": { "holderIdentity": identity, "leaseDurationSeconds": DURATION.as_secs(), "renewTime": now() },
     });
-    lb.call(Conn::Reused, Call::post(path(), &lease), PATIENCE).await.map(drop)
+    lb.call(Conn::Reused, Call::post(path(), &lease), REQUEST_TIMEOUT).await.map(drop)
 }
 
 /// Renews the Lease; false if another process has it by now, or has removed it with the namespace.
 async fn renew(lb: &Server, identity: &str) -> bool {
     let spec = json!({ "spec": { "renewTime": now() } }).to_string();
     let call = Call::patch(format!("{}/recoup", path()), MERGE, spec);
-    let answer = lb.call(Conn::Reused, call, PATIENCE).await;
+    let answer = lb.call(Conn::Reused, call, REQUEST_TIMEOUT).await;
     match answer.and_then(|answer| parse::<Lease>(&answer)) {
         Ok(lease) => lease.spec.and_then(|spec| spec.holder_identity).as_deref() == Some(identity),
         Err(failure) => {
@@ -218,7 +218,7 @@ impl Drop for Lock {
         let lb = Arc::clone(&self.lb);
         // Without a runtime the Lease expires by itself.
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
-            runtime.spawn(async move { lb.delete(format!("{}/recoup", path()), PATIENCE).await.ok() });
+            runtime.spawn(async move { lb.delete(format!("{}/recoup", path()), REQUEST_TIMEOUT).await.ok() });
         }
     }
 }
@@ -233,7 +233,7 @@ mod tests {
     use crate::{kubernetes::example::server, ownership::Role};
 
     #[tokio::test]
-    async fn a_user_without_rights_to_leases_leaves_no_namespace() {
+    async fn a_user_without_permissions_for_leases_leaves_no_namespace() {
         let mock = MockServer::start().await;
         for (verb, status) in [("PATCH", 200_u16), ("POST", 403), ("DELETE", 200)] {
             let answer = ResponseTemplate::new(status).set_body_json(json!({}));

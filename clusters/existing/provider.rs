@@ -23,7 +23,7 @@ use crate::{
     Cluster, ClusterError, ClusterLock, ClusterRequest, Discarded, Holder, ListedCluster, Nodes,
     PendingRollback, Progress, Provider, driver,
     kubernetes::{
-        api::{PATIENCE, Server},
+        api::{REQUEST_TIMEOUT, Server},
         certificates,
         cluster::KubernetesCluster,
         failure::while_doing,
@@ -127,7 +127,7 @@ impl ExistingProvider {
         if nodes.is_empty() {
             let remedy =
                 "try again when the API answers; the kubeconfig's user must be allowed to list nodes";
-            return Err(("the API shows none".to_owned(), remedy.to_owned()));
+            return Err(("the API lists none".to_owned(), remedy.to_owned()));
         }
         match AgentHosts::find(&api.lb, nodes.clone(), minor).await.map_err(again)? {
             Some(left) if !self.node_agent || left.answer().await => Ok(Some(Arc::new(left))),
@@ -177,9 +177,10 @@ impl ExistingProvider {
             capabilities.push(Capability::KubeProxy);
         }
         if agents.is_some() {
-            let nodes = api.lb.list::<KubernetesNode>("/api/v1/nodes?resourceVersion=0", PATIENCE).await;
+            let nodes =
+                api.lb.list::<KubernetesNode>("/api/v1/nodes?resourceVersion=0", REQUEST_TIMEOUT).await;
             let nodes = nodes.map_err(while_doing("list its nodes"))?;
-            configuration.doubts.extend(restrict_dual_stack(&mut capabilities, &nodes));
+            configuration.warnings.extend(restrict_dual_stack(&mut capabilities, &nodes));
         }
         if members.is_empty() {
             capabilities.retain(|capability| *capability != Capability::EtcdAccess);
@@ -190,7 +191,7 @@ impl ExistingProvider {
         let missing = reached.not_testable.iter().map(|what| format!("not testable: {what}"));
         let missing: Vec<String> = missing.collect();
         missing.iter().cloned().for_each(progress);
-        configuration.doubts.extend(reached.notes.into_iter().chain(missing));
+        configuration.warnings.extend(reached.notes.into_iter().chain(missing));
         Ok(KubernetesCluster {
             hosts: agents.map(|agents| agents as Arc<dyn Hosts>),
             own: false,
@@ -215,7 +216,7 @@ impl ExistingProvider {
 /// Fills in the durations of the Leases, and omits Leases that cannot be read.
 async fn read_leases(lb: &Server, configuration: &mut Configuration) {
     for name in LEASES {
-        let lease = lb.read::<Lease>(lease_path(name), PATIENCE).await;
+        let lease = lb.read::<Lease>(lease_path(name), REQUEST_TIMEOUT).await;
         let seconds = lease.ok().and_then(|lease| u64::try_from(lease.spec?.lease_duration_seconds?).ok());
         match (seconds, configuration.elections.get_mut(name)) {
             (Some(seconds), Some(election)) => {
@@ -268,7 +269,7 @@ impl Provider for ExistingProvider {
         _even_complete: bool,
         _progress: Progress<'_>,
     ) -> Result<Discarded, ClusterError> {
-        Ok(Discarded::NotOurs)
+        Ok(Discarded::Foreign)
     }
 
     async fn unfinished(&self) -> Result<Vec<(String, String)>, ClusterError> {
@@ -429,9 +430,9 @@ mod tests {
         let (provider, _dir) = provider(&server);
         let cluster = provider.connect(&|_| ()).await.unwrap();
         // The engine records these with each experiment.
-        let doubts = cluster.configuration.doubts;
+        let warnings = cluster.configuration.warnings;
         for part in ["the server's identity was not verified", "not testable: nodes: 404"] {
-            assert!(doubts.iter().any(|doubt| doubt.contains(part)), "{part}: {doubts:?}");
+            assert!(warnings.iter().any(|warning| warning.contains(part)), "{part}: {warnings:?}");
         }
     }
 

@@ -15,8 +15,8 @@ use tokio::{
 use tokio_util::io::StreamReader;
 
 use crate::kubernetes::{
-    api::{PATIENCE, Requests},
-    failure::{of_transport, timed_out},
+    api::{REQUEST_TIMEOUT, Requests},
+    failure::{from_transport, timed_out},
     http::{Call, parse, successful},
     writes::Versioned,
 };
@@ -39,7 +39,7 @@ impl KeptWatch {
         let path = format!("{path}&watch=true&resourceVersion=0");
         let (state, receiver) =
             watch::channel(Err(Failure::new(FailureClass::Timeout, "the watch has not begun")));
-        let task = tokio::spawn(follow(requests.apart(), path, state)).abort_handle();
+        let task = tokio::spawn(follow(requests.with_own_connections(), path, state)).abort_handle();
         KeptWatch { state: receiver, task }
     }
 
@@ -84,9 +84,9 @@ async fn watch_once(
     state: &watch::Sender<State>,
 ) -> Result<(), Failure> {
     let opened = async { successful(requests.send(Conn::Reused, Call::get(path)).await?).await };
-    let body = timeout(PATIENCE, opened).await.map_err(|_| timed_out(PATIENCE))??;
+    let body = timeout(REQUEST_TIMEOUT, opened).await.map_err(|_| timed_out(REQUEST_TIMEOUT))??;
     let mut lines = StreamReader::new(body.into_data_stream().map_err(io::Error::other)).lines();
-    while let Some(line) = lines.next_line().await.map_err(of_transport)? {
+    while let Some(line) = lines.next_line().await.map_err(from_transport)? {
         let (WatchEvent::Added(object) | WatchEvent::Modified(object)) =
             parse::<WatchEvent<Versioned>>(line.as_bytes())?
         else {

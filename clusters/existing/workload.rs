@@ -19,7 +19,7 @@ use super::{kubeconfig::KubeconfigOptions, provider::ExistingProvider};
 use crate::{
     Attempt, Cluster, ClusterError, ClusterLock, Holder, Provider,
     kubernetes::{
-        api::{PATIENCE, Server},
+        api::{REQUEST_TIMEOUT, Server},
         cluster::KubernetesCluster,
         failure::observer,
         manifests::{PROBER, core},
@@ -135,7 +135,7 @@ async fn find_substitutes(
         return Ok(BTreeMap::new());
     }
     let path = format!("{}?labelSelector=app%3D{PROBER}&resourceVersion=0", core("pods"));
-    let pods = lb.list::<Pod>(path, PATIENCE).await?;
+    let pods = lb.list::<Pod>(path, REQUEST_TIMEOUT).await?;
     let ready = pods.iter().map(pod_state).filter(|pod| pod.serves());
     let ready = ready.filter_map(|pod| Some((pod.node?, pod.ip?.parse::<IpAddr>().ok()?)));
     let (old, new): (BTreeMap<_, _>, BTreeMap<_, _>) =

@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// Done when no new container appears for this long: Docker starts one within a second of the request.
-const QUIET: Duration = Duration::from_millis(1500);
+const SETTLE_TIME: Duration = Duration::from_millis(1500);
 /// Time limit, also if kind hangs; a reaper or `recoup heal` tries again.
 pub const LIMIT: Duration = Duration::from_secs(60);
 /// Time limit of the last check, however late it begins.
@@ -59,14 +59,14 @@ pub async fn discard(
         let listed = timeout_at(deadline.max(Instant::now() + CHECK_LIMIT), docker.containers(name)).await;
         let containers = listed.map_err(|_| expired(format!("docker does not answer{last_error}")))??;
         if containers.is_empty() {
-            if quiet_since.elapsed() >= QUIET {
+            if quiet_since.elapsed() >= SETTLE_TIME {
                 return Ok(result);
             }
         } else if token.is_empty() || containers::token(&containers) != Some(token) {
             // At first a cluster may consist of its load balancer alone, which has no token.
-            if containers::nodes(&containers).next().is_some() || quiet_since.elapsed() >= QUIET {
+            if containers::nodes(&containers).next().is_some() || quiet_since.elapsed() >= SETTLE_TIME {
                 progress(format!("cluster {name} was not created by this run, and is kept"));
-                return Ok(Discarded::NotOurs);
+                return Ok(Discarded::Foreign);
             }
         } else if !even_complete && is_complete(docker, &containers).await? {
             progress(format!("cluster {name} is complete, and is kept"));

@@ -21,7 +21,7 @@ use super::{
     docker::{Docker, EXEC_LIMIT},
 };
 use crate::kubernetes::{
-    api::{PATIENCE, Server},
+    api::{REQUEST_TIMEOUT, Server},
     merge_settings::{NodeSettings, merge},
     objects::parse_minor,
     settings::parse_duration,
@@ -33,7 +33,7 @@ const HAPROXY: &str = "/usr/local/etc/haproxy/haproxy.cfg";
 /// The files that may describe Envoy's clusters.
 const ENVOY: [&str; 2] = ["/home/envoy/cds.yaml", "/home/envoy/envoy.yaml"];
 
-/// Reads all settings. One that cannot be read gets its documented default and an entry in `doubts`.
+/// Reads all settings. One that cannot be read gets its documented default and an entry in `warnings`.
 pub async fn read(docker: &Docker, lb: &Server, containers: &[Container], kubernetes: &str) -> Configuration {
     let read_nodes = join_all(nodes(containers).map(|node| async move {
         let settings = docker.ask_agent(EXEC_LIMIT, &node.name, &["settings"]).await;
@@ -57,11 +57,11 @@ pub async fn read(docker: &Docker, lb: &Server, containers: &[Container], kubern
             config.settings.insert(names::PROXY_SYNC.into(), setting);
         }
         Ok(None) => {}
-        Err(why) => config.doubts.push(format!("kube-proxy's configuration could not be read: {why}")),
+        Err(why) => config.warnings.push(format!("kube-proxy's configuration could not be read: {why}")),
     }
     config.balancer = balancer.map(|read| {
         read.unwrap_or_else(|why| {
-            config.doubts.push(format!(
+            config.warnings.push(format!(
                 "the load balancer's configuration could not be read, HAProxy's defaults are used: {why}"
             ));
             Balancer::haproxy()
@@ -72,7 +72,7 @@ pub async fn read(docker: &Docker, lb: &Server, containers: &[Container], kubern
 
 /// kube-proxy's `minSyncPeriod`; none if it is left to its default.
 async fn read_proxy(lb: &Server) -> Result<Option<Duration>, String> {
-    let map: ConfigMap = lb.read(PROXY, PATIENCE).await.map_err(|failure| failure.to_string())?;
+    let map: ConfigMap = lb.read(PROXY, REQUEST_TIMEOUT).await.map_err(|failure| failure.to_string())?;
     let text = map.data.as_ref().and_then(|data| data.get("config.conf"));
     parse_proxy_sync(text.ok_or("its ConfigMap has no config.conf")?)
 }
@@ -102,8 +102,8 @@ async fn read_balancer(docker: &Docker, container: &str) -> Result<Balancer, Str
 
 /// Reads a container's file through Docker's copy API: the load balancer's image may contain no commands.
 async fn read_file(docker: &Docker, container: &str, path: &str) -> Result<String, String> {
-    let copied = timeout(PATIENCE, docker.copy_files(container, path)).await;
-    let files = copied.map_err(|_| format!("{path} was not copied within {}", Span(PATIENCE)))?;
+    let copied = timeout(REQUEST_TIMEOUT, docker.copy_files(container, path)).await;
+    let files = copied.map_err(|_| format!("{path} was not copied within {}", Span(REQUEST_TIMEOUT)))?;
     let (_, bytes) = files
         .map_err(|error| format!("{path}: {error}"))?
         .pop()

@@ -39,7 +39,7 @@ use super::{
 use crate::{
     AuditedWrite, ClusterError, Nodes,
     kubernetes::{
-        api::{API_PORT, Api, PATIENCE, Server},
+        api::{API_PORT, Api, REQUEST_TIMEOUT, Server},
         certificates,
         cluster::KubernetesCluster,
         etcd::Member,
@@ -97,7 +97,7 @@ impl Hosts for KindHosts {
         let containers = self.docker.containers(&self.fingerprint.cluster).await?;
         let kubernetes = &self.fingerprint.kubernetes;
         let mut found = configuration::read(&self.docker, &self.api.lb, &containers, kubernetes).await;
-        found.doubts.extend(self.restrictions.clone());
+        found.warnings.extend(self.restrictions.clone());
         certificates::add_served(&self.fingerprint.nodes, &mut found).await;
         Ok(found)
     }
@@ -177,7 +177,7 @@ pub async fn connect(
     let (lb, tls) = open_api(&docker, cluster).await?;
     let kind_nodes = KindNodes::connect(docker.clone(), cluster).await?;
     let listed: Vec<KubernetesNode> =
-        lb.list("/api/v1/nodes", PATIENCE).await.map_err(while_doing("list its nodes"))?;
+        lb.list("/api/v1/nodes", REQUEST_TIMEOUT).await.map_err(while_doing("list its nodes"))?;
     let mut containers = docker.containers(cluster).await?;
     choose_addresses(cluster, &mut containers, &listed)?;
     let owned = ClusterOwner::read(&docker, &containers).await?.is_some();
@@ -204,9 +204,10 @@ pub async fn connect(
     if has_kube_proxy(&lb).await? {
         capabilities.extend([Capability::KubeProxy, Capability::ProxyMode]);
     }
-    let version: Info = lb.read("/version", PATIENCE).await.map_err(while_doing("read its version"))?;
+    let version: Info =
+        lb.read("/version", REQUEST_TIMEOUT).await.map_err(while_doing("read its version"))?;
     let kubernetes = version.git_version;
-    let system = lb.read::<Namespace>("/api/v1/namespaces/kube-system", PATIENCE).await;
+    let system = lb.read::<Namespace>("/api/v1/namespaces/kube-system", REQUEST_TIMEOUT).await;
     let system = system.map_err(while_doing("read its namespace kube-system"))?;
     let zone = |node: &str| {
         let found = listed.iter().find(|listed| name(&listed.metadata) == node)?;
@@ -216,7 +217,7 @@ pub async fn connect(
     let info = docker.info().await?;
     let mut etcd = String::new();
     for member in &members {
-        if let Ok(status) = member.status(PATIENCE).await {
+        if let Ok(status) = member.status(REQUEST_TIMEOUT).await {
             etcd = status.version().to_owned();
             break;
         }

@@ -19,7 +19,7 @@ use super::{
 use crate::{
     ClusterError, Nodes,
     kubernetes::{
-        api::{PATIENCE, Server},
+        api::{REQUEST_TIMEOUT, Server},
         manifests::{self, Image, Manifest, NAMESPACE, PROBER, apps},
         namespace,
     },
@@ -56,7 +56,7 @@ pub async fn begin(docker: &Docker, cluster: &str) -> Result<(Server, Vec<Manife
 /// Applies these objects one after the other. Does not wait for their pods.
 pub async fn apply(lb: &Server, manifests: &[Manifest]) -> Result<(), ClusterError> {
     for manifest in manifests {
-        manifest.apply(lb, Instant::now() + PATIENCE).await?;
+        manifest.apply(lb, Instant::now() + REQUEST_TIMEOUT).await?;
     }
     Ok(())
 }

@@ -75,7 +75,7 @@ impl Versions {
 
 /// A node image, and why it was chosen.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Choice {
+pub struct SelectedImage {
     /// Its name, as `kind create cluster --image` takes it.
     pub image: String,
     /// The reason for the choice, as shown to the user, such as `--image`.
@@ -90,7 +90,11 @@ pub struct Choice {
 ///
 /// # Errors
 /// [`ClusterError::Missing`] if there is none, or none of that version, or if it needs a newer kind.
-pub async fn choose(docker: &Docker, kind: &str, wanted: &ClusterRequest) -> Result<Choice, ClusterError> {
+pub async fn choose(
+    docker: &Docker,
+    kind: &str,
+    wanted: &ClusterRequest,
+) -> Result<SelectedImage, ClusterError> {
     let choice = match find_named(docker, wanted).await? {
         Some(choice) => choice,
         None => find_default(docker, kind).await?,
@@ -103,26 +107,29 @@ pub async fn choose(docker: &Docker, kind: &str, wanted: &ClusterRequest) -> Res
 ///
 /// # Errors
 /// [`ClusterError::Missing`] if versions.yaml does not have that version.
-pub async fn find_named(docker: &Docker, wanted: &ClusterRequest) -> Result<Option<Choice>, ClusterError> {
+pub async fn find_named(
+    docker: &Docker,
+    wanted: &ClusterRequest,
+) -> Result<Option<SelectedImage>, ClusterError> {
     if let Some(image) = &wanted.image {
         let local = docker.has_image(image).await?;
-        return Ok(Some(Choice { image: image.clone(), because: "--image".to_owned(), local }));
+        return Ok(Some(SelectedImage { image: image.clone(), because: "--image".to_owned(), local }));
     }
     let Some(name) = &wanted.version else { return Ok(None) };
     let versions = Versions::load()?;
     let version = versions.named(name)?;
     let because = format!("Kubernetes {}", version.kubernetes);
     Ok(Some(match find_local(docker, version).await? {
-        Some(image) => Choice { image, because, local: true },
-        None => Choice { image: version.pinned(), because, local: false },
+        Some(image) => SelectedImage { image, because, local: true },
+        None => SelectedImage { image: version.pinned(), because, local: false },
     }))
 }
 
 /// The image for users who named none by option.
-async fn find_default(docker: &Docker, kind: &str) -> Result<Choice, ClusterError> {
+async fn find_default(docker: &Docker, kind: &str) -> Result<SelectedImage, ClusterError> {
     if let Some(image) = std::env::var(IMAGE_VARIABLE).ok().filter(|image| !image.is_empty()) {
         if docker.has_image(&image).await? {
-            return Ok(Choice { image, because: IMAGE_VARIABLE.to_owned(), local: true });
+            return Ok(SelectedImage { image, because: IMAGE_VARIABLE.to_owned(), local: true });
         }
         return Err(ClusterError::Missing {
             missing: format!("node image {image} ({IMAGE_VARIABLE}) is not on this machine"),
@@ -139,7 +146,7 @@ async fn find_default(docker: &Docker, kind: &str) -> Result<Choice, ClusterErro
             }
             let because =
                 format!("the newest of versions.yaml on this machine, Kubernetes {}", version.kubernetes);
-            return Ok(Choice { image, because, local: true });
+            return Ok(SelectedImage { image, because, local: true });
         }
     }
     if let Some(error) = too_new {

@@ -19,7 +19,7 @@ use super::{
     docker::Docker,
     doctor::resource_warnings,
     first_workload, lock, network,
-    node_image::{self, Choice},
+    node_image::{self, SelectedImage},
     nodes::KindNodes,
     ownership::{self, ClusterOwner},
     ready,
@@ -314,7 +314,7 @@ async fn create(
 async fn try_create(
     docker: &Docker,
     wanted: &ClusterRequest,
-    choice: &Choice,
+    choice: &SelectedImage,
     folder: &TempDir,
     progress: Progress<'_>,
 ) -> Result<(), ClusterError> {

@@ -23,7 +23,7 @@ use crate::ClusterError;
 /// Where kubeadm has API servers listen.
 pub const API_PORT: u16 = 6443;
 /// Time limit of requests that are not measured.
-pub const PATIENCE: Duration = Duration::from_secs(5);
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time limit of the first request on a new kept connection.
 const RECONNECT_LIMIT: Duration = Duration::from_secs(2);
 /// The `User-Agent` of probes.
@@ -47,7 +47,7 @@ pub trait Requests: Send + Sync {
     }
 
     /// A client of the same server with separate connections.
-    fn apart(&self) -> Arc<dyn Requests>;
+    fn with_own_connections(&self) -> Arc<dyn Requests>;
 }
 
 /// Requests with a client certificate, as to a kind cluster.
@@ -62,7 +62,7 @@ struct Certified {
 impl Certified {
     fn new(base: Uri, tls: &ClientConfig, count: usize) -> Certified {
         let kept = (0..count).map(|_| H2Connection::new(base.clone(), tls, AGENT)).collect();
-        Certified { base, tls: tls.clone(), kept, new: Http1Client::connecting(tls.clone()) }
+        Certified { base, tls: tls.clone(), kept, new: Http1Client::per_request(tls.clone()) }
     }
 
     /// The kept connection for a request: quorum reads, cached reads and writes have one each if there are several.
@@ -99,7 +99,7 @@ impl Requests for Certified {
         }
     }
 
-    fn apart(&self) -> Arc<dyn Requests> {
+    fn with_own_connections(&self) -> Arc<dyn Requests> {
         Arc::new(Certified::new(self.base.clone(), &self.tls, 1))
     }
 }

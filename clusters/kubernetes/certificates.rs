@@ -40,18 +40,18 @@ pub fn describe(node: &str, file: String, expires: Timestamp, now: Timestamp) ->
     }
 }
 
-/// Parses the certificates that the agent found on a node. Unreadable ones are reported in `doubts`.
-pub fn read(node: &str, settings: &Settings, now: Timestamp, doubts: &mut Vec<String>) -> Vec<Certificate> {
+/// Parses the certificates that the agent found on a node. Unreadable ones are reported in `warnings`.
+pub fn read(node: &str, settings: &Settings, now: Timestamp, warnings: &mut Vec<String>) -> Vec<Certificate> {
     let mut found = Vec::new();
     for (name, text) in settings {
         let Some(file) = name.strip_prefix(CERTIFICATE) else { continue };
         let Some(expires) = first_expiry(text) else {
-            doubts.push(format!("the certificate in {file} on {node} could not be read"));
+            warnings.push(format!("the certificate in {file} on {node} could not be read"));
             continue;
         };
         let certificate = describe(node, file.to_owned(), expires, now);
         if certificate.expires_soon() {
-            doubts.push(certificate.to_string());
+            warnings.push(certificate.to_string());
         }
         found.push(certificate);
     }
@@ -59,12 +59,12 @@ pub fn read(node: &str, settings: &Settings, now: Timestamp, doubts: &mut Vec<St
 }
 
 /// Adds the certificates that the nodes' ports serve: a process may still use one that was replaced in its file. Those
-/// that expire soon are reported in `doubts`.
+/// that expire soon are reported in `warnings`.
 pub async fn add_served(nodes: &[Node], config: &mut Configuration) {
     for served in read_ports(nodes, Timestamp::now()).await {
         let is_same = |one: &Certificate| one.node == served.node && one.expires == served.expires;
         if served.expires_soon() && !config.certificates.iter().any(is_same) {
-            config.doubts.push(served.to_string());
+            config.warnings.push(served.to_string());
         }
         config.certificates.push(served);
     }
@@ -150,8 +150,8 @@ mod tests {
         .map(|(name, text)| (name.to_owned(), text))
         .into();
         let now: Timestamp = "2027-02-20T12:00:00Z".parse().unwrap();
-        let mut doubts = Vec::new();
-        let found = read("cp1", &settings, now, &mut doubts);
+        let mut warnings = Vec::new();
+        let found = read("cp1", &settings, now, &mut warnings);
         let found: Vec<_> =
             found.iter().map(|one| (one.file.as_str(), one.expires.as_str(), one.days_left)).collect();
         let expected = [
@@ -164,6 +164,6 @@ mod tests {
             "the certificate /pki/apiserver.crt on cp1 has 9 days left, until 2027-03-02",
             "the certificate in /pki/broken.crt on cp1 could not be read",
         ];
-        assert_eq!(doubts, expected);
+        assert_eq!(warnings, expected);
     }
 }

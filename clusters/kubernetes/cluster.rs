@@ -29,7 +29,7 @@ use serde_json::Value;
 use tokio::sync::Mutex;
 
 use super::{
-    api::{API_PORT, Api, PATIENCE},
+    api::{API_PORT, Api, REQUEST_TIMEOUT},
     etcd::{Member, list_members},
     failure::observer,
     fixture::parse_address,
@@ -44,11 +44,11 @@ use super::{
 };
 use crate::{
     Attempt, AuditedWrite, Cluster, ClusterError, Fixture, LoadSettings, LoadTarget, Nodes, Observer,
-    ReadBack, ReportNews, driver,
+    ReadBack, WatchCallback, driver,
 };
 
 /// The workload as the last fixture left it.
-pub struct Placed {
+pub struct DeployedWorkload {
     /// By node: a pod of the workload that ran there, and its address.
     pub pods: BTreeMap<String, (String, SocketAddr)>,
     pub service: SocketAddr,
@@ -80,7 +80,7 @@ pub struct KubernetesCluster {
     pub ingress: Option<IngressController>,
     /// The image is in all nodes.
     pub loaded: Mutex<bool>,
-    pub placed: RwLock<Option<Arc<Placed>>>,
+    pub placed: RwLock<Option<Arc<DeployedWorkload>>>,
     /// The workload's pods by name, each with its node and the address at which it was last ready.
     pub running: RwLock<BTreeMap<String, (String, SocketAddr)>>,
     /// What scheduling probes create, once a fixture is in place.
@@ -99,7 +99,7 @@ impl KubernetesCluster {
     }
 
     /// The workload, once a fixture is in place.
-    pub fn placed(&self) -> Option<Arc<Placed>> {
+    pub fn placed(&self) -> Option<Arc<DeployedWorkload>> {
         self.placed.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
@@ -241,11 +241,11 @@ impl Cluster for KubernetesCluster {
     }
 
     async fn read_back_api(&self, through: &Endpoint) -> Result<ReadBack, Failure> {
-        writes::read_back(self.api.at(through)?, PATIENCE).await
+        writes::read_back(self.api.at(through)?, REQUEST_TIMEOUT).await
     }
 
     async fn read_back_etcd(&self, member: &str) -> Result<ReadBack, Failure> {
-        self.member(member)?.read_back(PATIENCE).await
+        self.member(member)?.read_back(REQUEST_TIMEOUT).await
     }
 
     fn configuration(&self) -> &Configuration {
@@ -263,7 +263,7 @@ impl Cluster for KubernetesCluster {
         &self,
         through: &Endpoint,
         after: Option<u64>,
-        tell: ReportNews<'_>,
+        tell: WatchCallback<'_>,
     ) -> Result<(), Failure> {
         watch::watch(self.api.at(through)?, after, tell).await
     }
@@ -353,6 +353,6 @@ mod tests {
         let deletion = Mock::given(query_param("gracePeriodSeconds", "1"));
         deletion.respond_with(ResponseTemplate::new(200)).expect(1).mount(&api).await;
         let cluster = example::cluster(&api.uri(), true);
-        cluster.delete_pods(None, &["a".to_owned()], Some(Span::millis(500)), PATIENCE).await.unwrap();
+        cluster.delete_pods(None, &["a".to_owned()], Some(Span::millis(500)), REQUEST_TIMEOUT).await.unwrap();
     }
 }

@@ -13,12 +13,12 @@ use recoup_model::{
 use crate::ClusterError;
 
 /// The failure of a request without answer.
-pub fn of_transport(error: impl Error + 'static) -> Failure {
-    of_chain(&error)
+pub fn from_transport(error: impl Error + 'static) -> Failure {
+    from_chain(&error)
 }
 
-/// Like [`of_transport`], for a borrowed error.
-pub fn of_chain(error: &(dyn Error + 'static)) -> Failure {
+/// Like [`from_transport`], for a borrowed error.
+pub fn from_chain(error: &(dyn Error + 'static)) -> Failure {
     let chain: Vec<&(dyn Error + 'static)> =
         std::iter::successors(Some(error), |link: &&(dyn Error + 'static)| (*link).source()).collect();
     // From the cause upwards: the innermost link that can be classified decides.
@@ -81,7 +81,7 @@ fn of_io(kind: io::ErrorKind) -> Option<FailureClass> {
 }
 
 /// The failure of an API request that was answered with another status than 2xx.
-pub fn of_status(status: u16, body: &[u8]) -> Failure {
+pub fn from_status(status: u16, body: &[u8]) -> Failure {
     let class = match status {
         429 => FailureClass::Throttled,
         500..=599 => FailureClass::Unavailable,
@@ -96,7 +96,7 @@ pub fn of_status(status: u16, body: &[u8]) -> Failure {
     Failure::new(class, format!("{status} {text}"))
 }
 
-/// The HTTP status of a failure, if it was an answer; [`of_status`] puts it first.
+/// The HTTP status of a failure, if it was an answer; [`from_status`] puts it first.
 pub fn status(failure: &Failure) -> Option<u16> {
     failure.message.split(' ').next()?.parse().ok()
 }
@@ -114,11 +114,11 @@ pub fn of_etcd(error: etcd_client::Error) -> Failure {
     match error {
         etcd_client::Error::GRpcStatus(status) => match status.source() {
             // The client derived this status from a connection error.
-            Some(source) => of_chain(source),
+            Some(source) => from_chain(source),
             None => Failure::new(of_grpc(i32::from(status.code())), status.message()),
         },
-        etcd_client::Error::TransportError(error) => of_transport(error),
-        etcd_client::Error::IoError(error) => of_transport(error),
+        etcd_client::Error::TransportError(error) => from_transport(error),
+        etcd_client::Error::IoError(error) => from_transport(error),
         other => Failure::new(FailureClass::Observer, other),
     }
 }
@@ -157,7 +157,7 @@ mod tests {
 
     #[test]
     fn statuses_are_classified_and_the_message_is_the_servers() {
-        let class = |status| of_status(status, b"").class;
+        let class = |status| from_status(status, b"").class;
         assert_eq!(
             [301, 404, 429, 504].map(class),
             [
@@ -167,7 +167,7 @@ mod tests {
                 FailureClass::Unavailable
             ]
         );
-        let message = |status, body: &str| of_status(status, body.as_bytes()).message;
+        let message = |status, body: &str| from_status(status, body.as_bytes()).message;
         let status = r#"{"kind":"Status","message":"etcdserver: leader changed"}"#;
         assert_eq!(message(500, status), "500 etcdserver: leader changed");
         assert_eq!(message(503, "No server is available\n"), "503 No server is available");
@@ -175,7 +175,7 @@ mod tests {
 
     #[test]
     fn a_refusal_is_final_and_a_transient_failure_is_not() {
-        let of = |status, message: &str| is_final(&of_status(status, message.as_bytes()));
+        let of = |status, message: &str| is_final(&from_status(status, message.as_bytes()));
         assert!(of(403, r#"pods "x" is forbidden: violates PodSecurity "baseline:latest": host namespaces"#));
         assert!(of(400, "admission webhook \"w\" denied the request: no") && of(422, "Invalid value"));
         for passes in [404, 408, 409, 425, 429, 500, 503] {

@@ -22,8 +22,8 @@ use recoup_model::{
 use tokio::time::{Instant, sleep};
 
 use super::{
-    api::PATIENCE,
-    cluster::{KubernetesCluster, Placed},
+    api::REQUEST_TIMEOUT,
+    cluster::{DeployedWorkload, KubernetesCluster},
     failure::{status, while_doing},
     http::Call,
     ingress::IngressController,
@@ -62,7 +62,7 @@ impl KubernetesCluster {
                 Err(ClusterError::Kubernetes { doing, source })
                     if self.hosts.is_none() && doing.ends_with(PROBER) =>
                 {
-                    lb.delete(apps("daemonsets", PROBER), PATIENCE).await.ok();
+                    lb.delete(apps("daemonsets", PROBER), REQUEST_TIMEOUT).await.ok();
                     without_probers = Some(source.to_string());
                 }
                 placed => break placed,
@@ -72,7 +72,8 @@ impl KubernetesCluster {
             // A controller whose pods were refused waits longer each time before it tries again, so the next fixture
             // needs a new one. The namespace, with the cluster's lock in it, stays until the end of the run.
             let refused = [("daemonsets", PROBER), ("deployments", WORKLOAD), ("deployments", CONVERGE)];
-            join_all(refused.map(|(collection, name)| lb.delete(apps(collection, name), PATIENCE))).await;
+            join_all(refused.map(|(collection, name)| lb.delete(apps(collection, name), REQUEST_TIMEOUT)))
+                .await;
         }
         placed
     }
@@ -90,7 +91,7 @@ impl KubernetesCluster {
         // No pod is admitted without the default ServiceAccount; a controller creates it shortly after the namespace.
         let account = format!("{}/default", core("serviceaccounts"));
         wait_for("the namespace's service account", deadline, || {
-            lb.call(Conn::Reused, Call::get(&account), PATIENCE)
+            lb.call(Conn::Reused, Call::get(&account), REQUEST_TIMEOUT)
         })
         .await?;
         let Some(image) = &self.image else {
@@ -101,7 +102,7 @@ impl KubernetesCluster {
         if workload.ingress.is_none() && matches!(self.ingress, Some(IngressController::StandIn(_))) {
             let (what, path) =
                 ("the stand-in for an ingress controller to be removed", apps("daemonsets", INGRESS));
-            wait_for(what, deadline, || lb.delete(&path, PATIENCE)).await?;
+            wait_for(what, deadline, || lb.delete(&path, REQUEST_TIMEOUT)).await?;
         }
         let mut refusals = Refusals::begin(lb).await;
         let taints = self.read_taints().await;
@@ -115,7 +116,8 @@ impl KubernetesCluster {
         try_join_all(applied).await?;
         let probe = manifests::probe().path;
         let probe =
-            wait_for("the ConfigMap for reads", deadline, || lb.read::<ConfigMap>(&probe, PATIENCE)).await?;
+            wait_for("the ConfigMap for reads", deadline, || lb.read::<ConfigMap>(&probe, REQUEST_TIMEOUT))
+                .await?;
         *self.schedule_pod.write().unwrap_or_else(PoisonError::into_inner) =
             manifests::schedule_pod(image, self.has_workers(), &taints, probe.metadata.uid);
         self.remove_used_pods().await.map_err(while_doing("remove what earlier experiments left"))?;
@@ -155,7 +157,7 @@ impl KubernetesCluster {
 
     /// The keys of taints that would keep the workload off all nodes.
     async fn read_taints(&self) -> Vec<String> {
-        let nodes = self.api.lb.list::<ApiNode>("/api/v1/nodes?resourceVersion=0", PATIENCE);
+        let nodes = self.api.lb.list::<ApiNode>("/api/v1/nodes?resourceVersion=0", REQUEST_TIMEOUT);
         // Pods that cannot be scheduled say why.
         let mut nodes: Vec<_> = nodes.await.unwrap_or_default().iter().map(node_state).collect();
         if self.has_workers() {
@@ -167,12 +169,12 @@ impl KubernetesCluster {
     }
 
     /// Waits until every node's prober answers.
-    async fn reach_probers(&self, placed: &Placed) -> Result<(), ClusterError> {
+    async fn reach_probers(&self, placed: &DeployedWorkload) -> Result<(), ClusterError> {
         let deadline = Instant::now() + REACH_LIMIT;
         let Some((_, target)) = placed.pods.values().next() else { return Ok(()) };
         for node in &self.fingerprint.nodes {
             let what = format!("the prober on {}", node.name);
-            wait_for(what, deadline, || self.prober.identify(node.address, *target, PATIENCE)).await?;
+            wait_for(what, deadline, || self.prober.identify(node.address, *target, REQUEST_TIMEOUT)).await?;
         }
         Ok(())
     }
@@ -189,12 +191,12 @@ impl KubernetesCluster {
     }
 
     async fn remove_pod(&self, name: &str, grace: u32) -> Result<(), Failure> {
-        self.api.lb.delete_pod(&core("pods"), name, grace, PATIENCE).await
+        self.api.lb.delete_pod(&core("pods"), name, grace, REQUEST_TIMEOUT).await
     }
 
     /// Removes pods of scheduling probes, and pods that would restart with a longer back-off each time.
     async fn remove_used_pods(&self) -> Result<(), Failure> {
-        let pods = self.api.lb.list::<Pod>(core("pods"), PATIENCE).await?;
+        let pods = self.api.lb.list::<Pod>(core("pods"), REQUEST_TIMEOUT).await?;
         let removals = pods.iter().filter_map(|pod| {
             let app = label(&pod.metadata, "app");
             let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
@@ -211,7 +213,8 @@ impl KubernetesCluster {
 
     /// Removes what write probes wrote.
     async fn clear_writes(&self, deadline: Instant) -> Result<(), ClusterError> {
-        wait_for("the write probes' objects", deadline, || writes::prepare(&self.api, PATIENCE)).await?;
+        wait_for("the write probes' objects", deadline, || writes::prepare(&self.api, REQUEST_TIMEOUT))
+            .await?;
         wait_for("the write probes' etcd keys to be removed", deadline, || self.remove_keys()).await
     }
 
@@ -274,16 +277,16 @@ impl KubernetesCluster {
         let lb = &self.api.lb;
         // There are no probers if the cluster forbids pods in the nodes' network.
         let probers = async {
-            match lb.read::<DaemonSet>(apps("daemonsets", PROBER), PATIENCE).await {
+            match lb.read::<DaemonSet>(apps("daemonsets", PROBER), REQUEST_TIMEOUT).await {
                 Err(failure) if status(&failure) == Some(404) => Ok(None),
                 probers => probers.map(Some),
             }
         };
         let (probers, deployment, converge, pods) = tokio::try_join!(
             probers,
-            lb.read::<Deployment>(apps("deployments", WORKLOAD), PATIENCE),
-            lb.read::<Deployment>(apps("deployments", CONVERGE), PATIENCE),
-            lb.list::<Pod>(core("pods"), PATIENCE),
+            lb.read::<Deployment>(apps("deployments", WORKLOAD), REQUEST_TIMEOUT),
+            lb.read::<Deployment>(apps("deployments", CONVERGE), REQUEST_TIMEOUT),
+            lb.list::<Pod>(core("pods"), REQUEST_TIMEOUT),
         )
         .map_err(|failure| failure.to_string())?;
         let leaving: Vec<&Pod> = pods.iter().filter(|pod| deleting(&pod.metadata)).collect();
@@ -315,7 +318,7 @@ impl KubernetesCluster {
     }
 
     /// Finds the workload's addresses, which are used for the whole experiment.
-    async fn locate(&self, pods: Vec<PodState>) -> Result<Placed, ClusterError> {
+    async fn locate(&self, pods: Vec<PodState>) -> Result<DeployedWorkload, ClusterError> {
         let service = self.read_service(WORKLOAD).await?;
         let mut ports = service.ports.iter().flatten();
         let node_port = ports.find_map(|port| u16::try_from(port.node_port?).ok());
@@ -328,12 +331,12 @@ impl KubernetesCluster {
                 by_node.insert(node, (pod.name, address));
             }
         }
-        Ok(Placed { pods: by_node, service, node_port, ingress: OnceLock::new() })
+        Ok(DeployedWorkload { pods: by_node, service, node_port, ingress: OnceLock::new() })
     }
 
     /// Reads one of recoup's Services.
     pub async fn read_service(&self, name: &str) -> Result<ServiceSpec, ClusterError> {
-        let read = self.api.lb.read::<Service>(format!("{}/{name}", core("services")), PATIENCE).await;
+        let read = self.api.lb.read::<Service>(format!("{}/{name}", core("services")), REQUEST_TIMEOUT).await;
         let service = read.map_err(while_doing(format!("read the Service {name}")))?;
         Ok(service.spec.unwrap_or_default())
     }

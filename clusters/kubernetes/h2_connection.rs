@@ -24,7 +24,7 @@ use tokio::{
 use tokio_rustls::TlsConnector;
 
 use super::{
-    failure::{of_transport, timed_out},
+    failure::{from_transport, timed_out},
     http::{Call, host_and_port, successful},
 };
 
@@ -76,14 +76,14 @@ impl H2Connection {
     async fn dial(&self) -> Result<SendRequest<Full<Bytes>>, Failure> {
         let secure = self.base.scheme_str() == Some("https");
         let (host, port) = host_and_port(&self.base);
-        let stream = TcpStream::connect((host, port)).await.map_err(of_transport)?;
-        stream.set_nodelay(true).map_err(of_transport)?;
+        let stream = TcpStream::connect((host, port)).await.map_err(from_transport)?;
+        stream.set_nodelay(true).map_err(from_transport)?;
         if !secure {
             return handshake(stream).await;
         }
         let name = ServerName::try_from(host.to_owned())
             .map_err(|error| Failure::new(FailureClass::Observer, error))?;
-        handshake(self.tls.connect(name, stream).await.map_err(of_transport)?).await
+        handshake(self.tls.connect(name, stream).await.map_err(from_transport)?).await
     }
 
     /// Sends a request once and waits for the head of its answer, whatever its status.
@@ -92,14 +92,14 @@ impl H2Connection {
     /// Why there was none; a connection that broke meanwhile is a reset.
     pub async fn send(&self, call: Call) -> Result<Response<Incoming>, Failure> {
         let request = call.request(&self.base, self.agent)?;
-        self.sender().await?.send_request(request).await.map_err(of_transport)
+        self.sender().await?.send_request(request).await.map_err(from_transport)
     }
 
     /// Sends a request once and waits for the end of a successful answer without keeping it.
     pub async fn exchange_and_discard(&self, call: Call) -> Result<(), Failure> {
         let mut body = successful(self.send(call).await?).await?;
         while let Some(frame) = body.frame().await {
-            frame.map_err(of_transport)?;
+            frame.map_err(from_transport)?;
         }
         Ok(())
     }
@@ -114,7 +114,7 @@ async fn handshake(
         .keep_alive_interval(PING_AFTER)
         .keep_alive_timeout(PING_TIMEOUT)
         .keep_alive_while_idle(true);
-    let (sender, connection) = builder.handshake(TokioIo::new(stream)).await.map_err(of_transport)?;
+    let (sender, connection) = builder.handshake(TokioIo::new(stream)).await.map_err(from_transport)?;
     // The connection ends when its last handle is dropped; its requests receive its error.
     tokio::spawn(async move { drop(connection.await) });
     Ok(sender)

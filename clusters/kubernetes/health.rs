@@ -19,7 +19,7 @@ use recoup_model::{
 use tokio::time::{Instant, sleep};
 
 use super::{
-    api::{PATIENCE, Server},
+    api::{REQUEST_TIMEOUT, Server},
     cluster::KubernetesCluster,
     http::Call,
     manifests::{WORKLOAD, apps, lease_path, pods_in},
@@ -55,7 +55,7 @@ impl KubernetesCluster {
         if self.fingerprint.nodes.is_empty() {
             return Vec::new();
         }
-        let listed = match self.api.lb.list::<Node>("/api/v1/nodes", PATIENCE).await {
+        let listed = match self.api.lb.list::<Node>("/api/v1/nodes", REQUEST_TIMEOUT).await {
             Ok(listed) => listed,
             Err(failure) => return vec![format!("nodes cannot be listed: {failure}")],
         };
@@ -73,16 +73,17 @@ impl KubernetesCluster {
     /// and users do not request them directly.
     async fn server_not_ready(&self, server: &Server) -> Option<String> {
         let node = &server.endpoint;
-        let failure = server.call(Conn::Reused, Call::get("/readyz"), PATIENCE).await.err()?;
+        let failure = server.call(Conn::Reused, Call::get("/readyz"), REQUEST_TIMEOUT).await.err()?;
         if self.hosts.is_none() {
             let path = format!("/api/v1/nodes?fieldSelector=metadata.name%3D{node}");
-            self.api.lb.list::<Node>(path, PATIENCE).await.ok()?.first()?;
+            self.api.lb.list::<Node>(path, REQUEST_TIMEOUT).await.ok()?.first()?;
         }
         Some(format!("the API server on {node} is not ready: {failure}"))
     }
 
     async fn members_without_leader(&self) -> Vec<String> {
-        let asked = self.members.iter().map(|member| async move { (member, member.status(PATIENCE).await) });
+        let asked =
+            self.members.iter().map(|member| async move { (member, member.status(REQUEST_TIMEOUT).await) });
         let mut problems = Vec::new();
         let mut leaders = BTreeSet::new();
         for (member, status) in join_all(asked).await {
@@ -138,7 +139,7 @@ impl KubernetesCluster {
             return Vec::new();
         }
         let path = format!("{}?labelSelector=tier%3Dcontrol-plane", pods_in("kube-system"));
-        let pods = match self.api.lb.list::<Pod>(path, PATIENCE).await {
+        let pods = match self.api.lb.list::<Pod>(path, REQUEST_TIMEOUT).await {
             Ok(pods) => pods,
             Err(failure) => return vec![format!("the control plane's pods cannot be listed: {failure}")],
         };
@@ -161,7 +162,7 @@ impl KubernetesCluster {
             return None;
         }
         let path = "/apis/apps/v1/namespaces/kube-system/daemonsets/kube-proxy";
-        match self.api.lb.read::<DaemonSet>(path, PATIENCE).await {
+        match self.api.lb.read::<DaemonSet>(path, REQUEST_TIMEOUT).await {
             Ok(DaemonSet { metadata, status, .. }) => {
                 let status = status.unwrap_or_default();
                 let updated = status.updated_number_scheduled.unwrap_or_default();
@@ -176,7 +177,7 @@ impl KubernetesCluster {
     /// Asked only while a fixture is in place.
     async fn workload_unavailable(&self) -> Option<String> {
         self.placed()?;
-        match self.api.lb.read::<Deployment>(apps("deployments", WORKLOAD), PATIENCE).await {
+        match self.api.lb.read::<Deployment>(apps("deployments", WORKLOAD), REQUEST_TIMEOUT).await {
             Ok(deployment) => {
                 let status = deployment.status.unwrap_or_default();
                 let [available, wanted] =

@@ -21,7 +21,7 @@ use tokio::time::timeout;
 
 use super::{
     api::AGENT,
-    failure::{observer, of_status, of_transport, timed_out},
+    failure::{from_status, from_transport, observer, timed_out},
 };
 use crate::ClusterError;
 
@@ -117,12 +117,12 @@ pub async fn successful(answer: Response<Incoming>) -> Result<Incoming, Failure>
     if status.is_success() {
         return Ok(answer.into_body());
     }
-    Err(of_status(status.as_u16(), &read(answer.into_body()).await?))
+    Err(from_status(status.as_u16(), &read(answer.into_body()).await?))
 }
 
 /// The whole of a body.
 pub async fn read(body: Incoming) -> Result<Bytes, Failure> {
-    Ok(body.collect().await.map_err(of_transport)?.to_bytes())
+    Ok(body.collect().await.map_err(from_transport)?.to_bytes())
 }
 
 pub fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Failure> {
@@ -136,12 +136,12 @@ pub struct Http1Client(Client<HttpsConnector<HttpConnector>, Full<Bytes>>);
 impl Http1Client {
     /// Keeps its connections, with one request on each at a time. It gives up a connection that is not open after
     /// `connect_limit`.
-    pub fn keeping(tls: ClientConfig, connect_limit: Option<Duration>) -> Http1Client {
+    pub fn persistent(tls: ClientConfig, connect_limit: Option<Duration>) -> Http1Client {
         Http1Client::new(tls, connect_limit, usize::MAX)
     }
 
     /// Opens a connection for every request.
-    pub fn connecting(mut tls: ClientConfig) -> Http1Client {
+    pub fn per_request(mut tls: ClientConfig) -> Http1Client {
         tls.alpn_protocols = vec![b"http/1.1".to_vec()];
         Http1Client::new(tls, None, 0)
     }
@@ -164,7 +164,7 @@ impl Http1Client {
 
     /// Sends a request once and waits for the head of its answer, whatever its status.
     pub async fn send(&self, request: Request<Full<Bytes>>) -> Result<Response<Incoming>, Failure> {
-        self.0.request(request).await.map_err(of_transport)
+        self.0.request(request).await.map_err(from_transport)
     }
 
     /// The body of a successful answer of a server without TLS, within `limit`.

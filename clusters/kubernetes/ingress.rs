@@ -22,7 +22,7 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use super::{
-    api::{PATIENCE, Server},
+    api::{REQUEST_TIMEOUT, Server},
     cluster::KubernetesCluster,
     failure::{observer, status, while_doing},
     http::parse,
@@ -70,7 +70,7 @@ pub async fn find(
     wanted: Option<&str>,
     proxy: Option<&str>,
 ) -> Result<Option<IngressController>, ClusterError> {
-    let classes = match lb.list::<IngressClass>(CLASSES, PATIENCE).await {
+    let classes = match lb.list::<IngressClass>(CLASSES, REQUEST_TIMEOUT).await {
         Ok(classes) => classes,
         Err(failure) if status(&failure) == Some(404) => Vec::new(),
         // Whether a named class exists is not known then.
@@ -163,7 +163,8 @@ impl KubernetesCluster {
                 IngressController::Class(class) => self.find_addresses(class).await?,
             };
             for address in addresses {
-                match self.prober.identify_host(node.address, address, HOST, Conn::New, PATIENCE).await {
+                match self.prober.identify_host(node.address, address, HOST, Conn::New, REQUEST_TIMEOUT).await
+                {
                     Ok(identity) if identity.app == WORKLOAD => return Ok(address),
                     Ok(identity) => last = format!("{address} leads to {}", identity.pod),
                     Err(failure) => last = format!("{address}: {failure}"),
@@ -216,11 +217,11 @@ impl KubernetesCluster {
     /// The slow requests that all pods of the workload have got.
     async fn count_slow_requests(&self) -> Result<SlowCount, Failure> {
         let from = self.fingerprint.nodes.first().ok_or_else(|| observer("there are no nodes"))?.address;
-        // `Placed` has only one pod of each node.
+        // `DeployedWorkload` has only one pod of each node.
         let running = self.running.read().unwrap_or_else(PoisonError::into_inner).clone();
         let mut all = SlowCount { begun: 0, ended: 0 };
         for (_, pod) in running.into_values() {
-            let answer = self.prober.fetch(from, pod, "/slow", PATIENCE).await?;
+            let answer = self.prober.fetch(from, pod, "/slow", REQUEST_TIMEOUT).await?;
             let count: SlowCount = parse(answer.body.as_bytes())?;
             all = SlowCount { begun: all.begun + count.begun, ended: all.ended + count.ended };
         }
@@ -229,7 +230,7 @@ impl KubernetesCluster {
 
     /// The address of the stand-in, once its pod is of the newest template.
     async fn check_stand_in(&self, address: SocketAddr) -> Result<Vec<SocketAddr>, String> {
-        let read = self.api.lb.read::<DaemonSet>(apps("daemonsets", INGRESS), PATIENCE).await;
+        let read = self.api.lb.read::<DaemonSet>(apps("daemonsets", INGRESS), REQUEST_TIMEOUT).await;
         let controller = read.map_err(|failure| failure.to_string())?;
         let is_ready = is_on_all_nodes(&controller, 1);
         is_ready.then(|| vec![address]).ok_or_else(|| "the stand-in's pod is not ready".to_owned())
@@ -240,12 +241,13 @@ impl KubernetesCluster {
     async fn find_addresses(&self, class: &str) -> Result<Vec<SocketAddr>, String> {
         let lb = &self.api.lb;
         let failed = |failure: Failure| failure.to_string();
-        let class = lb.read::<IngressClass>(format!("{CLASSES}/{class}"), PATIENCE).await.map_err(failed)?;
+        let class =
+            lb.read::<IngressClass>(format!("{CLASSES}/{class}"), REQUEST_TIMEOUT).await.map_err(failed)?;
         let mut texts = Vec::new();
         if let Some(application) = label(&class.metadata, APPLICATION) {
             let selector = format!("{}%3D{application}", APPLICATION.replace('/', "%2F"));
             let path = format!("/api/v1/services?labelSelector={selector}");
-            let services = lb.list::<Service>(path, PATIENCE).await.map_err(failed)?;
+            let services = lb.list::<Service>(path, REQUEST_TIMEOUT).await.map_err(failed)?;
             let specs = services.into_iter().filter_map(|service| service.spec);
             let listens = |ports: &[ServicePort]| ports.iter().any(|port| port.port == i32::from(HTTP));
             texts.extend(
@@ -254,7 +256,7 @@ impl KubernetesCluster {
                     .filter_map(|spec| spec.cluster_ip),
             );
         }
-        let ingress = lb.read::<Ingress>(path(NAMESPACE, WORKLOAD), PATIENCE).await.map_err(failed)?;
+        let ingress = lb.read::<Ingress>(path(NAMESPACE, WORKLOAD), REQUEST_TIMEOUT).await.map_err(failed)?;
         let points = ingress.status.and_then(|status| status.load_balancer?.ingress).unwrap_or_default();
         texts.extend(points.into_iter().filter_map(|point| point.ip));
         let addresses = texts.iter().filter_map(|text| Some(SocketAddr::new(text.parse().ok()?, HTTP)));

@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::{
-    api::{Api, PATIENCE},
+    api::{Api, REQUEST_TIMEOUT},
     cluster::KubernetesCluster,
     failure::{status, while_doing},
     h2_connection::H2Connection,
@@ -30,7 +30,7 @@ use super::{
     services::ApiServices,
 };
 use crate::{
-    ClusterError, LOAD_PREPARED, LoadRequest, LoadSettings, LoadTarget, ServiceTarget,
+    ClusterError, LOAD_SETUP_TIMEOUT, LoadRequest, LoadSettings, LoadTarget, ServiceTarget,
     cluster::LOAD_NAMESPACE,
 };
 
@@ -100,7 +100,7 @@ impl ApiLoad {
         tls: &ClientConfig,
         wanted: &LoadSettings,
     ) -> Result<ApiLoad, ClusterError> {
-        let (api, deadline) = (&cluster.api, Instant::now() + LOAD_PREPARED);
+        let (api, deadline) = (&cluster.api, Instant::now() + LOAD_SETUP_TIMEOUT);
         namespace::claim(&api.lb, LOAD_NAMESPACE, deadline).await?;
         namespace::manifest(LOAD_NAMESPACE).apply(&api.lb, deadline).await?;
         let names: Vec<String> = (0..STANDING).map(|number| format!("standing-{number}")).collect();
@@ -168,7 +168,7 @@ impl LoadTarget for ApiLoad {
 
     async fn left(&self) -> Result<u64, Failure> {
         let path = format!("{}?labelSelector={}", config_maps(), LOAD_LABEL.replace('/', "%2F"));
-        Ok(self.api.lb.list::<IgnoredAny>(path, PATIENCE).await?.len() as u64)
+        Ok(self.api.lb.list::<IgnoredAny>(path, REQUEST_TIMEOUT).await?.len() as u64)
     }
 
     fn services(&self) -> Option<&dyn ServiceTarget> {

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tokio::time::{Duration, Instant};
 
 use super::{
-    api::{PATIENCE, Server},
+    api::{REQUEST_TIMEOUT, Server},
     http::{APPLY, Call, METADATA_ONLY},
     namespace::MANAGED_BY,
     objects::parse_minor,
@@ -67,7 +67,7 @@ impl Manifest {
     /// # Errors
     /// As [`Waiting::pause_after`].
     pub async fn apply(&self, lb: &Server, deadline: Instant) -> Result<(), ClusterError> {
-        self.apply_with_limit(lb, PATIENCE, deadline).await
+        self.apply_with_limit(lb, REQUEST_TIMEOUT, deadline).await
     }
 
     /// The same with another time limit for each request.

@@ -1,4 +1,4 @@
-//! Merges the settings of all nodes. If instances differ, the result is a range and an entry in `doubts`.
+//! Merges the settings of all nodes. If instances differ, the result is a range and an entry in `warnings`.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -50,17 +50,17 @@ fn parse_seconds(text: &str) -> Option<Duration> {
 }
 
 /// The configuration of a cluster without its kube-proxy and load balancer. A setting that could not be read gets its
-/// documented default and an entry in `doubts`.
+/// documented default and an entry in `warnings`.
 pub fn merge(nodes: &[NodeSettings], minor: u32) -> Configuration {
     let planes = nodes.iter().filter(|node| node.control_plane).count();
     let documented = Configuration::documented(minor, u32::try_from(planes).unwrap_or(u32::MAX));
     let mut config = documented.clone();
-    let mut doubts = Vec::new();
+    let mut warnings = Vec::new();
     let mut read = Vec::new();
     for node in nodes {
         match &node.settings {
             Ok(settings) => read.push((node, settings)),
-            Err(why) => doubts.push(format!(
+            Err(why) => warnings.push(format!(
                 "the settings of {} could not be read, documented defaults are used: {why}",
                 node.name
             )),
@@ -73,7 +73,7 @@ pub fn merge(nodes: &[NodeSettings], minor: u32) -> Configuration {
             let node = node.name.as_str();
             match pod_flags(settings, pod) {
                 Ok(flags) => instances.push(Instance { node, flags, settings }),
-                Err(why) => doubts.push(format!(
+                Err(why) => warnings.push(format!(
                     "flags of {pod} on {node} could not be read, documented defaults are used: {why}"
                 )),
             }
@@ -87,12 +87,12 @@ pub fn merge(nodes: &[NodeSettings], minor: u32) -> Configuration {
             let text = flags.get(flag);
             let value = text.and_then(parse);
             if let (Some(text), None) = (text, value) {
-                doubts.push(format!("--{flag}={text} of {pod} on {node} is not understood"));
+                warnings.push(format!("--{flag}={text} of {pod} on {node} is not understood"));
             }
             let setting = value.map(|value| Setting::new(value, label.clone()));
             values.push((*node, setting.unwrap_or_else(|| documented.setting(name))));
         }
-        if let Some(setting) = merge_instances(&label, values, &mut doubts) {
+        if let Some(setting) = merge_instances(&label, values, &mut warnings) {
             let both = merged.get(name).map(|other| other.and(&setting));
             merged.insert(name, both.unwrap_or(setting));
         }
@@ -104,40 +104,40 @@ pub fn merge(nodes: &[NodeSettings], minor: u32) -> Configuration {
                 || flags.get("leader-elect-resource-name").is_some_and(|name| name != lease)
         };
         if pods[lease].iter().any(is_elsewhere) {
-            doubts.push(format!(
+            warnings.push(format!(
                 "{lease} does not use the Lease kube-system/{lease} for leader election, so recoup does not observe that Lease"
             ));
             config.elections.remove(lease);
             continue;
         }
-        let election = merge_elections(lease, &pods[lease], minor, &mut doubts);
+        let election = merge_elections(lease, &pods[lease], minor, &mut warnings);
         config.elections.insert(lease.to_owned(), election);
     }
     let mut by_name: BTreeMap<&str, Vec<(&str, Setting)>> = BTreeMap::new();
     for (node, settings) in read {
-        for (name, setting) in read_kubelet(&node.name, settings, &documented, &mut doubts) {
+        for (name, setting) in read_kubelet(&node.name, settings, &documented, &mut warnings) {
             by_name.entry(name).or_default().push((&node.name, setting));
         }
-        let certificates = certificates::read(&node.name, settings, Timestamp::now(), &mut doubts);
+        let certificates = certificates::read(&node.name, settings, Timestamp::now(), &mut warnings);
         config.certificates.extend(certificates);
     }
     for (name, values) in by_name {
-        merged.extend(merge_instances(name, values, &mut doubts).map(|setting| (name, setting)));
+        merged.extend(merge_instances(name, values, &mut warnings).map(|setting| (name, setting)));
     }
     config.settings.extend(merged.into_iter().map(|(name, setting)| (name.to_owned(), setting)));
-    config.doubts = doubts;
+    config.warnings = warnings;
     config
 }
 
 /// One setting from its values by node; none without a value.
-fn merge_instances(label: &str, values: Vec<(&str, Setting)>, doubts: &mut Vec<String>) -> Option<Setting> {
+fn merge_instances(label: &str, values: Vec<(&str, Setting)>, warnings: &mut Vec<String>) -> Option<Setting> {
     let first = values.first()?.1.clone();
     if values.iter().all(|(_, setting)| setting.value == first.value) {
         return Some(first);
     }
     let described: Vec<String> =
         values.iter().map(|(node, setting)| format!("{} on {node}", setting.value)).collect();
-    doubts.push(format!("{label} differs between instances: {}", described.join(", ")));
+    warnings.push(format!("{label} differs between instances: {}", described.join(", ")));
     Some(values.iter().skip(1).fold(first, |all, (_, setting)| all.and(setting)))
 }
 
@@ -145,7 +145,7 @@ fn merge_elections(
     lease: &str,
     instances: &[Instance<'_>],
     minor: u32,
-    doubts: &mut Vec<String>,
+    warnings: &mut Vec<String>,
 ) -> Election {
     let documented = Election::documented(lease, minor);
     let mut times: [Vec<(&str, Setting)>; 3] = Default::default();
@@ -156,11 +156,11 @@ fn merge_elections(
             file => file.unwrap_or(Ok(Value::Null)),
         };
         let file = file.unwrap_or_else(|why| {
-            doubts.push(format!("the configuration file of {lease} on {node} could not be read: {why}"));
+            warnings.push(format!("the configuration file of {lease} on {node} could not be read: {why}"));
             Value::Null
         });
         if flags.gate(&["CoordinatedLeaderElection"]).is_some_and(|(_, on)| on) {
-            doubts.push(format!(
+            warnings.push(format!(
                 "{lease} on {node} has coordinated leader election, which the prediction of a takeover does not include"
             ));
         }
@@ -188,7 +188,7 @@ fn merge_elections(
     }
     let [lease_duration, renew_deadline, retry_period] = times;
     let mut merge_times = |what: &str, values, default| {
-        merge_instances(&format!("{what} of {lease}"), values, doubts).unwrap_or(default)
+        merge_instances(&format!("{what} of {lease}"), values, warnings).unwrap_or(default)
     };
     let differ = releases.iter().any(|release| release.value != releases[0].value);
     Election {
@@ -208,12 +208,12 @@ fn read_kubelet(
     node: &str,
     settings: &Settings,
     documented: &Configuration,
-    doubts: &mut Vec<String>,
+    warnings: &mut Vec<String>,
 ) -> Vec<(&'static str, Setting)> {
     let file = read_file(settings, "kubelet config");
     let file = file.unwrap_or_else(|| Err("there is no /var/lib/kubelet/config.yaml".to_owned()));
     let file = file.unwrap_or_else(|why| {
-        doubts.push(format!("the kubelet's file on {node} could not be read: {why}"));
+        warnings.push(format!("the kubelet's file on {node} could not be read: {why}"));
         Value::Null
     });
     let flags = kubelet_flags(settings);
@@ -239,11 +239,11 @@ fn read_kubelet(
     ];
     for (name, unit) in [(names::KUBELET_RESTART, "kubelet"), (names::CONTAINERD_RESTART, "containerd")] {
         let Some((restart, pause)) = unit_restart(settings, unit) else {
-            doubts.push(format!("RestartSec of {unit}.service on {node} could not be read"));
+            warnings.push(format!("RestartSec of {unit}.service on {node} could not be read"));
             continue;
         };
         if restart != "always" && restart != "on-failure" {
-            doubts.push(format!("{unit}.service on {node} has Restart={restart}: nothing starts it again"));
+            warnings.push(format!("{unit}.service on {node} has Restart={restart}: nothing starts it again"));
         }
         found.push((name, Setting::new(pause, format!("RestartSec of {unit}.service"))));
     }
@@ -265,7 +265,7 @@ mod tests {
     #[test]
     fn a_real_cluster_of_defaults_has_documented_values_and_no_doubts() {
         let config = merge(&[node("a", NODE), node("b", NODE), node("c", NODE)], 20);
-        assert_eq!(config.doubts, Vec::<String>::new());
+        assert_eq!(config.warnings, Vec::<String>::new());
         let documented = Configuration::documented(20, 3);
         for name in names::ALL {
             assert_eq!(config.setting(name).value, documented.setting(name).value, "{name}");
@@ -286,7 +286,7 @@ mod tests {
         let lease = config.election("kube-scheduler").lease_duration;
         assert_eq!((lease.value, lease.most()), (Span::seconds(15), Span::seconds(60)));
         assert_eq!(
-            config.doubts,
+            config.warnings,
             ["lease duration of kube-scheduler differs between instances: 15 s on a, 60 s on b"]
         );
         assert_eq!(config.election("kube-controller-manager").lease_duration.most, None);
@@ -302,17 +302,21 @@ mod tests {
         assert_ne!(alone, NODE);
         let config = merge(&[node("a", &alone)], 20);
         assert_eq!(config.elections.keys().collect::<Vec<_>>(), ["kube-controller-manager"]);
-        assert_eq!(config.doubts.len(), 1, "{:?}", config.doubts);
+        assert_eq!(config.warnings.len(), 1, "{:?}", config.warnings);
     }
 
     #[test]
     fn an_unreadable_setting_is_reported_and_gets_the_documented_default() {
         let dead = NodeSettings { settings: Err("no answer".into()), ..node("b", "") };
         let config = merge(&[node("a", NODE), dead], 20);
-        assert_eq!(config.doubts.len(), 1, "{:?}", config.doubts);
-        assert!(config.doubts[0].contains("settings of b") && config.doubts[0].contains("no answer"));
+        assert_eq!(config.warnings.len(), 1, "{:?}", config.warnings);
+        assert!(config.warnings[0].contains("settings of b") && config.warnings[0].contains("no answer"));
         let empty = merge(&[node("a", "")], 20);
-        assert!(empty.doubts.iter().any(|doubt| doubt.contains("flags of etcd on a")), "{:?}", empty.doubts);
+        assert!(
+            empty.warnings.iter().any(|warning| warning.contains("flags of etcd on a")),
+            "{:?}",
+            empty.warnings
+        );
         assert_eq!(
             empty.setting(names::ETCD_ELECTION),
             Configuration::documented(20, 1).setting(names::ETCD_ELECTION)
@@ -347,6 +351,6 @@ mod tests {
     fn a_unit_without_automatic_restart_is_reported() {
         let text = NODE.replacen("Restart=always", "Restart=no", 1);
         let config = merge(&[node("a", &text)], 20);
-        assert!(config.doubts[0].contains("Restart=no"), "{:?}", config.doubts);
+        assert!(config.warnings[0].contains("Restart=no"), "{:?}", config.warnings);
     }
 }

@@ -23,7 +23,7 @@ use tokio::time::timeout;
 use super::{
     api::API_PORT,
     etcd::Member,
-    failure::{observer, of_transport, timed_out},
+    failure::{from_transport, observer, timed_out},
     http::{Call, Http1Client, parse_base, successful},
     tls::trust_anybody,
 };
@@ -67,7 +67,7 @@ impl Meters {
                 found.push((component, trust_anybody()?, url(port)));
             }
             for (component, tls, url) in found {
-                let meter = Meter { client: Http1Client::keeping(tls, None), base: parse_base(&url)? };
+                let meter = Meter { client: Http1Client::persistent(tls, None), base: parse_base(&url)? };
                 meters.insert((component, node.name.clone()), meter);
             }
         }
@@ -107,7 +107,7 @@ impl Meter {
             let mut body = successful(self.client.send(request).await?).await?;
             let mut reader = Reader::new(component);
             while let Some(frame) = body.frame().await {
-                if let Some(piece) = frame.map_err(of_transport)?.data_ref() {
+                if let Some(piece) = frame.map_err(from_transport)?.data_ref() {
                     reader.feed(piece);
                 }
             }
@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     async fn read(base: &str) -> Result<Observed, FailureClass> {
-        let client = Http1Client::keeping(trust_anybody().unwrap(), None);
+        let client = Http1Client::persistent(trust_anybody().unwrap(), None);
         let meter = Meter { client, base: parse_base(base).unwrap() };
         let reading = meter.read(StaticPod::KubeScheduler, Duration::from_secs(2)).await;
         reading.map_err(|failure| failure.class)

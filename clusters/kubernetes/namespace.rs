@@ -7,7 +7,7 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use super::{
-    api::{PATIENCE, Server},
+    api::{REQUEST_TIMEOUT, Server},
     failure::status,
     manifests::Manifest,
     objects::{deleting, label},
@@ -39,7 +39,7 @@ fn path(name: &str) -> String {
 }
 
 async fn find(lb: &Server, name: &str) -> Result<Found, Failure> {
-    match lb.read::<Namespace>(path(name), PATIENCE).await {
+    match lb.read::<Namespace>(path(name), REQUEST_TIMEOUT).await {
         Ok(Namespace { metadata, .. }) => Ok(match label(&metadata, MANAGED_BY.0) {
             _ if deleting(&metadata) => Found::Terminating,
             Some(by) if by == MANAGED_BY.1 => Found::Recoups,
@@ -87,7 +87,7 @@ pub async fn remove(lb: &Server, name: &str, deadline: Instant) -> Result<bool, 
             Ok(Found::Nothing | Found::SomebodyElses) => return Ok(found_one),
             // Another run has created it again.
             Ok(Found::Recoups) if found_one => return Ok(true),
-            Ok(Found::Recoups) => lb.delete(path(name), PATIENCE).await,
+            Ok(Found::Recoups) => lb.delete(path(name), REQUEST_TIMEOUT).await,
             Ok(Found::Terminating) => Ok(()),
             Err(failure) => Err(failure),
         };

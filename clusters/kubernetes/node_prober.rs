@@ -13,7 +13,7 @@ use recoup_node::{Fetched, PROBER_PORT};
 use serde::Deserialize;
 
 use super::{
-    failure::{observer, of_status},
+    failure::{from_status, observer},
     http::{Http1Client, parse},
     tls::trust,
 };
@@ -42,7 +42,7 @@ pub struct NodeProber(Http1Client);
 impl NodeProber {
     /// A client that keeps its connections to them.
     pub fn new() -> Result<NodeProber, ClusterError> {
-        Ok(NodeProber(Http1Client::keeping(trust(Vec::new())?, Some(Duration::from_secs(1)))))
+        Ok(NodeProber(Http1Client::persistent(trust(Vec::new())?, Some(Duration::from_secs(1)))))
     }
 
     /// Sends GET `path` to `target` from the node at `from`, and returns an answer of 2xx.
@@ -151,7 +151,7 @@ fn judge(fetched: Fetched, took: Duration) -> Result<Fetched, Failure> {
         return Err(Failure::new(class, fetched.message));
     }
     if !(200..300).contains(&fetched.status) {
-        return Err(of_status(fetched.status, fetched.body.as_bytes()));
+        return Err(from_status(fetched.status, fetched.body.as_bytes()));
     }
     let own = Duration::from_micros(fetched.micros);
     let detour = took.saturating_sub(own);

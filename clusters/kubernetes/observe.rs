@@ -23,7 +23,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     api::{Api, Server},
-    cluster::{KubernetesCluster, Placed},
+    cluster::{DeployedWorkload, KubernetesCluster},
     etcd::observed,
     failure::{observer, status, timed_out},
     http::{Call, MERGE, parse},
@@ -179,7 +179,7 @@ impl KubernetesCluster {
     }
 
     /// Where a node requests the workload's Service.
-    fn service_address(&self, placed: &Placed, from: &str) -> Result<SocketAddr, Failure> {
+    fn service_address(&self, placed: &DeployedWorkload, from: &str) -> Result<SocketAddr, Failure> {
         let Some(port) = placed.node_port else { return Ok(placed.service) };
         let next = next_worker(&self.fingerprint.nodes, from);
         let next = next.ok_or_else(|| observer(format!("{from} is not a worker")))?;

@@ -5,7 +5,7 @@ use std::{sync::PoisonError, time::Duration};
 use futures::future::join_all;
 use tokio::time::{Instant, timeout_at};
 
-use super::{api::PATIENCE, cluster::KubernetesCluster, host::Hosts, manifests::NAMESPACE, namespace};
+use super::{api::REQUEST_TIMEOUT, cluster::KubernetesCluster, host::Hosts, manifests::NAMESPACE, namespace};
 use crate::cluster::LOAD_NAMESPACE;
 
 /// A file on the first node of a cluster that recoup did not create, for as long as it contains objects of recoup's. It
@@ -56,7 +56,7 @@ impl KubernetesCluster {
     pub async fn remove_keys(&self) -> Result<(), String> {
         let mut last = Ok(());
         for member in &self.members {
-            last = member.clear(PATIENCE).await;
+            last = member.clear(REQUEST_TIMEOUT).await;
             if last.is_ok() {
                 break;
             }

@@ -10,7 +10,7 @@ use recoup_model::{
 use tokio::time::Instant;
 
 use super::{
-    api::{PATIENCE, Server},
+    api::{REQUEST_TIMEOUT, Server},
     failure::is_final,
     manifests::core,
     objects::{containers, deleting, label, name, node_of, runs},
@@ -64,7 +64,7 @@ impl<'a> Refusals<'a> {
         };
         let mut found = events.iter().find_map(|event| find_refusal(event, before));
         if found.is_none() && waited >= IMAGE_GRACE {
-            let pods = self.lb.list::<Pod>(core("pods"), PATIENCE).await;
+            let pods = self.lb.list::<Pod>(core("pods"), REQUEST_TIMEOUT).await;
             found = pods.ok().and_then(|pods| pods.iter().find_map(find_stuck));
         }
         match found {
@@ -80,7 +80,7 @@ fn versions(events: Vec<Event>) -> BTreeMap<String, String> {
 
 async fn failed_creations(lb: &Server) -> Result<Vec<Event>, Failure> {
     let path = format!("{}?fieldSelector=reason%3DFailedCreate", core("events"));
-    lb.list(path, PATIENCE).await
+    lb.list(path, REQUEST_TIMEOUT).await
 }
 
 /// The refusal in an event that is new since `before`, unless the refusal may be transient.

@@ -12,7 +12,7 @@ use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use recoup_model::{cluster::observation::Failure, time::Span};
 
 use super::{
-    api::PATIENCE,
+    api::REQUEST_TIMEOUT,
     cluster::KubernetesCluster,
     manifests::{core, pods_in},
     objects::{containers, deleting, name, node_of},
@@ -33,7 +33,7 @@ impl KubernetesCluster {
     pub async fn watched_pods(&self) -> Result<Vec<Pod>, Failure> {
         let mut all = Vec::new();
         for path in [pods_in("kube-system"), core("pods")] {
-            let pods = self.api.lb.list::<Pod>(path, PATIENCE).await?;
+            let pods = self.api.lb.list::<Pod>(path, REQUEST_TIMEOUT).await?;
             all.extend(pods.into_iter().filter(|pod| !deleting(&pod.metadata) && node_of(pod).is_some()));
         }
         Ok(all)

@@ -201,7 +201,7 @@ impl Closing {
 #[tokio::test]
 async fn a_request_on_a_kept_http1_connection_that_is_closed_is_not_sent_again() {
     let mut closing = Closing::start().await;
-    let client = Http1Client::keeping(trust(Vec::new()).unwrap(), None);
+    let client = Http1Client::persistent(trust(Vec::new()).unwrap(), None);
     let base = parse_base(&format!("http://{}", closing.address)).unwrap();
     let ask = || async {
         let answer = client.send(Call::get("/").request(&base, "test")?).await?;

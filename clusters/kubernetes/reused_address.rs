@@ -14,7 +14,7 @@ use recoup_model::cluster::observation::PodState;
 use tokio::time::Instant;
 
 use super::{
-    api::PATIENCE,
+    api::REQUEST_TIMEOUT,
     cluster::KubernetesCluster,
     failure::while_doing,
     manifests::{self, OTHER, PORT, core, workload_pods},
@@ -54,7 +54,7 @@ impl KubernetesCluster {
         };
         // Its replacement must not get the address.
         wait_for(format!("{} to be replaced", pod.name), deadline, || async {
-            let pods = lb.list::<Pod>(workload_pods(), PATIENCE).await;
+            let pods = lb.list::<Pod>(workload_pods(), REQUEST_TIMEOUT).await;
             let pods = pods.map_err(|failure| failure.to_string())?;
             if pods.iter().any(|one| name(&one.metadata) == pod.name && !idle(one)) {
                 return Err("it has not ended".to_owned());
@@ -71,7 +71,7 @@ impl KubernetesCluster {
             hosts.shell(node, &continue_after(before(ip))).await?;
             other.apply(lb, deadline).await?;
             let got = wait_for("the address of another Service's pod", deadline, || async {
-                let read = lb.read::<Pod>(&other.path, PATIENCE).await;
+                let read = lb.read::<Pod>(&other.path, REQUEST_TIMEOUT).await;
                 let read = read.map_err(|failure| failure.to_string())?;
                 pod_state(&read).ip.ok_or_else(|| "it has none yet".to_owned())
             });
@@ -80,13 +80,13 @@ impl KubernetesCluster {
                 break;
             }
             // The address was not free yet.
-            let removed = lb.delete_pod(&core("pods"), OTHER, 0, PATIENCE).await;
+            let removed = lb.delete_pod(&core("pods"), OTHER, 0, REQUEST_TIMEOUT).await;
             let last = removed.map_or_else(|failure| failure.to_string(), |()| format!("it got {got}"));
             waiting.pause(last).await?;
         }
         let from = self.node(node).map_err(while_doing("find its node"))?.address;
         let address = SocketAddr::new(ip, PORT);
-        let responds = || self.prober.identify(from, address, PATIENCE);
+        let responds = || self.prober.identify(from, address, REQUEST_TIMEOUT);
         wait_for(format!("the new pod at {ip} to respond"), deadline, responds).await.map(drop)
     }
 }

@@ -16,8 +16,8 @@ use recoup_model::{
 use tokio::time::{Instant, sleep};
 
 use super::{
-    api::{PATIENCE, Server},
-    cluster::{KubernetesCluster, Placed},
+    api::{REQUEST_TIMEOUT, Server},
+    cluster::{DeployedWorkload, KubernetesCluster},
     failure::{status, while_doing},
     fixture::parse_address,
     manifests::{self, NAMESPACE, RENEWED, core, pods_in, workload_pods},
@@ -61,20 +61,20 @@ pub async fn has_kube_proxy(lb: &Server) -> Result<bool, ClusterError> {
 
 async fn runs_kube_proxy(lb: &Server) -> Result<bool, Failure> {
     let path = "/apis/apps/v1/namespaces/kube-system/daemonsets/kube-proxy";
-    let status = lb.read::<DaemonSet>(path, PATIENCE).await?.status.unwrap_or_default();
+    let status = lb.read::<DaemonSet>(path, REQUEST_TIMEOUT).await?.status.unwrap_or_default();
     // On a new cluster, its pods may not have been counted yet.
     if status.desired_number_scheduled > 0 || status.observed_generation.is_none() {
         return Ok(true);
     }
     // With Calico's eBPF mode, it selects no node. In GKE, it selects none either, but there may be static pods.
     let path = format!("{}?labelSelector=component%3Dkube-proxy&limit=1", pods_in("kube-system"));
-    Ok(!lb.list::<Pod>(path, PATIENCE).await?.is_empty())
+    Ok(!lb.list::<Pod>(path, REQUEST_TIMEOUT).await?.is_empty())
 }
 
 async fn kube_proxies(lb: &Server, node: &str) -> Result<Vec<Pod>, Failure> {
     let selector = format!("labelSelector=k8s-app%3Dkube-proxy&fieldSelector=spec.nodeName%3D{node}");
     let path = format!("{}?{selector}", pods_in("kube-system"));
-    lb.list(path, PATIENCE).await
+    lb.list(path, REQUEST_TIMEOUT).await
 }
 
 /// What the owner of a cluster can do about a node that does not follow Services. Changes nothing.
@@ -113,7 +113,7 @@ impl KubernetesCluster {
     /// that does not help, the node's route is left out.
     pub async fn check_routes(
         &self,
-        placed: &Placed,
+        placed: &DeployedWorkload,
         routing: Routing,
         deadline: Instant,
     ) -> Result<Fixture, ClusterError> {
@@ -121,11 +121,13 @@ impl KubernetesCluster {
         if let Some((_, target)) = placed.pods.values().next() {
             for node in nodes {
                 let what = format!("the prober on {} to reach the workload", node.name);
-                wait_for(what, deadline, || self.prober.identify(node.address, *target, PATIENCE)).await?;
+                wait_for(what, deadline, || self.prober.identify(node.address, *target, REQUEST_TIMEOUT))
+                    .await?;
             }
         }
-        let pods =
-            wait_for("the workload's pods", deadline, || self.api.lb.list::<Pod>(workload_pods(), PATIENCE));
+        let pods = wait_for("the workload's pods", deadline, || {
+            self.api.lb.list::<Pod>(workload_pods(), REQUEST_TIMEOUT)
+        });
         let pods: BTreeSet<String> = pods.await?.iter().map(|pod| name(&pod.metadata).to_owned()).collect();
         let mut services = vec![self.renew_service(&pods, deadline).await?];
         // Only with even routing does the workload's Service reach every pod. A node that has the new Service has both.
@@ -159,7 +161,11 @@ impl KubernetesCluster {
     /// A connection attempt to a deleted pod keeps its entry for two minutes (`nf_conntrack_tcp_timeout_syn_sent`). A
     /// new connection that reuses its port in that time goes to the same pod, whatever kube-proxy's rules are by then.
     /// A prober with 50 connections per second cycles through all ports in about that time.
-    async fn forget_connections(&self, placed: &Placed, fixture: &mut Fixture) -> Result<(), ClusterError> {
+    async fn forget_connections(
+        &self,
+        placed: &DeployedWorkload,
+        fixture: &mut Fixture,
+    ) -> Result<(), ClusterError> {
         let Some(hosts) = &self.hosts else { return Ok(()) };
         let address = placed.service.ip();
         let family = if address.is_ipv4() { "ipv4" } else { "ipv6" };
@@ -198,7 +204,7 @@ impl KubernetesCluster {
         let lb = &self.api.lb;
         let path = format!("{}/{RENEWED}", core("services"));
         let what = format!("the Service {RENEWED} to be deleted");
-        wait_for(what, deadline, || lb.delete(&path, PATIENCE)).await?;
+        wait_for(what, deadline, || lb.delete(&path, REQUEST_TIMEOUT)).await?;
         manifests::service(RENEWED, Routing::Even).apply(lb, deadline).await?;
         // EndpointSlices, not Endpoints: that controller may be busy for minutes after many Services were deleted.
         let slices =
@@ -206,7 +212,7 @@ impl KubernetesCluster {
         let path = format!("{slices}/endpointslices?labelSelector=kubernetes.io%2Fservice-name%3D{RENEWED}");
         let what = format!("the Service {RENEWED} to have the workload's pods as endpoints");
         wait_for(what, deadline, || async {
-            let slices = lb.list::<EndpointSlice>(&path, PATIENCE).await;
+            let slices = lb.list::<EndpointSlice>(&path, REQUEST_TIMEOUT).await;
             let slices = slices.map_err(|failure| failure.to_string())?;
             let ready = slices.into_iter().flat_map(|slice| slice.endpoints).filter(|endpoint| {
                 endpoint.conditions.as_ref().is_some_and(|conditions| conditions.ready == Some(true))
@@ -268,7 +274,7 @@ impl KubernetesCluster {
 
     /// The CPU time of a node's kube-proxy so far. None if it is frozen, or if the node cannot be reached.
     async fn read_proxy_cpu(&self, node: &str) -> Option<Duration> {
-        Some(self.act(node, &NodeAction::ProxyLook).await.ok()?.proxy?.cpu.0)
+        Some(self.act(node, &NodeAction::ReadProxyStatus).await.ok()?.proxy?.cpu.0)
     }
 
     /// Waits until a node's routes lead to every pod.
@@ -314,7 +320,7 @@ impl KubernetesCluster {
         let old = kube_proxies(lb, node).await.map_err(doing())?;
         for pod in &old {
             // A hanging kube-proxy would use up its full grace period of 30 s.
-            lb.delete_pod(&system, name(&pod.metadata), 5, PATIENCE).await.map_err(doing())?;
+            lb.delete_pod(&system, name(&pod.metadata), 5, REQUEST_TIMEOUT).await.map_err(doing())?;
         }
         let gone = wait_for(format!("kube-proxy on {node} to be deleted"), deadline, || async {
             let left = match kube_proxies(lb, node).await {
@@ -325,7 +331,7 @@ impl KubernetesCluster {
             let Some(pod) = left.iter().find(is_old) else { return Ok(Ok(())) };
             if deleting(&pod.metadata) && idle(pod) {
                 // Its successor is created only when the object is gone, for which an old kubelet takes its time.
-                let _ = lb.delete_pod(&system, name(&pod.metadata), 0, PATIENCE).await;
+                let _ = lb.delete_pod(&system, name(&pod.metadata), 0, REQUEST_TIMEOUT).await;
             }
             Err("it is still there")
         });

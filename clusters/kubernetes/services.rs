@@ -29,7 +29,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, interval, sleep};
 
 use super::{
-    api::{PATIENCE, Server},
+    api::{REQUEST_TIMEOUT, Server},
     cluster::KubernetesCluster,
     failure::while_doing,
     fixture::parse_address,
@@ -39,7 +39,7 @@ use super::{
     objects::parse_minor,
     waiting::wait_for,
 };
-use crate::{ClusterError, LOAD_PREPARED, ServiceTarget, cluster::LOAD_NAMESPACE};
+use crate::{ClusterError, LOAD_SETUP_TIMEOUT, ServiceTarget, cluster::LOAD_NAMESPACE};
 
 /// Services that are being created or deleted at a time through each API server.
 const AT_ONCE: usize = 8;
@@ -92,7 +92,11 @@ impl ApiServices {
         let count = usable_servers(&cluster.fingerprint.kubernetes, cluster.api.servers.len());
         let servers = (0..count as u64).map(|turn| {
             let server = cluster.api.in_turn(turn);
-            Server { endpoint: server.endpoint.clone(), requests: server.requests.apart(), ..*server }
+            Server {
+                endpoint: server.endpoint.clone(),
+                requests: server.requests.with_own_connections(),
+                ..*server
+            }
         });
         let class = cluster.ingress.as_ref().map(|controller| controller.class().to_owned());
         (!pods.is_empty()).then(|| ApiServices {
@@ -163,7 +167,7 @@ impl ApiServices {
             let server = &self.servers[first % self.servers.len()];
             async move {
                 for number in numbers {
-                    let deadline = Instant::now() + LOAD_PREPARED;
+                    let deadline = Instant::now() + LOAD_SETUP_TIMEOUT;
                     let ingress = self.ingress(number, &host_name(number));
                     let manifests = self.manifests(number, endpoints.unwrap_or(1));
                     for manifest in manifests.into_iter().chain(ingress) {
@@ -187,7 +191,7 @@ impl ApiServices {
             return Ok(controller);
         }
         let [_, Manifest { path, .. }] = self.manifests(number, 1);
-        let read = || self.servers[0].read::<Service>(&path, PATIENCE);
+        let read = || self.servers[0].read::<Service>(&path, REQUEST_TIMEOUT);
         let read = wait_for(format!("{path} to be read"), deadline, read).await?;
         parse_address(read.spec.and_then(|spec| spec.cluster_ip).as_deref())
     }
@@ -259,7 +263,7 @@ impl ServiceTarget for ApiServices {
     }
 
     async fn prepare(&self, numbers: Range<u32>) -> Result<(), ClusterError> {
-        let (server, deadline) = (&self.servers[0], Instant::now() + LOAD_PREPARED);
+        let (server, deadline) = (&self.servers[0], Instant::now() + LOAD_SETUP_TIMEOUT);
         for number in numbers {
             let [slice, service] = self.manifests(number, 1);
             slice.apply(server, deadline).await?;
@@ -275,7 +279,7 @@ impl ServiceTarget for ApiServices {
     }
 
     async fn time(&self, number: u32, limit: Duration) -> Result<BTreeMap<String, RouteTime>, ClusterError> {
-        let (server, deadline) = (&self.servers[0], Instant::now() + LOAD_PREPARED);
+        let (server, deadline) = (&self.servers[0], Instant::now() + LOAD_SETUP_TIMEOUT);
         let [_, service] = self.manifests(number, 1);
         let measured = self.ingress(number, &host_name(number)).unwrap_or(service);
         self.pause().await;
@@ -287,7 +291,7 @@ impl ServiceTarget for ApiServices {
     }
 
     async fn unanswered(&self, number: u32, limit: Duration) -> Result<Vec<String>, ClusterError> {
-        let address = self.address(number, Instant::now() + LOAD_PREPARED).await?;
+        let address = self.address(number, Instant::now() + LOAD_SETUP_TIMEOUT).await?;
         let now = Instant::now();
         let routes = self.time_routes(number, address, (now, now), limit).await;
         Ok(routes.into_iter().filter(|(_, time)| time.high.is_none()).map(|(node, _)| node).collect())

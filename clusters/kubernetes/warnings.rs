@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use k8s_openapi::api::core::v1::Pod;
 use recoup_model::cluster::observation::Failure;
 
-use super::{api::PATIENCE, cluster::KubernetesCluster, manifests::NAMESPACE};
+use super::{api::REQUEST_TIMEOUT, cluster::KubernetesCluster, manifests::NAMESPACE};
 use crate::cluster::LOAD_NAMESPACE;
 
 /// Namespaces that belong to Kubernetes, kind or recoup.
@@ -19,7 +19,7 @@ const MANY_NODES: usize = 10;
 impl KubernetesCluster {
     /// What experiments on this cluster disrupt, and whether it looks like a production cluster: a sentence each.
     pub async fn warnings(&self) -> Vec<String> {
-        let pods = self.api.lb.list::<Pod>("/api/v1/pods?resourceVersion=0", PATIENCE).await;
+        let pods = self.api.lb.list::<Pod>("/api/v1/pods?resourceVersion=0", REQUEST_TIMEOUT).await;
         let namespaces = pods.map(|pods| pods.into_iter().filter_map(|pod| pod.metadata.namespace).collect());
         describe(&self.fingerprint.cluster, self.fingerprint.nodes.len(), namespaces)
     }

@@ -7,19 +7,19 @@ use http_body_util::BodyExt;
 use hyper::StatusCode;
 use recoup_model::{
     cluster::observation::{Conn, Failure, FailureClass},
-    record::event::WatchNews,
+    record::event::WatchEvent,
 };
 use serde::Deserialize;
 use tokio::{io::AsyncBufReadExt, time::timeout};
 use tokio_util::io::StreamReader;
 
 use super::{
-    api::{PATIENCE, Server},
-    failure::{of_status, of_transport, timed_out},
+    api::{REQUEST_TIMEOUT, Server},
+    failure::{from_status, from_transport, timed_out},
     http::{Call, METADATA_LIST, METADATA_ONLY, parse, read, successful},
     writes::{self, Versioned},
 };
-use crate::ReportNews;
+use crate::WatchCallback;
 
 /// The server ends a watch normally after this time, in seconds.
 const SERVER_ENDS: u32 = 3600;
@@ -44,16 +44,16 @@ enum Line {
 }
 
 /// See [`crate::Cluster::watch`].
-pub async fn watch(server: &Server, after: Option<u64>, tell: ReportNews<'_>) -> Result<(), Failure> {
-    let requests = server.requests.apart();
+pub async fn watch(server: &Server, after: Option<u64>, tell: WatchCallback<'_>) -> Result<(), Failure> {
+    let requests = server.requests.with_own_connections();
     let revision = match after {
         Some(revision) => revision,
         None => {
             let call = Call::get(writes::collection()).accept(METADATA_LIST);
             let list = async { read(successful(requests.send(Conn::Reused, call).await?).await?).await };
-            let list = timeout(PATIENCE, list).await.map_err(|_| timed_out(PATIENCE))??;
+            let list = timeout(REQUEST_TIMEOUT, list).await.map_err(|_| timed_out(REQUEST_TIMEOUT))??;
             let revision = parse::<Versioned>(&list)?.revision()?;
-            tell(WatchNews::Listed { revision });
+            tell(WatchEvent::Listed { revision });
             revision
         }
     };
@@ -63,27 +63,28 @@ pub async fn watch(server: &Server, after: Option<u64>, tell: ReportNews<'_>) ->
     );
     let answer = requests.send(Conn::Reused, Call::get(path).accept(METADATA_ONLY)).await?;
     if answer.status() == StatusCode::GONE {
-        tell(WatchNews::Expired);
+        tell(WatchEvent::Expired);
         return Ok(());
     }
-    let body = timeout(PATIENCE, successful(answer)).await.map_err(|_| timed_out(PATIENCE))??;
-    tell(WatchNews::Opened { after: revision });
+    let body =
+        timeout(REQUEST_TIMEOUT, successful(answer)).await.map_err(|_| timed_out(REQUEST_TIMEOUT))??;
+    tell(WatchEvent::Opened { after: revision });
     let mut lines = StreamReader::new(body.into_data_stream().map_err(io::Error::other));
     let mut line = Vec::new();
-    while lines.read_until(b'\n', &mut line).await.map_err(of_transport)? > 0 {
+    while lines.read_until(b'\n', &mut line).await.map_err(from_transport)? > 0 {
         if !line.ends_with(b"\n") {
             return Err(Failure::new(FailureClass::Malformed, "the watch ended within a line"));
         }
         let news = match parse::<Line>(&line)? {
             Line::Added(object) | Line::Modified(object) | Line::Deleted(object) => {
-                WatchNews::Changed { revisions: vec![object.revision()?] }
+                WatchEvent::Changed { revisions: vec![object.revision()?] }
             }
-            Line::Bookmark(object) => WatchNews::Bookmark { revision: object.revision()? },
+            Line::Bookmark(object) => WatchEvent::Bookmark { revision: object.revision()? },
             Line::Error(status) if status.code == StatusCode::GONE => {
-                tell(WatchNews::Expired);
+                tell(WatchEvent::Expired);
                 return Ok(());
             }
-            Line::Error(status) => return Err(of_status(status.code, status.message.as_bytes())),
+            Line::Error(status) => return Err(from_status(status.code, status.message.as_bytes())),
         };
         tell(news);
         line.clear();
@@ -111,27 +112,27 @@ mod tests {
 
     const TOO_OLD: &str = "{\"type\":\"ERROR\",\"object\":{\"kind\":\"Status\",\"code\":410,\"reason\":\"Expired\",\"message\":\"too old resource version: 1 (9)\"}}\n";
 
-    fn changed(news: &[WatchNews]) -> Vec<u64> {
-        let of = |news: &WatchNews| match news {
-            WatchNews::Changed { revisions } => revisions.clone(),
+    fn changed(news: &[WatchEvent]) -> Vec<u64> {
+        let of = |news: &WatchEvent| match news {
+            WatchEvent::Changed { revisions } => revisions.clone(),
             _ => Vec::new(),
         };
         news.iter().flat_map(of).collect()
     }
 
-    async fn watched(mock: &MockServer, after: Option<u64>) -> (Vec<WatchNews>, Result<(), Failure>) {
+    async fn watched(mock: &MockServer, after: Option<u64>) -> (Vec<WatchEvent>, Result<(), Failure>) {
         let news = Mutex::new(Vec::new());
         let ended = watch(&server(&mock.uri()), after, &|one| news.lock().unwrap().push(one)).await;
         (news.into_inner().unwrap(), ended)
     }
 
     /// What a watch from revision 4 reports of these lines.
-    async fn read(lines: String) -> (Vec<WatchNews>, Result<(), Failure>) {
+    async fn read(lines: String) -> (Vec<WatchEvent>, Result<(), Failure>) {
         let mock = MockServer::start().await;
         let answer = ResponseTemplate::new(200).set_body_string(lines);
         Mock::given(query_param("resourceVersion", "4")).respond_with(answer).mount(&mock).await;
         let (mut news, ended) = watched(&mock, Some(4)).await;
-        assert_eq!(news.remove(0), WatchNews::Opened { after: 4 });
+        assert_eq!(news.remove(0), WatchEvent::Opened { after: 4 });
         (news, ended)
     }
 
@@ -139,8 +140,8 @@ mod tests {
     async fn events_keep_the_servers_order_and_an_expiry_ends_the_watch() {
         let lines = [event("ADDED", 5), event("BOOKMARK", 9), event("DELETED", 11), TOO_OLD.to_owned()];
         let (news, ended) = read(lines.concat()).await;
-        let changed = |revision| WatchNews::Changed { revisions: vec![revision] };
-        let expected = [changed(5), WatchNews::Bookmark { revision: 9 }, changed(11), WatchNews::Expired];
+        let changed = |revision| WatchEvent::Changed { revisions: vec![revision] };
+        let expected = [changed(5), WatchEvent::Bookmark { revision: 9 }, changed(11), WatchEvent::Expired];
         assert_eq!((&news[..], ended), (&expected[..], Ok(())));
     }
 
@@ -173,7 +174,7 @@ mod tests {
             .mount(&mock)
             .await;
         let (news, ended) = watched(&mock, None).await;
-        assert_eq!(news[..2], [WatchNews::Listed { revision: 40 }, WatchNews::Opened { after: 40 }]);
+        assert_eq!(news[..2], [WatchEvent::Listed { revision: 40 }, WatchEvent::Opened { after: 40 }]);
         assert_eq!((changed(&news), ended), (vec![41, 43], Ok(())));
     }
 
@@ -188,7 +189,7 @@ mod tests {
             .respond_with(ResponseTemplate::new(503))
             .mount(&mock)
             .await;
-        assert_eq!(watched(&mock, Some(1)).await, (vec![WatchNews::Expired], Ok(())));
+        assert_eq!(watched(&mock, Some(1)).await, (vec![WatchEvent::Expired], Ok(())));
         let (news, ended) = watched(&mock, Some(2)).await;
         assert!(news.is_empty(), "{news:?}");
         assert_eq!(ended.unwrap_err().class, FailureClass::Unavailable);

@@ -15,7 +15,7 @@ use recoup_model::{
         topology::{Fingerprint, Node, NodeRole, ProviderKind},
     },
     faults::PodSelector,
-    record::{event::WatchNews, processors::Processors},
+    record::{event::WatchEvent, processors::Processors},
     suite::WorkloadSpec,
     time::Span,
 };
@@ -28,7 +28,7 @@ use super::{
 };
 use crate::{
     Attempt, AuditedWrite, Cluster, ClusterError, ClusterRequest, Fixture, LoadSettings, LoadTarget,
-    Observer, Profile, ReadBack, ReportNews,
+    Observer, Profile, ReadBack, WatchCallback,
     kubernetes::failure::{observer, timed_out},
 };
 
@@ -96,7 +96,7 @@ impl SimCluster {
         let mut cluster = self.clone();
         for (component, (_, lease)) in ELECTED.into_iter().enumerate() {
             // The first control plane stands for all.
-            let election = self.look().election_of(component, 0);
+            let election = self.lock_world().election_of(component, 0);
             cluster.configuration.elections.insert(lease.to_owned(), election);
         }
         cluster
@@ -105,16 +105,16 @@ impl SimCluster {
     /// The ground truth: what happened since the cluster was handed out, with offsets from then.
     pub fn truth(&self) -> Vec<(Duration, Truth)> {
         let since = |(at, truth): &(Duration, Truth)| Some((at.checked_sub(timing::WARM_UP)?, truth.clone()));
-        self.look().truth.iter().filter_map(since).collect()
+        self.lock_world().truth.iter().filter_map(since).collect()
     }
 
     /// Adds a member that does not exist to etcd's member list.
     pub fn list_member(&self, member: ListedMember) {
-        self.look().listed_besides.push(member);
+        self.lock_world().phantom_members.push(member);
     }
 
     /// The model as it is now.
-    pub(super) fn look(&self) -> MutexGuard<'_, World> {
+    pub(super) fn lock_world(&self) -> MutexGuard<'_, World> {
         let mut world = self.world.lock().unwrap_or_else(PoisonError::into_inner);
         world.advance(timing::WARM_UP + self.created.elapsed());
         world
@@ -131,7 +131,7 @@ impl SimCluster {
         sleep(latency).await;
         loop {
             let tick = {
-                let mut world = self.look();
+                let mut world = self.lock_world();
                 if let Some(answer) = step(&mut world) {
                     return answer;
                 }
@@ -257,7 +257,7 @@ impl Cluster for SimCluster {
     }
 
     async fn load(&self, _: &LoadSettings) -> Result<Arc<dyn LoadTarget>, ClusterError> {
-        self.look().load_objects = STANDING;
+        self.lock_world().load_objects = STANDING;
         Ok(Arc::new(self.clone()))
     }
 
@@ -283,7 +283,7 @@ impl Cluster for SimCluster {
         &self,
         through: &Endpoint,
         after: Option<u64>,
-        tell: ReportNews<'_>,
+        tell: WatchCallback<'_>,
     ) -> Result<(), Failure> {
         let via = self.via(through)?;
         let mut known = match after {
@@ -291,23 +291,23 @@ impl Cluster for SimCluster {
             None => {
                 let list = Call { via, kept: None, request: Request::Quorum, latency: READ, limit: ASK };
                 let revision = self.call(list, |world, server| world.revision(server)).await?;
-                tell(WatchNews::Listed { revision });
+                tell(WatchEvent::Listed { revision });
                 revision
             }
         };
         let (mut connection, mut opened) = (None, false);
-        let asked = self.look().now;
+        let asked = self.lock_world().now;
         loop {
             {
-                let mut world = self.look();
+                let mut world = self.lock_world();
                 if let Some(answer) = world.ask(&mut connection, via, Request::Cached, asked) {
                     let server = answer?;
                     if !opened && known < world.apis[server].cache_from {
-                        tell(WatchNews::Expired);
+                        tell(WatchEvent::Expired);
                         return Ok(());
                     }
                     if !std::mem::replace(&mut opened, true) {
-                        tell(WatchNews::Opened { after: known });
+                        tell(WatchEvent::Opened { after: known });
                     }
                     // A member that was down may lag behind the member that was asked before.
                     let up_to = world.revision(server).max(known);
@@ -317,7 +317,7 @@ impl Cluster for SimCluster {
                         changes[from..changes.partition_point(|revision| *revision <= up_to)].to_vec();
                     known = up_to;
                     if !revisions.is_empty() {
-                        tell(WatchNews::Changed { revisions });
+                        tell(WatchEvent::Changed { revisions });
                     }
                 }
             }
@@ -326,7 +326,7 @@ impl Cluster for SimCluster {
     }
 
     async fn component_writes(&self, last: Duration) -> Result<Vec<AuditedWrite>, Failure> {
-        let world = self.look();
+        let world = self.lock_world();
         if let Some(paused) = world.nodes[..world.planes].iter().find(|node| node.paused) {
             return Err(observer(format!("the audit log on {}: the container is paused", paused.name)));
         }
@@ -340,7 +340,7 @@ impl Cluster for SimCluster {
     }
 
     async fn in_backoff(&self) -> Result<Vec<(String, String)>, Failure> {
-        let world = self.look();
+        let world = self.lock_world();
         let nodes = world.nodes.iter().enumerate().filter_map(|(index, node)| {
             let slots = node.slots.iter().map(|(process, slot)| (process.program(), slot));
             let pods = world.pods.iter().filter(|pod| pod.node == Some(index) && !pod.deleting);
@@ -356,7 +356,7 @@ impl Cluster for SimCluster {
     }
 
     async fn containers(&self) -> Result<Vec<ContainerState>, Failure> {
-        let world = self.look();
+        let world = self.lock_world();
         let state = |node: usize, pod: String, name: &str, pid: u32| ContainerState {
             node: world.nodes[node].name.clone(),
             pod,
@@ -385,7 +385,7 @@ impl Cluster for SimCluster {
     }
 
     async fn etcd_members(&self) -> Result<Vec<ListedMember>, Failure> {
-        let world = self.look();
+        let world = self.lock_world();
         let planes = self.fingerprint.with_role(NodeRole::ControlPlane).enumerate();
         let members = planes.map(|(index, node)| ListedMember {
             id: super::etcd::id(index),
@@ -395,12 +395,12 @@ impl Cluster for SimCluster {
             learner: false,
             reachable: Some(world.works(index, Process::Etcd)),
         });
-        Ok(members.chain(world.listed_besides.iter().cloned()).collect())
+        Ok(members.chain(world.phantom_members.iter().cloned()).collect())
     }
 
     async fn health(&self) -> Vec<String> {
         sleep(timing::ms(20)).await;
-        let world = self.look();
+        let world = self.lock_world();
         let mut problems = Vec::new();
         for (index, node) in world.nodes.iter().enumerate() {
             if node.ready != Ready::True || node.tainted.is_some() {

@@ -34,7 +34,7 @@ impl LoadTarget for SimCluster {
     }
 
     async fn left(&self) -> Result<u64, Failure> {
-        Ok(self.look().load_objects)
+        Ok(self.lock_world().load_objects)
     }
 
     fn services(&self) -> Option<&dyn ServiceTarget> {
@@ -45,7 +45,7 @@ impl LoadTarget for SimCluster {
 #[async_trait]
 impl ServiceTarget for SimCluster {
     async fn create(&self, numbers: Range<u32>, _endpoints: u32) -> Result<(), ClusterError> {
-        self.look().load_objects += numbers.len() as u64;
+        self.lock_world().load_objects += numbers.len() as u64;
         Ok(())
     }
 
@@ -62,7 +62,7 @@ impl ServiceTarget for SimCluster {
             )
         };
         let times: BTreeMap<String, RouteTime> = {
-            let world = self.look();
+            let world = self.lock_world();
             (0..world.nodes.len()).map(|node| time(&world, node)).collect()
         };
         if times.values().any(|time| time.high.is_none()) {

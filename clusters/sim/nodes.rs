@@ -4,7 +4,7 @@ use std::{cell::Cell, time::Duration};
 
 use async_trait::async_trait;
 use recoup_model::{
-    action::{ActionReport, DropRule, HoldMeans, NodeAction, Process, ProcessState, Signal},
+    action::{ActionReport, DropRule, HoldMethod, NodeAction, Process, ProcessState, Signal},
     await_process::{ProcessChange, ProcessWait, WaitReport},
     snapshot::{ADDRESS, NAMESPACE, STATE},
     time::Span,
@@ -30,7 +30,7 @@ impl Nodes for SimCluster {
             sleep(HALF_EXEC).await;
             let report = match &sent {
                 NodeAction::AwaitProcess(wait) => cluster.await_process(node, wait).await,
-                _ => act(&mut cluster.look(), node, &sent),
+                _ => act(&mut cluster.lock_world(), node, &sent),
             };
             sleep(HALF_EXEC).await;
             report
@@ -51,19 +51,19 @@ impl SimCluster {
         let mut waited = WaitReport::default();
         loop {
             let looked = began.elapsed();
-            let seen = act(&mut self.look(), node, &NodeAction::Inspect { process: wait.process });
+            let seen = act(&mut self.lock_world(), node, &NodeAction::Inspect { process: wait.process });
             if let Ok(mut report) = seen {
                 let processes = &report.processes;
-                let came = match &wait.change {
+                let happened = match &wait.change {
                     ProcessChange::OtherThan(ids) => processes.iter().any(|seen| !ids.contains(&seen.id)),
                     ProcessChange::Gone(ids) => !processes.iter().any(|seen| ids.contains(&seen.id)),
                     ProcessChange::NoneLeft => processes.is_empty(),
                 };
-                match came {
+                match happened {
                     true => waited.seen_before = Some(Span(HALF_EXEC)),
                     false => waited.missed_after = Some(Span(HALF_EXEC + looked)),
                 }
-                if came || looked >= wait.within.0 {
+                if happened || looked >= wait.within.0 {
                     report.waited = Some(waited);
                     return Ok(report);
                 }
@@ -89,15 +89,15 @@ pub(super) fn act(world: &mut World, node: usize, action: &NodeAction) -> Result
         return Err(format!("container {name} is paused, unpause the container before exec"));
     }
     let mut report = ActionReport::default();
-    let look = |world: &World, process| states(world.running(node, process));
+    let lock_world = |world: &World, process| states(world.running(node, process));
     match action {
         NodeAction::Pause => report.changed = world.pause(node, true),
         NodeAction::Unpause => report.changed = world.pause(node, false),
         NodeAction::InspectNode => {}
         NodeAction::Snapshot => report.snapshot = snapshot(world, node),
-        NodeAction::Inspect { process } => report.processes = look(world, *process),
+        NodeAction::Inspect { process } => report.processes = lock_world(world, *process),
         NodeAction::Signal { process, signal, only } => {
-            report.processes = look(world, *process);
+            report.processes = lock_world(world, *process);
             report.processes.retain(|seen| only.as_ref().is_none_or(|only| seen.id == *only));
             report.changed = !report.processes.is_empty() && world.signal(node, *process, *signal);
         }
@@ -113,20 +113,20 @@ pub(super) fn act(world: &mut World, node: usize, action: &NodeAction) -> Result
             };
         }
         NodeAction::StaticPodHold { pod, kill, by } => {
-            report.processes = look(world, pod.process());
+            report.processes = lock_world(world, pod.process());
             report.changed = hold(world, node, pod.process(), *kill, *by)?;
         }
         NodeAction::ContainerHold { process } => {
-            report.processes = look(world, *process);
-            report.changed = hold(world, node, *process, true, HoldMeans::Runtime)?;
+            report.processes = lock_world(world, *process);
+            report.changed = hold(world, node, *process, true, HoldMethod::Runtime)?;
         }
         NodeAction::StaticPodRestore { pod } => report.changed = release(world, node, pod.process())?,
         NodeAction::ContainerRelease { process } => report.changed = release(world, node, *process)?,
         NodeAction::UnitStop { unit } => {
-            report.processes = look(world, unit.process());
+            report.processes = lock_world(world, unit.process());
             world.end(node, unit.process());
             let slot = world.slot(node, unit.process())?;
-            report.changed = slot.held.replace(HoldMeans::Manifest).is_none();
+            report.changed = slot.held.replace(HoldMethod::Manifest).is_none();
         }
         NodeAction::UnitStart { unit } | NodeAction::UnitRestart { unit } => {
             let process = unit.process();
@@ -138,7 +138,7 @@ pub(super) fn act(world: &mut World, node: usize, action: &NodeAction) -> Result
             if report.changed {
                 world.start(node, process);
             }
-            report.processes = look(world, process);
+            report.processes = lock_world(world, process);
         }
         NodeAction::UnitOverride { unit, settings } => {
             world.nodes[node].drop_ins.insert(unit.process(), settings.clone());
@@ -155,7 +155,7 @@ pub(super) fn act(world: &mut World, node: usize, action: &NodeAction) -> Result
         }
         NodeAction::ManifestRestore { pod } => report.changed = world.set_flags(node, pod.process(), None)?,
         NodeAction::RunsWith { pod, args } if world.runs_with(node, pod.process(), args) => {
-            report.processes = look(world, pod.process());
+            report.processes = lock_world(world, pod.process());
         }
         NodeAction::RunsWith { .. } => {}
         NodeAction::DropAdd { rule } => {
@@ -165,7 +165,7 @@ pub(super) fn act(world: &mut World, node: usize, action: &NodeAction) -> Result
         NodeAction::Disconnect { process, tag } => {
             let rule = DropRule { tag: tag.clone(), peers: Vec::new(), ports: Vec::new(), only: None };
             add_filter(world, node, rule, Some(*process));
-            (report.processes, report.changed) = (look(world, *process), true);
+            (report.processes, report.changed) = (lock_world(world, *process), true);
         }
         NodeAction::DropRemove { tag } => {
             let removed = world.nodes[node].filters.extract_if(.., |filter| filter.rule.tag == *tag);
@@ -218,18 +218,24 @@ fn release(world: &mut World, node: usize, process: Process) -> Result<bool, Str
 }
 
 /// Ends a pod's process and prevents its restart; true if it was not held already.
-fn hold(world: &mut World, node: usize, process: Process, kill: bool, by: HoldMeans) -> Result<bool, String> {
+fn hold(
+    world: &mut World,
+    node: usize,
+    process: Process,
+    kill: bool,
+    by: HoldMethod,
+) -> Result<bool, String> {
     let now = world.now;
     let slot = world.slot(node, process)?;
-    if by == HoldMeans::Runtime && slot.running.is_none() && slot.held.is_none() {
+    if by == HoldMethod::Runtime && slot.running.is_none() && slot.held.is_none() {
         return Err(format!("no {process} runs on this node: there is nothing to hold down"));
     }
     let changed = slot.held.is_none();
     slot.held = slot.held.or(Some(by));
-    if by == HoldMeans::Manifest {
+    if by == HoldMethod::Manifest {
         slot.removed_at = Some(now + timing::MANIFEST);
     }
-    if kill || by == HoldMeans::Runtime {
+    if kill || by == HoldMethod::Runtime {
         world.signal(node, process, if kill { Signal::Kill } else { Signal::Term });
     }
     Ok(changed)
@@ -238,7 +244,7 @@ fn hold(world: &mut World, node: usize, process: Process, kill: bool, by: HoldMe
 /// Everything that a fault may leave behind, a line each, sorted.
 fn snapshot(world: &World, index: usize) -> Vec<String> {
     let node = &world.nodes[index];
-    let mut lines: Vec<String> = node.deadlines.keys().map(|id| format!("deadline of ours: {id}")).collect();
+    let mut lines: Vec<String> = node.deadlines.keys().map(|id| format!("recoup's deadline: {id}")).collect();
     if node.paused {
         lines.push("the node is paused".to_owned());
         return lines;
@@ -255,8 +261,10 @@ fn snapshot(world: &World, index: usize) -> Vec<String> {
                 let state = if slot.running.is_some() { "active" } else { "inactive" };
                 lines.push(format!("{STATE}{process}.service: {state}"));
             }
-            (_, Some(HoldMeans::Manifest)) => lines.push(format!("file of ours: recoup-held/{process}.yaml")),
-            (_, Some(HoldMeans::Runtime)) => lines.push(format!("stopped process: runtime of {process}")),
+            (_, Some(HoldMethod::Manifest)) => {
+                lines.push(format!("recoup's file: recoup-held/{process}.yaml"))
+            }
+            (_, Some(HoldMethod::Runtime)) => lines.push(format!("stopped process: runtime of {process}")),
             (_, None) => {
                 let state = if node.flags.contains_key(process) { "changed" } else { "as made" };
                 lines.push(format!("manifest {process}.yaml: {state}"));

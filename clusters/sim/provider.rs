@@ -17,7 +17,7 @@ use crate::{
     Observer, PendingRollback, Progress, Provider,
 };
 
-/// A cluster that does not get healthy within this long is replaced by a new one.
+/// A cluster that does not become healthy within this long is replaced by a new one.
 const HEALTHY_WITHIN: Duration = Duration::from_secs(120);
 
 /// The provider of simulated clusters.
@@ -162,7 +162,7 @@ impl Provider for SimProvider {
     ) -> Result<Discarded, ClusterError> {
         match self.state().clusters.get(name) {
             None => return Ok(Discarded::Nothing),
-            Some(made) if made.token != token => return Ok(Discarded::NotOurs),
+            Some(made) if made.token != token => return Ok(Discarded::Foreign),
             Some(made) if made.complete && !even_complete => return Ok(Discarded::Complete),
             Some(_) => {}
         }
@@ -191,7 +191,7 @@ impl Provider for SimProvider {
 
     async fn pending_rollbacks(&self, cluster: &str) -> Result<Vec<PendingRollback>, ClusterError> {
         let cluster = self.find(cluster)?;
-        let world = cluster.look();
+        let world = cluster.lock_world();
         let notes = world.nodes.iter().flat_map(|node| {
             node.deadlines.iter().map(|(id, (_, step, undo))| PendingRollback {
                 node: node.name.clone(),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use recoup_model::{
-    action::{HoldMeans, NodeAction, Process, Signal, StaticPod, Unit},
+    action::{HoldMethod, NodeAction, Process, Signal, StaticPod, Unit},
     suite::WorkloadSpec,
 };
 use tokio::time::sleep;
@@ -37,23 +37,23 @@ async fn failures_are_detected_and_recovered_within_the_configured_times() {
     for seed in 0..20 {
         let cluster = SimCluster::new(&wanted("ha", seed), 1);
         let after = async |node: usize, action: NodeAction, happens: fn(&Truth) -> bool| {
-            let (name, began) = (cluster.fingerprint().nodes[node].name.clone(), cluster.look().now);
+            let (name, began) = (cluster.fingerprint().nodes[node].name.clone(), cluster.lock_world().now);
             cluster.act(&name, &action).await.unwrap();
             sleep(secs(70)).await;
-            let world = cluster.look();
+            let world = cluster.lock_world();
             let found = world.truth.iter().find(|(at, truth)| *at > began && happens(truth));
             (found.expect("it happens").0 - began).as_secs_f64()
         };
-        let (leader, manager) = (cluster.look().leader().unwrap(), Process::KubeControllerManager);
+        let (leader, manager) = (cluster.lock_world().leader().unwrap(), Process::KubeControllerManager);
         let elected: fn(&Truth) -> bool = |truth| matches!(truth, Truth::LeaderElected(..));
         let acquired: fn(&Truth) -> bool = |truth| matches!(truth, Truth::HolderAcquired(..));
         let not_ready: fn(&Truth) -> bool = |truth| matches!(truth, Truth::NodeNotReady(_));
         let took = after(leader, signal(Process::Etcd, Signal::Kill), elected).await;
         assert!((0.9..=2.2).contains(&took), "seed {seed}: raft leader {took}");
-        let holder = cluster.look().holder(0).unwrap();
+        let holder = cluster.lock_world().holder(0).unwrap();
         let took = after(holder, signal(manager, Signal::Kill), acquired).await;
         assert!((13.0..=20.0).contains(&took), "seed {seed}: lease {took}");
-        let holder = cluster.look().holder(1).unwrap();
+        let holder = cluster.lock_world().holder(1).unwrap();
         let took = after(holder, signal(Process::KubeScheduler, Signal::Term), acquired).await;
         assert!(took < 4.6, "seed {seed}: released lease {took}");
         let took = after(4, NodeAction::UnitStop { unit: Unit::Kubelet }, not_ready).await;
@@ -69,12 +69,12 @@ async fn a_released_lease_is_acquired_and_not_renewed() {
         let cluster = SimCluster::new(&wanted("ha", 3), 1);
         // A renewal comes every 2 s: every moment between two of them, 35 ms apart.
         sleep(Duration::from_millis(35 * turn)).await;
-        let holder = cluster.look().holder(1).unwrap();
-        let began = cluster.look().now;
+        let holder = cluster.lock_world().holder(1).unwrap();
+        let began = cluster.lock_world().now;
         let name = cluster.fingerprint().nodes[holder].name.clone();
         cluster.act(&name, &signal(Process::KubeScheduler, Signal::Term)).await.unwrap();
         sleep(secs(5)).await;
-        let world = cluster.look();
+        let world = cluster.lock_world();
         let taken = |(at, truth): &&(_, Truth)| *at > began && matches!(truth, Truth::HolderAcquired(..));
         assert!(world.truth.iter().any(|event| taken(&event)), "turn {turn}: the lease is still free");
     }
@@ -86,7 +86,7 @@ async fn a_broken_cluster_is_replaced() {
     let (first, made) = provider.obtain(&wanted("ha", 1), &|_| ()).await.unwrap();
     let (same, again) = provider.obtain(&wanted("ha", 1), &|_| ()).await.unwrap();
     assert!(made && !again && same.fingerprint().instance == first.fingerprint().instance);
-    let hold = NodeAction::StaticPodHold { pod: StaticPod::Etcd, kill: true, by: HoldMeans::Manifest };
+    let hold = NodeAction::StaticPodHold { pod: StaticPod::Etcd, kill: true, by: HoldMethod::Manifest };
     first.act("t-control-plane", &hold).await.unwrap();
     let (other, made) = provider.obtain(&wanted("ha", 2), &|_| ()).await.unwrap();
     assert!(made && other.fingerprint().instance != first.fingerprint().instance);

@@ -60,7 +60,7 @@ impl SimCluster {
             return Err(ClusterError::TimedOut { waited: began.elapsed(), what, last });
         }
         // The pod that each node's direct probe asks from now on.
-        let world = &mut *self.look();
+        let world = &mut *self.lock_world();
         for (index, node) in world.nodes.iter_mut().enumerate() {
             node.own_pod = world.pods.iter().find(|pod| pod.node == Some(index)).map(|pod| pod.number);
         }

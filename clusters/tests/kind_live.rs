@@ -85,7 +85,7 @@ async fn a_cluster_is_created_found_again_and_deleted() {
     let wanted = wanted(name);
     let (cluster, created) = provider.obtain(&wanted, &print).await.expect("created");
     assert!(created && cluster.fingerprint().nodes.len() == 2);
-    assert_eq!(cluster.configuration().doubts, Vec::<String>::new());
+    assert_eq!(cluster.configuration().warnings, Vec::<String>::new());
     for name in [names::KUBELET_RESTART, names::CONTAINERD_RESTART, names::PROXY_SYNC] {
         assert!(!cluster.configuration().setting(name).source.starts_with("default"), "{name} was not read");
     }
@@ -171,7 +171,7 @@ async fn a_foreign_cluster_is_refused_listed_and_never_deleted() {
     assert!(matches!(deleted, Err(ClusterError::Foreign { .. })), "{deleted:?}");
     for token in ["run-1", ""] {
         let discarded = provider.discard(name, token, true, &print).await;
-        assert!(matches!(discarded, Ok(Discarded::NotOurs)), "{discarded:?}");
+        assert!(matches!(discarded, Ok(Discarded::Foreign)), "{discarded:?}");
     }
     let unfinished = provider.unfinished().await.expect("checked");
     assert!(unfinished.iter().all(|(cluster, _)| cluster != name));

@@ -225,7 +225,7 @@ fn answer(request: &Request<Incoming>, known: bool, served: &Mutex<Served>) -> R
     response
 }
 
-/// Asserts that all API streams are observed, and what namespace rights and the options leave out.
+/// Asserts that all API streams are observed, and what namespace permissions and the options leave out.
 fn is_complete(observed: &Observed) {
     let names: Vec<&str> = observed.streams.iter().map(|stream| stream.name.as_str()).collect();
     assert_eq!(
@@ -573,7 +573,7 @@ async fn the_first_error_says_what_to_do() {
     let path = lab.directory.path().join("kubeconfig");
     let text = fs::read_to_string(&path).unwrap().replace("namespace: team", "namespace: other");
     fs::write(&path, text).unwrap();
-    let error = observe_with(&path, None).await.err().expect("no rights").to_string();
+    let error = observe_with(&path, None).await.err().expect("no permissions").to_string();
     assert!(error.contains("only the namespace team") && error.contains("`recoup permissions`"), "{error}");
 }
 

@@ -137,8 +137,8 @@ async fn on_a_dual_stack_cluster_experiments_that_drop_packets_are_skipped_with_
     let shape = Shape::create(config, &[], &[]);
     let cluster = shape.adopt().await;
     assert!(!cluster.capabilities().contains(&Capability::PacketFilter));
-    let doubts = &cluster.configuration().doubts;
-    assert!(doubts.iter().any(|doubt| doubt.contains("also have IPv6 addresses")), "{doubts:?}");
+    let warnings = &cluster.configuration().warnings;
+    assert!(warnings.iter().any(|warning| warning.contains("also have IPv6 addresses")), "{warnings:?}");
     assert_serves(&*cluster).await;
 }
 

@@ -7,4 +7,4 @@ spec:
   experiment: kube-proxy/many-services/one-endpoint
   on: [sim]
   defect: {harness: undoSwallowed}
-  expect: {verdict: inconclusive, because: "namespace of ours"}
+  expect: {verdict: inconclusive, because: "recoup's namespace"}

@@ -5,8 +5,8 @@ use std::{sync::Arc, time::Duration};
 use recoup_clusters::{Attempt, Cluster, ClusterError, Nodes, Provider};
 use recoup_model::{
     action::{
-        ActionReport, Capability, DropRule, HoldMeans, KubeProxyMode, NodeAction, Process, ProcessId, Signal,
-        StaticPod, Unit,
+        ActionReport, Capability, DropRule, HoldMethod, KubeProxyMode, NodeAction, Process, ProcessId,
+        Signal, StaticPod, Unit,
     },
     await_process::{ProcessChange, ProcessWait},
     cluster::{
@@ -94,7 +94,7 @@ pub async fn check_actions_and_rollbacks(provider: &Arc<dyn Provider>, cluster: 
 }
 
 async fn proxy_mode(handle: &NodeHandle) {
-    let poll = || async { handle.try_act(NodeAction::ProxyLook).await.ok()?.proxy?.mode };
+    let poll = || async { handle.try_act(NodeAction::ReadProxyStatus).await.ok()?.proxy?.mode };
     let before = until("the mode of kube-proxy", poll, Option::is_some).await;
     let mode = KubeProxyMode::Nftables;
     assert!(handle.act(NodeAction::ProxyModeSet { mode }).await.changed);
@@ -148,33 +148,33 @@ async fn waits(handle: &NodeHandle) {
     };
     let before = handle.wait_for_process(process).await;
     let (seen, waited) = wait(ProcessChange::OtherThan(before.clone()), 400).await;
-    assert!(!waited.came() && seen == before, "nothing has changed: {seen:?} {waited:?}");
+    assert!(!waited.happened() && seen == before, "nothing has changed: {seen:?} {waited:?}");
     assert!(waited.missed_after.is_some_and(|after| after >= Span::millis(300)), "{waited:?}");
     let (_, waited) = wait(ProcessChange::Gone(before.clone()), 0).await;
-    assert!(!waited.came(), "{waited:?}");
+    assert!(!waited.happened(), "{waited:?}");
 
     let killed = handle.act(NodeAction::Signal { process, signal: Signal::Kill, only: None }).await;
     assert!(killed.changed);
-    assert!(wait(ProcessChange::Gone(before.clone()), 5_000).await.1.came());
+    assert!(wait(ProcessChange::Gone(before.clone()), 5_000).await.1.happened());
     let deadline = Instant::now() + WAIT_TIMEOUT;
     let (after, waited) = loop {
         let (after, waited) = wait(ProcessChange::OtherThan(before.clone()), 20_000).await;
-        if waited.came() || Instant::now() > deadline {
+        if waited.happened() || Instant::now() > deadline {
             break (after, waited);
         }
     };
-    assert!(waited.came() && after.iter().all(|id| !before.contains(id)), "{after:?} {waited:?}");
+    assert!(waited.happened() && after.iter().all(|id| !before.contains(id)), "{after:?} {waited:?}");
     // If the change has already happened, the wait returns at its first poll.
     let (_, waited) = wait(ProcessChange::OtherThan(before), 20_000).await;
-    assert!(waited.came() && waited.missed_after.is_none(), "{waited:?}");
+    assert!(waited.happened() && waited.missed_after.is_none(), "{waited:?}");
 }
 
 async fn static_pods(handle: &NodeHandle) {
-    static_pod(handle, StaticPod::KubeScheduler, HoldMeans::Runtime).await;
-    static_pod(handle, StaticPod::KubeControllerManager, HoldMeans::Manifest).await;
+    static_pod(handle, StaticPod::KubeScheduler, HoldMethod::Runtime).await;
+    static_pod(handle, StaticPod::KubeControllerManager, HoldMethod::Manifest).await;
 }
 
-async fn static_pod(handle: &NodeHandle, pod: StaticPod, by: HoldMeans) {
+async fn static_pod(handle: &NodeHandle, pod: StaticPod, by: HoldMethod) {
     let before = handle.wait_for_process(pod.process()).await;
     for kill in [true, true] {
         handle.act(NodeAction::StaticPodHold { pod, kill, by }).await;
@@ -182,7 +182,7 @@ async fn static_pod(handle: &NodeHandle, pod: StaticPod, by: HoldMeans) {
     let (change, within) = (ProcessChange::NoneLeft, Span::seconds(20));
     let wait = ProcessWait { process: pod.process(), change, within };
     let held = handle.act(NodeAction::AwaitProcess(wait)).await;
-    assert!(held.waited.is_some_and(|waited| waited.came()) && held.processes.is_empty(), "{held:?}");
+    assert!(held.waited.is_some_and(|waited| waited.happened()) && held.processes.is_empty(), "{held:?}");
     assert!(handle.act(NodeAction::StaticPodRestore { pod }).await.changed);
     let again = handle.act(NodeAction::StaticPodRestore { pod }).await;
     assert!(!again.changed, "restored twice: {again:?}");

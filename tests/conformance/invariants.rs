@@ -13,7 +13,7 @@ use recoup_model::{
         observation::{Conn, Endpoint, Failure, FailureClass, Observation, Observed, holder_node},
         topology::NodeRole,
     },
-    record::event::WatchNews,
+    record::event::WatchEvent,
 };
 use tokio::time::{sleep, timeout};
 
@@ -28,29 +28,29 @@ fn attempt(number: u64) -> Attempt {
 
 /// The events that a watcher received.
 #[derive(Default)]
-struct WatchLog(Mutex<Vec<WatchNews>>);
+struct WatchLog(Mutex<Vec<WatchEvent>>);
 
 impl WatchLog {
-    fn record(&self, news: WatchNews) {
+    fn record(&self, news: WatchEvent) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).push(news);
     }
 
-    fn news(&self) -> Vec<WatchNews> {
+    fn news(&self) -> Vec<WatchEvent> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     fn revisions(&self) -> Vec<u64> {
-        let of = |news: &WatchNews| match news {
-            WatchNews::Changed { revisions } => revisions.clone(),
+        let of = |news: &WatchEvent| match news {
+            WatchEvent::Changed { revisions } => revisions.clone(),
             _ => Vec::new(),
         };
         self.news().iter().flat_map(of).collect()
     }
 
     /// Waits for an event that matches `wanted`.
-    async fn wait_for(&self, what: &str, wanted: impl Fn(&WatchNews) -> bool) {
+    async fn wait_for(&self, what: &str, wanted: impl Fn(&WatchEvent) -> bool) {
         let poll = || async { self.news() };
-        until(what, poll, |news: &Vec<WatchNews>| news.iter().any(&wanted)).await;
+        until(what, poll, |news: &Vec<WatchEvent>| news.iter().any(&wanted)).await;
     }
 }
 
@@ -82,12 +82,12 @@ pub async fn watchers_report_every_write(cluster: &dyn Cluster) {
         let log = WatchLog::default();
         let notify = |news| log.record(news);
         let writing = async {
-            log.wait_for("an open watch", |news| matches!(news, WatchNews::Opened { .. })).await;
+            log.wait_for("an open watch", |news| matches!(news, WatchEvent::Opened { .. })).await;
             // Use different numbers for each endpoint: rewriting the same value would produce no event.
             let numbers = 100 + 20 * turn;
             let wanted = write_through_endpoints(cluster, numbers..numbers + 10).await;
             let last = *wanted.last().unwrap();
-            let caught_up = |news: &WatchNews| matches!(news, WatchNews::Changed { revisions } if revisions.contains(&last));
+            let caught_up = |news: &WatchEvent| matches!(news, WatchEvent::Changed { revisions } if revisions.contains(&last));
             timeout(EVENT_TIMEOUT, log.wait_for("the last write", caught_up)).await.unwrap();
             wanted
         };
@@ -97,8 +97,8 @@ pub async fn watchers_report_every_write(cluster: &dyn Cluster) {
         };
         assert_eq!(log.revisions(), wanted, "through {through}");
         let news = log.news();
-        let WatchNews::Listed { revision } = news[0] else { panic!("a list first: {news:?}") };
-        assert_eq!(news[1], WatchNews::Opened { after: revision }, "through {through}");
+        let WatchEvent::Listed { revision } = news[0] else { panic!("a list first: {news:?}") };
+        assert_eq!(news[1], WatchEvent::Opened { after: revision }, "through {through}");
         assert!(revision < wanted[0], "through {through}");
     }
 }
@@ -111,12 +111,12 @@ pub async fn a_watcher_survives_its_server(cluster: &dyn Cluster, nodes: &dyn No
     let notify = |news| log.record(news);
     let before = Mutex::new(Vec::new());
     let killing = async {
-        log.wait_for("an open watch", |news| matches!(news, WatchNews::Opened { .. })).await;
+        log.wait_for("an open watch", |news| matches!(news, WatchEvent::Opened { .. })).await;
         let wanted = write_through_endpoints(cluster, 300..303).await;
         let last = *wanted.last().unwrap();
         log.wait_for(
             "the last write",
-            |news| matches!(news, WatchNews::Changed { revisions } if revisions.contains(&last)),
+            |news| matches!(news, WatchEvent::Changed { revisions } if revisions.contains(&last)),
         )
         .await;
         before.lock().unwrap().extend(wanted);
@@ -140,9 +140,9 @@ pub async fn a_watcher_survives_its_server(cluster: &dyn Cluster, nodes: &dyn No
     for _ in 0..20 {
         let again = WatchLog::default();
         let notify = |news| again.record(news);
-        let caught_up = |news: &WatchNews| match news {
-            WatchNews::Changed { revisions } => revisions.contains(&last),
-            WatchNews::Listed { revision } => *revision >= last,
+        let caught_up = |news: &WatchEvent| match news {
+            WatchEvent::Changed { revisions } => revisions.contains(&last),
+            WatchEvent::Listed { revision } => *revision >= last,
             _ => false,
         };
         let ended = tokio::select! {
@@ -150,14 +150,14 @@ pub async fn a_watcher_survives_its_server(cluster: &dyn Cluster, nodes: &dyn No
             () = again.wait_for("all writes", caught_up) => None,
         };
         known.extend(again.revisions());
-        let listed = |news: &WatchNews| match news {
-            WatchNews::Listed { revision } => Some(*revision),
+        let listed = |news: &WatchEvent| match news {
+            WatchEvent::Listed { revision } => Some(*revision),
             _ => None,
         };
         lists.extend(again.news().iter().filter_map(listed));
         match ended {
             None => break,
-            Some(Ok(())) if again.news().last() == Some(&WatchNews::Expired) => from = None,
+            Some(Ok(())) if again.news().last() == Some(&WatchEvent::Expired) => from = None,
             // The server may still be starting.
             Some(_) => sleep(Duration::from_millis(500)).await,
         }

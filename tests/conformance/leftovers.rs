@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use recoup_model::{
-    action::{Capability, DropRule, HoldMeans, NodeAction, Process, Signal, StaticPod, Unit},
+    action::{Capability, DropRule, HoldMethod, NodeAction, Process, Signal, StaticPod, Unit},
     impairment::SlowRule,
     quantity::Percent,
     time::Span,
@@ -130,12 +130,12 @@ async fn faults<'a>(
         (worker, NodeAction::Pause, NodeAction::Unpause),
         (
             plane,
-            NodeAction::StaticPodHold { pod: SCHEDULER, kill: true, by: HoldMeans::Manifest },
+            NodeAction::StaticPodHold { pod: SCHEDULER, kill: true, by: HoldMethod::Manifest },
             NodeAction::StaticPodRestore { pod: SCHEDULER },
         ),
         (
             plane,
-            NodeAction::StaticPodHold { pod: SCHEDULER, kill: true, by: HoldMeans::Runtime },
+            NodeAction::StaticPodHold { pod: SCHEDULER, kill: true, by: HoldMethod::Runtime },
             NodeAction::StaticPodRestore { pod: SCHEDULER },
         ),
     ];

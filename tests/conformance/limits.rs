@@ -22,7 +22,7 @@ impl NodeHandle {
     }
 
     async fn space(&self) -> EtcdSpace {
-        self.act(NodeAction::EtcdLook).await.space.expect("its size")
+        self.act(NodeAction::ReadEtcdSpace).await.space.expect("its size")
     }
 }
 

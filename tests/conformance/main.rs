@@ -18,7 +18,7 @@ use recoup_model::{
     cluster::topology::ProviderKind,
     suite::WorkloadSpec,
 };
-use recoup_tests::faulty::{FaultyProvider, Meddling};
+use recoup_tests::faulty::{FaultyProvider, Interception};
 use tokio::time::{Instant, sleep};
 
 /// Runs all conformance checks. The cluster must be healthy before and after.
@@ -146,10 +146,11 @@ async fn a_provider_that_lies_does_not_conform() {
     ];
     // An honest provider must pass first, or an unrelated failure would look like a detection.
     let honest: Arc<dyn Provider> =
-        FaultyProvider::new(&Arc::new(SimProvider::default()), |_| Meddling::None);
+        FaultyProvider::new(&Arc::new(SimProvider::default()), |_| Interception::None);
     conforms(&honest, &ClusterRequest { adopt: false, ..wanted("single") }).await;
     for (name, lie) in lies {
-        let meddler = move |action: &NodeAction| if lie(action) { Meddling::Swallow } else { Meddling::None };
+        let meddler =
+            move |action: &NodeAction| if lie(action) { Interception::Swallow } else { Interception::None };
         let provider: Arc<dyn Provider> = FaultyProvider::new(&Arc::new(SimProvider::default()), meddler);
         let wanted = ClusterRequest { adopt: false, ..wanted("single") };
         let body = tokio::spawn(async move { conforms(&provider, &wanted).await });

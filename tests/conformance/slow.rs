@@ -3,7 +3,7 @@
 use recoup_clusters::Cluster;
 use recoup_model::{
     action::{ActionReport, Capability, NodeAction},
-    impairment::{SlowMeans, SlowRule},
+    impairment::{DelayMethod, SlowRule},
     quantity::Percent,
     time::Span,
 };
@@ -26,7 +26,7 @@ fn rule(tag: &str, peer: &str, delay: Span) -> SlowRule {
     }
 }
 
-fn add(rule: SlowRule, by: Option<SlowMeans>) -> NodeAction {
+fn add(rule: SlowRule, by: Option<DelayMethod>) -> NodeAction {
     NodeAction::SlowAdd { rule, life: Span::seconds(120), seed: 1, by }
 }
 
@@ -44,7 +44,7 @@ impl NodeHandle {
     }
 
     /// The median handshake time while the mechanism `by` delays packets.
-    async fn slowed(&self, to: &str, peer: &str, by: SlowMeans) -> u128 {
+    async fn slowed(&self, to: &str, peer: &str, by: DelayMethod) -> u128 {
         let added = self.act(add(rule("conformance-means", peer, DELAY), Some(by))).await;
         assert_eq!(added.how.as_deref(), Some(by.name()));
         let took = self.handshake(to).await;
@@ -100,7 +100,7 @@ pub async fn networks(cluster: &dyn Cluster, handle: &NodeHandle, plane: &str) {
 /// If a node supports both netem and NFQUEUE, they must add the same delay.
 async fn means(handle: &NodeHandle, to: &str, plane: &str) {
     let mut lacking = None;
-    for by in [SlowMeans::Netem, SlowMeans::Nfqueue] {
+    for by in [DelayMethod::Netem, DelayMethod::Nfqueue] {
         let added = handle.try_act(add(rule("conformance-means", plane, DELAY), Some(by))).await;
         handle.act(remove("conformance-means")).await;
         match added {
@@ -114,7 +114,7 @@ async fn means(handle: &NodeHandle, to: &str, plane: &str) {
         eprintln!("skipped: do netem and the program agree? {line}");
         return;
     }
-    let netem = handle.slowed(to, plane, SlowMeans::Netem).await;
-    let program = handle.slowed(to, plane, SlowMeans::Nfqueue).await;
+    let netem = handle.slowed(to, plane, DelayMethod::Netem).await;
+    let program = handle.slowed(to, plane, DelayMethod::Nfqueue).await;
     assert!(netem.abs_diff(program) <= SLACK, "netem {netem} ms, the program {program} ms");
 }

@@ -115,9 +115,9 @@ pub enum Defect {
 pub struct ClusterDefect {
     /// When it begins.
     pub from: Onset,
-    /// Where.
+    /// The nodes that have the defect.
     pub on: Where,
-    /// What.
+    /// The defect.
     pub what: NodeDefect,
 }
 
@@ -129,7 +129,7 @@ pub enum Onset {
     Start,
     /// Before the workload is put in place; to the end of the experiment.
     Workload,
-    /// From just before the first fault is injected, until the experiment is over and the cluster's health is looked at.
+    /// From just before the first fault is injected, until the experiment is over and the cluster's health is checked.
     Fault,
 }
 

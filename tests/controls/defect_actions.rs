@@ -6,7 +6,7 @@ use anyhow::{Context, Result, bail};
 use recoup_clusters::{Attempt, Cluster, ClusterError};
 use recoup_engine::ledger::Ledger;
 use recoup_model::{
-    action::{DropRule, HoldMeans, NodeAction, Signal},
+    action::{DropRule, HoldMethod, NodeAction, Signal},
     cluster::{
         observation::{Observation, Observed, holder_node},
         topology::NodeRole,
@@ -136,7 +136,7 @@ pub async fn plan_actions(
                 NodeAction::UnitOverrideRemove { unit: unit.unit },
             ),
             NodeDefect::StaticPodDown(pod) => add(
-                NodeAction::StaticPodHold { pod: *pod, kill: true, by: HoldMeans::Manifest },
+                NodeAction::StaticPodHold { pod: *pod, kill: true, by: HoldMethod::Manifest },
                 NodeAction::StaticPodRestore { pod: *pod },
             ),
             NodeDefect::UnitDown(unit) => {

@@ -13,7 +13,7 @@ use anyhow::anyhow;
 use async_trait::async_trait;
 use recoup_clusters::{
     Attempt, AuditedWrite, Cluster, ClusterError, Fixture, LoadRequest, LoadSettings, LoadTarget, Nodes,
-    ReadBack, ReportNews,
+    ReadBack, WatchCallback,
 };
 use recoup_engine::ledger::Ledger;
 use recoup_model::{
@@ -22,7 +22,7 @@ use recoup_model::{
         observation::{Endpoint, Failure, FailureClass, Observation, Observed, SLOTS, holder_node},
         topology::Fingerprint,
     },
-    record::{event::WatchNews, processors::Processors},
+    record::{event::WatchEvent, processors::Processors},
     suite::{ProxyMode, Routing, WorkloadSpec},
 };
 use recoup_tests::faulty::Interceptor;
@@ -351,12 +351,12 @@ impl Interceptor for HarnessControl {
         cluster: &Arc<dyn Cluster>,
         through: &Endpoint,
         after: Option<u64>,
-        notify: ReportNews<'_>,
+        notify: WatchCallback<'_>,
     ) -> Result<(), Failure> {
         let lying = matches!(self.defect, HarnessDefect::MissedChange | HarnessDefect::RepeatedChange);
         let name = through.to_string();
         let notify = move |news| match news {
-            WatchNews::Changed { mut revisions } if lying && self.begun() && !revisions.is_empty() => {
+            WatchEvent::Changed { mut revisions } if lying && self.begun() && !revisions.is_empty() => {
                 if lock(&self.tampered_watchers).insert(name.clone()) {
                     let last = revisions.pop().unwrap_or_default();
                     if self.defect == HarnessDefect::RepeatedChange {
@@ -364,7 +364,7 @@ impl Interceptor for HarnessControl {
                     }
                 }
                 if !revisions.is_empty() {
-                    notify(WatchNews::Changed { revisions });
+                    notify(WatchEvent::Changed { revisions });
                 }
             }
             other => notify(other),

@@ -13,7 +13,7 @@ use crate::{
 fn a_report_fits_a_phone_and_paper_and_its_labels_do_not_overlap() {
     let has = |name: &&str| Command::new(name).arg("--version").output().is_ok();
     let Some(browser) = ["chromium", "google-chrome"].into_iter().find(has) else {
-        return eprintln!("skipped:no Chromium");
+        return eprintln!("skipped: no Chromium");
     };
     // More than eight experiments, with long labels, and with milestones at the end of the axis.
     let mut run = results(&[
@@ -51,7 +51,8 @@ fn a_report_fits_a_phone_and_paper_and_its_labels_do_not_overlap() {
         format!("<iframe width={width} height=900 srcdoc=\"{page}\"></iframe>")
     };
     let script = include_str!("browser.js");
-    let frames = format!("{}{}<script>{script}</script>", frame(390, &phone), frame(1000, &paper));
+    let frames =
+        format!("<meta charset=utf-8>{}{}<script>{script}</script>", frame(390, &phone), frame(1000, &paper));
     fs::write(&file, frames).unwrap();
     let output = Command::new(browser)
         .args(["--headless=new", "--no-sandbox", "--enable-logging=stderr", "--dump-dom"])

@@ -57,7 +57,7 @@ impl Interceptor for Changes {
             NodeAction::ManifestArgs { .. } => "set",
             NodeAction::ManifestRestore { .. } => "taken back",
             // The simulation's etcd has no size.
-            NodeAction::EtcdLook => {
+            NodeAction::ReadEtcdSpace => {
                 let space = EtcdSpace { size: 8 << 20, in_use: 8 << 20, quota: 2 << 30, alarms: Vec::new() };
                 return Ok(ActionReport { space: Some(space), ..ActionReport::default() });
             }
@@ -124,7 +124,7 @@ impl TestBed {
         for node in &cluster.fingerprint().nodes {
             let snapshot = cluster.act(&node.name, &NodeAction::Snapshot).await.unwrap().snapshot;
             let odd = |line: &&String| {
-                line.contains("ours") || (line.starts_with("manifest") && !line.ends_with("as made"))
+                line.contains("recoup's") || (line.starts_with("manifest") && !line.ends_with("as made"))
             };
             assert_eq!(snapshot.iter().find(odd), None, "{}", node.name);
         }
@@ -232,7 +232,7 @@ impl Proxies {
         match action {
             NodeAction::ProxyModeSet { mode } => *changed = Some(*mode),
             NodeAction::ProxyModeRestore { .. } => report.changed = changed.take().is_some(),
-            NodeAction::ProxyLook => {
+            NodeAction::ReadProxyStatus => {
                 let mode = Some(changed.map_or("iptables".to_owned(), |mode| mode.to_string()));
                 let synced = Some(Span::default());
                 report.proxy = Some(ProxyWork { mode, synced, ..ProxyWork::default() });

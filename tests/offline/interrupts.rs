@@ -341,7 +341,7 @@ async fn a_cancel_while_waiting_for_an_unhealthy_cluster_ends_the_run_at_once() 
             |record: &Record| matches!(&record.event, Event::Health { stage: Stage::After, .. });
         assert!(
             !lab.records().iter().any(is_final_health_check),
-            "nobody waited for the cluster to get healthy"
+            "nobody waited for the cluster to become healthy"
         );
         assert_nothing_left(&lab, &ran, &before, "sick").await;
     }

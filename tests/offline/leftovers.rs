@@ -14,7 +14,7 @@ use recoup_model::{
     time::Offset,
 };
 use recoup_tests::{
-    faulty::{FaultyProvider, Interceptor, Meddling},
+    faulty::{FaultyProvider, Interception, Interceptor},
     offline::{Lab, plan, plans},
 };
 
@@ -73,8 +73,10 @@ async fn nodes_are_snapshotted_before_and_after_and_another_tools_delay_is_noted
 async fn leftovers_are_inconclusive_and_prevent_cluster_reuse() {
     let mut lab = Lab::new().unwrap();
     lab.provider = Some(FaultyProvider::new(&lab.sim, |action| match action {
-        NodeAction::Signal { signal: Signal::Cont, .. } | NodeAction::DeadlineSet { .. } => Meddling::Swallow,
-        _ => Meddling::None,
+        NodeAction::Signal { signal: Signal::Cont, .. } | NodeAction::DeadlineSet { .. } => {
+            Interception::Swallow
+        }
+        _ => Interception::None,
     }));
     // Another instance takes over the frozen holder's lease, so the cluster is healthy despite the frozen process.
     let plan = plan("scheduler/lease-expiry/stop").unwrap();
@@ -139,7 +141,7 @@ async fn a_node_rolls_back_a_killed_runs_fault_by_itself() {
                 lines.extend(cluster.act(&node.name, &NodeAction::Snapshot).await.unwrap().snapshot);
             }
             let is_leftover = |line: &String| {
-                ["stopped", "of ours", "inactive", "packet filter", "paused"]
+                ["stopped", "recoup's", "inactive", "packet filter", "paused"]
                     .iter()
                     .any(|word| line.contains(word))
             };

@@ -11,7 +11,7 @@ use recoup_model::{
     result::{ExperimentResult, Verdict},
 };
 use recoup_tests::{
-    faulty::{FaultyProvider, Meddling},
+    faulty::{FaultyProvider, Interception},
     offline::{CLUSTER, Lab, plan},
 };
 
@@ -33,7 +33,7 @@ async fn run(lab: &mut Lab, id: &str, besides: &[ListedMember]) -> (ExperimentRe
     let noting = Arc::clone(&done);
     lab.provider = Some(FaultyProvider::new(&lab.sim, move |action| {
         noting.lock().unwrap().push(action.clone());
-        Meddling::None
+        Interception::None
     }));
     let plan = plan(id).unwrap();
     let mut session: Session = lab.session(std::slice::from_ref(&plan), 1, |_| {}).unwrap();

@@ -25,7 +25,7 @@ use recoup_model::{
     result::Verdict,
 };
 use recoup_tests::{
-    faulty::{FaultyProvider, Interceptor, Meddling},
+    faulty::{FaultyProvider, Interception, Interceptor},
     offline::{Lab, plan},
 };
 use tokio::time::{Instant, sleep};
@@ -141,14 +141,14 @@ async fn a_panic_during_a_fault_rolls_it_back_and_is_inconclusive() {
         lab.provider = Some(FaultyProvider::new(&lab.sim, move |action| match action {
             NodeAction::StaticPodHold { .. } | NodeAction::Signal { .. } => {
                 broken.store(true, Ordering::Relaxed);
-                Meddling::None
+                Interception::None
             }
             NodeAction::Inspect { .. } | NodeAction::AwaitProcess(_)
                 if broken.swap(false, Ordering::Relaxed) =>
             {
-                Meddling::Panic
+                Interception::Panic
             }
-            _ => Meddling::None,
+            _ => Interception::None,
         }));
         let ran = lab.run(std::slice::from_ref(&plan), 1).await.unwrap();
         let result = &ran.run.experiments[0];
@@ -164,8 +164,8 @@ async fn a_panic_during_a_fault_rolls_it_back_and_is_inconclusive() {
 async fn a_fault_without_evidence_is_inconclusive_and_still_rolled_back() {
     let mut lab = Lab::new().unwrap();
     lab.provider = Some(FaultyProvider::new(&lab.sim, |action| match action {
-        NodeAction::StaticPodHold { .. } => Meddling::Swallow,
-        _ => Meddling::None,
+        NodeAction::StaticPodHold { .. } => Interception::Swallow,
+        _ => Interception::None,
     }));
     let ran = lab.run(&[held()], 1).await.unwrap();
     let result = &ran.run.experiments[0];
@@ -179,8 +179,8 @@ async fn a_fault_without_evidence_is_inconclusive_and_still_rolled_back() {
 async fn a_failed_node_action_is_a_harness_error() {
     let mut lab = Lab::new().unwrap();
     lab.provider = Some(FaultyProvider::new(&lab.sim, |action| match action {
-        NodeAction::Signal { .. } => Meddling::Refuse,
-        _ => Meddling::None,
+        NodeAction::Signal { .. } => Interception::Refuse,
+        _ => Interception::None,
     }));
     let plan = plan("scheduler/lease-expiry/kill").unwrap();
     let ran = lab.run(&[plan], 1).await.unwrap();

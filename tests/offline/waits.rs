@@ -16,7 +16,7 @@ use recoup_model::{
     time::Offset,
 };
 use recoup_tests::{
-    faulty::{FaultyProvider, Meddling},
+    faulty::{FaultyProvider, Interception},
     offline::{Lab, plan},
 };
 
@@ -31,7 +31,7 @@ async fn awaiting_a_restart_takes_few_node_commands_and_gives_correct_bounds() {
         if matches!(action, NodeAction::Inspect { .. } | NodeAction::AwaitProcess(_)) {
             counted.fetch_add(1, Ordering::Relaxed);
         }
-        Meddling::None
+        Interception::None
     }));
     // The kubelet waits 0, 10 and 20 s before it starts the scheduler again.
     let mut plan = plan("scheduler/lease-expiry/kill").unwrap();

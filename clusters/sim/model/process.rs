@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use recoup_model::action::{HoldMeans, Process, ProcessId, Signal};
+use recoup_model::action::{HoldMethod, Process, ProcessId, Signal};
 
 use super::{Truth, World, timing};
 
@@ -24,7 +24,7 @@ pub struct Running {
 pub struct Slot {
     pub running: Option<Running>,
     /// How its restart is prevented: through its manifest (for a unit, through systemd), or through its runtime.
-    pub held: Option<HoldMeans>,
+    pub held: Option<HoldMethod>,
     /// When its kubelet ends it: its manifest was changed or moved aside, or its pod was deleted.
     pub removed_at: Option<Duration>,
     /// When the last process ended.

@@ -110,7 +110,7 @@ pub struct World {
     /// The two components' writes, except for leader election, as API servers log them, with their time.
     pub writes: Vec<(Duration, AuditedWrite)>,
     /// Members that etcd lists and that do not exist.
-    pub listed_besides: Vec<ListedMember>,
+    pub phantom_members: Vec<ListedMember>,
     pub truth: Vec<(Duration, Truth)>,
     /// The nodes of the raft leader and of the leases' holders, as they were noted last.
     known: [Option<usize>; 3],

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     await_process::{ProcessWait, WaitReport},
-    impairment::{EtcdSpace, Limit, Limited, SlowMeans, SlowRule, Slowed},
+    impairment::{DelayMethod, EtcdSpace, Limit, Limited, SlowRule, Slowed},
     time::Span,
 };
 
@@ -214,7 +214,7 @@ pub struct DropRule {
 /// How a static pod's process is kept from restarting.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum HoldMeans {
+pub enum HoldMethod {
     /// Its manifest is moved aside. Records up to format 6 know only this.
     #[default]
     Manifest,
@@ -235,7 +235,7 @@ pub enum NodeAction {
         pod: StaticPod,
         kill: bool,
         #[serde(default)]
-        by: HoldMeans,
+        by: HoldMethod,
     },
     /// Lets a static pod be started again, by whichever means it was held.
     StaticPodRestore { pod: StaticPod },
@@ -309,7 +309,7 @@ pub enum NodeAction {
         seed: u64,
         /// The mechanism; by default the best one that the node has. The report names the one that was used.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        by: Option<SlowMeans>,
+        by: Option<DelayMethod>,
     },
     /// Removes the rule with that tag.
     SlowRemove { tag: String },
@@ -330,7 +330,8 @@ pub enum NodeAction {
     /// for all members.
     EtcdFree,
     /// Reads only: the size and quota of the node's member.
-    EtcdLook,
+    #[serde(rename = "etcdLook")]
+    ReadEtcdSpace,
     /// Replaces a component's certificates by ones that have expired, signed with the CA's key on the node, and keeps the
     /// originals.
     CertificateExpire { process: Process },
@@ -341,7 +342,8 @@ pub enum NodeAction {
     /// Removes everything that a request load created. One node does this for the cluster.
     LoadClear,
     /// Reads only: kube-proxy's own metrics and its CPU time.
-    ProxyLook,
+    #[serde(rename = "proxyLook")]
+    ReadProxyStatus,
     /// Changes kube-proxy's mode on all nodes, where its pods restart one after the other. One node does this for the
     /// cluster.
     ProxyModeSet { mode: KubeProxyMode },
@@ -425,12 +427,12 @@ impl NodeAction {
             NodeAction::LimitCount { process } => format!("reading the limits of {process}"),
             NodeAction::EtcdFill => "filling etcd".into(),
             NodeAction::EtcdFree => "freeing etcd".into(),
-            NodeAction::EtcdLook => "reading etcd's size".into(),
+            NodeAction::ReadEtcdSpace => "reading etcd's size".into(),
             NodeAction::CertificateExpire { process } => format!("expiring the certificate of {process}"),
             NodeAction::CertificateRestore { process } => format!("restoring the certificate of {process}"),
             NodeAction::CertificateCheck { process } => format!("checking the certificate of {process}"),
             NodeAction::LoadClear => "removing what a request load created".into(),
-            NodeAction::ProxyLook => "reading kube-proxy's metrics".into(),
+            NodeAction::ReadProxyStatus => "reading kube-proxy's metrics".into(),
             NodeAction::ProxyModeSet { mode } => format!("changing the mode of kube-proxy to {mode}"),
             NodeAction::ProxyModeRestore { .. } => "restoring the mode of kube-proxy".into(),
             NodeAction::Operate(operation) => match operation.command {
@@ -493,7 +495,7 @@ pub struct ActionReport {
     /// A component's limits (`LimitSet`, `LimitCount`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limited: Option<Limited>,
-    /// How full etcd is (`EtcdFill`, `EtcdFree`, `EtcdLook`).
+    /// How full etcd is (`EtcdFill`, `EtcdFree`, `ReadEtcdSpace`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub space: Option<EtcdSpace>,
     /// The component's certificate has expired (`CertificateCheck`).
@@ -502,7 +504,7 @@ pub struct ActionReport {
     /// When the awaited change was seen (`AwaitProcess`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waited: Option<WaitReport>,
-    /// kube-proxy's work so far (`ProxyLook`).
+    /// kube-proxy's work so far (`ReadProxyStatus`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proxy: Option<ProxyWork>,
 }

@@ -49,7 +49,7 @@ pub struct WaitReport {
 
 impl WaitReport {
     /// True if the change happened in time.
-    pub fn came(&self) -> bool {
+    pub fn happened(&self) -> bool {
         self.seen_before.is_some()
     }
 }

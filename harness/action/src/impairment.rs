@@ -35,19 +35,19 @@ pub struct SlowRule {
 /// The mechanism that delays packets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum SlowMeans {
+pub enum DelayMethod {
     /// The kernel's queueing discipline.
     Netem,
     /// The node agent, which gets them from the packet filter (`NFQUEUE`).
     Nfqueue,
 }
 
-impl SlowMeans {
+impl DelayMethod {
     /// Its name in records.
     pub fn name(self) -> &'static str {
         match self {
-            SlowMeans::Netem => "netem",
-            SlowMeans::Nfqueue => "nfqueue",
+            DelayMethod::Netem => "netem",
+            DelayMethod::Nfqueue => "nfqueue",
         }
     }
 }

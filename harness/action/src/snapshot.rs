@@ -9,4 +9,6 @@ pub const STARTED: &str = "started ";
 pub const STATE: &str = "state of ";
 /// The namespace of a request load. It is removed through the API, so on an unhealthy cluster it may stay. If etcd does not
 /// answer, the snapshot has no such line.
-pub const NAMESPACE: &str = "namespace of ours: ";
+pub const NAMESPACE: &str = "recoup's namespace: ";
+/// The same in older records.
+pub const OLD_NAMESPACE: &str = "namespace of ours: ";

@@ -46,7 +46,7 @@ pub enum Command {
     /// Measure how an existing cluster answers, without breaking anything. Needs only a kubeconfig.
     #[command(after_help = OBSERVE_HELP)]
     Observe(Observe),
-    /// Print a Kubernetes manifest with the rights that `recoup observe` needs.
+    /// Print a Kubernetes manifest with the permissions that `recoup observe` needs.
     Permissions(Permissions),
     /// Test a product against the questions of its customers, and write a bundle that anybody can verify.
     #[command(after_help = exit::HELP)]
@@ -83,7 +83,7 @@ pub enum Command {
     Judge(Judge),
     /// Print a recorded run as text, HTML, JUnit XML, JSON or Markdown.
     Report(Report),
-    /// Make one report of several recorded runs, for example of tests that ran on several machines.
+    /// Merge several recorded runs into one report, for example those of tests that ran on several machines.
     Merge(Merge),
     /// Compare the recovery times of two recorded runs, and show which differences are statistically significant.
     #[command(after_help = "The exit code is 0 whatever the result, unless --fail-on-slower is set.")]
@@ -224,7 +224,7 @@ pub struct RunOptions {
 /// `recoup accept`.
 #[derive(Debug, Args)]
 pub struct Accept {
-    /// The acceptance file, or `managed` or `self-managed` for those of recoup.
+    /// The acceptance file, or `managed` or `self-managed` for a built-in one.
     #[arg(value_name = "FILE")]
     pub file: String,
     /// The directory of the bundle. It must be new or empty.

@@ -52,7 +52,7 @@ pub fn heal(args: &args::Heal) -> Result<Exit> {
         unreadable = report.unreadable;
     }
     for ledger in &unreadable {
-        let clusters: Vec<&str> = ledger.owing.iter().map(|(_, cluster)| &**cluster).collect();
+        let clusters: Vec<&str> = ledger.affected_clusters.iter().map(|(_, cluster)| &**cluster).collect();
         let what = if clusters.is_empty() {
             "ignored, because it lists nothing to undo".to_owned()
         } else {

@@ -9,7 +9,7 @@ use recoup_model::{
     cluster::observation::{Failure, FailureClass, NodeState, Observed, holder_node},
     figure::{self, count},
     plan::Plan,
-    record::event::{Event, Phase, Record, Sample, Stage, WatchNews},
+    record::event::{Event, Phase, Record, Sample, Stage, WatchEvent},
     result::Verdict,
     time::Offset,
 };
@@ -121,10 +121,10 @@ impl Narrator {
             Event::WritesReadBack { through, failure: Some(failure), .. } => {
                 format!("writes could not be read back through {through}: {failure}")
             }
-            Event::Watched { through, news: WatchNews::Closed { failure: Some(failure) } } => {
+            Event::Watched { through, news: WatchEvent::Closed { failure: Some(failure) } } => {
                 format!("the watch through {through} was closed ({failure})")
             }
-            Event::Watched { through, news: WatchNews::Expired } => {
+            Event::Watched { through, news: WatchEvent::Expired } => {
                 format!("the watch through {through} needs a new list: its revision has expired")
             }
             Event::Acted { failure: Some(failure), .. } => {

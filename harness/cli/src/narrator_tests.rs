@@ -26,17 +26,17 @@ fn at(millis: u64) -> Offset {
     Offset(millis * 1000)
 }
 
-struct Story {
+struct Scenario {
     narrator: Narrator,
     lines: Vec<String>,
 }
 
-impl Story {
-    fn new() -> Story {
-        let mut story = Story { narrator: Narrator::default(), lines: Vec::new() };
-        story.add(0, Event::ExperimentStarted { plan: Box::new(plan()) });
-        story.lines.clear();
-        story
+impl Scenario {
+    fn new() -> Scenario {
+        let mut scenario = Scenario { narrator: Narrator::default(), lines: Vec::new() };
+        scenario.add(0, Event::ExperimentStarted { plan: Box::new(plan()) });
+        scenario.lines.clear();
+        scenario
     }
 
     fn add(&mut self, millis: u64, event: Event) {
@@ -53,64 +53,64 @@ impl Story {
 
 #[test]
 fn an_outage_prints_two_lines_and_a_brief_recovery_does_not_end_it() {
-    let mut story = Story::new();
+    let mut scenario = Scenario::new();
     for millis in (0..6000).step_by(100) {
         let failed = (1000..2000).contains(&millis) || (2300..3000).contains(&millis);
-        story.sample(millis, 0, None, failed);
+        scenario.sample(millis, 0, None, failed);
         if millis == 1500 {
-            let outages = story.narrator.status().outages;
+            let outages = scenario.narrator.status().outages;
             assert_eq!(outages, [("api/write/lb/reused".to_owned(), Duration::from_millis(510))]);
         }
     }
     assert_eq!(
-        story.lines,
+        scenario.lines,
         [
             "api/write/lb/reused answers in 10 ms",
             "api/write/lb/reused does not answer (refused: nobody listens)",
             "api/write/lb/reused answers again after 2.01 s (17 failed attempts)",
         ]
     );
-    assert!(story.narrator.status().outages.is_empty());
+    assert!(scenario.narrator.status().outages.is_empty());
 }
 
 #[test]
 fn a_stream_that_keeps_failing_is_described_three_times() {
-    let mut story = Story::new();
+    let mut scenario = Scenario::new();
     for millis in (0..30_000).step_by(100) {
-        story.sample(millis, 0, None, millis % 3000 == 0);
+        scenario.sample(millis, 0, None, millis % 3000 == 0);
     }
-    let last = story.lines.last().unwrap();
-    assert!(story.lines.len() == 8 && last.contains("fails again and again"), "{:?}", story.lines);
+    let last = scenario.lines.last().unwrap();
+    assert!(scenario.lines.len() == 8 && last.contains("fails again and again"), "{:?}", scenario.lines);
 }
 
 #[test]
 fn an_outage_that_never_ends_is_reported_at_the_end() {
-    let mut story = Story::new();
-    story.sample(1000, 0, None, true);
-    story.add(9000, Event::PhaseStarted { phase: Phase::Cleanup });
+    let mut scenario = Scenario::new();
+    scenario.sample(1000, 0, None, true);
+    scenario.add(9000, Event::PhaseStarted { phase: Phase::Cleanup });
     assert!(
-        story.lines[1].starts_with("api/write/lb/reused has not answered since +1.0 s"),
+        scenario.lines[1].starts_with("api/write/lb/reused has not answered since +1.0 s"),
         "{:?}",
-        story.lines
+        scenario.lines
     );
 }
 
 #[test]
 fn only_a_new_holder_of_a_lease_is_reported() {
-    let mut story = Story::new();
+    let mut scenario = Scenario::new();
     let lease = |node: &str, renewed: &str| {
         Some(Observed::Lease { holder: format!("{node}_3f1c"), renewed: renewed.into() })
     };
-    story.sample(0, 1, lease("cp1", "1"), false);
-    story.sample(200, 1, lease("cp1", "2"), false);
-    assert!(story.lines.is_empty(), "{:?}", story.lines);
-    story.sample(400, 1, lease("cp2", "3"), false);
-    assert_eq!(story.lines, ["holder of kube-scheduler: cp2 (was cp1)"]);
+    scenario.sample(0, 1, lease("cp1", "1"), false);
+    scenario.sample(200, 1, lease("cp1", "2"), false);
+    assert!(scenario.lines.is_empty(), "{:?}", scenario.lines);
+    scenario.sample(400, 1, lease("cp2", "3"), false);
+    assert_eq!(scenario.lines, ["holder of kube-scheduler: cp2 (was cp1)"]);
 }
 
 #[test]
 fn nodes_that_leave_and_join_are_reported() {
-    let mut story = Story::new();
+    let mut scenario = Scenario::new();
     let nodes = |names: &[&str]| {
         let node = |name: &&str| NodeState {
             name: (*name).to_owned(),
@@ -120,24 +120,24 @@ fn nodes_that_leave_and_join_are_reported() {
         };
         Some(Observed::Nodes(names.iter().map(node).collect()))
     };
-    story.sample(0, 2, nodes(&["w1", "w2"]), false);
-    assert!(story.lines.is_empty(), "{:?}", story.lines);
-    story.sample(1000, 2, nodes(&["w1", "w3"]), false);
-    assert_eq!(story.lines, ["node w2: absent (was ready)", "node w3: ready (was absent)"]);
+    scenario.sample(0, 2, nodes(&["w1", "w2"]), false);
+    assert!(scenario.lines.is_empty(), "{:?}", scenario.lines);
+    scenario.sample(1000, 2, nodes(&["w1", "w3"]), false);
+    assert_eq!(scenario.lines, ["node w2: absent (was ready)", "node w3: ready (was absent)"]);
 }
 
 #[test]
 fn an_observer_failure_is_not_an_outage() {
-    let mut story = Story::new();
+    let mut scenario = Scenario::new();
     let failure = Some(Failure::new(FailureClass::Observer, "no descriptor left"));
     let sample = Sample { stream: 0, due: at(1), sent: at(1), done: at(2), observed: None, failure };
-    story.add(2, Event::Sample(sample));
-    assert!(story.lines.is_empty(), "{:?}", story.lines);
+    scenario.add(2, Event::Sample(sample));
+    assert!(scenario.lines.is_empty(), "{:?}", scenario.lines);
 }
 
 #[test]
 fn evidence_that_does_not_hold_stands_out() {
-    let mut story = Story::new();
+    let mut scenario = Scenario::new();
     let evidence = |effective| Event::Evidence {
         step: 1,
         node: "cp1".into(),
@@ -145,12 +145,12 @@ fn evidence_that_does_not_hold_stands_out() {
         effective,
         seen: "process 7".into(),
     };
-    story.add(5, evidence(true));
-    story.add(5, evidence(false));
+    scenario.add(5, evidence(true));
+    scenario.add(5, evidence(false));
     let action = NodeAction::StaticPodRestore { pod: StaticPod::Etcd };
-    story.add(6, Event::Undone { step: 1, node: "cp1".into(), action, began: at(5), ended: at(6) });
+    scenario.add(6, Event::Undone { step: 1, node: "cp1".into(), action, began: at(5), ended: at(6) });
     assert_eq!(
-        story.lines,
+        scenario.lines,
         [
             "evidence: etcd is gone: yes (process 7)",
             "evidence: etcd is gone: NO (process 7)",

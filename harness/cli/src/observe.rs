@@ -196,7 +196,7 @@ async fn command(command: &[OsString], interrupted: &CancellationToken, recorder
     let Some((program, arguments)) = command.split_first() else { return };
     let line = command.iter().map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ");
     // The record shows the cluster before the command, and the end of the last outage.
-    if interrupted.run_until_cancelled(sleep(QUIET)).await.is_none() {
+    if interrupted.run_until_cancelled(sleep(MARGIN)).await.is_none() {
         return;
     }
     recorder.progress(format!("begins: {line}"));
@@ -215,7 +215,7 @@ async fn command(command: &[OsString], interrupted: &CancellationToken, recorder
         Ok(status) => format!("`{line}` ended after {took}: {status}{last}"),
         Err(error) => format!("`{line}` could not be run or stopped: {error}"),
     });
-    interrupted.run_until_cancelled(sleep(QUIET)).await;
+    interrupted.run_until_cancelled(sleep(MARGIN)).await;
 }
 
 /// Runs a program to completion. `print` receives the non-empty lines of its stdout and stderr. After `stop`, the
@@ -294,7 +294,7 @@ const LONGEST_LINE: usize = 500;
 const GRACE: Duration = Duration::from_secs(180);
 
 /// Observation before and after a command.
-const QUIET: Duration = Duration::from_secs(5);
+const MARGIN: Duration = Duration::from_secs(5);
 
 #[cfg(test)]
 mod tests {
@@ -303,7 +303,7 @@ mod tests {
 
     use super::*;
 
-    /// The clock is paused, because the cluster is observed for [`QUIET`] before and after the command.
+    /// The clock is paused, because the cluster is observed for [`MARGIN`] before and after the command.
     #[tokio::test(start_paused = true)]
     async fn a_command_is_recorded_with_its_status_and_output() {
         let dir = tempfile::tempdir().unwrap();

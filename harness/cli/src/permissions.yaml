@@ -1,4 +1,4 @@
-# A service account for `recoup observe`, with rights in the namespace NAMESPACE only.
+# A service account for `recoup observe`, with permissions in the namespace NAMESPACE only.
 # Apply it, then get a token: kubectl -n NAMESPACE create token recoup-observe --duration 2h
 apiVersion: v1
 kind: Namespace

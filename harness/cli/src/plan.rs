@@ -97,7 +97,7 @@ pub fn predict_from_defaults(plan: &Plan) -> Result<Plan> {
 }
 
 fn describe_source(heading: &str, source: &Source) -> String {
-    let notes = source.settings.doubts.iter().map(|doubt| format!("  note: {doubt}\n"));
+    let notes = source.settings.warnings.iter().map(|warning| format!("  note: {warning}\n"));
     format!("{heading}: {}\n{}", source.origin, notes.collect::<String>())
 }
 

@@ -201,7 +201,7 @@ impl Context {
             if let Some(set) = entry.deadline_action(after) {
                 let answer = cluster.act(&to, &set).await;
                 in_flight.note_answer(&to, step, &answer);
-                let report = answer.map_err(ExperimentError::NotNoted)?;
+                let report = answer.map_err(ExperimentError::DeadlineNotSet)?;
                 tracing::debug!(node = to, how = ?report.how, "{}", set.name());
             }
             Ok(entry)

@@ -46,7 +46,7 @@ pub enum ExperimentError {
     #[error("nothing was injected, because the undo ledger cannot be written: {0}")]
     Ledger(#[from] LedgerError),
     #[error("nothing was injected, because its undo could not be written to the node: {0}")]
-    NotNoted(ClusterError),
+    DeadlineNotSet(ClusterError),
     #[error("flags: {0}")]
     Flags(String),
     /// No node has the role that a step names.

@@ -13,7 +13,7 @@ use recoup_model::{
         topology::{NodeRole, ProviderKind},
     },
     faults::{Effect, Step},
-    judge::{Live, judge},
+    judge::{LiveJudge, judge},
     plan::{
         Plan, majority,
         predict::{predict, unpredicted},
@@ -94,8 +94,8 @@ pub async fn run(context: &Context, plan: &Plan) -> Result<ExperimentResult, Eng
     plan.predictions = predict(&plan, &configuration);
     plan.grace = audit::grace(&configuration);
     recorder.record(Event::ExperimentStarted { plan: Box::new(plan.clone()) });
-    for doubt in &configuration.doubts {
-        recorder.note(doubt.clone());
+    for warning in &configuration.warnings {
+        recorder.note(warning.clone());
     }
     for (milestone, why) in unpredicted(&plan, &configuration) {
         recorder.note(format!("{milestone}: no interval is predicted: {why}"));
@@ -222,7 +222,7 @@ async fn measure(
     let injected = tokio::select! {
         ended = inject_and_recover(context.clone(), plan.clone()) => ended,
         // As often as samples are written anyway: each check ends a block of the file.
-        error = recorder.wait_for_refusal(FLUSH_PERIOD, || ()) => Err(error.into()),
+        error = recorder.wait_for_write_error(FLUSH_PERIOD, || ()) => Err(error.into()),
         () = cancel.cancelled() => Err(EngineError::Interrupted.into()),
     };
     context.stop_background().await;
@@ -316,7 +316,7 @@ async fn reach_steady_state(context: &Context, plan: &Plan) -> bool {
     for round in 1.. {
         recorder.record(Event::PhaseStarted { phase: Phase::Baseline });
         sleep(length(round)).await;
-        let mut live = Live::new(plan, context.cluster.fingerprint());
+        let mut live = LiveJudge::new(plan, context.cluster.fingerprint());
         recorder.experiment().iter().for_each(|record| live.push(record));
         let disturbances = live.disturbances();
         if disturbances.is_empty() {
@@ -349,7 +349,7 @@ async fn recover(context: &Context, plan: &Plan) -> Result<(), ExperimentError> 
     let longest = plan.steps.iter().filter_map(Step::hold).max().unwrap_or_default();
     let mut background = std::pin::pin!(context.join_background());
     let mut deadline = Instant::now() + longest.0 + plan.observed().0;
-    let mut live = Live::new(plan, context.cluster.fingerprint());
+    let mut live = LiveJudge::new(plan, context.cluster.fingerprint());
     let mut pushed = 0;
     let mut undone = false;
     loop {

@@ -106,7 +106,7 @@ async fn proxies_work(context: &Context, mode: KubeProxyMode, wanted: bool) -> b
     };
     let asked = context.cluster.fingerprint().nodes.iter().map(|node| async move {
         // One that is just restarting does not answer.
-        context.cluster.act(&node.name, &NodeAction::ProxyLook).await.ok()?.proxy
+        context.cluster.act(&node.name, &NodeAction::ReadProxyStatus).await.ok()?.proxy
     });
     join_all(asked).await.into_iter().all(|work| work.is_some_and(works))
 }
@@ -170,7 +170,7 @@ async fn check_quota(
 ) -> Result<(), ExperimentError> {
     let quota = args.get("quota-backend-bytes").filter(|_| pod == StaticPod::Etcd);
     let Some(quota) = quota.and_then(|quota| quota.parse::<u64>().ok()) else { return Ok(()) };
-    let Some(space) = context.cluster.act(node, &NodeAction::EtcdLook).await?.space else { return Ok(()) };
+    let Some(space) = context.cluster.act(node, &NodeAction::ReadEtcdSpace).await?.space else { return Ok(()) };
     // The cluster itself writes some more before the experiment begins.
     if space.size + space.size / 4 > quota {
         return Err(ExperimentError::Flags(format!(

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::{
     EngineError,
-    ledger::{self, Entry, Ledger, MadeCluster, Unreadable},
+    ledger::{self, CreatedCluster, Entry, Ledger, Unreadable},
     undo::{IN_FLIGHT, undo_all},
 };
 
@@ -169,7 +169,7 @@ async fn heal_locked(
     for (dir, ledger) in ledgers {
         let modified = std::fs::metadata(dir.join(ledger::FILE)).and_then(|file| file.modified());
         let in_flight = modified.is_ok_and(|at| at.elapsed().is_ok_and(|ago| ago < STALE));
-        let is_here = |made: &MadeCluster| made.provider == provider.kind() && made.cluster == cluster;
+        let is_here = |made: &CreatedCluster| made.provider == provider.kind() && made.cluster == cluster;
         if adopted && ledger.clusters().iter().any(is_here) {
             settle(ledger, Vec::new(), Some(cluster)).await;
         }
@@ -220,7 +220,7 @@ pub(crate) async fn heal_from_ledger(
         let gone = match &outcome {
             Ok(Discarded::Deleted | Discarded::Nothing) => true,
             // Another cluster of that name never had the faults. Without a token it may be the same one.
-            Ok(Discarded::NotOurs) => !made.token.is_empty(),
+            Ok(Discarded::Foreign) => !made.token.is_empty(),
             Ok(Discarded::Complete) | Err(_) => false,
         };
         let done = if gone { std::mem::take(&mut entries) } else { Vec::new() };
@@ -250,7 +250,7 @@ async fn settle(ledger: &Ledger, done: Vec<Entry>, cluster: Option<&str>) {
 fn discarded(run: String, what: String, outcome: Result<Discarded, ClusterError>) -> Healed {
     let why = match &outcome {
         Ok(Discarded::Complete) => " (it is complete, and is kept)",
-        Ok(Discarded::NotOurs) => " (the cluster of that name was not created by that run, and is kept)",
+        Ok(Discarded::Foreign) => " (the cluster of that name was not created by that run, and is kept)",
         _ => "",
     };
     let outcome = outcome.map(|what| what == Discarded::Deleted);

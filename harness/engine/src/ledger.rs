@@ -77,7 +77,7 @@ impl Entry {
 /// A cluster that the run is creating or has created, until it is deleted or marked as kept.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct MadeCluster {
+pub struct CreatedCluster {
     /// Its provider.
     pub provider: ProviderKind,
     /// Its name.
@@ -109,7 +109,7 @@ enum Line {
     RollbackPending(Box<Entry>),
     Done(u64),
     #[serde(rename = "making")]
-    CreationBegun(MadeCluster),
+    CreationBegun(CreatedCluster),
     Made(String),
     Settled(String),
 }
@@ -121,7 +121,7 @@ pub enum LedgerError {
     #[error("{0}: {1}")]
     File(PathBuf, #[source] io::Error),
     /// A line that this version cannot read.
-    #[error("{path}:{line}: not a line of a ledger that this version of recoup can read: {why}")]
+    #[error("{path}:{line}: this version of recoup cannot read this ledger line: {why}")]
     Line {
         /// The file.
         path: PathBuf,
@@ -172,7 +172,7 @@ struct LedgerFile {
 pub(crate) struct State {
     last_id: u64,
     pending: BTreeMap<u64, Entry>,
-    clusters: BTreeMap<String, MadeCluster>,
+    clusters: BTreeMap<String, CreatedCluster>,
 }
 
 impl State {
@@ -312,7 +312,7 @@ impl Ledger {
         delete: bool,
     ) -> Result<(), LedgerError> {
         let (cluster, token) = (cluster.into(), token.into());
-        let creation = MadeCluster { provider, cluster, delete, token, whole: false };
+        let creation = CreatedCluster { provider, cluster, delete, token, whole: false };
         self.append(&mut lock(&self.file), Line::CreationBegun(creation))
     }
 
@@ -332,7 +332,7 @@ impl Ledger {
     }
 
     /// The clusters that the run has created and not settled yet.
-    pub fn clusters(&self) -> Vec<MadeCluster> {
+    pub fn clusters(&self) -> Vec<CreatedCluster> {
         lock(&self.state).clusters.values().cloned().collect()
     }
 
@@ -379,7 +379,7 @@ impl Ledger {
 
 /// The ledgers in a directory of runs that are of interest for healing.
 #[derive(Default)]
-pub struct Found {
+pub struct FoundLedgers {
     /// The ledgers of dead runs with pending work (see [`Ledger::has_pending_work`]), with their directories.
     pub unhealed: Vec<(PathBuf, Ledger)>,
     /// The ledgers that this version cannot read.
@@ -394,13 +394,17 @@ pub struct Unreadable {
     /// Why, with the line.
     pub why: String,
     /// Clusters for which the ledger may list an undo, judging by its parsable lines, with their provider if known.
-    pub owing: Vec<(Option<ProviderKind>, String)>,
+    pub affected_clusters: Vec<(Option<ProviderKind>, String)>,
 }
 
 impl Unreadable {
     /// Fails if the ledger may list an undo for this cluster.
     pub fn check(&self, provider: ProviderKind, cluster: &str) -> Result<(), LedgerError> {
-        if !self.owing.iter().any(|(of, name)| name == cluster && of.is_none_or(|of| of == provider)) {
+        if !self
+            .affected_clusters
+            .iter()
+            .any(|(of, name)| name == cluster && of.is_none_or(|of| of == provider))
+        {
             return Ok(());
         }
         let (path, why) = (self.path.clone(), self.why.clone());
@@ -412,8 +416,8 @@ impl Unreadable {
 ///
 /// # Errors
 /// If the directory cannot be read.
-pub fn find(runs: &Path) -> Result<Found, LedgerError> {
-    let mut found = Found::default();
+pub fn find(runs: &Path) -> Result<FoundLedgers, LedgerError> {
+    let mut found = FoundLedgers::default();
     let entries = match std::fs::read_dir(runs) {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(found),
@@ -431,8 +435,8 @@ pub fn find(runs: &Path) -> Result<Found, LedgerError> {
             Err(error) => {
                 let path = dir.join(FILE);
                 let text = std::fs::read(&path).unwrap_or_default();
-                let owing = owing(&String::from_utf8_lossy(&text));
-                found.unreadable.push(Unreadable { path, why: error.to_string(), owing });
+                let affected_clusters = affected_clusters(&String::from_utf8_lossy(&text));
+                found.unreadable.push(Unreadable { path, why: error.to_string(), affected_clusters });
             }
         }
     }
@@ -440,7 +444,7 @@ pub fn find(runs: &Path) -> Result<Found, LedgerError> {
 }
 
 /// Finds clusters with pending undos, using only the field names that all formats share.
-fn owing(text: &str) -> Vec<(Option<ProviderKind>, String)> {
+fn affected_clusters(text: &str) -> Vec<(Option<ProviderKind>, String)> {
     let mut pending = BTreeMap::new();
     for line in text.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok()) {
         if let Some(cluster) = line["armed"]["cluster"].as_str() {

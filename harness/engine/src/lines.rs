@@ -66,7 +66,7 @@ impl Lines {
                     answer,
                 ))?
             }
-            _ => serde_json::to_vec(record)?,
+            _ => record.to_json()?,
         };
         line.push(b'\n');
         Ok(line)
@@ -74,7 +74,7 @@ impl Lines {
 
     pub fn read(&mut self, line: &[u8]) -> serde_json::Result<Record> {
         if !is_sample(line) {
-            return serde_json::from_slice(line);
+            return Record::from_json(line);
         }
         let Row(stream, due, late, took, noted, answer) = serde_json::from_slice(line)?;
         let last = self.due.entry(stream).or_default();
@@ -136,7 +136,7 @@ mod tests {
         for (line, record) in lines.iter().zip(&records) {
             assert_eq!(reading.read(line).unwrap(), *record);
             // As in records up to format 7.
-            let object = serde_json::to_vec(record).unwrap();
+            let object = record.to_json().unwrap();
             assert_eq!(reading.read(&object).unwrap(), *record);
         }
     }

@@ -8,7 +8,7 @@ use std::{
 
 use recoup_clusters::Observer;
 use recoup_model::{
-    judge::Live,
+    judge::LiveJudge,
     plan::Plan,
     record::event::{Event, Phase},
     result::RunResult,
@@ -48,14 +48,14 @@ pub async fn observe(
     let ended = tokio::select! {
         () = until(&recorder) => Ok(()),
         // Keeps memory flat.
-        error = recorder.wait_for_refusal(KEPT, || recorder.begin_experiment()) => Err(error),
+        error = recorder.wait_for_write_error(KEPT, || recorder.begin_experiment()) => Err(error),
     };
     probes.shutdown().await;
     drop(overhead);
     ended?;
     recorder.record(Event::PhaseStarted { phase: Phase::Cleanup });
     recorder.sync().await?;
-    let mut live = Live::new(plan, observer.fingerprint());
+    let mut live = LiveJudge::new(plan, observer.fingerprint());
     for record in Records::open(&dir)? {
         live.push(&record?);
     }

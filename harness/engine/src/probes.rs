@@ -112,7 +112,7 @@ impl Probe {
             sleep_until(due).await;
             let attempt = Arc::clone(&self).attempt(number, due);
             due += self.stream.rate.period.0;
-            if self.stream.observation.unscheduled() {
+            if self.stream.observation.is_sequential() {
                 attempt.await;
                 due = due.max(Instant::now());
             } else {

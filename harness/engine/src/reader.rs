@@ -33,7 +33,7 @@ pub enum ReadError {
     #[error("{0}: has no complete line")]
     Empty(PathBuf),
     /// A line cannot be parsed.
-    #[error("{path}:{line}:{column}: not a line of a record: {source}")]
+    #[error("{path}:{line}:{column}: invalid record line: {source}")]
     Damaged {
         /// The file.
         path: PathBuf,
@@ -46,7 +46,7 @@ pub enum ReadError {
     },
     /// Its lines contradict each other.
     #[error("{0}: {1}")]
-    Senseless(PathBuf, #[source] RecordError),
+    Inconsistent(PathBuf, #[source] RecordError),
 }
 
 /// Reads a record line by line, because the samples of a long run may not fit into memory.
@@ -212,7 +212,7 @@ pub(crate) fn read_results(run: &Path) -> Result<RunResult, ReadError> {
 
 fn read(mut records: Records, again: bool) -> Result<Reading, ReadError> {
     let path = records.path.clone();
-    let senseless = |error| ReadError::Senseless(path.clone(), error);
+    let senseless = |error| ReadError::Inconsistent(path.clone(), error);
     let (mut recorded, mut judged) = (ResultCollector::new(false), again.then(|| ResultCollector::new(true)));
     let (mut open, mut unjudged, mut finished) = (None, Vec::new(), false);
     for record in records.by_ref() {

@@ -9,7 +9,7 @@ use std::{
 };
 
 use recoup_model::{
-    record::event::{Event, Record, WatchNews},
+    record::event::{Event, Record, WatchEvent},
     time::Offset,
 };
 use tokio::time::{Instant, sleep};
@@ -119,8 +119,10 @@ impl Recorder {
         }
         let record = Record { at: self.clock.now(), event };
         // There are thousands of these.
-        let can_wait =
-            matches!(record.event, Event::Sample(_) | Event::Watched { news: WatchNews::Changed { .. }, .. });
+        let can_wait = matches!(
+            record.event,
+            Event::Sample(_) | Event::Watched { news: WatchEvent::Changed { .. }, .. }
+        );
         match inner.lines.write(&record) {
             Ok(line) => self.writer.write(&line, !can_wait),
             Err(error) => tracing::error!(%error, "an event could not be serialised"),
@@ -137,7 +139,7 @@ impl Recorder {
     }
 
     /// Flushes all events every `period`, and calls `written` each time. Returns the first write error.
-    pub(crate) async fn wait_for_refusal(&self, period: Duration, written: impl Fn()) -> EngineError {
+    pub(crate) async fn wait_for_write_error(&self, period: Duration, written: impl Fn()) -> EngineError {
         loop {
             sleep(period).await;
             if let Err(error) = self.check_written().await {

@@ -18,7 +18,7 @@ use recoup_model::{
         observation::{Observation, Observed},
         topology::{Fingerprint, ProviderKind},
     },
-    plan::{Earlier, Plan},
+    plan::{EarlierAttempt, Plan},
     record::event::{Event, FORMAT, Stage},
     remedy::Remedy,
     result::{ExperimentResult, RunResult, Verdict},
@@ -333,7 +333,7 @@ impl Session {
         loop {
             let result = self.try_experiment(&plan).await?;
             let (started, reasons, seen) = (result.started, result.reasons.clone(), result.seen());
-            plan.earlier.push(Earlier { started, reasons, seen });
+            plan.earlier.push(EarlierAttempt { started, reasons, seen });
             let healthy = self.recorder.experiment().iter().any(
                 |record| matches!(&record.event, Event::Health { stage: Stage::After, problems } if problems.is_empty()),
             );

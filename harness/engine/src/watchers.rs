@@ -9,7 +9,7 @@ use recoup_clusters::Cluster;
 use recoup_model::{
     cluster::observation::{Endpoint, Failure, Observation, Observed},
     probes::Stream,
-    record::event::{Event, WatchNews, read_back_name},
+    record::event::{Event, WatchEvent, read_back_name},
 };
 use tokio::{
     task::JoinSet,
@@ -109,22 +109,22 @@ struct State {
 }
 
 impl Log {
-    fn add(&self, news: WatchNews) {
+    fn add(&self, news: WatchEvent) {
         let mut state = lock(&self.state);
         match &news {
-            WatchNews::Changed { revisions } => {
+            WatchEvent::Changed { revisions } => {
                 state.known = state.known.max(revisions.iter().copied().max());
                 state.pending.extend(revisions);
                 return;
             }
-            WatchNews::Listed { revision } => state.known = Some(*revision),
-            WatchNews::Bookmark { revision } => state.known = state.known.max(Some(*revision)),
-            WatchNews::Expired => state.known = None,
+            WatchEvent::Listed { revision } => state.known = Some(*revision),
+            WatchEvent::Bookmark { revision } => state.known = state.known.max(Some(*revision)),
+            WatchEvent::Expired => state.known = None,
             // Repeated refusals of an API server are recorded once.
-            WatchNews::Closed { .. } if state.closed => return,
-            WatchNews::Opened { .. } | WatchNews::Closed { .. } => {}
+            WatchEvent::Closed { .. } if state.closed => return,
+            WatchEvent::Opened { .. } | WatchEvent::Closed { .. } => {}
         }
-        state.closed = matches!(news, WatchNews::Closed { .. });
+        state.closed = matches!(news, WatchEvent::Closed { .. });
         self.flush(&mut state);
         self.record(news);
     }
@@ -132,11 +132,11 @@ impl Log {
     fn flush(&self, state: &mut State) {
         if !state.pending.is_empty() {
             let revisions = std::mem::take(&mut state.pending);
-            self.record(WatchNews::Changed { revisions });
+            self.record(WatchEvent::Changed { revisions });
         }
     }
 
-    fn record(&self, news: WatchNews) {
+    fn record(&self, news: WatchEvent) {
         self.recorder.record(Event::Watched { through: self.through.clone(), news });
     }
 }
@@ -145,7 +145,7 @@ async fn follow(cluster: Arc<dyn Cluster>, endpoint: Endpoint, log: Arc<Log>) {
     loop {
         let after = lock(&log.state).known;
         let ended: Result<(), Failure> = cluster.watch(&endpoint, after, &|news| log.add(news)).await;
-        log.add(WatchNews::Closed { failure: ended.err() });
+        log.add(WatchEvent::Closed { failure: ended.err() });
         sleep(REOPEN).await;
     }
 }

@@ -43,7 +43,7 @@ pub enum Remedy {
     PlanOfKind,
     /// Writes the image of recoup's own pods, for a registry.
     ImageSave,
-    /// Prints the rights that observing a cluster needs.
+    /// Prints the permissions that observing a cluster needs.
     Permissions,
     /// Runs experiments.
     Run(RunOn),

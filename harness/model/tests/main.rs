@@ -4,6 +4,7 @@ mod bad_suites;
 mod judgement;
 mod outages;
 mod predictions;
+mod record;
 mod recorded;
 mod runs;
 mod schema;

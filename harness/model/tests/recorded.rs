@@ -12,8 +12,6 @@
 //!
 //! In `…-still` (Kubernetes 1.20.2, HAProxy), a worker that was not hit was paused by hand for 3.6 s. That must stay spoiled, too.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-
 use std::fmt::Write as _;
 
 use recoup_model::result::{ExperimentResult, Verdict};

@@ -25,7 +25,7 @@ pub(crate) fn name(one: &MetricMove) -> String {
 }
 
 pub(crate) fn meaning(one: &MetricMove) -> &'static str {
-    find(one.component, &one.metric).map_or("", |metric| metric.tells)
+    find(one.component, &one.metric).map_or("", |metric| metric.description)
 }
 
 /// A value with its unit; a dash if there is none.

@@ -136,8 +136,8 @@ fn a_simulated_page_is_marked() {
 #[test]
 fn a_state_that_a_milestone_waited_for_is_always_drawn() {
     let page = html(&fixtures::run(vec![fixtures::lease_expiry()]));
-    let lane = "<title>holder of kube-controller-manager</title>";
-    assert!(page.contains(lane));
+    let state_row = "<title>holder of kube-controller-manager</title>";
+    assert!(page.contains(state_row));
     assert!(!page.contains("<title>holder of kube-scheduler</title>"), "no milestone waited for this one");
 }
 

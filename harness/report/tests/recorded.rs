@@ -1,5 +1,4 @@
 //! Reports of recorded runs: how long they are.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 use recoup_model::result::{ExperimentResult, Verdict};
 use recoup_report::{html, json, summary};

@@ -78,15 +78,15 @@ pub fn run(args: &command::Accuracy) -> Result<()> {
         report.write(&args.out)?;
     }
     measured?;
-    let complaints = report.complaints();
-    if complaints.is_empty() {
+    let missed_goals = report.missed_goals();
+    if missed_goals.is_empty() {
         eprintln!("every goal was reached");
         return Ok(());
     }
-    for complaint in &complaints {
+    for complaint in &missed_goals {
         eprintln!("{complaint}");
     }
-    bail!("{} goal(s) missed", complaints.len())
+    bail!("{} goal(s) missed", missed_goals.len())
 }
 
 /// Measures each selected CPU state (idle, busy) in turn.
@@ -202,7 +202,7 @@ mod tests {
             let wrong: Vec<String> = rows
                 .iter()
                 .filter(|(_, f)| f.score.missed + f.score.merged + f.score.outside > 0 || losses(f))
-                .map(|(key, f)| format!("{key:?}: {:?}, {} lost", f.score.complaints(PERIOD), f.lost))
+                .map(|(key, f)| format!("{key:?}: {:?}, {} lost", f.score.missed_goals(PERIOD), f.lost))
                 .collect();
             if wrong.is_empty() {
                 return;

@@ -17,7 +17,7 @@ pub struct Score {
     /// True outages that were merged with an earlier one.
     pub merged: usize,
     /// Measured outages that match no true outage.
-    pub invented: usize,
+    pub false_outages: usize,
     /// Measured outages whose bounds did not contain the true times.
     pub outside: usize,
     /// Errors of the duration.
@@ -31,7 +31,7 @@ pub struct Score {
     /// For each outage, the difference between the upper and lower bound of its length.
     pub width: Vec<f64>,
     /// The longest time that the target itself took to go down or come up.
-    pub fuzzy: f64,
+    pub longest_transition: f64,
     /// Outages that were missed or had wrong bounds. Only for a single stream.
     pub odd: Vec<(Truth, Option<Outage>)>,
 }
@@ -86,18 +86,18 @@ impl Score {
         self.outages += other.outages;
         self.missed += other.missed;
         self.merged += other.merged;
-        self.invented += other.invented;
+        self.false_outages += other.false_outages;
         self.outside += other.outside;
         self.unknown += other.unknown;
         self.length.extend(&other.length);
         self.start.extend(&other.start);
         self.end.extend(&other.end);
         self.width.extend(&other.width);
-        self.fuzzy = self.fuzzy.max(other.fuzzy);
+        self.longest_transition = self.longest_transition.max(other.longest_transition);
     }
 
     /// Describes each goal that was missed at this period.
-    pub fn complaints(&self, period: Duration) -> Vec<String> {
+    pub fn missed_goals(&self, period: Duration) -> Vec<String> {
         let mut found = Vec::new();
         let mut say = |wrong: bool, what: String| {
             if wrong {
@@ -163,7 +163,8 @@ pub fn score(truths: &[Truth], outages: &[Outage], certain: Duration, stalls: &[
         }
         let must = truth.end.0.since(truth.start.1) > certain;
         score.outages += usize::from(must);
-        score.fuzzy = score.fuzzy.max(width_ms(truth.start)).max(width_ms(truth.end));
+        score.longest_transition =
+            score.longest_transition.max(width_ms(truth.start)).max(width_ms(truth.end));
         let best = (0..outages.len()).max_by_key(|n| overlap(truth, &outages[*n]));
         let Some(found) = best.filter(|n| !overlap(truth, &outages[*n]).is_zero()) else {
             if must {
@@ -185,7 +186,7 @@ pub fn score(truths: &[Truth], outages: &[Outage], certain: Duration, stalls: &[
             || unknown.iter().any(|truth| !overlap(truth, outage).is_zero())
     };
     let rest = outages.iter().zip(taken).filter(|(outage, taken)| !taken && !excused(outage));
-    score.invented = rest.count();
+    score.false_outages = rest.count();
     score
 }
 
@@ -251,20 +252,20 @@ mod tests {
         let right = [outage(105_000, 155_000), outage(205_000, 255_000), outage(305_000, 355_000)];
         let score = |outages: &[Outage]| super::score(&truths, outages, CERTAIN, &[]);
         let good = score(&right);
-        assert_eq!((good.missed, good.merged, good.invented, good.outside), (0, 0, 0, 0));
+        assert_eq!((good.missed, good.merged, good.false_outages, good.outside), (0, 0, 0, 0));
         assert_eq!(good.length, [0.0, 0.0, 0.0]);
-        assert!(good.complaints(Duration::from_millis(10)).is_empty());
+        assert!(good.missed_goals(Duration::from_millis(10)).is_empty());
         assert_eq!(score(&right[1..]).missed, 1);
         assert_eq!(score(&right[1..]).odd, [(truths[0], None)]);
         assert_eq!(score(&[outage(105_000, 255_000), right[2].clone()]).merged, 1);
         let more = [&right[..], &[outage(405_000, 410_000)]].concat();
-        assert_eq!(score(&more).invented, 1);
+        assert_eq!(score(&more).false_outages, 1);
         // Seen 20 ms late: beyond its own bounds.
         let late = [outage(125_000, 155_000), right[1].clone(), right[2].clone()];
         assert_eq!(score(&late).outside, 1);
         assert_eq!(score(&late).odd, [(truths[0], Some(late[0].clone()))]);
         // Three outages are too few to tell a bias from chance.
-        assert_eq!(score(&late).complaints(Duration::from_millis(10)).len(), 1);
+        assert_eq!(score(&late).missed_goals(Duration::from_millis(10)).len(), 1);
     }
 
     #[test]
@@ -281,11 +282,11 @@ mod tests {
         let seen = [outage(105_000, 255_000), outage(605_000, 655_000)];
         let found = score(&truths, &seen, CERTAIN, &stall(30_000));
         assert_eq!(
-            (found.outages, found.unknown, found.missed, found.merged, found.invented),
+            (found.outages, found.unknown, found.missed, found.merged, found.false_outages),
             (1, 2, 0, 0, 0)
         );
         let all = [Stall { from: Offset(0), to: Offset(700_000) }];
-        let none = score(&truths, &seen, CERTAIN, &all).complaints(Duration::from_millis(10));
+        let none = score(&truths, &seen, CERTAIN, &all).missed_goals(Duration::from_millis(10));
         assert_eq!(none, ["none of 3 outages could be judged"]);
         let found = score(&truths, &seen, CERTAIN, &stall(3_000));
         assert_eq!((found.outages, found.unknown, found.merged), (3, 0, 1), "a short one hides nothing");

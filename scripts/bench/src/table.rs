@@ -41,12 +41,16 @@ impl Report {
     }
 
     /// The missed goals, by table row.
-    pub fn complaints(&self) -> Vec<String> {
+    pub fn missed_goals(&self) -> Vec<String> {
         let mut rows = self.summary();
         rows.extend(self.detail());
         let all = rows.iter().flat_map(|row| {
             let name = row.name.join(", ");
-            row.figures.score.complaints(row.period.0).into_iter().map(move |what| format!("{name}: {what}"))
+            row.figures
+                .score
+                .missed_goals(row.period.0)
+                .into_iter()
+                .map(move |what| format!("{name}: {what}"))
         });
         all.collect()
     }
@@ -130,7 +134,7 @@ impl Report {
             "seed": self.seed,
             "loads": loads,
             "clusters": self.clusters,
-            "missedGoals": self.complaints(),
+            "missedGoals": self.missed_goals(),
             "rows": rows,
         })
     }
@@ -148,13 +152,13 @@ fn row_json(key: &Key, figures: &Figures) -> Value {
         "unknown": score.unknown,
         "missed": score.missed,
         "merged": score.merged,
-        "extra": score.invented,
+        "extra": score.false_outages,
         "outsideBounds": score.outside,
         "length": Errors::new(&score.length),
         "start": Errors::new(&score.start),
         "end": Errors::new(&score.end),
         "boundsWidth": Errors::new(&score.width),
-        "truthKnownTo": score.fuzzy,
+        "truthKnownTo": score.longest_transition,
         "attempts": figures.attempts,
         "lost": figures.lost,
         "latestAttempt": figures.latest,
@@ -170,7 +174,7 @@ fn table(text: &mut String, columns: &[&str], rows: &[Row]) -> Result<()> {
         let score = &figures.score;
         let (length, start) = (Errors::new(&score.length), Errors::new(&score.start));
         let bias = |e: Errors| format!("{:+.2} ± {:.2}", e.bias, 1.96 * e.uncertainty);
-        let goals = if score.complaints(period.0).is_empty() { "reached" } else { "missed" };
+        let goals = if score.missed_goals(period.0).is_empty() { "reached" } else { "missed" };
         writeln!(
             text,
             "| {} | {} | {} | {} | {} | {} | {} | {:.1} | {:.1} | {:.1} | {} | {:.1} | {goals} |",
@@ -179,7 +183,7 @@ fn table(text: &mut String, columns: &[&str], rows: &[Row]) -> Result<()> {
             score.unknown,
             score.missed + score.merged,
             score.outside,
-            score.invented,
+            score.false_outages,
             bias(length),
             length.p50,
             length.p99,

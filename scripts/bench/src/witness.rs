@@ -32,7 +32,7 @@ const CONNECTIONS: usize = 10;
 /// Total requests per period, at least 10 ms apart, because a backlog slows the server's recovery.
 const IN_TURN: (u32, Duration) = (3, Duration::from_millis(10));
 /// A server that has not answered by then is slow for a reason other than the freeze.
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A request of the witness.
 #[derive(Clone, Copy, Debug)]
@@ -132,7 +132,7 @@ impl Witness {
                 let (request, noted) = (client.get(&url).send(), Arc::clone(&noted));
                 tokio::spawn(async move {
                     let sent = clock.now();
-                    let answer = timeout(PATIENCE, request).await;
+                    let answer = timeout(TIMEOUT, request).await;
                     let answered = answer.is_ok_and(|answer| answer.is_ok_and(|a| a.status().is_success()));
                     let one = WitnessRequest { sent, over: clock.now(), answered };
                     noted.lock().unwrap_or_else(PoisonError::into_inner).push(one);

@@ -1,7 +1,7 @@
 //! `cargo xtask`: checks this repository and generates parts of its documentation.
 
-mod arrows;
 mod controls;
+mod dependencies;
 mod docs;
 mod files;
 mod reference;
@@ -27,7 +27,7 @@ struct Args {
 
 #[derive(Subcommand)]
 enum Task {
-    /// Check the arrows between the crates and the house rules for files.
+    /// Check the dependencies between the crates and the rules for files.
     Check,
     /// Write the generated parts of the documentation again.
     Docs {
@@ -62,7 +62,7 @@ fn run(task: &Task) -> Result<()> {
     let root = root()?;
     match task {
         Task::Check => {
-            let mut problems = arrows::check(&root)?;
+            let mut problems = dependencies::check(&root)?;
             problems.extend(files::check(&root)?);
             // Report all problems, one per line.
             problems.iter().for_each(|problem| eprintln!("{problem}"));

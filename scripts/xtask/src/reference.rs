@@ -66,9 +66,9 @@ fn metrics() -> Vec<Row> {
             Kind::Rate => "per second",
             Kind::Histogram => "mean and p99",
         };
-        let (name, tells) = (metric.name, metric.tells);
+        let (name, description) = (metric.name, metric.description);
         let sources = sources.collect::<Vec<_>>().join(", else ");
-        (format!("`{}: {name}`", metric.component.process()), format!("{tells} ({kind}); {sources}"))
+        (format!("`{}: {name}`", metric.component.process()), format!("{description} ({kind}); {sources}"))
     };
     CATALOGUE.iter().map(row).collect()
 }

@@ -321,7 +321,7 @@ fn a_plan_for_a_kubeconfig_context_lists_skipped_experiments_and_changes_nothing
     let without = plan(&[]);
     for says in [
         "settings: read from context theirs, Kubernetes v1.36.2\n",
-        "  note: not testable: control-plane nodes: the API shows none\n",
+        "  note: not testable: control-plane nodes: the API lists none\n",
         "it would be skipped: it needs recoup's own pods",
         "nothing was changed",
     ] {
@@ -421,7 +421,7 @@ fn records_that_cannot_be_read(dir: &Path, good: &Path) {
     let mut damaged = lines.clone();
     damaged[3] = "{\"at\": 5, \"event\": \"nonsense\"}";
     write("damaged", &damaged.join("\n"));
-    refused(dir, &["judge", "damaged"], 6, &["damaged/events.jsonl:4:", "not a line of a record", "help: "]);
+    refused(dir, &["judge", "damaged"], 6, &["damaged/events.jsonl:4:", "invalid record line", "help: "]);
     let format = recoup_model::record::event::FORMAT;
     let known = format!("reads formats 1 to {format}");
     write("future", &events.replacen(&format!("\"format\":{format}"), "\"format\":99", 1));
@@ -455,7 +455,10 @@ fn heal_reports_pending_rollbacks_and_unreadable_ledgers() {
     let (code, stdout, stderr) = run_recoup(dir.path(), &["heal"]);
     assert_eq!(code, 0, "{stdout}{stderr}");
     assert!(stdout.contains("it lists nothing to undo: "), "{stdout}");
-    assert!(stdout.contains("ledger.jsonl:1: not a line of a ledger"), "{stdout}");
+    assert!(
+        stdout.contains("ledger.jsonl:1: this version of recoup cannot read this ledger line"),
+        "{stdout}"
+    );
     let later = format!("{{\"format\":{{\"version\":9,\"recoup\":\"9.1.0\"}}}}\n{}", entry("kind"));
     fs::write(run.join("ledger.jsonl"), later).unwrap();
     let (code, stdout, stderr) = run_recoup(dir.path(), &["heal"]);

@@ -46,7 +46,7 @@ impl Reaper {
                 // It has nothing to undo yet.
                 child.kill().and_then(|()| child.wait()).map(drop).unwrap_or_default();
                 let said = other.filter(|line| !line.is_empty()).unwrap_or_else(|| "nothing".into());
-                Err(io::Error::other(format!("it did not start to watch (it printed {:?})", said.trim())))
+                Err(io::Error::other(format!("it did not become ready (it printed {:?})", said.trim())))
             }
         }
     }

@@ -50,12 +50,12 @@ impl StepContext {
 
     /// Takes one reading. If it is about a process that starts or ends, the node waits for that.
     pub(super) async fn read(&self, sign: &EvidenceCheck, within: Duration) -> Result<Reading, ClusterError> {
-        let EvidenceCheck { node, look, .. } = sign;
-        let report = match look {
+        let EvidenceCheck { node, read, .. } = sign;
+        let report = match read {
             NodeAction::AwaitProcess(wait) => {
                 self.context.await_process(node, wait.process, wait.change.clone(), within).await?.report
             }
-            look => self.context.cluster.act(node, look).await?,
+            read => self.context.cluster.act(node, read).await?,
         };
         Ok(Reading { at: self.context.recorder.clock().now(), report })
     }
@@ -78,7 +78,7 @@ impl StepContext {
             if shown.is_ok() || Instant::now() >= deadline {
                 let details = shown.as_ref().map_or_else(Clone::clone, Clone::clone);
                 let by = how.map(|how| format!("by {how}")).unwrap_or_default();
-                let mut seen = vec![details, describe(&sign.look, &reading.report), by];
+                let mut seen = vec![details, describe(&sign.read, &reading.report), by];
                 seen.retain(|part| !part.is_empty());
                 self.record_evidence(&sign.node, &sign.check, shown.is_ok(), seen.join("; "));
                 return Ok(());
@@ -97,7 +97,7 @@ impl StepContext {
     }
 }
 
-fn describe(look: &NodeAction, report: &ActionReport) -> String {
+fn describe(read: &NodeAction, report: &ActionReport) -> String {
     let processes = report.processes.iter();
     let mut parts: Vec<String> = processes
         .map(|p| format!("process {} (started at tick {}, state {})", p.id.pid, p.id.started, p.state))
@@ -123,9 +123,9 @@ fn describe(look: &NodeAction, report: &ActionReport) -> String {
     );
     parts.extend(report.paused.then(|| "node paused".to_owned()));
     parts.extend(report.stopped.then(|| "node switched off".to_owned()));
-    let counts_packets = report.packets > 0 || matches!(look, NodeAction::DropCount { .. });
+    let counts_packets = report.packets > 0 || matches!(read, NodeAction::DropCount { .. });
     parts.extend(counts_packets.then(|| format!("{} packets dropped", report.packets)));
-    if parts.is_empty() && matches!(look, NodeAction::Inspect { .. } | NodeAction::AwaitProcess(_)) {
+    if parts.is_empty() && matches!(read, NodeAction::Inspect { .. } | NodeAction::AwaitProcess(_)) {
         parts.push("no such process".into());
     }
     parts.join(", ")

@@ -24,8 +24,8 @@ struct Prepared {
     /// The fault's processes that were running before.
     processes: Vec<ProcessId>,
     injection: Injection,
-    signs: Vec<Expected>,
-    last_signs: Vec<Expected>,
+    checks: Vec<Expected>,
+    final_checks: Vec<Expected>,
 }
 
 /// Injects a fault into all of its nodes at once, and gathers the evidence.
@@ -59,14 +59,14 @@ pub(super) async fn inject(
     }))
     .await;
     if fault.hold().is_some() && !pending.is_empty() {
-        let last = prepared.iter().flat_map(|on| on.last_signs.clone()).collect();
-        let over = prepared.iter().flat_map(|on| on.injection.over_signs.clone()).collect();
+        let last = prepared.iter().flat_map(|on| on.final_checks.clone()).collect();
+        let over = prepared.iter().flat_map(|on| on.injection.rollback_checks.clone()).collect();
         step.roll_back_after(hold, std::mem::take(&mut pending), last, over);
     }
     // Check for errors only now, so that rollbacks are scheduled even if one node failed.
     let injected = injected.into_iter().collect::<Result<Vec<_>, _>>()?;
     let evidence = prepared.iter().zip(&injected).flat_map(|(on, (_, how))| {
-        on.signs.iter().map(move |sign| step.gather(sign, sign.sign.within, how.as_deref()))
+        on.checks.iter().map(move |sign| step.gather(sign, sign.sign.within, how.as_deref()))
     });
     try_join_all(evidence).await?;
     // A fault without a duration is complete now. Its undo was only needed in case the injection failed.
@@ -102,7 +102,7 @@ async fn prepare(
         pods: &pods,
     };
     let injection = fault.injection(&site).map_err(ExperimentError::NoTarget)?;
-    let signs = try_join_all(injection.signs.iter().map(|sign| step.expect(sign))).await?;
-    let last_signs = try_join_all(injection.last_signs.iter().map(|sign| step.expect(sign))).await?;
-    Ok(Prepared { node: node.to_owned(), processes, injection, signs, last_signs })
+    let checks = try_join_all(injection.checks.iter().map(|sign| step.expect(sign))).await?;
+    let final_checks = try_join_all(injection.final_checks.iter().map(|sign| step.expect(sign))).await?;
+    Ok(Prepared { node: node.to_owned(), processes, injection, checks, final_checks })
 }

@@ -8,11 +8,11 @@ use std::{
     time::Duration,
 };
 
-use recoup_clusters::{LOAD_PREPARED, LoadSettings, LoadTarget};
+use recoup_clusters::{LOAD_SETUP_TIMEOUT, LoadSettings, LoadTarget};
 use recoup_model::{
     action::NodeAction,
     faults::{Fault, LoadStep},
-    judge::Live,
+    judge::LiveJudge,
     plan::load_schedule::Schedule,
     record::event::Event,
     time::Offset,
@@ -49,7 +49,7 @@ pub(super) async fn prepare(
     let pending = step.register_rollback(&node, NodeAction::LoadClear, lasts).await?;
     let (preparing, on) = (context.clone(), node.clone());
     // If the caller stops waiting, the objects are still created, and then removed.
-    let preparing = context.in_flight.change(&node, number, LOAD_PREPARED, async move {
+    let preparing = context.in_flight.change(&node, number, LOAD_SETUP_TIMEOUT, async move {
         let Context { cluster, cancel, in_flight, .. } = preparing;
         let target = unless_cancelled(&cancel, cluster.load(&wanted)).await.inspect_err(|_| {
             // A request in flight may still create an object.
@@ -125,13 +125,13 @@ async fn end_at_limit(context: Context, step: u32, schedule: Schedule, began: Of
         read += records.len();
         for record in &records {
             if let Event::ExperimentStarted { plan } = &record.event {
-                live = Some(Live::new(plan, context.cluster.fingerprint()));
+                live = Some(LiveJudge::new(plan, context.cluster.fingerprint()));
             }
             if let Some(live) = &mut live {
                 live.push(record);
             }
         }
-        let loads = live.as_ref().map(Live::loads).unwrap_or_default();
+        let loads = live.as_ref().map(LiveJudge::loads).unwrap_or_default();
         let now = recorder.clock().now();
         let limit = loads.iter().find(|load| load.step == step).and_then(|load| load.limit(&schedule, now));
         let Some(limit) = limit else { continue };

@@ -96,8 +96,8 @@ impl StepContext {
         });
     }
 
-    async fn gather_all(&self, signs: &[Expected], within: Duration) -> Result<(), ClusterError> {
-        let gathered = join_all(signs.iter().map(|expected| self.gather(expected, within, None))).await;
+    async fn gather_all(&self, checks: &[Expected], within: Duration) -> Result<(), ClusterError> {
+        let gathered = join_all(checks.iter().map(|expected| self.gather(expected, within, None))).await;
         gathered.into_iter().collect()
     }
 }

@@ -151,7 +151,7 @@ async fn find_lost(
 async fn read_proxies(step: &StepContext, services: u32) {
     let cluster = &step.context.cluster;
     let read = cluster.fingerprint().nodes.iter().map(|node| async move {
-        let report = cluster.act(&node.name, &NodeAction::ProxyLook).await;
+        let report = cluster.act(&node.name, &NodeAction::ReadProxyStatus).await;
         let report = report.inspect_err(|error| tracing::debug!(%error, "kube-proxy's metrics")).ok()?;
         Some((node.name.clone(), report.proxy?))
     });

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::{
     action::NodeAction,
     record::event::{Event, Record, Stage},
-    snapshot::{ADDRESS, NAMESPACE, STARTED, STATE},
+    snapshot::{ADDRESS, NAMESPACE, OLD_NAMESPACE, STARTED, STATE},
 };
 
 /// The snapshots of one node.
@@ -74,10 +74,11 @@ pub fn find_leftovers(snapshots: &ByNode, healthy: bool) -> Vec<String> {
 
 fn compare(node: &str, before: &[String], after: &[String], healthy: bool) -> Vec<String> {
     let mut sentences = Vec::new();
-    let counts = |line: &&String| healthy || ![STATE, NAMESPACE].iter().any(|begin| line.starts_with(begin));
+    let is_namespace = |line: &str| line.starts_with(NAMESPACE) || line.starts_with(OLD_NAMESPACE);
+    let counts = |line: &&String| healthy || !(line.starts_with(STATE) || is_namespace(line));
     let new: Vec<&String> = surplus(after, before).into_iter().filter(counts).collect();
     let gone = surplus(before, after).into_iter().filter(counts);
-    let gone: Vec<&String> = gone.filter(|line| !line.starts_with(NAMESPACE)).collect();
+    let gone: Vec<&String> = gone.filter(|line| !is_namespace(line)).collect();
     let (now, earlier) = (addresses(&new), addresses(&gone));
     if !now.is_empty() || !earlier.is_empty() {
         let list = |found: &[&str]| if found.is_empty() { "none".to_owned() } else { found.join(", ") };
@@ -191,8 +192,8 @@ mod tests {
         let down = [&STEADY[..2], &["state of kubelet.service: failed"]].concat();
         assert_eq!(left(&STEADY, &down, false), [""; 0]);
         assert_eq!(left(&STEADY, &down, true).len(), 2, "nothing else would report it");
-        let more = with("namespace of ours: recoup-load");
-        assert_eq!(left(&STEADY, &more, true), ["left behind on cp1: namespace of ours: recoup-load"]);
+        let more = with("recoup's namespace: recoup-load");
+        assert_eq!(left(&STEADY, &more, true), ["left behind on cp1: recoup's namespace: recoup-load"]);
         assert_eq!(left(&STEADY, &more, false), [""; 0]);
         assert_eq!(left(&more, &STEADY, true), [""; 0]);
     }

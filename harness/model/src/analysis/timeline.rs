@@ -18,7 +18,7 @@ use crate::{
     plan::Plan,
     probes::Stream,
     record::{
-        event::{ComponentWrite, Event, Phase, Record, RouteTime, Sample, SlowRequests, Stage, WatchNews},
+        event::{ComponentWrite, Event, Phase, Record, RouteTime, Sample, SlowRequests, Stage, WatchEvent},
         load_slice::Slice,
         processors::Processors,
     },
@@ -72,7 +72,7 @@ impl Series {
         };
         let Sample { due, sent, done, .. } = *sample;
         let late = sent.plus(self.stream.rate.patience());
-        let operation = self.stream.observation.unscheduled();
+        let operation = self.stream.observation.is_sequential();
         let mut attempt = Attempt { due, sent, done, late, stalled: Duration::ZERO, operation, outcome };
         stalls.apply(&mut attempt, &self.stream.rate);
         let at = self.attempts.iter().rposition(|other| other.sent <= attempt.sent).map_or(0, |n| n + 1);
@@ -184,7 +184,7 @@ pub struct Timeline {
     /// The writes that were read back, by API server or etcd member.
     pub(crate) read_backs: BTreeMap<String, Result<ReadBack, Failure>>,
     /// The events of each watcher, by the API server that it uses.
-    pub(crate) watched: BTreeMap<String, Vec<(Offset, WatchNews)>>,
+    pub(crate) watched: BTreeMap<String, Vec<(Offset, WatchEvent)>>,
     /// Writes of lease-holding components, and why some may be missing.
     pub(crate) acted: Option<(Vec<ComponentWrite>, Option<Failure>)>,
     /// By Lease: for how long a holder may continue after it was frozen, if recorded.
@@ -288,7 +288,7 @@ impl Timeline {
                         | NodeAction::Snapshot
                         | NodeAction::RunsWith { .. }
                         | NodeAction::LimitCount { .. }
-                        | NodeAction::EtcdLook
+                        | NodeAction::ReadEtcdSpace
                 );
                 if !only_reads {
                     self.trace(*step).injected.push(Injection {

@@ -168,7 +168,8 @@ pub struct Configuration {
     pub certificates: Vec<Certificate>,
     /// Sentences about settings that could not be read, differ between instances or will soon cause trouble, and about what
     /// cannot be seen of the cluster.
-    pub doubts: Vec<String>,
+    #[serde(rename = "doubts")]
+    pub warnings: Vec<String>,
 }
 
 /// A certificate of a control plane or kubelet.
@@ -250,7 +251,7 @@ impl Configuration {
             balancer: (control_planes > 1).then(Balancer::haproxy),
             settings: settings.into(),
             certificates: Vec::new(),
-            doubts: Vec::new(),
+            warnings: Vec::new(),
         }
     }
 

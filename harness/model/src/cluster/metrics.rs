@@ -64,7 +64,7 @@ pub struct Metric {
     /// Its name in suites, records and reports.
     pub name: &'static str,
     /// What it measures, in a few words.
-    pub tells: &'static str,
+    pub description: &'static str,
     /// How it is evaluated.
     pub kind: Kind,
     /// Its unit.
@@ -109,12 +109,12 @@ const LEADING: &str = "leader_election_master_status";
 const MS_10: f64 = 0.01;
 
 macro_rules! metrics {
-    ($($component:ident { $($name:literal: $kind:ident $unit:ident, $floor:expr, $tells:literal, [$($alternative:expr),+];)+ })+) => {
+    ($($component:ident { $($name:literal: $kind:ident $unit:ident, $floor:expr, $description:literal, [$($alternative:expr),+];)+ })+) => {
         /// All metrics, by component.
         pub const CATALOGUE: &[Metric] = &[$($(Metric {
             component: StaticPod::$component,
             name: $name,
-            tells: $tells,
+            description: $description,
             kind: Kind::$kind,
             unit: Unit::$unit,
             floor: $floor,

@@ -157,7 +157,7 @@ pub enum Observation {
 
 impl Observation {
     /// True if each attempt waits for the previous one to end, because they work on the same object.
-    pub fn unscheduled(&self) -> bool {
+    pub fn is_sequential(&self) -> bool {
         matches!(self, Observation::Converge | Observation::Schedule)
     }
 

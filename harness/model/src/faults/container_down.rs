@@ -25,7 +25,7 @@ impl Fault for ContainerDown {
     target_and_hold!();
 
     fn effects(&self) -> Vec<Effect> {
-        vec![Effect::StaysDown { process: self.process, gently: false, manifest_removed: false }]
+        vec![Effect::StaysDown { process: self.process, graceful: false, manifest_removed: false }]
     }
 
     fn needs(&self) -> Vec<Capability> {
@@ -51,8 +51,8 @@ impl Fault for ContainerDown {
         Ok(Injection {
             rollback: vec![NodeAction::ContainerRelease { process }],
             actions: vec![NodeAction::ContainerHold { process }],
-            signs: vec![first],
-            last_signs: vec![last],
+            checks: vec![first],
+            final_checks: vec![last],
             ..Injection::default()
         })
     }

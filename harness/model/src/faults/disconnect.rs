@@ -63,7 +63,7 @@ impl Fault for Disconnect {
         Ok(Injection {
             rollback: vec![NodeAction::DropRemove { tag: tag.clone() }],
             actions: vec![NodeAction::Disconnect { process, tag }],
-            last_signs: vec![dropped],
+            final_checks: vec![dropped],
             ..Injection::default()
         })
     }

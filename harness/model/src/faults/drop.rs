@@ -115,7 +115,7 @@ impl Fault for DropFault {
         let dropped = (only != Some(Direction::Incoming)).then(|| EvidenceCheck {
             node: site.node.to_owned(),
             check: "the rules dropped packets".into(),
-            look: NodeAction::DropCount { tag: tag.clone() },
+            read: NodeAction::DropCount { tag: tag.clone() },
             within: TRAFFIC_LIMIT.min(self.hold.0),
             compare: Compare::Since,
             // The counter must grow, which shows that nobody has removed the rules.
@@ -129,8 +129,8 @@ impl Fault for DropFault {
         Ok(Injection {
             rollback: vec![NodeAction::DropRemove { tag }],
             actions: vec![NodeAction::DropAdd { rule }],
-            signs: dropped.into_iter().collect(),
-            last_signs: last.into_iter().collect(),
+            checks: dropped.into_iter().collect(),
+            final_checks: last.into_iter().collect(),
             ..Injection::default()
         })
     }

@@ -11,12 +11,12 @@ pub(crate) const ETCD_PEER_PORT: u16 = 2380;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the variants explain their fields")]
 pub enum Effect {
-    /// A component's process ends, by SIGTERM (`gently`) or SIGKILL, and its supervisor starts it again. `times` is how often
+    /// A component's process ends, by SIGTERM (`graceful`) or SIGKILL, and its supervisor starts it again. `times` is how often
     /// this happens, and `every` the pause after each return.
-    Ends { process: Process, gently: bool, times: u32, every: Span },
-    /// A component's process has ended (`gently`: by SIGTERM, which may take some time) and is not started again, so
+    Ends { process: Process, graceful: bool, times: u32, every: Span },
+    /// A component's process has ended (`graceful`: by SIGTERM, which may take some time) and is not started again, so
     /// connections to it are refused. With `manifest_removed`, its kubelet knows that it is no longer wanted.
-    StaysDown { process: Process, gently: bool, manifest_removed: bool },
+    StaysDown { process: Process, graceful: bool, manifest_removed: bool },
     /// A component's process is frozen: connections to it hang.
     Hangs { process: Process },
     /// A component runs, but its connections to the API server hang: it acts on what it knew before.

@@ -35,7 +35,7 @@ impl Fault for ExpireCertificate {
             // The kubelet exits, and systemd starts it again and again. The other members refuse etcd's connections, and
             // without a leader it serves nobody.
             Process::Kubelet | Process::Etcd => {
-                vec![Effect::StaysDown { process: self.of, gently: false, manifest_removed: false }]
+                vec![Effect::StaysDown { process: self.of, graceful: false, manifest_removed: false }]
             }
             _ => vec![Effect::Untrusted],
         }
@@ -64,10 +64,10 @@ impl Fault for ExpireCertificate {
         let process = self.of;
         let rollback = vec![NodeAction::CertificateRestore { process }];
         let mut actions = vec![NodeAction::CertificateExpire { process }];
-        let (mut signs, mut last_signs) = (Vec::new(), Vec::new());
+        let (mut checks, mut final_checks) = (Vec::new(), Vec::new());
         if process != Process::KubeApiserver {
             actions.push(NodeAction::Signal { process, signal: Signal::Kill, only: None });
-            signs.push(site.gone(
+            checks.push(site.gone(
                 process,
                 format!("the {process} with the valid certificate has ended"),
                 AT_ONCE,
@@ -82,10 +82,10 @@ impl Fault for ExpireCertificate {
                 NOTICED.min(self.hold.0),
                 |seen| seen.expired == Some(true),
             );
-            last_signs
+            final_checks
                 .push(expired.again("it still presents an expired certificate at the end of the fault"));
-            signs.push(expired);
+            checks.push(expired);
         }
-        Ok(Injection { rollback, actions, signs, last_signs, ..Injection::default() })
+        Ok(Injection { rollback, actions, checks, final_checks, ..Injection::default() })
     }
 }

@@ -44,20 +44,20 @@ impl Fault for FillEtcd {
 
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
         let alarm = |check: &str, raised: bool| {
-            EvidenceCheck::new(site.node, check, NodeAction::EtcdLook, AT_ONCE, move |seen| {
-                match &seen.space {
-                    Some(space) if raised => space.alarms.iter().any(|alarm| alarm == "NOSPACE"),
-                    Some(space) => space.alarms.is_empty(),
-                    None => false,
-                }
+            EvidenceCheck::new(site.node, check, NodeAction::ReadEtcdSpace, AT_ONCE, move |seen| match &seen
+                .space
+            {
+                Some(space) if raised => space.alarms.iter().any(|alarm| alarm == "NOSPACE"),
+                Some(space) => space.alarms.is_empty(),
+                None => false,
             })
         };
         Ok(Injection {
             rollback: vec![NodeAction::EtcdFree],
             actions: vec![NodeAction::EtcdFill],
-            signs: vec![alarm("the alarm NOSPACE is raised", true)],
-            last_signs: vec![alarm("the alarm NOSPACE is still raised at the end of the fault", true)],
-            over_signs: vec![alarm("no alarm is raised after etcd was freed", false)],
+            checks: vec![alarm("the alarm NOSPACE is raised", true)],
+            final_checks: vec![alarm("the alarm NOSPACE is still raised at the end of the fault", true)],
+            rollback_checks: vec![alarm("no alarm is raised after etcd was freed", false)],
         })
     }
 }

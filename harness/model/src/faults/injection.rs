@@ -43,9 +43,9 @@ impl Site<'_> {
     /// Evidence that the component's earlier processes are gone.
     pub fn gone(&self, process: Process, check: impl Into<String>, within: Duration) -> EvidenceCheck {
         let change = ProcessChange::Gone(self.processes.to_vec());
-        let look = NodeAction::AwaitProcess(ProcessWait { process, change, within: LONGEST_WAIT });
-        EvidenceCheck::new(self.node, check, look, within, |seen| {
-            seen.waited.is_some_and(|waited| waited.came())
+        let read = NodeAction::AwaitProcess(ProcessWait { process, change, within: LONGEST_WAIT });
+        EvidenceCheck::new(self.node, check, read, within, |seen| {
+            seen.waited.is_some_and(|waited| waited.happened())
         })
     }
 
@@ -78,11 +78,11 @@ pub struct Injection {
     /// The actions, in order.
     pub actions: Vec<NodeAction>,
     /// Evidence that the fault took effect.
-    pub signs: Vec<EvidenceCheck>,
+    pub checks: Vec<EvidenceCheck>,
     /// Evidence just before the rollback that it still lasts.
-    pub last_signs: Vec<EvidenceCheck>,
+    pub final_checks: Vec<EvidenceCheck>,
     /// Evidence after the rollback that it is over.
-    pub over_signs: Vec<EvidenceCheck>,
+    pub rollback_checks: Vec<EvidenceCheck>,
 }
 
 /// A piece of evidence: something that a reading from a node must show.
@@ -93,7 +93,7 @@ pub struct EvidenceCheck {
     /// The condition, as a sentence.
     pub check: String,
     /// The action that reads.
-    pub look: NodeAction,
+    pub read: NodeAction,
     /// The reading is repeated until it shows the condition, for at most this long.
     pub within: Duration,
     /// The earlier reading for comparison.
@@ -112,7 +112,7 @@ pub enum Compare {
     Nothing,
     /// A reading before the injection.
     Before,
-    /// The first reading after the injection; for [`Injection::last_signs`] one from the middle of the fault.
+    /// The first reading after the injection; for [`Injection::final_checks`] one from the middle of the fault.
     Since,
 }
 
@@ -135,14 +135,14 @@ impl EvidenceCheck {
     pub fn new(
         node: &str,
         check: impl Into<String>,
-        look: NodeAction,
+        read: NodeAction,
         within: Duration,
         shows: impl Fn(&ActionReport) -> bool + Send + Sync + 'static,
     ) -> EvidenceCheck {
         EvidenceCheck {
             node: node.to_owned(),
             check: check.into(),
-            look,
+            read,
             within,
             compare: Compare::Nothing,
             shows: Arc::new(move |_, now| shown(shows(&now.report))),

@@ -41,7 +41,7 @@ impl Fault for KillContainer {
             node: site.node.to_owned(),
             check: "the container's process has ended".into(),
             // SIGCONT does not affect a running process, so it only reads which processes there are.
-            look: signal(Signal::Cont),
+            read: signal(Signal::Cont),
             within: AT_ONCE,
             compare: Compare::Before,
             shows: Arc::new(move |before, now| {
@@ -49,6 +49,6 @@ impl Fault for KillContainer {
                 shown(!before.is_empty() && before.iter().all(|id| !now.contains(id)))
             }),
         };
-        Ok(Injection { actions: vec![signal(Signal::Kill)], signs: vec![gone], ..Injection::default() })
+        Ok(Injection { actions: vec![signal(Signal::Kill)], checks: vec![gone], ..Injection::default() })
     }
 }

@@ -79,7 +79,7 @@ impl Fault for LimitFault {
         let bites = EvidenceCheck {
             node: site.node.to_owned(),
             check: format!("the limit slows {process}"),
-            look: NodeAction::LimitCount { process },
+            read: NodeAction::LimitCount { process },
             within: BITES_LIMIT.min(self.hold.0.mul_f64(0.6)),
             compare: Compare::Since,
             shows: Arc::new(move |earlier, now| match earlier {
@@ -90,8 +90,10 @@ impl Fault for LimitFault {
         Ok(Injection {
             rollback: vec![NodeAction::LimitClear { process }],
             actions: vec![NodeAction::LimitSet { process, limit }],
-            last_signs: vec![bites.again(format!("the limit still slows {process} at the end of the fault"))],
-            signs: vec![bites],
+            final_checks: vec![
+                bites.again(format!("the limit still slows {process} at the end of the fault")),
+            ],
+            checks: vec![bites],
             ..Injection::default()
         })
     }

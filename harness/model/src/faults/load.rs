@@ -11,7 +11,7 @@ use crate::{
     time::Span,
 };
 
-/// Time limit of the providers for creating its objects and connections (`LOAD_PREPARED`).
+/// Time limit of the providers for creating its objects and connections (`LOAD_SETUP_TIMEOUT`).
 pub(super) const SET_UP: Span = Span::seconds(90);
 
 /// A kind of request.

@@ -63,8 +63,8 @@ impl Fault for Operation {
         Ok(Injection {
             rollback: vec![ask(DriverCommand::Undo)],
             actions: vec![ask(DriverCommand::Inject)],
-            signs: vec![shows("the provider's driver says that it took effect", self.within.0)],
-            last_signs: self.hold.map(|_| last).into_iter().collect(),
+            checks: vec![shows("the provider's driver says that it took effect", self.within.0)],
+            final_checks: self.hold.map(|_| last).into_iter().collect(),
             ..Injection::default()
         })
     }

@@ -40,8 +40,8 @@ impl Fault for PauseFault {
         Ok(Injection {
             rollback: vec![NodeAction::Unpause],
             actions: vec![NodeAction::Pause],
-            last_signs: vec![paused.again("the node is still paused at the end of the fault")],
-            signs: vec![paused],
+            final_checks: vec![paused.again("the node is still paused at the end of the fault")],
+            checks: vec![paused],
             ..Injection::default()
         })
     }

@@ -57,9 +57,9 @@ impl SignalFault {
             AT_ONCE,
             move |seen| hit.iter().all(|id| stopped(seen, id)),
         );
-        let last_signs =
+        let final_checks =
             vec![frozen.again(format!("the {process} is still stopped at the end of the fault"))];
-        Injection { rollback, actions, signs: vec![frozen], last_signs, ..Injection::default() }
+        Injection { rollback, actions, checks: vec![frozen], final_checks, ..Injection::default() }
     }
 }
 
@@ -79,8 +79,8 @@ impl Fault for SignalFault {
     fn effects(&self) -> Vec<Effect> {
         let (process, times, every) = (self.process, self.times, self.every.unwrap_or_default());
         match self.signal {
-            Signal::Kill => vec![Effect::Ends { process, gently: false, times, every }],
-            Signal::Term => vec![Effect::Ends { process, gently: true, times, every }],
+            Signal::Kill => vec![Effect::Ends { process, graceful: false, times, every }],
+            Signal::Term => vec![Effect::Ends { process, graceful: true, times, every }],
             Signal::Stop => vec![Effect::Hangs { process }],
             Signal::Cont => Vec::new(),
         }
@@ -139,7 +139,7 @@ impl Fault for SignalFault {
         let within = if signal == Signal::Term { TERM_LIMIT } else { AT_ONCE };
         let gone = site.gone(process, format!("the {process} that received {signal} has ended"), within);
         let actions = vec![NodeAction::Signal { process, signal, only: None }];
-        Ok(Injection { actions, signs: vec![gone], ..Injection::default() })
+        Ok(Injection { actions, checks: vec![gone], ..Injection::default() })
     }
 }
 
@@ -159,7 +159,7 @@ mod tests {
         let shows = |states: &[(u32, char)]| {
             let processes = states.iter().map(|&(pid, state)| ProcessState { id: id(pid), state }).collect();
             let report = ActionReport { processes, ..ActionReport::default() };
-            (injection.signs[0].shows)(None, &Reading { at: Offset(0), report }).is_ok()
+            (injection.checks[0].shows)(None, &Reading { at: Offset(0), report }).is_ok()
         };
         assert!(shows(&[(1, 'T')]));
         assert!(!shows(&[(1, 'T'), (2, 'S')]), "a part of the daemon still runs");

@@ -120,22 +120,22 @@ impl Fault for SlowFault {
         };
         let path = path(site.nodes, site.node, site.hit, &rule)
             .filter(|path| !rule.delay.0.is_zero() && path.delay(rule.delay.0) <= LONGEST_HANDSHAKE);
-        let (mut signs, mut last_signs) = (Vec::new(), Vec::new());
+        let (mut checks, mut final_checks) = (Vec::new(), Vec::new());
         if let Some(path) = &path {
-            signs.push(handshakes_late(path, &rule, HANDSHAKE_LIMIT.min(self.hold.0 / 2)));
-            last_signs.push(handshakes_still_late(path, &rule));
+            checks.push(handshakes_late(path, &rule, HANDSHAKE_LIMIT.min(self.hold.0 / 2)));
+            final_checks.push(handshakes_still_late(path, &rule));
         }
         if let Some(counts) = counter(site.node, &rule, path.is_some(), self.hold.0 / 2) {
-            last_signs.push(counts.again("the rule also had packets in the second half of the fault"));
-            signs.push(counts);
+            final_checks.push(counts.again("the rule also had packets in the second half of the fault"));
+            checks.push(counts);
         }
         let tag = rule.tag.clone();
         let life = Span(self.hold.0 + DEADLINE_GRACE);
         Ok(Injection {
             rollback: vec![NodeAction::SlowRemove { tag }],
             actions: vec![NodeAction::SlowAdd { rule, life, seed: site.seed, by: None }],
-            signs,
-            last_signs,
+            checks,
+            final_checks,
             ..Injection::default()
         })
     }
@@ -147,7 +147,7 @@ fn handshakes_late(path: &Path, rule: &SlowRule, within: Duration) -> EvidenceCh
     EvidenceCheck {
         node: path.from.clone(),
         check: format!("handshakes of {} with {} are late", path.from, path.to),
-        look: path.handshakes(rule, HANDSHAKES_TAKE),
+        read: path.handshakes(rule, HANDSHAKES_TAKE),
         within,
         compare: Compare::Before,
         shows: Arc::new(move |before, now| {
@@ -165,7 +165,7 @@ fn handshakes_still_late(path: &Path, rule: &SlowRule) -> EvidenceCheck {
     let least = path.delay(rule.delay.0).saturating_sub(path.tolerance(rule));
     EvidenceCheck {
         check: format!("handshakes with {} are still late at the end of the fault", path.to),
-        look: path.handshakes(rule, LAST_HANDSHAKES_TAKE),
+        read: path.handshakes(rule, LAST_HANDSHAKES_TAKE),
         shows: Arc::new(move |before, now| {
             let (before, now) = medians(before, now)?;
             shown(now.saturating_sub(before) >= least)
@@ -194,7 +194,7 @@ fn counter(node: &str, rule: &SlowRule, handshakes: bool, half: Duration) -> Opt
     Some(EvidenceCheck {
         node: node.to_owned(),
         check: check.into(),
-        look: NodeAction::SlowCount { tag: rule.tag.clone() },
+        read: NodeAction::SlowCount { tag: rule.tag.clone() },
         within: TRAFFIC_LIMIT.min(half),
         compare: Compare::Since,
         shows: Arc::new(move |earlier, now| {

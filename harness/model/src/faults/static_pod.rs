@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Count, Effect, EvidenceCheck, Fault, Injection, Site, Target};
 use crate::{
-    action::{Capability, HoldMeans, NodeAction, Process, StaticPod},
+    action::{Capability, HoldMethod, NodeAction, Process, StaticPod},
     await_process::{LONGEST_WAIT, ProcessChange, ProcessWait},
     time::Span,
 };
@@ -56,7 +56,7 @@ pub(super) fn down_signs(site: &Site<'_>, process: Process, hold: Span) -> [Evid
         format!("no {process} runs during the fault"),
         NodeAction::AwaitProcess(wait),
         GONE_LIMIT.min(hold.0),
-        |seen| seen.waited.is_some_and(|waited| waited.came()),
+        |seen| seen.waited.is_some_and(|waited| waited.happened()),
     );
     let last = EvidenceCheck::new(
         site.node,
@@ -70,21 +70,21 @@ pub(super) fn down_signs(site: &Site<'_>, process: Process, hold: Span) -> [Evid
 
 impl StaticPodFault {
     fn effect(&self, manifest_removed: bool) -> Effect {
-        Effect::StaysDown { process: self.pod.process(), gently: !self.kill, manifest_removed }
+        Effect::StaysDown { process: self.pod.process(), graceful: !self.kill, manifest_removed }
     }
 
     fn how(&self) -> &'static str {
         if self.kill { "killed" } else { "terminated" }
     }
 
-    fn inject_by(&self, site: &Site<'_>, by: HoldMeans) -> Injection {
+    fn inject_by(&self, site: &Site<'_>, by: HoldMethod) -> Injection {
         let (pod, process) = (self.pod, self.pod.process());
         let [first, last] = down_signs(site, process, self.hold);
         Injection {
             rollback: vec![NodeAction::StaticPodRestore { pod }],
             actions: vec![NodeAction::StaticPodHold { pod, kill: self.kill, by }],
-            signs: vec![first],
-            last_signs: vec![last],
+            checks: vec![first],
+            final_checks: vec![last],
             ..Injection::default()
         }
     }
@@ -111,7 +111,7 @@ impl Fault for StaticPodFault {
     }
 
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
-        Ok(self.inject_by(site, HoldMeans::Runtime))
+        Ok(self.inject_by(site, HoldMethod::Runtime))
     }
 }
 
@@ -142,6 +142,6 @@ impl Fault for ManifestFault {
     }
 
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
-        Ok(self.0.inject_by(site, HoldMeans::Manifest))
+        Ok(self.0.inject_by(site, HoldMethod::Manifest))
     }
 }

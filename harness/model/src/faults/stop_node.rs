@@ -40,8 +40,8 @@ impl Fault for StopNode {
         Ok(Injection {
             rollback: vec![NodeAction::StartNode],
             actions: vec![NodeAction::StopNode],
-            last_signs: vec![stopped.again("the node is still off at the end of the fault")],
-            signs: vec![stopped],
+            final_checks: vec![stopped.again("the node is still off at the end of the fault")],
+            checks: vec![stopped],
             ..Injection::default()
         })
     }

@@ -29,7 +29,7 @@ impl Fault for UnitFault {
     target_and_hold!();
 
     fn effects(&self) -> Vec<Effect> {
-        vec![Effect::StaysDown { process: self.unit.process(), gently: false, manifest_removed: false }]
+        vec![Effect::StaysDown { process: self.unit.process(), graceful: false, manifest_removed: false }]
     }
 
     fn needs(&self) -> Vec<Capability> {
@@ -42,14 +42,14 @@ impl Fault for UnitFault {
 
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
         let (unit, process) = (self.unit, self.unit.process());
-        let (check, look) = (format!("no {process} runs on the node"), NodeAction::Inspect { process });
+        let (check, read) = (format!("no {process} runs on the node"), NodeAction::Inspect { process });
         let stopped =
-            EvidenceCheck::new(site.node, check, look, GONE_LIMIT, |seen| seen.processes.is_empty());
+            EvidenceCheck::new(site.node, check, read, GONE_LIMIT, |seen| seen.processes.is_empty());
         Ok(Injection {
             rollback: vec![NodeAction::UnitStart { unit }],
             actions: vec![NodeAction::UnitStop { unit }],
-            last_signs: vec![stopped.again(format!("still no {process} runs at the end of the fault"))],
-            signs: vec![stopped],
+            final_checks: vec![stopped.again(format!("still no {process} runs at the end of the fault"))],
+            checks: vec![stopped],
             ..Injection::default()
         })
     }

@@ -55,7 +55,7 @@ impl Fault for Unready {
         Ok(Injection {
             rollback: vec![NodeAction::DropRemove { tag }],
             actions: vec![NodeAction::DropAdd { rule }],
-            signs: vec![dropped],
+            checks: vec![dropped],
             ..Injection::default()
         })
     }

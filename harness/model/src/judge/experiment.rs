@@ -39,7 +39,7 @@ use crate::{
 
 /// Judges an experiment from its records. The same records always give the same result.
 pub fn judge(plan: &Plan, fingerprint: &Fingerprint, records: &[Record]) -> ExperimentResult {
-    let mut live = Live::new(plan, fingerprint);
+    let mut live = LiveJudge::new(plan, fingerprint);
     records.iter().for_each(|record| live.push(record));
     live.result()
 }
@@ -49,16 +49,16 @@ const UNSEEN: Span = Span::seconds(5);
 
 /// An experiment that is running or finished.
 #[derive(Clone, Debug)]
-pub struct Live {
+pub struct LiveJudge {
     pub(super) timeline: Timeline,
     simulated: bool,
     instance: String,
 }
 
-impl Live {
+impl LiveJudge {
     /// An experiment without records.
-    pub fn new(plan: &Plan, fingerprint: &Fingerprint) -> Live {
-        Live {
+    pub fn new(plan: &Plan, fingerprint: &Fingerprint) -> LiveJudge {
+        LiveJudge {
             timeline: Timeline::new(plan, fingerprint),
             simulated: fingerprint.provider.simulated(),
             instance: fingerprint.instance.clone(),
@@ -87,7 +87,7 @@ impl Live {
         let timeline = &self.timeline;
         let plan = &timeline.plan;
         // An attempt whose timeout is longer than the limit for slow answers is recorded later by the difference.
-        let scheduled = timeline.series.iter().filter(|series| !series.stream.observation.unscheduled());
+        let scheduled = timeline.series.iter().filter(|series| !series.stream.observation.is_sequential());
         let waits = scheduled.map(|Series { stream, .. }| stream.rate.timeout.0 - stream.rate.patience());
         let now = now.minus(waits.max().unwrap_or_default());
         let Some(undo) = timeline.undo() else { return false };

@@ -108,6 +108,6 @@ fn describe(one: &MetricMove, metric: &Metric) -> String {
         one.statistic,
         value(one.before),
         value(one.during),
-        metric.tells,
+        metric.description,
     )
 }

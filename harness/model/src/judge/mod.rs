@@ -19,4 +19,4 @@ mod process_return;
 pub mod run;
 mod slowdown;
 
-pub use experiment::{Live, judge};
+pub use experiment::{LiveJudge, judge};

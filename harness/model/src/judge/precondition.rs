@@ -276,7 +276,7 @@ fn baseline(timeline: &Timeline, series: &Series, reasons: &mut Vec<String>) {
     let counted = inside.iter().filter(|attempt| attempt.good()).count() + bad;
     let expected = to.since(from).as_micros() / series.stream.rate.period.0.as_micros().max(1);
     // A probe with one attempt a second has ten in a baseline of 10 s, of which the first and the last may be outside.
-    let wanted = if series.stream.observation.unscheduled() {
+    let wanted = if series.stream.observation.is_sequential() {
         1
     } else {
         (expected * 8 / 10).max(FEWEST.min(expected.saturating_sub(2)))

@@ -1,6 +1,6 @@
 //! The result of a whole run, from its record.
 
-use super::Live;
+use super::LiveJudge;
 use crate::{
     cluster::topology::Fingerprint,
     record::event::{Event, FORMAT, Phase, Record},
@@ -55,7 +55,7 @@ pub struct ResultCollector {
     run: Option<RunResult>,
     /// The cluster of the next experiment.
     cluster: Option<Fingerprint>,
-    live: Option<Live>,
+    live: Option<LiveJudge>,
     /// Records of recoup's own resource usage, and of when it probed.
     used: Vec<Record>,
 }
@@ -95,7 +95,7 @@ impl ResultCollector {
                     run.experiments.pop_if(|last| last.spoiled() && same(last));
                 }
                 let cluster = self.cluster.as_ref().ok_or_else(|| RecordError::NoCluster(plan.id.clone()))?;
-                let mut open = Live::new(&plan.as_of(self.format), cluster);
+                let mut open = LiveJudge::new(&plan.as_of(self.format), cluster);
                 open.push(record);
                 self.live = Some(open);
             }
@@ -160,7 +160,7 @@ impl ResultCollector {
 }
 
 /// The result of an experiment whose record ends early.
-fn cut(mut open: Live) -> ExperimentResult {
+fn cut(mut open: LiveJudge) -> ExperimentResult {
     let timeline = &mut open.timeline;
     timeline.aborted.get_or_insert_with(|| "the record ends before the experiment did".to_owned());
     open.result()

@@ -36,7 +36,7 @@ pub struct Plan {
     pub trial: u32,
     /// Earlier attempts that were inconclusive because of recoup or its machine.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub earlier: Vec<Earlier>,
+    pub earlier: Vec<EarlierAttempt>,
     pub smoke: bool,
     pub profile: String,
     pub workload: WorkloadSpec,
@@ -103,7 +103,7 @@ impl Plan {
 /// An attempt that was inconclusive because of recoup or its machine, so that the experiment was retried.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Earlier {
+pub struct EarlierAttempt {
     /// When it began.
     pub started: Offset,
     /// Why it was inconclusive; each a sentence.

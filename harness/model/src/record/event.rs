@@ -30,6 +30,19 @@ pub struct Record {
     pub event: Event,
 }
 
+// Not generic, so that the large code that serde derives for events is compiled only once.
+impl Record {
+    /// Parses a JSON object.
+    pub fn from_json(json: &[u8]) -> serde_json::Result<Record> {
+        serde_json::from_slice(json)
+    }
+
+    /// Encodes it as a JSON object on one line.
+    pub fn to_json(&self) -> serde_json::Result<Vec<u8>> {
+        serde_json::to_vec(self)
+    }
+}
+
 /// An event. `step` is the number of a step, from 1; `began` and `ended` are the times just before and after an action.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase", tag = "event")]
@@ -187,7 +200,7 @@ pub enum Event {
     Watched {
         /// The API server, as named by [`read_back_name`].
         through: String,
-        news: WatchNews,
+        news: WatchEvent,
     },
     /// Writes of components with leader election since the baseline, from the API servers' audit logs.
     Acted {
@@ -249,7 +262,7 @@ pub struct SlowRequests {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 #[expect(missing_docs, reason = "the variants explain their fields")]
-pub enum WatchNews {
+pub enum WatchEvent {
     /// It listed all objects: everything up to that revision is known.
     Listed { revision: u64 },
     /// A watch of everything after that revision was opened.
@@ -334,18 +347,4 @@ pub struct Sample {
 /// The name of an endpoint in [`Event::WritesReadBack`].
 pub fn read_back_name(endpoint: &Endpoint) -> String {
     format!("api/{endpoint}")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn writes_read_back_can_be_read_from_the_record() {
-        let found = BTreeMap::from([("api/lb".to_owned(), BTreeMap::from([(7, 1031)]))]);
-        let event = Event::WritesReadBack { through: "api/lb".into(), found, failure: None };
-        let record = Record { at: Offset(5), event };
-        let text = serde_json::to_string(&record).unwrap();
-        assert_eq!(serde_json::from_str::<Record>(&text).unwrap(), record, "{text}");
-    }
 }

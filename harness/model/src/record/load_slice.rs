@@ -69,32 +69,3 @@ impl VerbSlice {
         self.times.merge(&other.times);
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::record::event::{Event, Record};
-
-    #[test]
-    fn a_slice_can_be_read_from_the_record() {
-        let mut get = VerbSlice { answered: 2, throttled: 1, ..VerbSlice::default() };
-        get.failed.insert(FailureClass::Timeout, 3);
-        get.times.record(Duration::from_micros(1500));
-        get.times.record(Duration::from_secs(1));
-        let slice = Slice {
-            step: 1,
-            stage: 2,
-            from: Offset(1),
-            to: Offset(2),
-            rate: Frequency(12_500),
-            due: 7,
-            sent: 6,
-            late: 1,
-            worst: Span::millis(70),
-            verbs: BTreeMap::from([(LoadVerb::Get, get)]),
-        };
-        let record = Record { at: Offset(9), event: Event::LoadSlice(slice) };
-        let text = serde_json::to_string(&record).unwrap();
-        assert_eq!(serde_json::from_str::<Record>(&text).unwrap(), record, "{text}");
-    }
-}

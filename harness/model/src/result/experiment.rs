@@ -7,7 +7,7 @@ use super::{
     AssertionResult, Bystander, Cause, LoadResult, MachineUse, MetricMove, MilestoneResult, ServiceGrowth,
     StreamResult, Verdict, WindowSpan,
 };
-use crate::{defaults::number, plan::Earlier, suite::Flags, time::Offset};
+use crate::{defaults::number, plan::EarlierAttempt, suite::Flags, time::Offset};
 
 /// A state of the cluster over time, as in `holder of kube-scheduler`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -65,7 +65,7 @@ pub struct ExperimentResult {
     pub trial: u32,
     /// Earlier attempts, which recoup or its machine spoiled.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub earlier: Vec<Earlier>,
+    pub earlier: Vec<EarlierAttempt>,
     /// The hypothesis.
     pub hypothesis: String,
     /// The verdict.

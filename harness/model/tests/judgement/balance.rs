@@ -5,7 +5,7 @@ use recoup_model::{
     result::{AssertionResult, Verdict},
 };
 
-use super::common::{FAULT, Story, pod};
+use super::common::{FAULT, Scenario, pod};
 
 /// 600 connections from each worker to four pods, chosen by a number from 0 to 23.
 fn judged(ends: f64, pod: fn(u64) -> u64) -> AssertionResult {
@@ -21,18 +21,18 @@ fn routed(
 ) -> AssertionResult {
     let workload = format!("  workload: {{replicas: 4, routing: {routing}}}");
     let lines = format!("{workload}\n  assertions:\n    - balance: workload/service/*");
-    let story = Story { ends, ..Story::new("wait: 50s", &lines, "cp1") };
-    let story = story.answering("workload/service", move |stream, n, _| {
+    let scenario = Scenario { ends, ..Scenario::new("wait: 50s", &lines, "cp1") };
+    let scenario = scenario.answering("workload/service", move |stream, n, _| {
         let number = (n.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 33) % 24;
         let worker = stream.name.rsplit('/').next().unwrap_or_default();
         Ok(Observed::Served { pod: format!("p{}", choose(worker, number)) })
     });
-    let story = story.answering("pods", move |_, n, _| {
+    let scenario = scenario.answering("pods", move |_, n, _| {
         let mut pods: Vec<_> = (0..4).map(|n| pod(&format!("p{n}"), ["w2", "w1"][n % 2])).collect();
         pods[3].ready = ready || n != 50;
         Ok(Observed::Pods(pods))
     });
-    story.judged().assertions.remove(0)
+    scenario.judged().assertions.remove(0)
 }
 
 #[test]
@@ -120,19 +120,19 @@ fn with_an_external_policy_only_pods_on_the_requested_worker_count() {
 fn drained(until: f64) -> AssertionResult {
     let lines =
         "  workload: {replicas: 2}\n  assertions:\n    - drained: {of: workload/service/*, within: 5s}";
-    let story = Story::new("unready: {on: workloadNode, for: 20s}", lines, "w2");
-    let story = Story { undo: Some(FAULT + 20.0), ..story };
-    let story = story.answering("workload/service", move |_, n, t| {
+    let scenario = Scenario::new("unready: {on: workloadNode, for: 20s}", lines, "w2");
+    let scenario = Scenario { undo: Some(FAULT + 20.0), ..scenario };
+    let scenario = scenario.answering("workload/service", move |_, n, t| {
         let both = !(FAULT + until..FAULT + 21.0).contains(&t);
         let pod = if both && n % 2 == 0 { "p0" } else { "p1" };
         Ok(Observed::Served { pod: pod.to_owned() })
     });
-    let story = story.answering("pods", move |_, _, t| {
+    let scenario = scenario.answering("pods", move |_, _, t| {
         let mut pods = vec![pod("p0", "w2"), pod("p1", "w1")];
         pods[0].ready = !(FAULT..FAULT + 20.0).contains(&t);
         Ok(Observed::Pods(pods))
     });
-    story.judged().assertions.remove(0)
+    scenario.judged().assertions.remove(0)
 }
 
 #[test]
@@ -151,12 +151,12 @@ fn an_unready_pod_gets_new_connections_only_for_a_moment() {
 fn a_pod_that_starts_does_not_show_that_others_are_drained() {
     let lines =
         "  workload: {replicas: 2}\n  assertions:\n    - drained: {of: workload/service/*, within: 5s}";
-    let story = Story::new("unready: {on: workloadNode, for: 20s}", lines, "w2");
-    let story = Story { undo: Some(FAULT + 20.0), ..story }.answering("pods", |_, _, t| {
+    let scenario = Scenario::new("unready: {on: workloadNode, for: 20s}", lines, "w2");
+    let scenario = Scenario { undo: Some(FAULT + 20.0), ..scenario }.answering("pods", |_, _, t| {
         let (old, mut new) = (pod("p1", "w1"), pod("p2", "w2"));
         new.ready = t > FAULT + 15.0;
         Ok(Observed::Pods(if t < FAULT { vec![old] } else { vec![old, new] }))
     });
-    let judged = story.judged().assertions.remove(0);
+    let judged = scenario.judged().assertions.remove(0);
     assert_eq!(judged.verdict, Verdict::Inconclusive, "{}", judged.detail);
 }

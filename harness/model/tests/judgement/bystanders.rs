@@ -1,7 +1,7 @@
 //! Bystanders: changes that no fault caused directly.
 
 use super::{
-    common::{FAULT, Story, at, nodes, plan, pod, status},
+    common::{FAULT, Scenario, at, nodes, plan, pod, status},
     judge::kill,
 };
 use recoup_model::{
@@ -24,18 +24,28 @@ fn only(judged: &ExperimentResult) -> &Bystander {
 }
 
 /// Asserts that the bystander is the only reason for the failure, and that `entry` excuses it but `wrong` does not.
-fn assert_reported(story: impl Fn(&str) -> Story, change: Change, side: Side, entry: &str, wrong: &str) {
-    let unexpected = story(EXPECTS_NOTHING).expecting(EXPECTS_NOTHING).judged();
+fn assert_reported(
+    scenario: impl Fn(&str) -> Scenario,
+    change: Change,
+    side: Side,
+    entry: &str,
+    wrong: &str,
+) {
+    let unexpected = scenario(EXPECTS_NOTHING).expecting(EXPECTS_NOTHING).judged();
     assert_eq!(unexpected.verdict, Verdict::Fail, "{:?}", unexpected.reasons);
     let one = only(&unexpected);
     assert_eq!((one.change, one.side, one.expected, one.cause), (change, side, false, Some(Cause::Finding)));
     assert_eq!(unexpected.reasons, [format!("bystander: {}", one.detail)]);
-    assert_eq!(story(EXPECTS_NOTHING).expecting(&expects(wrong)).judged().verdict, Verdict::Fail, "{wrong}");
-    let expected = story(EXPECTS_NOTHING).expecting(&expects(entry)).judged();
+    assert_eq!(
+        scenario(EXPECTS_NOTHING).expecting(&expects(wrong)).judged().verdict,
+        Verdict::Fail,
+        "{wrong}"
+    );
+    let expected = scenario(EXPECTS_NOTHING).expecting(&expects(entry)).judged();
     assert_eq!((expected.verdict, only(&expected).expected), (Verdict::Pass, true), "{:?}", expected.reasons);
 }
 
-fn not_ready(lines: &str, node: &'static str) -> Story {
+fn not_ready(lines: &str, node: &'static str) -> Scenario {
     kill(lines).answering("nodes", move |_, _, t| {
         let down = [node];
         let lost = (FAULT + 20.0..FAULT + 40.0).contains(&t);
@@ -66,15 +76,15 @@ fn an_unready_node_that_no_fault_targeted_is_reported() {
 fn a_thawed_controller_manager_may_briefly_mark_nodes_as_not_ready() {
     let of = |holder: &'static str, from: f64, length: f64| {
         let step = "signal: {process: kube-controller-manager, on: {node: cp1}, signal: STOP, for: 30s}";
-        let story = Story { undo: Some(FAULT + 30.0), ..Story::new(step, EXPECTS_NOTHING, "cp1") };
-        let story = story.answering("lease/kube-controller-manager", move |_, n, t| {
+        let scenario = Scenario { undo: Some(FAULT + 30.0), ..Scenario::new(step, EXPECTS_NOTHING, "cp1") };
+        let scenario = scenario.answering("lease/kube-controller-manager", move |_, n, t| {
             let holder = if t < FAULT + 15.0 { holder } else { "cp2_b" };
             Ok(Observed::Lease { holder: holder.into(), renewed: n.to_string() })
         });
-        let story = story.answering("nodes", move |_, _, t| {
+        let scenario = scenario.answering("nodes", move |_, _, t| {
             Ok(nodes(if (from..from + length).contains(&t) { &["w2"] } else { &[] }))
         });
-        let judged = story.expecting(EXPECTS_NOTHING).judged();
+        let judged = scenario.expecting(EXPECTS_NOTHING).judged();
         judged.bystanders.iter().find(|one| one.who == "w2").map(|one| one.verdict)
     };
     assert_eq!(of("cp1_a", FAULT + 33.0, 6.0), Some(Verdict::Pass));
@@ -88,9 +98,9 @@ fn a_thawed_controller_manager_may_briefly_mark_nodes_as_not_ready() {
 fn the_node_whose_own_control_plane_is_hit_is_no_bystander() {
     assert_eq!(not_ready(EXPECTS_NOTHING, "cp1").judged().bystanders, []);
     let scheduler = "signal: {process: kube-scheduler, on: {node: cp1}, signal: KILL}";
-    let mut story = not_ready(EXPECTS_NOTHING, "cp1");
-    story.plan.steps = plan(scheduler, EXPECTS_NOTHING).steps;
-    assert_eq!(only(&story.judged()).side, Side::Target, "its kubelet needs no scheduler");
+    let mut scenario = not_ready(EXPECTS_NOTHING, "cp1");
+    scenario.plan.steps = plan(scheduler, EXPECTS_NOTHING).steps;
+    assert_eq!(only(&scenario.judged()).side, Side::Target, "its kubelet needs no scheduler");
 }
 
 #[test]
@@ -107,16 +117,17 @@ fn a_lease_that_moves_though_its_holder_was_not_hit_is_reported() {
 #[test]
 fn a_lease_that_moved_once_is_reported_once() {
     let hung = |t: f64| (FAULT + 15.0..FAULT + 15.2).contains(&t);
-    let story = kill(EXPECTS_NOTHING).answering("lease/kube-scheduler", move |_, n, t| {
+    let scenario = kill(EXPECTS_NOTHING).answering("lease/kube-scheduler", move |_, n, t| {
         let holder = if hung(t) || t >= FAULT + 15.6 { "cp2_b" } else { "cp1_a" };
         Ok(Observed::Lease { holder: holder.into(), renewed: n.to_string() })
     });
-    let judged = story.takes("lease/kube-scheduler", move |_, t| if hung(t) { 0.5 } else { 0.005 }).judged();
+    let judged =
+        scenario.takes("lease/kube-scheduler", move |_, t| if hung(t) { 0.5 } else { 0.005 }).judged();
     assert_eq!(only(&judged).who, "kube-scheduler");
 }
 
-fn elected(story: Story) -> Story {
-    story.answering("etcd/status", |stream, n, t| {
+fn elected(scenario: Scenario) -> Scenario {
+    scenario.answering("etcd/status", |stream, n, t| {
         // One member is late with the new term.
         let elected = if stream.name.ends_with("cp2") { FAULT + 5.3 } else { FAULT + 5.0 };
         let (leader, term) = if t < elected { ("cp1", 2) } else { ("cp3", 3) };
@@ -128,13 +139,13 @@ fn elected(story: Story) -> Story {
 fn a_raft_leader_that_changes_though_a_follower_was_hit_is_reported() {
     let kill = "signal: {process: etcd, on: raftFollower, signal: KILL}";
     assert_reported(
-        |lines| elected(Story::new(kill, lines, "cp2")),
+        |lines| elected(Scenario::new(kill, lines, "cp2")),
         Change::LeaderMoves,
         Side::Others,
         "leaderMoves: others",
         "leaderMoves: target",
     );
-    let leader = elected(Story::new(&kill.replace("raftFollower", "raftLeader"), EXPECTS_NOTHING, "cp1"));
+    let leader = elected(Scenario::new(&kill.replace("raftFollower", "raftLeader"), EXPECTS_NOTHING, "cp1"));
     assert_eq!(leader.judged().bystanders, [], "the leader was hit");
 }
 
@@ -144,14 +155,14 @@ fn control_plane_changes_during_a_provider_operation_are_expected() {
     let suite = include_str!("../../../../suites/acceptance/provider/operation.yaml");
     let promised = load("operation.yaml", suite).unwrap_or_else(|error| panic!("{error}")).remove(0);
     let verdict = |node: &'static str| {
-        let story = elected(Story::new("operation: {name: roll}", EXPECTS_NOTHING, "provider"));
-        let mut story = story.answering("nodes", move |_, _, t| {
+        let scenario = elected(Scenario::new("operation: {name: roll}", EXPECTS_NOTHING, "provider"));
+        let mut scenario = scenario.answering("nodes", move |_, _, t| {
             let down = [node];
             let restarts = (FAULT + 20.0..FAULT + 40.0).contains(&t);
             Ok(nodes(if restarts { &down } else { &[] }))
         });
-        story.plan.expects.clone_from(&promised.expects);
-        let judged = story.judged();
+        scenario.plan.expects.clone_from(&promised.expects);
+        let judged = scenario.judged();
         assert_eq!(judged.bystanders.len(), 2, "{:?}", judged.bystanders);
         judged.verdict
     };
@@ -161,14 +172,14 @@ fn control_plane_changes_during_a_provider_operation_are_expected() {
 /// An autoscaler removes a machine: its node becomes unready and leaves. A retry on the remaining nodes may succeed.
 #[test]
 fn a_node_that_is_removed_is_no_finding() {
-    let story = kill(EXPECTS_NOTHING).answering("nodes", |_, _, t| {
+    let scenario = kill(EXPECTS_NOTHING).answering("nodes", |_, _, t| {
         let Observed::Nodes(mut all) = nodes(if t > FAULT + 20.0 { &["w2"] } else { &[] }) else {
             panic!("no nodes")
         };
         all.retain(|node| t < FAULT + 30.0 || node.name != "w2");
         Ok(Observed::Nodes(all))
     });
-    let judged = story.expecting(EXPECTS_NOTHING).judged();
+    let judged = scenario.expecting(EXPECTS_NOTHING).judged();
     assert_eq!(judged.reasons, ["node w2 left during the experiment"]);
     assert!(judged.spoiled() && only(&judged).expected);
 }
@@ -189,20 +200,20 @@ fn listed(id: &str) -> Vec<ContainerState> {
 
 #[test]
 fn a_container_that_is_restarted_elsewhere_is_reported() {
-    let story = |lines: &str| {
+    let scenario = |lines: &str| {
         let before = Event::Containers { stage: Stage::Before, containers: listed("1") };
         let after = Event::Containers { stage: Stage::After, containers: listed("2") };
         kill(lines).and(0.0, before).and(61.0, after)
     };
     assert_reported(
-        story,
+        scenario,
         Change::ContainerRestarts,
         Side::Others,
         "containerRestarts: {of: [kube-proxy], on: others}",
         "containerRestarts: {of: [coredns], on: any}",
     );
     let again = Event::Containers { stage: Stage::Before, containers: listed("2") };
-    let earlier = story(EXPECTS_NOTHING).and(FAULT - 0.5, again).judged();
+    let earlier = scenario(EXPECTS_NOTHING).and(FAULT - 0.5, again).judged();
     assert_eq!(earlier.bystanders, [], "they restarted before the fault");
     let restarted = |lines: &str| {
         kill(lines).answering("pods", |_, _, t| {
@@ -235,9 +246,9 @@ fn a_controller_that_could_not_renew_its_lease_may_restart() {
         };
         let before = Event::Containers { stage: Stage::Before, containers: containers("1") };
         let after = Event::Containers { stage: Stage::After, containers: containers("2") };
-        let story = kill(EXPECTS_NOTHING).down("api/write/cp1", FAULT, FAULT + silent);
-        let story = story.and(0.0, before).and(61.0, after).expecting(EXPECTS_NOTHING);
-        only(&story.judged()).verdict
+        let scenario = kill(EXPECTS_NOTHING).down("api/write/cp1", FAULT, FAULT + silent);
+        let scenario = scenario.and(0.0, before).and(61.0, after).expecting(EXPECTS_NOTHING);
+        only(&scenario.judged()).verdict
     };
     assert_eq!(judged("cilium-operator", &["w1", "w2"], 12.0), Verdict::Pass);
     assert_eq!(judged("cilium-operator", &["w1", "w2"], 2.0), Verdict::Fail, "it had enough time");
@@ -259,7 +270,7 @@ fn a_record_without_expects_reports_bystanders_without_judging_them() {
 #[test]
 fn a_bystander_is_kept_even_if_the_fault_had_no_effect() {
     let judged =
-        Story { effective: false, ..not_ready(EXPECTS_NOTHING, "w2").expecting(EXPECTS_NOTHING) }.judged();
+        Scenario { effective: false, ..not_ready(EXPECTS_NOTHING, "w2").expecting(EXPECTS_NOTHING) }.judged();
     assert_eq!((judged.verdict, judged.spoiled()), (Verdict::Inconclusive, false));
     assert!(
         judged.reasons.iter().any(|reason| reason.starts_with("besides, bystander: node w2")),

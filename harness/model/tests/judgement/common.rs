@@ -9,7 +9,7 @@ use recoup_model::{
         topology::{Fingerprint, Node, NodeRole, ProviderKind},
     },
     faults::{Effect, Step},
-    judge::{Live, judge},
+    judge::{LiveJudge, judge},
     plan::{Plan, from_suite::load},
     probes::Stream,
     record::event::{Event, Phase, Record, Sample, Stage},
@@ -59,7 +59,7 @@ type Answer = Box<dyn Fn(&Stream, u64, f64) -> Result<Observed, FailureClass>>;
 type Took = Box<dyn Fn(u64, f64) -> f64>;
 
 /// An experiment with a fault at second 10, which is observed until `ends`.
-pub struct Story {
+pub struct Scenario {
     pub plan: Plan,
     pub target: String,
     /// Other targets of the same fault.
@@ -92,12 +92,12 @@ pub fn plan(step: &str, lines: &str) -> Plan {
     plan
 }
 
-impl Story {
-    pub fn new(step: &str, lines: &str, target: &str) -> Story {
+impl Scenario {
+    pub fn new(step: &str, lines: &str, target: &str) -> Scenario {
         // Bystanders are judged only in tests that are about them.
         let plan = plan(step, lines);
         let plan = Plan { expects: None, streams: plan.probes.streams(&cluster().nodes, &[]), ..plan };
-        Story {
+        Scenario {
             plan,
             target: target.into(),
             also: Vec::new(),
@@ -114,7 +114,7 @@ impl Story {
     }
 
     /// Judges bystanders by the `expects` of these lines.
-    pub fn expecting(mut self, lines: &str) -> Story {
+    pub fn expecting(mut self, lines: &str) -> Scenario {
         let kill = "signal: {process: etcd, on: raftLeader, signal: KILL}";
         self.plan.expects = plan(kill, lines).expects;
         self
@@ -125,13 +125,13 @@ impl Story {
         mut self,
         stream: &str,
         answer: impl Fn(&Stream, u64, f64) -> Result<Observed, FailureClass> + 'static,
-    ) -> Story {
+    ) -> Scenario {
         self.observed.push((stream.into(), Box::new(answer)));
         self
     }
 
     /// Sets how many seconds the attempts of streams take.
-    pub fn takes(mut self, stream: &str, seconds: impl Fn(u64, f64) -> f64 + 'static) -> Story {
+    pub fn takes(mut self, stream: &str, seconds: impl Fn(u64, f64) -> f64 + 'static) -> Scenario {
         self.takes.push((stream.into(), Box::new(seconds)));
         self
     }
@@ -142,24 +142,27 @@ impl Story {
         stream: &str,
         class: FailureClass,
         fails: impl Fn(u64, f64) -> bool + 'static,
-    ) -> Story {
-        self.answering(stream, move |stream, n, t| if fails(n, t) { Err(class) } else { Ok(well(stream, n)) })
+    ) -> Scenario {
+        self.answering(
+            stream,
+            move |stream, n, t| if fails(n, t) { Err(class) } else { Ok(healthy_answer(stream, n)) },
+        )
     }
 
     /// Makes streams fail between two seconds.
-    pub fn down(self, stream: &str, from: f64, to: f64) -> Story {
+    pub fn down(self, stream: &str, from: f64, to: f64) -> Scenario {
         self.fails(stream, FailureClass::Refused, move |_, t| (from..to).contains(&t))
     }
 
     /// Sets the holder of the scheduler's Lease by second.
-    pub fn leads(self, holder: impl Fn(f64) -> &'static str + 'static) -> Story {
+    pub fn leads(self, holder: impl Fn(f64) -> &'static str + 'static) -> Scenario {
         self.answering("lease/kube-scheduler", move |_, n, t| {
             Ok(Observed::Lease { holder: holder(t).into(), renewed: n.to_string() })
         })
     }
 
     /// Adds a record.
-    pub fn and(mut self, seconds: f64, event: Event) -> Story {
+    pub fn and(mut self, seconds: f64, event: Event) -> Scenario {
         self.more.push(record(seconds, event));
         self
     }
@@ -237,7 +240,7 @@ impl Story {
             }
         }
         records.extend(self.more.iter().cloned());
-        records.sort_by_key(|record| record.at);
+        records.sort_by_key(|record| record.at.0);
         records
     }
 
@@ -291,16 +294,16 @@ impl Story {
                 _ => Err(FailureClass::Timeout),
             };
         }
-        Ok(well(stream, n))
+        Ok(healthy_answer(stream, n))
     }
 
     pub fn judged(&self) -> ExperimentResult {
-        self.judge(self.records())
+        judge(&self.plan, &cluster(), &self.records())
     }
 
     /// Judges these records instead of its own.
     pub fn judge(&self, mut records: Vec<Record>) -> ExperimentResult {
-        records.sort_by_key(|record| record.at);
+        records.sort_by_key(|record| record.at.0);
         judge(&self.plan, &cluster(), &records)
     }
 
@@ -317,14 +320,14 @@ impl Story {
     }
 
     /// Its state at that second.
-    pub fn live(&self, until: f64) -> Live {
-        let mut live = Live::new(&self.plan, &cluster());
+    pub fn live(&self, until: f64) -> LiveJudge {
+        let mut live = LiveJudge::new(&self.plan, &cluster());
         self.records().iter().filter(|record| record.at <= at(until)).for_each(|record| live.push(record));
         live
     }
 
     /// Adds the read-back of all acknowledged writes, except those that are lost.
-    pub fn read_back(mut self, lose: impl Fn(&str, u64) -> bool) -> Story {
+    pub fn read_back(mut self, lose: impl Fn(&str, u64) -> bool) -> Scenario {
         let mut found: BTreeMap<String, BTreeMap<u64, u64>> = BTreeMap::new();
         for record in self.records() {
             let Event::Sample(Sample {
@@ -371,7 +374,7 @@ pub fn process(pid: u32) -> ProcessState {
 }
 
 /// The answer of a stream on a healthy cluster.
-pub fn well(stream: &Stream, n: u64) -> Observed {
+pub fn healthy_answer(stream: &Stream, n: u64) -> Observed {
     match &stream.observation {
         Observation::ApiWrite { .. } | Observation::EtcdPut { .. } => {
             Observed::Acknowledged { number: n, revision: None }

@@ -1,6 +1,6 @@
 //! Evidence in the record that a fault took effect. Each kind is tested present and absent.
 
-use super::common::{FAULT, Story, at, renewed, status, well};
+use super::common::{FAULT, Scenario, at, healthy_answer, renewed, status};
 use recoup_model::{
     cluster::observation::{FailureClass, Observed},
     probes::Stream,
@@ -10,15 +10,15 @@ use recoup_model::{
 };
 use std::time::Duration;
 
-const QUIET: &str = "  assertions:\n    - gap: {of: workload/pod/*, max: 5s}";
+const ONE_ASSERTION: &str = "  assertions:\n    - gap: {of: workload/pod/*, max: 5s}";
 
-fn story(step: &str, target: &str) -> Story {
-    Story::new(step, QUIET, target)
+fn scenario(step: &str, target: &str) -> Scenario {
+    Scenario::new(step, ONE_ASSERTION, target)
 }
 
 /// A step that holds for 30 s.
-fn held(step: &str, target: &str) -> Story {
-    Story { undo: Some(FAULT + 30.0), ..story(step, target) }
+fn held(step: &str, target: &str) -> Scenario {
+    Scenario { undo: Some(FAULT + 30.0), ..scenario(step, target) }
 }
 
 /// Finds the evidence check that contains this text: whether it held, and what was seen.
@@ -28,8 +28,8 @@ fn shown(result: &ExperimentResult, check: &str) -> Option<(bool, String)> {
 }
 
 #[track_caller]
-fn holds(story: &Story, check: &str) -> String {
-    let result = story.judged();
+fn holds(scenario: &Scenario, check: &str) -> String {
+    let result = scenario.judged();
     assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
     let (held, seen) = shown(&result, check).unwrap_or_else(|| panic!("{check}: {:?}", result.faults));
     assert!(held, "{check}: {seen}");
@@ -37,8 +37,8 @@ fn holds(story: &Story, check: &str) -> String {
 }
 
 #[track_caller]
-fn broken(story: &Story, check: &str) -> String {
-    let result = story.judged();
+fn broken(scenario: &Scenario, check: &str) -> String {
+    let result = scenario.judged();
     assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.faults);
     let (held, seen) = shown(&result, check).unwrap_or_else(|| panic!("{check}: {:?}", result.faults));
     assert!(!held, "{check}: {seen}");
@@ -52,17 +52,21 @@ const HOLDER: &str = "signal: {process: kube-scheduler, on: {leaseHolder: kube-s
 
 #[test]
 fn the_target_had_the_selected_role() {
-    holds(&story(LEADER, "cp1"), "cp1 was the raft leader when it was hit");
-    assert!(broken(&story(LEADER, "cp2"), "cp2 was the raft leader").contains("3 of 3 members followed cp1"));
-    holds(&story(FOLLOWER, "cp2"), "cp2 followed the raft leader when it was hit");
-    broken(&story(FOLLOWER, "cp1"), "cp1 followed the raft leader");
-    assert!(holds(&story(HOLDER, "cp1"), "cp1 held the lease kube-scheduler").starts_with("cp1_a held it"));
-    broken(&story(HOLDER, "cp3"), "cp3 held the lease kube-scheduler");
+    holds(&scenario(LEADER, "cp1"), "cp1 was the raft leader when it was hit");
+    assert!(
+        broken(&scenario(LEADER, "cp2"), "cp2 was the raft leader").contains("3 of 3 members followed cp1")
+    );
+    holds(&scenario(FOLLOWER, "cp2"), "cp2 followed the raft leader when it was hit");
+    broken(&scenario(FOLLOWER, "cp1"), "cp1 followed the raft leader");
+    assert!(
+        holds(&scenario(HOLDER, "cp1"), "cp1 held the lease kube-scheduler").starts_with("cp1_a held it")
+    );
+    broken(&scenario(HOLDER, "cp3"), "cp3 held the lease kube-scheduler");
 }
 
 /// The answer of a stream about leadership.
 fn led_by(leader: &str, stream: &Stream, n: u64) -> Observed {
-    match well(stream, n) {
+    match healthy_answer(stream, n) {
         Observed::Member { .. } => status(stream, Some(leader), 2, n),
         Observed::Lease { renewed, .. } => Observed::Lease { holder: format!("{leader}_x"), renewed },
         other => other,
@@ -73,16 +77,16 @@ fn led_by(leader: &str, stream: &Stream, n: u64) -> Observed {
 #[test]
 fn leadership_that_moves_between_choice_and_injection_is_named() {
     let moved = |stream: &str, step: &str| {
-        let story = story(step, "cp1").answering(stream, |stream, n, t| {
+        let scenario = scenario(step, "cp1").answering(stream, |stream, n, t| {
             Ok(led_by(if t < FAULT - 0.6 { "cp1" } else { "cp2" }, stream, n))
         });
-        let mut records = story.records();
+        let mut records = scenario.records();
         // The choice was made a second before.
         let early = |record: &&mut Record| {
             matches!(record.event, Event::StepStarted { .. } | Event::PhaseStarted { phase: Phase::Fault })
         };
         records.iter_mut().filter(early).for_each(|record| record.at = at(FAULT - 1.0));
-        let result = story.judge(records);
+        let result = scenario.judge(records);
         assert_eq!(result.verdict, Verdict::Inconclusive);
         result.reasons.join("; ")
     };
@@ -94,7 +98,7 @@ fn leadership_that_moves_between_choice_and_injection_is_named() {
 
 #[test]
 fn the_leader_is_unknown_without_a_recent_response() {
-    let silent = story(LEADER, "cp1").down("etcd/status", FAULT - 4.0, FAULT + 20.0);
+    let silent = scenario(LEADER, "cp1").down("etcd/status", FAULT - 4.0, FAULT + 20.0);
     broken(&silent, "cp1 was the raft leader");
 }
 
@@ -102,7 +106,7 @@ const QUORUM: &str = "staticPod: {pod: etcd, on: raftFollower, count: 2, for: 30
 
 #[test]
 fn a_lost_quorum_is_confirmed_by_failed_writes() {
-    let both = || Story { also: vec!["cp3".into()], ..held(QUORUM, "cp2") };
+    let both = || Scenario { also: vec!["cp3".into()], ..held(QUORUM, "cp2") };
     let seen = holds(&both(), "quorum was lost");
     assert!(seen.ends_with("writes of 3 streams failed"), "{seen}");
     // A single successful write during the outage disproves it.
@@ -118,7 +122,7 @@ fn a_lost_quorum_is_confirmed_by_failed_writes() {
 const KUBELET: &str = "unit: {unit: kubelet, on: worker, for: 30s}";
 
 /// The closure supplies the observations of w1's Lease.
-fn lease(revision: impl Fn(f64) -> u64 + 'static) -> Story {
+fn lease(revision: impl Fn(f64) -> u64 + 'static) -> Scenario {
     held(KUBELET, "w1")
         .answering("nodelease/w1", move |_, _, t| Ok(Observed::Renewed { revision: revision(t) }))
         .down("health/kubelet/w1", FAULT, FAULT + 30.0)
@@ -138,15 +142,15 @@ fn a_stopped_kubelet_is_confirmed_by_its_node_lease() {
     assert_eq!(shown(&never.judged(), "renew its lease"), None, "recoup may not read it");
     // A shorter fault may fall between two renewals.
     let short = KUBELET.replace("30s", "15s");
-    let short = Story { undo: Some(FAULT + 15.0), ..story(&short, "w1") };
+    let short = Scenario { undo: Some(FAULT + 15.0), ..scenario(&short, "w1") };
     assert_eq!(shown(&short.judged(), "renewed its lease"), None);
 }
 
 #[test]
 fn a_long_baseline_without_a_renewal_invalidates_the_lease_evidence() {
-    let mut story = lease(|t| if t > 75.0 { 2 } else { 1 });
-    story.ends = 100.0;
-    let mut records = story.records();
+    let mut scenario = lease(|t| if t > 75.0 { 2 } else { 1 });
+    scenario.ends = 100.0;
+    let mut records = scenario.records();
     // The fault comes 25 s later.
     let shift = |offset: &mut Offset| *offset = offset.plus(Duration::from_secs(25));
     for Record { at, event } in &mut records {
@@ -160,7 +164,7 @@ fn a_long_baseline_without_a_renewal_invalidates_the_lease_evidence() {
             _ => {}
         }
     }
-    let result = story.judge(records);
+    let result = scenario.judge(records);
     let (held, seen) = shown(&result, "did not renew its lease").expect("evidence");
     assert!(!held && seen.contains("it was not renewed before, in 34"), "{seen}");
 }
@@ -168,15 +172,15 @@ fn a_long_baseline_without_a_renewal_invalidates_the_lease_evidence() {
 #[test]
 fn the_api_server_that_was_hit_refused_or_hung() {
     let check = "kube-apiserver of cp1 stopped answering";
-    let kill = || story("signal: {process: kube-apiserver, on: controlPlane, signal: KILL}", "cp1");
+    let kill = || scenario("signal: {process: kube-apiserver, on: controlPlane, signal: KILL}", "cp1");
     holds(&kill().down("api/write/cp1", FAULT + 0.2, FAULT + 5.0), check);
     assert_eq!(broken(&kill(), check), "no request failed after the injection");
     let before = kill().down("api/", 0.0, 1000.0);
-    assert_eq!(broken(&before, check), "it did not answer before it was hit either");
+    assert_eq!(broken(&before, check), "it was already unresponsive before the fault");
 
     let stop = || held("signal: {process: kube-apiserver, on: controlPlane, signal: STOP, for: 30s}", "cp1");
     holds(&stop(), check);
-    let another = stop().answering("api/read/cp1/new", |stream, n, _| Ok(well(stream, n)));
+    let another = stop().answering("api/read/cp1/new", |stream, n, _| Ok(healthy_answer(stream, n)));
     assert!(broken(&another, check).contains("were answered while it lasted"));
 }
 
@@ -190,20 +194,20 @@ fn a_quick_restart_is_reported_if_observed_but_not_required() {
         ("etcd", "raftLeader", "cp1", "etcd/status/cp1"),
     ] {
         let check = format!("{process} of {node} stopped answering");
-        let unseen = story(&kill(process, on), node).judged();
+        let unseen = scenario(&kill(process, on), node).judged();
         assert_eq!((unseen.verdict, shown(&unseen, &check)), (Verdict::Pass, None), "{:?}", unseen.reasons);
-        holds(&story(&kill(process, on), node).down(stream, FAULT, FAULT + 1.0), &check);
+        holds(&scenario(&kill(process, on), node).down(stream, FAULT, FAULT + 1.0), &check);
     }
     // A long freeze must be visible to the probes.
     let frozen = || held("signal: {process: kube-proxy, on: worker, signal: STOP, for: 30s}", "w1");
     holds(&frozen(), "kube-proxy of w1 stopped answering");
-    broken(&frozen().answering("health", |stream, n, _| Ok(well(stream, n))), "kube-proxy of w1");
+    broken(&frozen().answering("health", |stream, n, _| Ok(healthy_answer(stream, n))), "kube-proxy of w1");
 }
 
 #[test]
 fn a_leadership_change_in_the_baseline_is_inconclusive() {
     let moved = |stream: &str, at: f64| {
-        story(FOLLOWER, "cp3")
+        scenario(FOLLOWER, "cp3")
             .answering(stream, move |stream, n, t| Ok(led_by(if t < at { "cp2" } else { "cp1" }, stream, n)))
     };
     for (stream, text) in [
@@ -223,11 +227,11 @@ fn a_leadership_change_in_the_baseline_is_inconclusive() {
 fn an_unrouted_node_is_left_out_unless_it_is_needed() {
     let judged = |pattern: &str| {
         let lines = format!("  assertions:\n    - gap: {{of: {pattern}, max: 5s}}");
-        let mut story = Story::new(&KUBELET.replace("30s", "15s"), &lines, "w1");
-        story.undo = Some(FAULT + 15.0);
+        let mut scenario = Scenario::new(&KUBELET.replace("30s", "15s"), &lines, "w1");
+        scenario.undo = Some(FAULT + 15.0);
         let nodes = super::common::cluster().nodes;
-        story.plan.streams = story.plan.probes.streams(&nodes, &["w1".to_owned()]);
-        story.judged()
+        scenario.plan.streams = scenario.plan.probes.streams(&nodes, &["w1".to_owned()]);
+        scenario.judged()
     };
     assert_eq!(
         judged("workload/service/*").verdict,

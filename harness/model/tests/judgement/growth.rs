@@ -9,14 +9,14 @@ use recoup_model::{
     time::Span,
 };
 
-use super::common::{FAULT, Story};
+use super::common::{FAULT, Scenario};
 
 /// Ten new Services next to each of 0, 1000 and 2000 others; `answers` gives the milliseconds until the number-th of these 30
 /// answers w1. It answers the other nodes after 80 ms.
-fn story(answers: impl Fn(u64) -> Option<u64>) -> Story {
+fn scenario(answers: impl Fn(u64) -> Option<u64>) -> Scenario {
     let lines = "  assertions:\n    - growth: {within: 5s}";
-    let story = Story::new("services: {count: 2000, parts: 2, for: 81s}", lines, "cp1");
-    (0..30).fold(story, |story, n| {
+    let scenario = Scenario::new("services: {count: 2000, parts: 2, for: 81s}", lines, "cp1");
+    (0..30).fold(scenario, |scenario, n| {
         let route = |answer: Option<u64>| RouteTime {
             low: answer.map_or(Span::seconds(60), |millis| Span::millis(millis - 20)),
             high: answer.map(Span::millis),
@@ -24,12 +24,12 @@ fn story(answers: impl Fn(u64) -> Option<u64>) -> Story {
         let others = ["cp1", "cp2", "cp3", "w2"].map(|node| (node.to_owned(), route(Some(80))));
         let routes = others.into_iter().chain([("w1".to_owned(), route(answers(n)))]).collect();
         let services = n as u32 / 10 * 1000;
-        story.and(FAULT + n as f64, Event::ServiceTimed { step: 1, services, routes })
+        scenario.and(FAULT + n as f64, Event::ServiceTimed { step: 1, services, routes })
     })
 }
 
 fn judged(answers: impl Fn(u64) -> Option<u64>) -> ExperimentResult {
-    story(answers).judged()
+    scenario(answers).judged()
 }
 
 /// A reading of the work of w1's kube-proxy.
@@ -83,7 +83,7 @@ fn a_slow_kube_proxy_is_not_reported_as_stuck() {
 #[test]
 fn a_service_that_no_longer_answers_is_named_with_its_node() {
     let lost = Event::ServiceLost { step: 1, service: 3, services: 1000, nodes: vec!["w1".into()] };
-    let result = story(|_| Some(100)).and(FAULT + 30.0, lost).judged().assertions.remove(0);
+    let result = scenario(|_| Some(100)).and(FAULT + 30.0, lost).judged().assertions.remove(0);
     assert_eq!(result.verdict, Verdict::Fail, "{}", result.detail);
     assert!(
         result.detail.starts_with("w1: service-3 no longer answered with 1000 Services"),
@@ -97,7 +97,7 @@ fn kube_proxys_metrics_tell_why_new_services_do_not_answer() {
     let detail = |synced: Option<u64>, queued: Option<u64>| {
         let (synced, queued) = (synced.map(Span::seconds), queued.map(Span::seconds));
         let work = ProxyWork { synced, queued, ..ProxyWork::default() };
-        let result = story(|n| (n < 28).then_some(100)).and(FAULT + 30.0, read(2000, work)).judged();
+        let result = scenario(|n| (n < 28).then_some(100)).and(FAULT + 30.0, read(2000, work)).judged();
         result.assertions[0].detail.clone()
     };
     for (synced, queued, state) in [
@@ -122,9 +122,9 @@ fn kube_proxy_work_is_reported_for_each_number_of_services() {
         mode: Some("nftables".into()),
         ..ProxyWork::default()
     };
-    let story = story(|_| Some(100)).and(FAULT - 1.0, read(0, work(1, 10, 100)));
-    let story = story.and(FAULT + 9.5, read(0, work(2, 20, 100)));
-    let result = story.and(FAULT + 19.5, read(1000, work(12, 25, 5000))).judged();
+    let scenario = scenario(|_| Some(100)).and(FAULT - 1.0, read(0, work(1, 10, 100)));
+    let scenario = scenario.and(FAULT + 9.5, read(0, work(2, 20, 100)));
+    let result = scenario.and(FAULT + 19.5, read(1000, work(12, 25, 5000))).judged();
     let w1 = result.services.iter().find(|growth| growth.node == "w1").unwrap();
     let uses: Vec<_> = w1.stages.iter().map(|stage| stage.proxy).collect();
     let [Some(none), Some(thousand), None] = uses[..] else { panic!("{uses:?}") };

@@ -7,23 +7,23 @@ use recoup_model::{
     time::Span,
 };
 
-use super::common::{FAULT, Story};
+use super::common::{FAULT, Scenario};
 
 const SERVICES: &str = "services: {count: 20, parts: 1, for: 54s}";
 
-fn story(step: &str, assertion: &str) -> Story {
+fn scenario(step: &str, assertion: &str) -> Scenario {
     let lines = format!(
         "  workload: {{ingress: reload}}\n  probes: {{ingress: {{enabled: true}}}}\n  assertions:\n    - {assertion}"
     );
-    Story::new(step, &lines, "cp1")
+    Scenario::new(step, &lines, "cp1")
 }
 
 #[test]
 fn a_single_websocket_that_a_reload_drops_is_a_failure() {
     let judged = |drops: bool| -> AssertionResult {
-        let story = story(SERVICES, "gap: {of: ingress/websocket/*, max: 0s}");
+        let scenario = scenario(SERVICES, "gap: {of: ingress/websocket/*, max: 0s}");
         let dropped = move |n: u64, t: f64| drops && n.is_multiple_of(100) && t > FAULT + 15.0;
-        story.fails("ingress/websocket/w1", FailureClass::Reset, dropped).judged().assertions.remove(0)
+        scenario.fails("ingress/websocket/w1", FailureClass::Reset, dropped).judged().assertions.remove(0)
     };
     let kept = judged(false);
     assert_eq!(kept.verdict, Verdict::Pass, "{}", kept.detail);
@@ -35,12 +35,12 @@ fn a_single_websocket_that_a_reload_drops_is_a_failure() {
 
 #[test]
 fn an_ingress_controller_that_ignores_changes_is_stuck_and_kube_proxy_is_not_blamed() {
-    let story = (0..3).fold(story(SERVICES, "growth: {within: 5s}"), |story, n| {
+    let scenario = (0..3).fold(scenario(SERVICES, "growth: {within: 5s}"), |scenario, n| {
         let unanswered = RouteTime { low: Span::seconds(60), high: None };
         let routes = ["cp1", "cp2", "cp3", "w1", "w2"].map(|node| (node.to_owned(), unanswered)).into();
-        story.and(FAULT + f64::from(n), Event::ServiceTimed { step: 1, services: 0, routes })
+        scenario.and(FAULT + f64::from(n), Event::ServiceTimed { step: 1, services: 0, routes })
     });
-    let stuck = story.judged().assertions.remove(0);
+    let stuck = scenario.judged().assertions.remove(0);
     assert_eq!(stuck.verdict, Verdict::Fail, "{}", stuck.detail);
     assert!(stuck.detail.starts_with("the ingress controller is stuck: the last 3 new"), "{}", stuck.detail);
 }
@@ -51,7 +51,7 @@ fn a_slow_request_that_the_workload_gets_again_is_a_failure() {
         let requests =
             SlowRequests { sent: 20, given_up: 20, longest: Span::seconds(5), begun, under_way: begun };
         let sent = Event::SlowRequestsSent { step: 1, requests };
-        story("slowRequests: {for: 30s}", "noRetries: {}").and(FAULT + 6.0, sent).judged().assertions[0]
+        scenario("slowRequests: {for: 30s}", "noRetries: {}").and(FAULT + 6.0, sent).judged().assertions[0]
             .verdict
     };
     // If the workload got fewer requests than were sent, some were not counted.

@@ -2,23 +2,23 @@
 
 use std::collections::BTreeMap;
 
-use super::common::{FAULT, Story, at, nodes};
+use super::common::{FAULT, Scenario, at, nodes};
 use recoup_model::{
     cluster::observation::{Failure, FailureClass, Observed},
-    record::event::{ComponentWrite, Event, WatchNews},
+    record::event::{ComponentWrite, Event, WatchEvent},
     result::{AssertionResult, ExperimentResult, Verdict},
     time::Span,
 };
 
 const STEP: &str =
     "signal: {process: kube-scheduler, on: {leaseHolder: kube-scheduler}, signal: STOP, for: 30s}";
-const QUIET: &str = "  assertions:\n    - gap: {of: workload/pod/*, max: 5s}";
+const ONE_ASSERTION: &str = "  assertions:\n    - gap: {of: workload/pod/*, max: 5s}";
 
 /// When the target is thawed.
 const THAWED: f64 = FAULT + 30.0;
 
-fn story() -> Story {
-    Story { undo: Some(THAWED), ..Story::new(STEP, QUIET, "cp1") }
+fn scenario() -> Scenario {
+    Scenario { undo: Some(THAWED), ..Scenario::new(STEP, ONE_ASSERTION, "cp1") }
 }
 
 fn invariant<'r>(result: &'r ExperimentResult, name: &str) -> &'r AssertionResult {
@@ -31,19 +31,19 @@ fn invariant<'r>(result: &'r ExperimentResult, name: &str) -> &'r AssertionResul
 
 #[test]
 fn a_lost_acknowledged_write_fails_even_without_an_assertion() {
-    let whole = story().read_back(|_, _| false).judged();
+    let whole = scenario().read_back(|_, _| false).judged();
     let checked = invariant(&whole, "acknowledged writes");
     assert_eq!((whole.verdict, checked.verdict), (Verdict::Pass, Verdict::Pass), "{:?}", whole.reasons);
     // Four streams to API servers and three to members, 600 writes each, 300 of them while it was frozen.
     assert!(checked.detail.starts_with("4200 acknowledged writes, 21"), "{}", checked.detail);
     assert!(checked.detail.contains("of them between injection and undo"), "{}", checked.detail);
-    let lost = story().read_back(|stream, n| stream == "api/write/cp2/reused" && n == 150).judged();
+    let lost = scenario().read_back(|stream, n| stream == "api/write/cp2/reused" && n == 150).judged();
     assert_eq!(lost.verdict, Verdict::Fail);
     assert!(lost.reasons[0].contains("number 150 first"), "{:?}", lost.reasons);
-    let unread = story().judged();
+    let unread = scenario().judged();
     assert_eq!(invariant(&unread, "acknowledged writes").verdict, Verdict::Skipped);
     assert_eq!(unread.verdict, Verdict::Pass, "a record in which nobody looked says nothing");
-    let mut refused = story().read_back(|_, _| false);
+    let mut refused = scenario().read_back(|_, _| false);
     for record in &mut refused.more {
         if let Event::WritesReadBack { through, found, failure } = &mut record.event
             && through == "etcd/cp3"
@@ -61,16 +61,17 @@ fn a_lost_acknowledged_write_fails_even_without_an_assertion() {
 #[test]
 fn nothing_is_read_back_through_an_api_server_whose_node_was_replaced() {
     let judged = |replaced: bool, lost: bool| {
-        let story = Story::new("operation: {name: roll}", QUIET, "provider");
-        let story = story.answering("nodes", move |_, _, t| {
+        let scenario = Scenario::new("operation: {name: roll}", ONE_ASSERTION, "provider");
+        let scenario = scenario.answering("nodes", move |_, _, t| {
             let Observed::Nodes(mut all) = nodes(&[]) else { panic!("no nodes") };
             if replaced && t > FAULT + 20.0 {
                 all[1].name = "cp4".to_owned();
             }
             Ok(Observed::Nodes(all))
         });
-        let mut story = story.read_back(|stream, n| lost && stream == "api/write/cp2/reused" && n == 150);
-        for record in &mut story.more {
+        let mut scenario =
+            scenario.read_back(|stream, n| lost && stream == "api/write/cp2/reused" && n == 150);
+        for record in &mut scenario.more {
             if let Event::WritesReadBack { through, found, failure } = &mut record.event
                 && through == "api/cp2"
             {
@@ -78,7 +79,7 @@ fn nothing_is_read_back_through_an_api_server_whose_node_was_replaced() {
                 *failure = Some(Failure::new(FailureClass::Timeout, "no answer"));
             }
         }
-        story.judged().verdict
+        scenario.judged().verdict
     };
     assert_eq!(judged(true, false), Verdict::Pass);
     assert_eq!(judged(true, true), Verdict::Fail);
@@ -86,8 +87,8 @@ fn nothing_is_read_back_through_an_api_server_whose_node_was_replaced() {
 }
 
 /// Writes of API streams are `stride` numbers apart, so that their slots wrap within the story's 600 attempts.
-fn wrapping(stride: u64) -> Story {
-    story().answering("api/write", move |_, n, _| {
+fn wrapping(stride: u64) -> Scenario {
+    scenario().answering("api/write", move |_, n, _| {
         Ok(Observed::Acknowledged { number: n * stride, revision: None })
     })
 }
@@ -116,10 +117,10 @@ fn a_lost_write_whose_slot_was_overwritten_is_not_reported_as_present() {
 fn writes_during_the_fault_are_unverified_if_all_were_overwritten() {
     let asserted = |probes: &str, assertions: &str| {
         let lines = format!("{probes}  assertions:\n    - {assertions}");
-        let story = Story { undo: Some(THAWED), ..Story::new(STEP, &lines, "cp1") };
+        let scenario = Scenario { undo: Some(THAWED), ..Scenario::new(STEP, &lines, "cp1") };
         // Every 64th write reuses a slot, so all writes during the fault are overwritten by the end.
         let numbers = |_: &_, n: u64, _| Ok(Observed::Acknowledged { number: n * 64, revision: None });
-        story.answering("api/write", numbers).read_back(|_, _| false).judged()
+        scenario.answering("api/write", numbers).read_back(|_, _| false).judged()
     };
     let quiet = asserted("  probes:\n    etcd: {enabled: false}\n", "gap: {of: workload/pod/*, max: 5s}");
     let checked = invariant(&quiet, "acknowledged writes");
@@ -137,8 +138,8 @@ fn writes_during_the_fault_are_unverified_if_all_were_overwritten() {
 
 #[test]
 fn a_write_replaced_by_an_unacknowledged_one_is_not_reported_as_present() {
-    let mut story = story().read_back(|_, _| false);
-    for record in &mut story.more {
+    let mut scenario = scenario().read_back(|_, _| false);
+    for record in &mut scenario.more {
         if let Event::WritesReadBack { found, .. } = &mut record.event
             && let Some(slots) = found.get_mut("api/write/cp2/reused")
         {
@@ -146,7 +147,7 @@ fn a_write_replaced_by_an_unacknowledged_one_is_not_reported_as_present() {
             slots.insert(5, 4101);
         }
     }
-    let result = story.judged();
+    let result = scenario.judged();
     let checked = invariant(&result, "acknowledged writes");
     assert_eq!(checked.verdict, Verdict::Pass, "{}", checked.detail);
     assert!(checked.detail.starts_with("4199 of 4200 acknowledged writes, "), "{}", checked.detail);
@@ -155,7 +156,7 @@ fn a_write_replaced_by_an_unacknowledged_one_is_not_reported_as_present() {
 
 #[test]
 fn without_evidence_a_lost_write_is_reported_but_does_not_decide() {
-    let lost = Story { effective: false, ..story().read_back(|_, n| n == 150) }.judged();
+    let lost = Scenario { effective: false, ..scenario().read_back(|_, n| n == 150) }.judged();
     assert_eq!(lost.verdict, Verdict::Inconclusive);
     assert!(
         lost.reasons.iter().any(|reason| reason.starts_with("besides, acknowledged")),
@@ -165,35 +166,35 @@ fn without_evidence_a_lost_write_is_reported_but_does_not_decide() {
 }
 
 /// Writes through the load balancer make revisions 1000, 1001, …; one every 100 ms.
-fn revised() -> Story {
-    story().answering("api/write/lb", |_, n, _| {
+fn revised() -> Scenario {
+    scenario().answering("api/write/lb", |_, n, _| {
         Ok(Observed::Acknowledged { number: n, revision: Some(1000 + n) })
     })
 }
 
-fn changed(from: u64, to: u64) -> WatchNews {
-    WatchNews::Changed { revisions: (from..to).collect() }
+fn changed(from: u64, to: u64) -> WatchEvent {
+    WatchEvent::Changed { revisions: (from..to).collect() }
 }
 
-fn closed() -> WatchNews {
-    WatchNews::Closed { failure: Some(Failure::new(FailureClass::Reset, "gone")) }
+fn closed() -> WatchEvent {
+    WatchEvent::Closed { failure: Some(Failure::new(FailureClass::Reset, "gone")) }
 }
 
-fn opened(after: u64) -> WatchNews {
-    WatchNews::Opened { after }
+fn opened(after: u64) -> WatchEvent {
+    WatchEvent::Opened { after }
 }
 
-fn listed(revision: u64) -> WatchNews {
-    WatchNews::Listed { revision }
+fn listed(revision: u64) -> WatchEvent {
+    WatchEvent::Listed { revision }
 }
 
 /// Asserts the verdict on a watcher's events, which is also the experiment's verdict, and a part of its detail.
 #[track_caller]
-fn judge_watcher(news: Vec<WatchNews>, verdict: Verdict, text: &str) {
-    let story = (1_u32..).zip(news).fold(revised(), |story, (second, news)| {
-        story.and(f64::from(second), Event::Watched { through: "api/cp1".into(), news })
+fn judge_watcher(news: Vec<WatchEvent>, verdict: Verdict, text: &str) {
+    let scenario = (1_u32..).zip(news).fold(revised(), |scenario, (second, news)| {
+        scenario.and(f64::from(second), Event::Watched { through: "api/cp1".into(), news })
     });
-    let result = story.judged();
+    let result = scenario.judged();
     let watcher = invariant(&result, "watch api/cp1");
     assert_eq!((result.verdict, watcher.verdict), (verdict, verdict), "{}", watcher.detail);
     assert!(watcher.detail.contains(text), "{}", watcher.detail);
@@ -201,7 +202,7 @@ fn judge_watcher(news: Vec<WatchNews>, verdict: Verdict, text: &str) {
 
 /// The same, for a watcher that first listed at revision 990.
 #[track_caller]
-fn watch<const N: usize>(news: [WatchNews; N], verdict: Verdict, text: &str) {
+fn watch<const N: usize>(news: [WatchEvent; N], verdict: Verdict, text: &str) {
     judge_watcher([listed(990), opened(990)].into_iter().chain(news).collect(), verdict, text);
 }
 
@@ -213,11 +214,11 @@ fn a_watcher_that_received_everything_once_passes() {
     judge_watcher(vec![listed(1100), opened(1100), changed(1101, 1600)], pass, "all 499");
     let reopened = [changed(991, 1200), closed(), opened(1199), changed(1200, 1600)];
     watch(reopened, pass, "although the watch was reopened once");
-    let gone = WatchNews::Expired;
+    let gone = WatchEvent::Expired;
     let all = [changed(991, 1200), closed(), gone, closed(), listed(1300), opened(1300), changed(1301, 1600)];
     watch(all, pass, "once with a new list, because its revision had expired");
     // No probe write lies between the last change and the bookmark.
-    let bookmark = WatchNews::Bookmark { revision: 1700 };
+    let bookmark = WatchEvent::Bookmark { revision: 1700 };
     watch([changed(991, 1600), bookmark, closed(), opened(1700)], pass, "all 600");
     assert_eq!(invariant(&revised().judged(), "watch").verdict, Verdict::Skipped);
 }
@@ -229,12 +230,12 @@ fn gaps_duplicates_and_disorder_fail() {
     let gap = [changed(991, 1200), closed(), opened(1199), changed(1203, 1600)];
     watch(gap, fail, "3 acknowledged changes were never delivered: revision 1200, 1201, 1202 ");
     watch([changed(991, 1200), changed(1199, 1600)], fail, "delivered twice: revision 1199");
-    let swapped = WatchNews::Changed { revisions: vec![1201, 1200] };
+    let swapped = WatchEvent::Changed { revisions: vec![1201, 1200] };
     watch([changed(991, 1200), swapped, changed(1202, 1600)], fail, "out of order: revision 1200");
-    let bookmark = WatchNews::Bookmark { revision: 1300 };
+    let bookmark = WatchEvent::Bookmark { revision: 1300 };
     let skipped = "101 acknowledged changes were never delivered";
     watch([changed(991, 1200), bookmark, changed(1301, 1600)], fail, skipped);
-    let old = [changed(991, 1600), closed(), WatchNews::Expired, listed(1500), opened(1599)];
+    let old = [changed(991, 1600), closed(), WatchEvent::Expired, listed(1500), opened(1599)];
     watch(old, fail, "a list went back from 1599 to 1500");
 }
 
@@ -264,8 +265,9 @@ fn a_record_that_contradicts_itself_is_inconclusive() {
 }
 
 /// The scheduler's lease goes to cp2 15 s after the fault, and back to cp1 at `back`.
-fn led(acts: &[(f64, &str)], back: f64) -> Story {
-    let story = story().leads(move |t| if (FAULT + 15.0..back).contains(&t) { "cp2_b" } else { "cp1_a" });
+fn led(acts: &[(f64, &str)], back: f64) -> Scenario {
+    let scenario =
+        scenario().leads(move |t| if (FAULT + 15.0..back).contains(&t) { "cp2_b" } else { "cp1_a" });
     let act = |(t, node): &(f64, &str)| ComponentWrite {
         lease: "kube-scheduler".into(),
         node: (*node).into(),
@@ -273,7 +275,7 @@ fn led(acts: &[(f64, &str)], back: f64) -> Story {
         verb: "create".into(),
         object: "pods/binding default/web-1".into(),
     };
-    story.and(
+    scenario.and(
         61.0,
         Event::Acted { acts: acts.iter().map(act).collect(), grace: BTreeMap::new(), failure: None },
     )
@@ -281,8 +283,8 @@ fn led(acts: &[(f64, &str)], back: f64) -> Story {
 
 #[test]
 fn an_old_leaders_write_after_the_take_over_fails() {
-    let of = |story: Story| {
-        let result = story.judged();
+    let of = |scenario: Scenario| {
+        let result = scenario.judged();
         let checked = invariant(&result, "leadership kube-scheduler");
         (result.verdict, checked.verdict, checked.detail.clone())
     };
@@ -308,11 +310,11 @@ fn an_old_leaders_write_after_the_take_over_fails() {
 #[test]
 fn a_thawed_holder_may_write_until_its_renew_deadline() {
     let with = |t: f64, grace: Option<u64>| {
-        let mut story = led(&[(5.0, "cp1"), (27.0, "cp2"), (t, "cp1")], 1000.0);
-        if let Event::Acted { grace: given, .. } = &mut story.more[0].event {
+        let mut scenario = led(&[(5.0, "cp1"), (27.0, "cp2"), (t, "cp1")], 1000.0);
+        if let Event::Acted { grace: given, .. } = &mut scenario.more[0].event {
             given.extend(grace.map(|grace| ("kube-scheduler".to_owned(), Span::seconds(grace))));
         }
-        invariant(&story.judged(), "leadership kube-scheduler").clone()
+        invariant(&scenario.judged(), "leadership kube-scheduler").clone()
     };
     let allowed = with(THAWED + 6.0, None);
     assert_eq!(allowed.verdict, Verdict::Pass, "{}", allowed.detail);
@@ -329,21 +331,21 @@ fn a_thawed_holder_may_write_until_its_renew_deadline() {
 #[test]
 fn alternating_writers_fail() {
     let acts = [(FAULT + 14.0, "cp1"), (FAULT + 16.5, "cp2"), (FAULT + 18.0, "cp1")];
-    let story = led(&acts, 1000.0);
+    let scenario = led(&acts, 1000.0);
     let gap = at(FAULT + 15.0)..at(FAULT + 19.0);
-    let records = story.records_without("lease/kube-scheduler", |sample| gap.contains(&sample.sent));
-    let result = story.judge(records);
+    let records = scenario.records_without("lease/kube-scheduler", |sample| gap.contains(&sample.sent));
+    let result = scenario.judge(records);
     let checked = invariant(&result, "leadership kube-scheduler");
     assert_eq!(checked.verdict, Verdict::Fail, "{}", checked.detail);
 }
 
 #[test]
 fn writers_are_not_checked_without_audit_data() {
-    let judged = story().judged();
+    let judged = scenario().judged();
     assert_eq!(invariant(&judged, "leadership").verdict, Verdict::Skipped);
     let failure = Some(Failure::new(FailureClass::Rejected, "no audit log"));
     let judged =
-        story().and(61.0, Event::Acted { acts: Vec::new(), grace: BTreeMap::new(), failure }).judged();
+        scenario().and(61.0, Event::Acted { acts: Vec::new(), grace: BTreeMap::new(), failure }).judged();
     assert_eq!(judged.verdict, Verdict::Pass);
     assert!(invariant(&judged, "leadership").detail.contains("no audit log"));
     let quiet = led(&[], 1000.0).judged();
@@ -355,9 +357,9 @@ fn writers_are_not_checked_without_audit_data() {
 fn a_write_queued_in_a_frozen_api_server_is_not_a_violation() {
     let step = "signal: {process: kube-apiserver, on: controlPlane, signal: STOP, for: 30s}";
     let late = |t: f64| {
-        let plan = Story::new(step, QUIET, "cp1").plan;
-        let story = Story { plan, ..led(&[(5.0, "cp1"), (27.0, "cp2"), (t, "cp1")], 1000.0) };
-        invariant(&story.judged(), "leadership kube-scheduler").clone()
+        let plan = Scenario::new(step, ONE_ASSERTION, "cp1").plan;
+        let scenario = Scenario { plan, ..led(&[(5.0, "cp1"), (27.0, "cp2"), (t, "cp1")], 1000.0) };
+        invariant(&scenario.judged(), "leadership kube-scheduler").clone()
     };
     let waited = late(FAULT + 31.0);
     assert_eq!(waited.verdict, Verdict::Pass, "{}", waited.detail);

@@ -1,10 +1,10 @@
 //! Each rule of the judgement, on a synthetic record.
 
-use super::common::{FAULT, Story, at, cluster, nodes, pod, process, status, well};
+use super::common::{FAULT, Scenario, at, cluster, healthy_answer, nodes, pod, process, status};
 use recoup_model::{
     action::{DriverCommand, NodeAction, ProviderOperation},
     cluster::observation::{ContainerState, FailureClass, Observation, Observed},
-    judge::{Live, judge},
+    judge::{LiveJudge, judge},
     plan::{from_suite::load, predict::Prediction},
     probes::Stream,
     record::event::{Event, Phase, Record},
@@ -25,8 +25,8 @@ pub fn asserted(assertion: &str) -> String {
     format!("  assertions:\n    - {assertion}")
 }
 
-pub fn kill(lines: &str) -> Story {
-    Story::new(KILL, lines, "cp1")
+pub fn kill(lines: &str) -> Scenario {
+    Scenario::new(KILL, lines, "cp1")
 }
 
 /// Value, low and high in seconds.
@@ -46,7 +46,7 @@ pub fn assert_bounds(result: &ExperimentResult, truth: f64, wide: f64) {
     assert!(high - low <= wide, "{low}..{high} is wider than {wide}");
 }
 
-fn lease(from: f64) -> Story {
+fn lease(from: f64) -> Scenario {
     kill(&within("{newHolder: kube-scheduler}", "10s"))
         .leads(move |t| if t < FAULT + from { "cp1_a" } else { "cp2_b" })
 }
@@ -70,22 +70,24 @@ fn an_unreached_milestone_is_censored_and_fails_once_over_budget() {
     let result = lease(1000.0).judged();
     assert_eq!(result.verdict, Verdict::Fail);
     assert!(matches!(result.milestones[0].measure, Measure::Censored { .. }), "{:?}", result.milestones[0]);
-    let short = Story { ends: 15.0, ..lease(1000.0) }.judged();
+    let short = Scenario { ends: 15.0, ..lease(1000.0) }.judged();
     assert_eq!(short.verdict, Verdict::Inconclusive, "observation was shorter than the budget");
 }
 
 #[test]
 fn a_milestone_reached_before_its_minimum_time_fails() {
     let lines = "  milestones:\n    - {name: m, when: {newHolder: kube-scheduler}, atLeast: 8s, within: 30s}";
-    let mut story = lease(2.0);
-    story.plan.milestones = super::common::plan(KILL, lines).milestones;
-    assert_eq!(story.judged().verdict, Verdict::Fail);
+    let mut scenario = lease(2.0);
+    scenario.plan.milestones = super::common::plan(KILL, lines).milestones;
+    assert_eq!(scenario.judged().verdict, Verdict::Fail);
 }
 
 #[test]
 fn without_evidence_there_is_no_verdict() {
-    for story in [Story { evidence: false, ..lease(1000.0) }, Story { effective: false, ..lease(1000.0) }] {
-        let result = story.judged();
+    for scenario in
+        [Scenario { evidence: false, ..lease(1000.0) }, Scenario { effective: false, ..lease(1000.0) }]
+    {
+        let result = scenario.judged();
         assert_eq!(result.verdict, Verdict::Inconclusive);
         assert!(result.reasons[0].contains("step 1"), "{:?}", result.reasons);
     }
@@ -94,8 +96,8 @@ fn without_evidence_there_is_no_verdict() {
 #[test]
 fn an_unhealthy_cluster_is_inconclusive_before_the_fault_and_fails_after_it() {
     let ill = vec!["node w1 is not ready".to_owned()];
-    assert_eq!(Story { before: ill.clone(), ..lease(5.0) }.judged().verdict, Verdict::Inconclusive);
-    assert_eq!(Story { after: ill, ..lease(5.0) }.judged().verdict, Verdict::Fail);
+    assert_eq!(Scenario { before: ill.clone(), ..lease(5.0) }.judged().verdict, Verdict::Inconclusive);
+    assert_eq!(Scenario { after: ill, ..lease(5.0) }.judged().verdict, Verdict::Fail);
 }
 
 #[test]
@@ -106,10 +108,10 @@ fn an_aborted_experiment_is_inconclusive_whatever_was_seen() {
 
 #[test]
 fn an_unstable_or_empty_baseline_is_inconclusive() {
-    let story = || kill(&asserted("gap: {of: api/write/cp2/reused, max: 1s}"));
-    assert_eq!(story().down("api/write/cp2", 3.0, 5.0).judged().verdict, Verdict::Inconclusive);
-    let half = story().records_without("api/write/cp2/reused", |sample| sample.sent < at(5.0));
-    assert_eq!(story().judge(half).verdict, Verdict::Inconclusive, "half of the baseline is missing");
+    let scenario = || kill(&asserted("gap: {of: api/write/cp2/reused, max: 1s}"));
+    assert_eq!(scenario().down("api/write/cp2", 3.0, 5.0).judged().verdict, Verdict::Inconclusive);
+    let half = scenario().records_without("api/write/cp2/reused", |sample| sample.sent < at(5.0));
+    assert_eq!(scenario().judge(half).verdict, Verdict::Inconclusive, "half of the baseline is missing");
 }
 
 #[test]
@@ -125,9 +127,9 @@ fn a_brief_recovery_does_not_count_as_stable() {
 
 #[test]
 fn a_truncated_stability_window_does_not_count_as_stable() {
-    let story =
+    let scenario =
         kill(&within("{stable: api/write/cp2/reused}", "10s")).down("api/write/cp2", FAULT, FAULT + 20.0);
-    let cut = Story { ends: FAULT + 22.0, ..story }.judged();
+    let cut = Scenario { ends: FAULT + 22.0, ..scenario }.judged();
     assert!(matches!(cut.milestones[0].measure, Measure::Censored { .. }), "{:?}", cut.milestones[0]);
 }
 
@@ -143,12 +145,12 @@ fn an_absent_failure_is_reported_as_not_seen_instead_of_zero() {
 
 #[test]
 fn the_slowest_recovery_and_the_earliest_failure_decide() {
-    let story = |when: &str| {
-        let story = kill(&within(when, "10s")).down("api/write/cp2", FAULT + 2.0, FAULT + 4.0);
-        story.down("api/write/cp3", FAULT + 1.0, FAULT + 8.0)
+    let scenario = |when: &str| {
+        let scenario = kill(&within(when, "10s")).down("api/write/cp2", FAULT + 2.0, FAULT + 4.0);
+        scenario.down("api/write/cp3", FAULT + 1.0, FAULT + 8.0)
     };
-    assert_bounds(&story("{fails: api/write/@others/reused}").judged(), 1.0, 0.4);
-    assert_bounds(&story("{stable: api/write/@others/reused}").judged(), 8.0, 0.4);
+    assert_bounds(&scenario("{fails: api/write/@others/reused}").judged(), 1.0, 0.4);
+    assert_bounds(&scenario("{stable: api/write/@others/reused}").judged(), 8.0, 0.4);
 }
 
 #[test]
@@ -158,7 +160,7 @@ fn the_last_response_of_another_services_pod_is_found_among_other_failures() {
         kill(&lines).answering("workload/service/w2", move |stream, n, t| match t - FAULT {
             after if (5.0..5.5).contains(&after) => Err(FailureClass::Timeout),
             after if (0.0..seconds).contains(&after) && n % 2 == 1 => Err(FailureClass::Misrouted),
-            _ => Ok(well(stream, n)),
+            _ => Ok(healthy_answer(stream, n)),
         })
     };
     assert_bounds(&until(3.95).judged(), 3.9, 0.3);
@@ -170,17 +172,17 @@ fn the_last_response_of_another_services_pod_is_found_among_other_failures() {
 
 #[test]
 fn a_pattern_without_streams_on_this_cluster_is_inconclusive() {
-    let story = kill(&asserted("gap: {of: api/write/elsewhere/reused, max: 1s}"));
-    assert_eq!(story.judged().verdict, Verdict::Inconclusive);
+    let scenario = kill(&asserted("gap: {of: api/write/elsewhere/reused, max: 1s}"));
+    assert_eq!(scenario.judged().verdict, Verdict::Inconclusive);
 }
 
 #[test]
 fn conditions_on_pods_that_recoup_could_not_reach_are_skipped_and_the_others_decide() {
     let judged = |lines: &str| {
-        let mut story = kill(lines);
+        let mut scenario = kill(lines);
         let from_nodes = |name: &str| name.starts_with("workload/") || name.starts_with("health/");
-        story.plan.streams.retain(|stream| !from_nodes(&stream.name));
-        story.judged()
+        scenario.plan.streams.retain(|stream| !from_nodes(&stream.name));
+        scenario.judged()
     };
     let service = "gap: {of: workload/service/*, max: 1s}";
     let both = judged(&format!("{}\n    - {service}", asserted("gap: {of: api/read/lb/new, max: 1s}")));
@@ -210,8 +212,8 @@ fn gaps_are_compared_with_their_budget() {
 #[test]
 fn shares_are_counted_while_the_fault_lasts() {
     let lasting = |assertion: &str, to: f64| {
-        let story = Story::new(STOP, &asserted(assertion), "cp1").down("api/write/cp2", FAULT, to);
-        Story { undo: Some(FAULT + 20.0), ..story }.judged()
+        let scenario = Scenario::new(STOP, &asserted(assertion), "cp1").down("api/write/cp2", FAULT, to);
+        Scenario { undo: Some(FAULT + 20.0), ..scenario }.judged()
     };
     for (assertion, down, verdict) in [
         ("fails: {of: api/write/cp2/reused, after: 1s}", 25.0, Verdict::Pass),
@@ -223,7 +225,7 @@ fn shares_are_counted_while_the_fault_lasts() {
     }
 }
 
-fn election(lines: &str, elected: f64) -> Story {
+fn election(lines: &str, elected: f64) -> Scenario {
     kill(lines).answering("etcd/status", move |stream, n, t| match t {
         t if t < FAULT => Ok(status(stream, Some("cp1"), 2, n)),
         t if stream.name.ends_with("cp1") && t < FAULT + 8.0 => Err(FailureClass::Refused),
@@ -257,9 +259,9 @@ fn an_election_is_detected_from_the_majority() {
 
 #[test]
 fn nodes_and_pods_are_followed_through_a_loss() {
-    let story = |when: &str| {
+    let scenario = |when: &str| {
         let step = "unit: {unit: kubelet, on: workloadNode, for: 20s}";
-        let story = Story::new(step, &within(when, "40s"), "w1")
+        let scenario = Scenario::new(step, &within(when, "40s"), "w1")
             .answering("nodes", |_, _, t| {
                 Ok(nodes(if (FAULT + 4.0..FAULT + 25.0).contains(&t) { &["w1"] } else { &[] }))
             })
@@ -270,7 +272,7 @@ fn nodes_and_pods_are_followed_through_a_loss() {
                 Ok(Observed::Pods(pods))
             })
             .down("workload/pod/w1", FAULT + 28.0, 1000.0);
-        Story { undo: Some(FAULT + 20.0), ..story }.judged()
+        Scenario { undo: Some(FAULT + 20.0), ..scenario }.judged()
     };
     for (when, truth) in [
         ("notReady", 4.0),
@@ -280,7 +282,7 @@ fn nodes_and_pods_are_followed_through_a_loss() {
         ("replaced", 9.0),
         ("staleGone", 28.0),
     ] {
-        let result = story(when);
+        let result = scenario(when);
         assert_bounds(&result, truth, 1.2);
         assert_eq!(result.verdict, Verdict::Pass, "{when}: {:?}", result.reasons);
     }
@@ -288,14 +290,14 @@ fn nodes_and_pods_are_followed_through_a_loss() {
 
 #[test]
 fn nodes_that_leave_and_join_have_rows_of_their_own() {
-    let story = kill(&asserted("sameLeader: {}")).answering("nodes", |_, _, t| match nodes(&[]) {
+    let scenario = kill(&asserted("sameLeader: {}")).answering("nodes", |_, _, t| match nodes(&[]) {
         Observed::Nodes(mut list) if t > 20.0 => {
             list[4].name = "w3".into();
             Ok(Observed::Nodes(list))
         }
         other => Ok(other),
     });
-    let states = story.judged().states;
+    let states = scenario.judged().states;
     for (node, expected) in [("node w2", ["Ready", "absent"]), ("node w3", ["absent", "Ready"])] {
         let row = states.iter().find(|row| row.name == node).expect(node);
         assert_eq!(row.spans.iter().map(|span| span.value.as_str()).collect::<Vec<_>>(), expected);
@@ -304,15 +306,15 @@ fn nodes_that_leave_and_join_have_rows_of_their_own() {
 
 #[test]
 fn a_container_of_the_control_plane_is_followed_through_a_restart() {
-    let mut story = kill(&asserted("sameLeader: {}")).answering("control-plane", |_, _, t| {
+    let mut scenario = kill(&asserted("sameLeader: {}")).answering("control-plane", |_, _, t| {
         let id = if t < 20.0 { "containerd://0011223344556677" } else { "containerd://8899aabbccddeeff" };
         let (node, pod, name) = ("cp1".into(), "etcd-cp1".into(), "etcd".into());
         let container = ContainerState { node, pod, name, id: id.into() };
         Ok(Observed::Containers(if (20.0..25.0).contains(&t) { Vec::new() } else { vec![container] }))
     });
-    let rate = story.plan.streams[0].rate;
-    story.plan.streams.push(Stream::new(Observation::ControlPlane, rate));
-    let states = story.judged().states;
+    let rate = scenario.plan.streams[0].rate;
+    scenario.plan.streams.push(Stream::new(Observation::ControlPlane, rate));
+    let states = scenario.judged().states;
     let row = states.iter().find(|row| row.name == "container etcd on cp1").expect("a row");
     let ids: Vec<&str> = row.spans.iter().map(|span| span.value.as_str()).collect();
     assert_eq!(ids, ["44556677", "absent", "ccddeeff"]);
@@ -320,11 +322,11 @@ fn a_container_of_the_control_plane_is_followed_through_a_restart() {
 
 #[test]
 fn a_replacement_during_the_fault_is_found_in_lists_and_in_answers() {
-    let story = |stream: &str| {
+    let scenario = |stream: &str| {
         let stream = stream.to_owned();
-        let story = Story::new(STOP, &asserted("noReplacementDuringFault: {}"), "cp1").answering(
+        let scenario = Scenario::new(STOP, &asserted("noReplacementDuringFault: {}"), "cp1").answering(
             &stream,
-            |stream, n, t| match well(stream, n) {
+            |stream, n, t| match healthy_answer(stream, n) {
                 Observed::Served { .. } if t > FAULT + 5.0 => Ok(Observed::Served { pod: "p3".into() }),
                 Observed::Pods(mut pods) if t > FAULT + 5.0 => {
                     pods.push(pod("p3", "w2"));
@@ -333,33 +335,33 @@ fn a_replacement_during_the_fault_is_found_in_lists_and_in_answers() {
                 other => Ok(other),
             },
         );
-        Story { undo: Some(FAULT + 20.0), ..story }.judged().verdict
+        Scenario { undo: Some(FAULT + 20.0), ..scenario }.judged().verdict
     };
-    assert_eq!(story("pods"), Verdict::Fail);
-    assert_eq!(story("workload/service"), Verdict::Fail);
-    assert_eq!(story("nothing"), Verdict::Pass);
+    assert_eq!(scenario("pods"), Verdict::Fail);
+    assert_eq!(scenario("workload/service"), Verdict::Fail);
+    assert_eq!(scenario("nothing"), Verdict::Pass);
 }
 
 /// The invariant about acknowledged writes is the same, except that it is skipped if nothing was read back.
 #[test]
 fn an_assertion_about_lost_writes_needs_a_read_back() {
-    let story = || kill(&asserted("noLostWrites: {}"));
-    let whole = story().read_back(|_, _| false).judged();
+    let scenario = || kill(&asserted("noLostWrites: {}"));
+    let whole = scenario().read_back(|_, _| false).judged();
     assert_eq!(whole.verdict, Verdict::Pass, "{:?}", whole.reasons);
-    let lost = story().read_back(|stream, n| stream == "etcd/put/cp2" && n == 300).judged();
+    let lost = scenario().read_back(|stream, n| stream == "etcd/put/cp2" && n == 300).judged();
     assert_eq!((lost.verdict, lost.reasons.len()), (Verdict::Fail, 1), "{:?}", lost.reasons);
-    assert_eq!(story().judged().verdict, Verdict::Inconclusive, "nothing was read back");
+    assert_eq!(scenario().judged().verdict, Verdict::Inconclusive, "nothing was read back");
 }
 
 #[test]
 fn an_old_holder_that_regains_the_lease_fails() {
-    let story = |back: f64| {
+    let scenario = |back: f64| {
         kill(&asserted("oldHolderStaysOut: kube-scheduler"))
             .leads(move |t| if (FAULT + 5.0..FAULT + back).contains(&t) { "cp2_b" } else { "cp1_a" })
     };
-    assert_eq!(story(20.0).judged().verdict, Verdict::Fail);
-    assert_eq!(story(1000.0).judged().verdict, Verdict::Pass);
-    assert_eq!(story(0.0).judged().verdict, Verdict::Inconclusive, "nobody ever took it");
+    assert_eq!(scenario(20.0).judged().verdict, Verdict::Fail);
+    assert_eq!(scenario(1000.0).judged().verdict, Verdict::Pass);
+    assert_eq!(scenario(0.0).judged().verdict, Verdict::Inconclusive, "nobody ever took it");
 }
 
 #[test]
@@ -373,14 +375,14 @@ fn processes_must_be_replaced_and_back_in_time() {
     assert_eq!(processes_after(&[7]), Verdict::Fail);
     assert_eq!(processes_after(&[]), Verdict::Pass, "the next one waits for its restart");
     let back = |seen: Option<f64>| {
-        let mut story = kill(&asserted("comesBack: {within: 5s}"));
+        let mut scenario = kill(&asserted("comesBack: {within: 5s}"));
         if let Some(after) = seen {
             let (missing, seen) = (at(FAULT + after - 0.2), at(FAULT + after));
             let event =
                 Event::ProcessBack { step: 1, node: "cp1".into(), missing, seen, process: process(8) };
-            story = story.and(FAULT + after, event);
+            scenario = scenario.and(FAULT + after, event);
         }
-        story.judged().verdict
+        scenario.judged().verdict
     };
     assert_eq!(back(Some(2.0)), Verdict::Pass);
     assert_eq!(back(Some(9.0)), Verdict::Fail);
@@ -389,8 +391,8 @@ fn processes_must_be_replaced_and_back_in_time() {
 
 #[test]
 fn an_experiment_settles_once_all_milestones_are_reached_and_stable() {
-    let story = lease(5.0).down("api/write/cp1", FAULT, FAULT + 8.0);
-    let settled = |until: f64| story.live(until).settled(at(until));
+    let scenario = lease(5.0).down("api/write/cp1", FAULT, FAULT + 8.0);
+    let settled = |until: f64| scenario.live(until).settled(at(until));
     assert!(!settled(FAULT + 4.0), "no new holder yet");
     assert!(!settled(FAULT + 7.0), "a point of view still fails");
     assert!(!settled(FAULT + 10.0), "the window of stability is not over");
@@ -402,11 +404,11 @@ fn an_experiment_settles_once_all_milestones_are_reached_and_stable() {
 
 #[test]
 fn judging_again_gives_the_same_result() {
-    let story = election(&within("newLeader", "10s"), 2.0);
-    let text = serde_json::to_string(&story.records()).expect("JSON");
+    let scenario = election(&within("newLeader", "10s"), 2.0);
+    let text = serde_json::to_string(&scenario.records()).expect("JSON");
     let read: Vec<Record> = serde_json::from_str(&text).expect("records");
-    assert_eq!(story.judge(read), story.judged());
-    assert!(story.judged().started < Offset(1));
+    assert_eq!(scenario.judge(read), scenario.judged());
+    assert!(scenario.judged().started < Offset(1));
 }
 
 /// A change delayed by the fault was still pending when observation ended, so the loss of the controller-manager passed
@@ -414,9 +416,9 @@ fn judging_again_gives_the_same_result() {
 #[test]
 fn an_unfinished_operation_is_not_reported_as_not_seen() {
     let milestone = within("{stable: converge}", "50s");
-    let story = kill(&format!("  probes: {{convergence: {{enabled: true}}}}\n{milestone}"));
-    let records = story.records_without("converge", |sample| sample.sent >= at(FAULT));
-    let mut live = Live::new(&story.plan, &cluster());
+    let scenario = kill(&format!("  probes: {{convergence: {{enabled: true}}}}\n{milestone}"));
+    let records = scenario.records_without("converge", |sample| sample.sent >= at(FAULT));
+    let mut live = LiveJudge::new(&scenario.plan, &cluster());
     records.iter().for_each(|record| live.push(record));
     assert!(!live.settled(at(59.0)));
     let result = live.result();
@@ -426,26 +428,26 @@ fn an_unfinished_operation_is_not_reported_as_not_seen() {
 
 #[test]
 fn an_unsteady_baseline_restarts_and_the_last_one_counts() {
-    let story = kill(&asserted("gap: {of: api/write/*/reused, max: 30s}")).down("api/write/cp2", 0.5, 2.0);
-    assert_eq!(story.judged().verdict, Verdict::Inconclusive);
+    let scenario = kill(&asserted("gap: {of: api/write/*/reused, max: 30s}")).down("api/write/cp2", 0.5, 2.0);
+    assert_eq!(scenario.judged().verdict, Verdict::Inconclusive);
     // Just before the fault, which ends the baseline.
-    let disturbances = |story: &Story| story.live(FAULT - 1e-6).disturbances();
-    assert!(disturbances(&story)[0].contains("failed before the fault"), "{:?}", disturbances(&story));
-    let story = story.and(2.5, Event::PhaseStarted { phase: Phase::Baseline });
-    assert_eq!(disturbances(&story), Vec::<String>::new());
-    assert_eq!(story.judged().verdict, Verdict::Pass);
+    let disturbances = |scenario: &Scenario| scenario.live(FAULT - 1e-6).disturbances();
+    assert!(disturbances(&scenario)[0].contains("failed before the fault"), "{:?}", disturbances(&scenario));
+    let scenario = scenario.and(2.5, Event::PhaseStarted { phase: Phase::Baseline });
+    assert_eq!(disturbances(&scenario), Vec::<String>::new());
+    assert_eq!(scenario.judged().verdict, Verdict::Pass);
 }
 
 /// Judges the takeover of the Lease against a prediction of 4 s to 8 s.
 fn predicted(from: f64) -> ExperimentResult {
-    let mut story = lease(from);
-    story.plan.milestones =
+    let mut scenario = lease(from);
+    scenario.plan.milestones =
         super::common::plan(LEASE_KILL, "  milestones:\n    - {name: m, when: {newHolder: kube-scheduler}}")
             .milestones;
-    assert_eq!(story.plan.milestones[0].within, Some(Within::Predicted), "it has a formula");
+    assert_eq!(scenario.plan.milestones[0].within, Some(Within::Predicted), "it has a formula");
     let prediction = Prediction { low: Span::seconds(4), high: Span::seconds(8), arithmetic: Vec::new() };
-    story.plan.predictions.insert("m".into(), prediction);
-    story.judged()
+    scenario.plan.predictions.insert("m".into(), prediction);
+    scenario.judged()
 }
 
 const LEASE_KILL: &str = "signal: {process: kube-scheduler, on: {leaseHolder: kube-scheduler}, signal: KILL}";
@@ -477,41 +479,41 @@ fn a_time_at_the_edge_of_a_prediction_is_inconclusive() {
 
 #[test]
 fn a_predicted_budget_without_a_prediction_does_not_pass() {
-    let mut story = lease(6.0);
-    story.plan.milestones[0].within = Some(Within::Predicted);
-    let result = story.judged();
+    let mut scenario = lease(6.0);
+    scenario.plan.milestones[0].within = Some(Within::Predicted);
+    let result = scenario.judged();
     assert_eq!(result.verdict, Verdict::Inconclusive);
     assert!(result.reasons[0].contains("no interval is predicted"), "{:?}", result.reasons);
 }
 
 #[test]
 fn an_explicit_budget_overrides_a_prediction() {
-    let mut story = lease(2.0);
+    let mut scenario = lease(2.0);
     let prediction = Prediction { low: Span::seconds(4), high: Span::seconds(8), arithmetic: Vec::new() };
-    story.plan.predictions.insert("m".into(), prediction);
-    assert_eq!(story.judged().verdict, Verdict::Pass, "within 10 s, whatever is predicted");
+    scenario.plan.predictions.insert("m".into(), prediction);
+    assert_eq!(scenario.judged().verdict, Verdict::Pass, "within 10 s, whatever is predicted");
 }
 
 /// Judges a story whose operation of the provider is carried out for this long.
-fn carried_out(story: &Story, seconds: f64) -> ExperimentResult {
+fn carried_out(scenario: &Scenario, seconds: f64) -> ExperimentResult {
     let (driver, name, within) = ("/driver".to_owned(), "roll".to_owned(), Span::seconds(120));
     let operation = ProviderOperation { driver, name, command: DriverCommand::Inject, within };
-    let mut records = story.records();
+    let mut records = scenario.records();
     for record in &mut records {
         if let Event::Injected { action, ended, .. } = &mut record.event {
             (*action, *ended) = (NodeAction::Operate(operation.clone()), at(FAULT + seconds));
         }
     }
-    judge(&story.plan, &cluster(), &records)
+    judge(&scenario.plan, &cluster(), &records)
 }
 
 /// The API is unavailable during the 20 s operation. This counts even though the driver has not returned yet.
 #[test]
 fn an_operation_of_the_provider_has_effects_while_it_is_carried_out() {
     let step = "operation: {name: roll}";
-    let story = Story::new(step, &asserted("gap: {of: api/read/lb/new, max: 2s}"), "provider");
-    let story = story.down("api/read/lb/new", FAULT + 5.0, FAULT + 12.0);
-    let result = carried_out(&story, 20.0);
+    let scenario = Scenario::new(step, &asserted("gap: {of: api/read/lb/new, max: 2s}"), "provider");
+    let scenario = scenario.down("api/read/lb/new", FAULT + 5.0, FAULT + 12.0);
+    let result = carried_out(&scenario, 20.0);
     assert_eq!(result.verdict, Verdict::Fail, "{:?}", result.reasons);
     assert!(result.reasons[0].contains("gap api/read/lb/new"), "{:?}", result.reasons);
     assert_eq!((result.faults[0].from, result.faults[0].to), (at(FAULT), Some(at(FAULT + 20.0))));
@@ -524,9 +526,10 @@ fn the_duration_of_a_provider_operation_is_not_recovery_time() {
     let promised = load("operation.yaml", suite).unwrap_or_else(|error| panic!("{error}")).remove(0);
     let gap = asserted("gap: {of: api/read/lb/new, max: 2s}");
     let judged = |from: f64, to: f64| {
-        let mut story = Story { ends: 200.0, ..Story::new("operation: {name: roll}", &gap, "provider") };
-        story.plan.milestones.clone_from(&promised.milestones);
-        carried_out(&story.down("api/", FAULT + from, FAULT + to), 100.0)
+        let mut scenario =
+            Scenario { ends: 200.0, ..Scenario::new("operation: {name: roll}", &gap, "provider") };
+        scenario.plan.milestones.clone_from(&promised.milestones);
+        carried_out(&scenario.down("api/", FAULT + from, FAULT + to), 100.0)
     };
     let result = judged(90.0, 91.0);
     assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
@@ -540,8 +543,13 @@ fn a_milestone_names_a_long_outage_after_its_stream_had_become_stable() {
     let detail = |again: f64| {
         let fails =
             move |_, t: f64| (0.0..2.0).contains(&(t - FAULT)) || (10.0..10.0 + again).contains(&(t - FAULT));
-        let story = Story::new("signal: {process: etcd, on: raftLeader, signal: KILL}", lines, "cp1");
-        story.fails("api/write/lb/reused", FailureClass::Refused, fails).judged().milestones.remove(0).detail
+        let scenario = Scenario::new("signal: {process: etcd, on: raftLeader, signal: KILL}", lines, "cp1");
+        scenario
+            .fails("api/write/lb/reused", FailureClass::Refused, fails)
+            .judged()
+            .milestones
+            .remove(0)
+            .detail
     };
     assert!(detail(6.0).contains("api/write/lb/reused failed again"), "{}", detail(6.0));
     assert!(!detail(1.0).contains("failed again"));

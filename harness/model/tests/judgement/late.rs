@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::{
-    common::{FAULT, Story, at, well},
+    common::{FAULT, Scenario, at, healthy_answer},
     judge::{STOP, assert_bounds, asserted, kill, within},
 };
 use recoup_model::{
@@ -16,30 +16,30 @@ const OF: &str = "workload/service/w1";
 const DEADLINE: f64 = 3.0;
 
 /// The service is frozen between two seconds, and answers all waiting requests at once afterwards.
-fn frozen(story: Story, from: f64, to: f64) -> Story {
-    let ends = story.ends;
+fn frozen(scenario: Scenario, from: f64, to: f64) -> Scenario {
+    let ends = scenario.ends;
     let waits = move |t: f64| if (from..to).contains(&t) { to - t } else { 0.005 };
     let late = move |_, t| waits(t) > DEADLINE || t + waits(t) > ends;
-    let story = story.fails(OF, FailureClass::Timeout, late);
-    story.takes(OF, move |_, t| waits(t).min(DEADLINE).min(ends - t))
+    let scenario = scenario.fails(OF, FailureClass::Timeout, late);
+    scenario.takes(OF, move |_, t| waits(t).min(DEADLINE).min(ends - t))
 }
 
 /// Requests hang during one time, and are refused during another.
-fn met(story: Story, hangs: Range<f64>, refuses: Range<f64>) -> Story {
-    let (ends, waits) = (story.ends, hangs.clone());
-    let story = story.answering(OF, move |stream, n, t| {
+fn met(scenario: Scenario, hangs: Range<f64>, refuses: Range<f64>) -> Scenario {
+    let (ends, waits) = (scenario.ends, hangs.clone());
+    let scenario = scenario.answering(OF, move |stream, n, t| {
         if hangs.contains(&t) {
             Err(FailureClass::Timeout)
         } else if refuses.contains(&t) {
             Err(FailureClass::Refused)
         } else {
-            Ok(well(stream, n))
+            Ok(healthy_answer(stream, n))
         }
     });
-    story.takes(OF, move |_, t| if waits.contains(&t) { DEADLINE.min(ends - t) } else { 0.005 })
+    scenario.takes(OF, move |_, t| if waits.contains(&t) { DEADLINE.min(ends - t) } else { 0.005 })
 }
 
-fn none_lost() -> Story {
+fn none_lost() -> Scenario {
     kill(&asserted(&format!("gap: {{of: {OF}, max: 0s}}")))
 }
 
@@ -78,8 +78,8 @@ fn a_request_pending_at_the_end_is_not_lost() {
 #[test]
 fn a_short_freeze_is_measured_at_its_true_length() {
     let gap = |max: &str| {
-        let story = kill(&asserted(&format!("gap: {{of: {OF}, max: {max}}}")));
-        frozen(story, FAULT + 3.0, FAULT + 5.6).judged().verdict
+        let scenario = kill(&asserted(&format!("gap: {{of: {OF}, max: {max}}}")));
+        frozen(scenario, FAULT + 3.0, FAULT + 5.6).judged().verdict
     };
     assert_eq!(gap("500ms"), Verdict::Fail);
     assert_eq!(gap("3s"), Verdict::Pass);
@@ -89,8 +89,8 @@ fn a_short_freeze_is_measured_at_its_true_length() {
 fn requests_hanging_when_the_fault_ends_count() {
     let (back, share) = (FAULT + 20.0, asserted(&format!("succeeds: {{of: {OF}, share: 0.95}}")));
     let judged = |hangs: f64| {
-        let story = Story { undo: Some(back), ..Story::new(STOP, &share, "cp1") };
-        frozen(story, back - hangs, back + 5.0).judged()
+        let scenario = Scenario { undo: Some(back), ..Scenario::new(STOP, &share, "cp1") };
+        frozen(scenario, back - hangs, back + 5.0).judged()
     };
     let long = judged(2.9);
     assert_eq!(long.verdict, Verdict::Fail, "{:?}", long.reasons);
@@ -106,8 +106,8 @@ fn an_outage_that_began_earlier_is_not_attributed_to_the_fault() {
 
 #[test]
 fn a_request_lost_before_the_fault_is_not_its_beginning() {
-    let story = kill(&within(&format!("{{fails: {OF}}}"), "15s"));
-    let judged = met(story, FAULT - 2.45..FAULT - 2.35, FAULT + 10.0..FAULT + 12.0).judged();
+    let scenario = kill(&within(&format!("{{fails: {OF}}}"), "15s"));
+    let judged = met(scenario, FAULT - 2.45..FAULT - 2.35, FAULT + 10.0..FAULT + 12.0).judged();
     assert_bounds(&judged, 10.0, 0.4);
 }
 
@@ -116,8 +116,8 @@ fn a_request_lost_before_the_fault_is_not_its_beginning() {
 fn an_experiment_is_not_settled_while_requests_may_still_hang() {
     let down = FAULT..FAULT + 8.0;
     let hanging = |hangs: Range<f64>| {
-        let story = kill(&within("{stable: api/write/cp2/reused}", "10s"));
-        met(story, hangs, down.clone()).down("api/write/cp2", down.start, down.end)
+        let scenario = kill(&within("{stable: api/write/cp2/reused}", "10s"));
+        met(scenario, hangs, down.clone()).down("api/write/cp2", down.start, down.end)
     };
     let again = hanging(FAULT + 9.0..FAULT + 20.0);
     for tenth in 0..120 {

@@ -14,7 +14,7 @@ use recoup_model::{
     time::Span,
 };
 
-use super::common::{BEFORE, FAULT, Story, at};
+use super::common::{BEFORE, FAULT, Scenario, at};
 
 /// Ten seconds at each of 100/s, 200/s, 300/s and 400/s.
 const RAMP: &str = "load: {mix: {get: 1}, ramp: {from: 100/s, to: 400/s, steps: 4}, for: 40s}";
@@ -44,13 +44,13 @@ fn slice(from: f64, stage: u32, rate: u32) -> Slice {
 }
 
 /// The ramp with all of its seconds; `change` gets the stage, from 1, and may change the second.
-fn ramp(wanted: &str, change: impl Fn(u32, &mut Slice)) -> Story {
-    let story = Story::new(RAMP, &spec(wanted), "cp1");
-    (0..40_u32).fold(story, |story, second| {
+fn ramp(wanted: &str, change: impl Fn(u32, &mut Slice)) -> Scenario {
+    let scenario = Scenario::new(RAMP, &spec(wanted), "cp1");
+    (0..40_u32).fold(scenario, |scenario, second| {
         let (stage, from) = (second / 10 + 1, FAULT + f64::from(second));
         let mut slice = slice(from, stage, stage * 100);
         change(stage, &mut slice);
-        story.and(from + 1.0, Event::LoadSlice(slice))
+        scenario.and(from + 1.0, Event::LoadSlice(slice))
     })
 }
 
@@ -60,8 +60,8 @@ fn refused(slice: &mut Slice, count: u64) {
 }
 
 /// Judges a story in which the Deployment change that starts at `from` takes `seconds` and delays the next ones.
-fn converged(story: &Story, from: f64, seconds: f64) -> ExperimentResult {
-    let (index, mut records) = (story.stream("converge"), story.records());
+fn converged(scenario: &Scenario, from: f64, seconds: f64) -> ExperimentResult {
+    let (index, mut records) = (scenario.stream("converge"), scenario.records());
     for record in &mut records {
         if let Event::Sample(sample) = &mut record.event
             && sample.stream as usize == index
@@ -72,7 +72,7 @@ fn converged(story: &Story, from: f64, seconds: f64) -> ExperimentResult {
             record.at = sample.done;
         }
     }
-    story.judge(records)
+    scenario.judge(records)
 }
 
 fn states(result: &ExperimentResult) -> Vec<StageState> {
@@ -117,12 +117,12 @@ fn refusals_mark_the_knee_and_the_required_rate_decides() {
 /// On a cluster whose holders renew every 26 s (a retry period that OpenShift recommends), the first rate failed.
 #[test]
 fn a_lease_may_go_without_renewal_for_as_long_as_its_settings_say() {
-    let mut story = ramp("400/s", |_, _| {}).answering("lease/", |_, _, t| {
+    let mut scenario = ramp("400/s", |_, _| {}).answering("lease/", |_, _, t| {
         Ok(Observed::Lease { holder: "cp1_a".into(), renewed: ((t / 26.0) as u64).to_string() })
     });
-    assert_eq!(story.judged().verdict, Verdict::Fail, "too long for the defaults");
-    story.plan.grace = LEASES.map(|lease| (lease.to_owned(), Span::seconds(164))).into();
-    let result = story.judged();
+    assert_eq!(scenario.judged().verdict, Verdict::Fail, "too long for the defaults");
+    scenario.plan.grace = LEASES.map(|lease| (lease.to_owned(), Span::seconds(164))).into();
+    let result = scenario.judged();
     assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
 }
 
@@ -180,18 +180,18 @@ fn unsent_requests_are_not_on_time() {
 
 #[test]
 fn a_truncated_load_is_inconclusive() {
-    let mut story = ramp("100/s", |_, _| {});
-    story.more.pop();
-    let result = story.judged();
+    let mut scenario = ramp("100/s", |_, _| {});
+    scenario.more.pop();
+    let result = scenario.judged();
     assert_eq!(result.verdict, Verdict::Inconclusive);
     assert!(result.reasons[0].contains("39 of 40 seconds"), "{:?}", result.reasons);
 }
 
 #[test]
 fn a_deadline_missed_within_one_stage_is_attributed_to_that_stage() {
-    let story = ramp("300/s", |_, _| {});
+    let scenario = ramp("300/s", |_, _| {});
     // Due at second 30 of the record, by second 38 at the latest: all of it at 300/s.
-    let result = converged(&story, 29.9, 8.9);
+    let result = converged(&scenario, 29.9, 8.9);
     assert_eq!(states(&result), [Held, Held, Ceased, Held]);
     assert_eq!(result.verdict, Verdict::Fail);
     assert!(summary(&result).contains("a changed Deployment took 8.9 s to converge"), "{}", summary(&result));
@@ -219,11 +219,11 @@ fn a_lease_that_changes_its_holder_or_is_not_renewed_is_a_knee() {
     let result = ramp("200/s", |_, _| {}).leads(|t| if t < 35.0 { "cp1_a" } else { "cp2_b" }).judged();
     assert_eq!(states(&result), [Held, Held, Ceased, Held]);
     assert!(summary(&result).contains("the lease kube-scheduler changed its holder"), "{}", summary(&result));
-    let story = ramp("100/s", |_, _| {}).answering("lease/kube-scheduler", |_, n, t| {
+    let scenario = ramp("100/s", |_, _| {}).answering("lease/kube-scheduler", |_, n, t| {
         let renewed = if (22.0..42.0).contains(&t) { "stuck".to_owned() } else { n.to_string() };
         Ok(Observed::Lease { holder: "cp1_a".into(), renewed })
     });
-    let result = story.judged();
+    let result = scenario.judged();
     assert_eq!(states(&result), [Held, Unclear, Ceased, Held], "from 22 s on, and sure by 37 s");
     assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
 }
@@ -233,12 +233,12 @@ fn a_lease_that_changes_its_holder_or_is_not_renewed_is_a_knee() {
 fn with_background_load_the_signal_is_the_fault() {
     let steps = "load: {mix: {get: 1}, rate: 100/s, for: 40s}\n        - wait: 3s\n        - signal: {process: etcd, on: raftLeader, signal: KILL}";
     let lines = "  milestones:\n    - {name: back, when: {stable: api/write/cp1/reused}, within: 10s}\n  assertions:\n    - sameHolder: kube-scheduler";
-    let story = Story::new(steps, lines, "cp1").down("api/write/cp1", FAULT, FAULT + 4.0);
-    let story = (0..40_u32).fold(story, |story, second| {
+    let scenario = Scenario::new(steps, lines, "cp1").down("api/write/cp1", FAULT, FAULT + 4.0);
+    let scenario = (0..40_u32).fold(scenario, |scenario, second| {
         let from = FAULT - BEFORE + f64::from(second);
-        story.and(from + 1.0, Event::LoadSlice(slice(from, 1, 100)))
+        scenario.and(from + 1.0, Event::LoadSlice(slice(from, 1, 100)))
     });
-    let result = story.judged();
+    let result = scenario.judged();
     let Measure::Measured { value, .. } = result.milestones[0].measure else {
         panic!("{:?}", result.milestones[0])
     };

@@ -9,7 +9,7 @@ use recoup_model::{
     result::Verdict,
 };
 
-use super::common::Story;
+use super::common::Scenario;
 
 const ETCD: &str = "signal: {process: etcd, on: raftLeader, signal: KILL}";
 const KUBELET: &str = "signal: {process: kubelet, on: worker, signal: KILL}";
@@ -27,9 +27,9 @@ fn member(name: &str) -> ListedMember {
 }
 
 /// A story that would pass, with that list.
-fn listed(step: &str, target: &str, members: Vec<ListedMember>, failure: Option<Failure>) -> Story {
+fn listed(step: &str, target: &str, members: Vec<ListedMember>, failure: Option<Failure>) -> Scenario {
     let lines = "  assertions:\n    - gap: {of: api/write/lb/reused, max: 1s}";
-    Story::new(step, lines, target).and(0.0, Event::MembersListed(Membership { members, failure }))
+    Scenario::new(step, lines, target).and(0.0, Event::MembersListed(Membership { members, failure }))
 }
 
 fn three() -> Vec<ListedMember> {

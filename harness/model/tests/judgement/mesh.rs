@@ -6,7 +6,7 @@ use recoup_model::{
     result::{AssertionResult, Verdict},
 };
 
-use super::common::{FAULT, Story, at};
+use super::common::{FAULT, Scenario, at};
 
 /// The assertion, if requests between these nodes fail during the fault, by the number of the attempt.
 fn judged(fails: fn(&str, &str, u64) -> bool) -> AssertionResult {
@@ -16,13 +16,14 @@ fn judged(fails: fn(&str, &str, u64) -> bool) -> AssertionResult {
 fn judged_every(period: &str, fails: fn(&str, &str, u64) -> bool) -> AssertionResult {
     let lines =
         format!("  probes: {{mesh: {{enabled: true, period: {period}}}}}\n  assertions:\n    - mesh: {{}}");
-    let story = Story::new("drop: {between: [zone-1, zone-2], for: 20s}", &lines, "cp1");
-    let story = Story { undo: Some(FAULT + 20.0), ..story }.answering("mesh/", move |stream, n, t| {
-        let Observation::Mesh { from, to } = &stream.observation else { panic!("{}", stream.name) };
-        let lasts = (FAULT..FAULT + 19.9).contains(&t);
-        if lasts && fails(from, to, n) { Err(FailureClass::Timeout) } else { Ok(Observed::Answered) }
-    });
-    story.judged().assertions.remove(0)
+    let scenario = Scenario::new("drop: {between: [zone-1, zone-2], for: 20s}", &lines, "cp1");
+    let scenario =
+        Scenario { undo: Some(FAULT + 20.0), ..scenario }.answering("mesh/", move |stream, n, t| {
+            let Observation::Mesh { from, to } = &stream.observation else { panic!("{}", stream.name) };
+            let lasts = (FAULT..FAULT + 19.9).contains(&t);
+            if lasts && fails(from, to, n) { Err(FailureClass::Timeout) } else { Ok(Observed::Answered) }
+        });
+    scenario.judged().assertions.remove(0)
 }
 
 fn between_zones(from: &str, to: &str) -> bool {
@@ -52,11 +53,11 @@ fn few_requests_of_each_pair_show_which_zones_are_cut_off() {
 fn changed(expect: &str, slow: &str, failing: &str) -> AssertionResult {
     let lines =
         format!("  probes: {{mesh: {{enabled: true}}}}\n  assertions:\n    - mesh: {{expect: {expect}}}");
-    let story = Story::new("pause: {on: worker, for: 20s}", &lines, "w1");
+    let scenario = Scenario::new("pause: {on: worker, for: 20s}", &lines, "w1");
     let lasts = |t: f64| (FAULT..FAULT + 20.0).contains(&t);
-    let story = story.takes(slow, move |_, t| if lasts(t) { 0.2 } else { 0.003 });
-    let story = story.fails(failing, FailureClass::Timeout, move |n, t| lasts(t) && n % 3 == 0);
-    Story { undo: Some(FAULT + 20.0), ..story }.judged().assertions.remove(0)
+    let scenario = scenario.takes(slow, move |_, t| if lasts(t) { 0.2 } else { 0.003 });
+    let scenario = scenario.fails(failing, FailureClass::Timeout, move |n, t| lasts(t) && n % 3 == 0);
+    Scenario { undo: Some(FAULT + 20.0), ..scenario }.judged().assertions.remove(0)
 }
 
 #[test]
@@ -81,20 +82,20 @@ fn a_connection_that_changes_without_a_fault_on_its_nodes_is_found() {
 fn few_attempts_do_not_show_that_a_connection_is_unchanged() {
     let lines =
         "  probes: {mesh: {enabled: true, period: 5s}}\n  assertions:\n    - mesh: {expect: unchanged}";
-    let story = Story::new("pause: {on: worker, for: 20s}", lines, "w1");
-    let few = Story { undo: Some(FAULT + 20.0), ..story }.judged().assertions.remove(0);
+    let scenario = Scenario::new("pause: {on: worker, for: 20s}", lines, "w1");
+    let few = Scenario { undo: Some(FAULT + 20.0), ..scenario }.judged().assertions.remove(0);
     assert_eq!(few.verdict, Verdict::Inconclusive, "{}", few.detail);
 }
 
 #[test]
 fn a_connection_between_nodes_that_was_not_measured_during_the_fault_may_have_changed() {
     let lines = "  probes: {mesh: {enabled: true}}\n  assertions:\n    - mesh: {expect: unchanged}";
-    let story = Story::new("pause: {on: worker, for: 20s}", lines, "w1");
-    let story = Story { undo: Some(FAULT + 20.0), ..story };
+    let scenario = Scenario::new("pause: {on: worker, for: 20s}", lines, "w1");
+    let scenario = Scenario { undo: Some(FAULT + 20.0), ..scenario };
     // The worker may have lost its pods of the workload.
     for (stream, verdict) in [("mesh/cp1/w2", Verdict::Inconclusive), ("podmesh/w2/w1", Verdict::Pass)] {
-        let records = story.records_without(stream, |sample| sample.due >= at(FAULT));
-        let one = story.judge(records).assertions.remove(0);
+        let records = scenario.records_without(stream, |sample| sample.due >= at(FAULT));
+        let one = scenario.judge(records).assertions.remove(0);
         assert_eq!(one.verdict, verdict, "{stream}: {}", one.detail);
     }
 }
@@ -104,10 +105,10 @@ fn requests_from_pods_that_the_experiment_killed_are_not_lost_by_recoup() {
     let lines = "  probes: {mesh: {enabled: true}}\n  assertions:\n    - mesh: {expect: unchanged}";
     let is_lost = |stream: &str, replaced: f64| {
         let (missing, seen) = (at(FAULT + replaced - 0.2), at(FAULT + replaced));
-        let story = Story::new("killPods: {count: 1}", lines, "w1")
+        let scenario = Scenario::new("killPods: {count: 1}", lines, "w1")
             .fails(stream, FailureClass::Observer, |_, t| (FAULT..FAULT + 15.0).contains(&t))
             .and(FAULT + replaced, Event::PodsReplaced { step: 1, missing, seen });
-        story.judged().reasons.iter().any(|reason| reason.starts_with(&format!("{stream}: recoup lost")))
+        scenario.judged().reasons.iter().any(|reason| reason.starts_with(&format!("{stream}: recoup lost")))
     };
     assert!(!is_lost("podmesh/w1/w2", 15.0));
     assert!(is_lost("podmesh/w1/w2", 1.0), "the new pods were there");

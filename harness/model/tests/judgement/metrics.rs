@@ -8,14 +8,14 @@ use recoup_model::{
     result::{AssertionResult, ExperimentResult, Statistic, Verdict},
 };
 
-use super::common::{FAULT, Story};
+use super::common::{FAULT, Scenario};
 
 const STEP: &str = "slow: {on: raftFollower, delay: 50ms, for: 40s}";
 const UNDO: f64 = 50.0;
 
-fn story(assertion: &str) -> Story {
+fn scenario(assertion: &str) -> Scenario {
     let lines = format!("  assertions:\n    - metricMoves: {assertion}");
-    Story { undo: Some(UNDO), ends: 70.0, ..Story::new(STEP, &lines, "cp2") }
+    Scenario { undo: Some(UNDO), ends: 70.0, ..Scenario::new(STEP, &lines, "cp2") }
 }
 
 fn first(result: &ExperimentResult) -> &AssertionResult {
@@ -49,7 +49,7 @@ const CHANGES: &str = "{component: etcd, metric: leaderChanges, atLeast: 2x}";
 #[test]
 fn an_election_is_detected_only_if_the_member_counts_it() {
     let counted = |after: f64| {
-        story(CHANGES).answering("metrics/etcd/cp2", move |_, _, t| {
+        scenario(CHANGES).answering("metrics/etcd/cp2", move |_, _, t| {
             reading("leaderChanges", if t > 20.0 { after } else { 3.0 }, 1.0)
         })
     };
@@ -73,7 +73,7 @@ fn an_election_is_detected_only_if_the_member_counts_it() {
 
 #[test]
 fn an_unresponsive_metrics_endpoint_is_inconclusive() {
-    let silent = story(CHANGES).answering("metrics/etcd/cp2", |_, _, _| Err(FailureClass::Refused));
+    let silent = scenario(CHANGES).answering("metrics/etcd/cp2", |_, _, _| Err(FailureClass::Refused));
     let silent = silent.answering("metrics/", |_, _, _| reading("leaderChanges", 3.0, 1.0)).judged();
     assert_eq!(first(&silent).verdict, Verdict::Inconclusive);
     assert!(first(&silent).detail.contains("cp2 answered none of 14 attempts"), "{}", first(&silent).detail);
@@ -87,7 +87,7 @@ fn an_unresponsive_metrics_endpoint_is_inconclusive() {
 fn a_reset_counter_counts_from_zero() {
     let failed = "{component: etcd, metric: proposalsFailed, atLeast: 2x}";
     let restarted = |after: f64| {
-        story(failed).answering("metrics/etcd/cp2", move |_, _, t| match t > 30.0 {
+        scenario(failed).answering("metrics/etcd/cp2", move |_, _, t| match t > 30.0 {
             true => reading("proposalsFailed", after, 30.0),
             false => reading("proposalsFailed", 500.0, 1.0),
         })
@@ -102,10 +102,10 @@ fn a_reset_counter_counts_from_zero() {
 #[test]
 fn a_clock_adjustment_is_not_reported_as_a_restart() {
     let restarted = |by: f64| {
-        let story = story(CHANGES).answering("metrics/etcd", move |_, _, t| {
+        let scenario = scenario(CHANGES).answering("metrics/etcd", move |_, _, t| {
             reading("leaderChanges", 3.0, 1000.0 + if t > 30.0 { by } else { 0.0 })
         });
-        story.judged().bystanders.len()
+        scenario.judged().bystanders.len()
     };
     assert_eq!((restarted(1.0), restarted(-3.0)), (0, 0));
     assert_eq!(restarted(100.0), 2, "other processes, on the nodes without a fault");
@@ -115,7 +115,7 @@ fn a_clock_adjustment_is_not_reported_as_a_restart() {
 fn a_slow_disk_shows_in_mean_and_percentile() {
     let slow = "{component: etcd, metric: walFsync, atLeast: 5x}";
     let syncs =
-        |during: f64| story(slow).answering("metrics/etcd/cp2", move |_, _, t| syncs(t, 0.0015, during));
+        |during: f64| scenario(slow).answering("metrics/etcd/cp2", move |_, _, t| syncs(t, 0.0015, during));
     let result = syncs(0.04).judged();
     assert_eq!(first(&result).verdict, Verdict::Pass, "{}", first(&result).detail);
     let moved: Vec<Statistic> =
@@ -135,7 +135,7 @@ fn a_slow_disk_shows_in_mean_and_percentile() {
 fn a_delay_cannot_show_in_a_metric_that_was_already_high() {
     let slow = "{component: etcd, metric: walFsync, atLeast: 3x}";
     let syncs = |before: f64, during: f64| {
-        story(slow).answering("metrics/etcd/cp2", move |_, _, t| syncs(t, before, during)).judged()
+        scenario(slow).answering("metrics/etcd/cp2", move |_, _, t| syncs(t, before, during)).judged()
     };
     // The network delay is 50 ms, but tripling 30 ms would need 60 ms.
     let busy = syncs(0.03, 0.06);
@@ -152,7 +152,7 @@ fn a_delay_cannot_show_in_a_metric_that_was_already_high() {
 #[test]
 fn a_metric_must_exceed_its_baseline_variation() {
     let gauge = "{component: kube-apiserver, metric: inflight, atLeast: 2x, on: any}";
-    let restless = story(gauge).answering("metrics/kube-apiserver/cp1", |_, n, t| {
+    let restless = scenario(gauge).answering("metrics/kube-apiserver/cp1", |_, n, t| {
         let most = if (FAULT..UNDO).contains(&t) { 110.0 } else { 50.0 };
         reading("inflight", if n.is_multiple_of(2) { most } else { 1.0 }, 1.0)
     });
@@ -160,7 +160,7 @@ fn a_metric_must_exceed_its_baseline_variation() {
         restless.answering("metrics/kube-apiserver", |_, _, _| reading("inflight", 1.0, 1.0)).judged();
     // The baseline varies between 1 and 50, so 110 exceeds its variation.
     assert_eq!(first(&result).verdict, Verdict::Pass, "{}", first(&result).detail);
-    let less = story(gauge).answering("metrics/kube-apiserver/cp1", |_, n, t| {
+    let less = scenario(gauge).answering("metrics/kube-apiserver/cp1", |_, n, t| {
         let most = if (FAULT..UNDO).contains(&t) { 90.0 } else { 45.0 };
         reading("inflight", if n.is_multiple_of(2) { most } else { 0.0 }, 1.0)
     });

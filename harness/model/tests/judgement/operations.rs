@@ -1,6 +1,6 @@
 //! Long operations, such as a change that must converge, count as an outage for as long as they run.
 
-use super::common::{FAULT, Story, at};
+use super::common::{FAULT, Scenario, at};
 use recoup_model::{
     result::{ExperimentResult, Measure, Verdict},
     time::Span,
@@ -10,12 +10,13 @@ use recoup_model::{
 fn held_up(lines: &str, seconds: f64) -> ExperimentResult {
     let kill = "signal: {process: etcd, on: raftLeader, signal: KILL}";
     let lines = format!("  probes: {{convergence: {{enabled: true}}}}\n{lines}");
-    let story = Story { ends: 120.0, ..Story::new(kill, &lines, "cp1") };
+    let scenario = Scenario { ends: 120.0, ..Scenario::new(kill, &lines, "cp1") };
     let sent = FAULT - 1.0;
-    let story = story.takes("converge", move |_, t| if t > sent - 1.0 && t < FAULT { seconds } else { 0.5 });
+    let scenario =
+        scenario.takes("converge", move |_, t| if t > sent - 1.0 && t < FAULT { seconds } else { 0.5 });
     // The next one waits for its end.
     let waiting = at(FAULT)..at(sent + seconds);
-    story.judge(story.records_without("converge", |sample| waiting.contains(&sample.sent)))
+    scenario.judge(scenario.records_without("converge", |sample| waiting.contains(&sample.sent)))
 }
 
 fn seconds(span: Span) -> f64 {
@@ -42,8 +43,8 @@ fn an_operation_longer_than_the_allowed_gap_fails() {
 fn slow_operations_in_a_row_are_not_added_up() {
     let kill = "signal: {process: etcd, on: raftLeader, signal: KILL}";
     let lines = "  probes: {convergence: {enabled: true, period: 10s}}\n  assertions:\n    - gap: {of: converge, max: 60s}";
-    let story = Story { ends: 120.0, ..Story::new(kill, lines, "cp1") };
-    let slow = story.takes("converge", |_, t| if t > FAULT { 9.0 } else { 0.5 }).judged();
+    let scenario = Scenario { ends: 120.0, ..Scenario::new(kill, lines, "cp1") };
+    let slow = scenario.takes("converge", |_, t| if t > FAULT { 9.0 } else { 0.5 }).judged();
     assert_eq!(slow.verdict, Verdict::Pass, "{:?}", slow.reasons);
     let Some(Measure::Measured { value, .. }) = slow.assertions[0].measure else {
         panic!("{:?}", slow.assertions)

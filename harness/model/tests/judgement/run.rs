@@ -1,6 +1,6 @@
 //! Whole records: complete, cut off, of another format.
 
-use super::common::{FAULT, Story, cluster, record};
+use super::common::{FAULT, Scenario, cluster, record};
 use recoup_model::{
     cluster::{
         configuration::{Certificate, Configuration},
@@ -36,10 +36,10 @@ fn end(id: &str, reason: &str) -> [Record; 2] {
 
 fn run(provider: ProviderKind) -> Vec<Record> {
     let step = "signal: {process: etcd, on: raftLeader, signal: KILL}";
-    let story = Story::new(step, "  assertions:\n    - gap: {of: api/write/lb/reused, max: 1s}", "cp1");
+    let scenario = Scenario::new(step, "  assertions:\n    - gap: {of: api/write/lb/reused, max: 1s}", "cp1");
     let mut all = vec![start(FORMAT), ready(Fingerprint { provider, ..cluster() })];
-    all.extend(story.records());
-    all.push(record(70.0, Event::ExperimentFinished { result: Box::new(story.judged()) }));
+    all.extend(scenario.records());
+    all.push(record(70.0, Event::ExperimentFinished { result: Box::new(scenario.judged()) }));
     all.extend(end("c/d", "no second worker"));
     all
 }
@@ -116,12 +116,12 @@ fn trials_on(instances: &[&str]) -> Vec<Record> {
                      assertions:\n    - gap: {of: api/write/lb/reused, max: 30s}";
         // It takes longer on the second cluster: together the trials would look like drift.
         let back = FAULT + f64::from(trial) * 0.1 + if *instance == "uid-2" { 9.0 } else { 1.0 };
-        let mut story = Story::new(step, lines, "cp1").down("api/write/lb", FAULT + 0.2, back);
-        story.plan.trial = trial;
+        let mut scenario = Scenario::new(step, lines, "cp1").down("api/write/lb", FAULT + 0.2, back);
+        scenario.plan.trial = trial;
         let fingerprint = Fingerprint { instance: (*instance).into(), ..cluster() };
         all.push(ready(fingerprint.clone()));
-        let records = story.records();
-        let result = judge(&story.plan, &fingerprint, &records);
+        let records = scenario.records();
+        let result = judge(&scenario.plan, &fingerprint, &records);
         all.extend(records);
         all.push(record(70.0, Event::ExperimentFinished { result: Box::new(result) }));
     }

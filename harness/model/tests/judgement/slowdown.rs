@@ -8,27 +8,27 @@ use recoup_model::{
 
 use super::judge::{kill, within};
 
-use super::common::{FAULT, Story};
+use super::common::{FAULT, Scenario};
 
 const STEP: &str = "slow: {on: raftFollower, delay: 50ms, for: 60s}";
 /// The rollback: 60 s after the fault.
 const UNDO: f64 = 70.0;
 
-fn story(assertion: &str) -> Story {
+fn scenario(assertion: &str) -> Scenario {
     let lines = format!("  assertions:\n    - slowdown: {assertion}");
-    Story { undo: Some(UNDO), ends: 100.0, ..Story::new(STEP, &lines, "cp2") }
+    Scenario { undo: Some(UNDO), ends: 100.0, ..Scenario::new(STEP, &lines, "cp2") }
 }
 
 /// Answers take 5 to 14 ms before and after the fault, and `times` as long during it.
 fn slower(assertion: &str, times: f64) -> AssertionResult {
-    checked(&story(assertion).takes("api/write/lb", move |n, t| {
+    checked(&scenario(assertion).takes("api/write/lb", move |n, t| {
         let usual = 0.005 + n as f64 % 10.0 * 0.001;
         if (FAULT..UNDO).contains(&t) { usual * times } else { usual }
     }))
 }
 
-fn checked(story: &Story) -> AssertionResult {
-    story.judged().assertions.remove(0)
+fn checked(scenario: &Scenario) -> AssertionResult {
+    scenario.judged().assertions.remove(0)
 }
 
 #[test]
@@ -57,7 +57,7 @@ fn a_p99_of_a_hundred_attempts_has_no_interval_and_no_verdict() {
 
 #[test]
 fn a_few_extra_milliseconds_are_not_a_slowdown_at_any_ratio() {
-    let quick = story("{of: api/write/lb/reused, p50: 2x}")
+    let quick = scenario("{of: api/write/lb/reused, p50: 2x}")
         .takes("api/write/lb", |_, t| if (FAULT..UNDO).contains(&t) { 0.008 } else { 0.002 });
     assert_eq!(checked(&quick).verdict, Verdict::Pass, "{}", checked(&quick).detail);
 }
@@ -67,7 +67,7 @@ fn a_few_extra_milliseconds_are_not_a_slowdown_at_any_ratio() {
 fn a_fixed_delay_is_not_judged_more_harshly_on_a_fast_machine() {
     let delayed = |during: f64| {
         checked(
-            &story("{of: api/write/lb/reused, p50: 60x}")
+            &scenario("{of: api/write/lb/reused, p50: 60x}")
                 .takes("api/write/lb", move |_, t| if (FAULT..UNDO).contains(&t) { during } else { 0.002 }),
         )
     };
@@ -79,7 +79,7 @@ fn a_fixed_delay_is_not_judged_more_harshly_on_a_fast_machine() {
 fn failed_attempts_are_not_left_out() {
     let fails = |assertion: &str| {
         let lost = |n: u64, t: f64| (FAULT..UNDO).contains(&t) && n.is_multiple_of(4);
-        checked(&story(assertion).fails("api/write/lb", FailureClass::Refused, lost))
+        checked(&scenario(assertion).fails("api/write/lb", FailureClass::Refused, lost))
     };
     let one = fails("{of: api/write/lb/reused, p90: 20x}");
     assert_eq!(one.verdict, Verdict::Fail, "{}", one.detail);
@@ -89,14 +89,14 @@ fn failed_attempts_are_not_left_out() {
 
 #[test]
 fn the_time_after_the_fault_is_a_separate_window() {
-    let still = story("{of: api/write/lb/reused, during: after, p50: 2x}")
+    let still = scenario("{of: api/write/lb/reused, during: after, p50: 2x}")
         .takes("api/write/lb", |_, t| if t > FAULT { 0.08 } else { 0.008 });
     assert_eq!(checked(&still).verdict, Verdict::Fail, "{}", checked(&still).detail);
 }
 
 #[test]
 fn every_stream_is_reported_per_window() {
-    let result = story("{of: api/write/lb/reused, p50: 2x}").judged();
+    let result = scenario("{of: api/write/lb/reused, p50: 2x}").judged();
     let parts: Vec<Window> = result.windows.iter().map(|span| span.part).collect();
     assert_eq!(parts, [Window::Before, Window::During, Window::After]);
     assert!(result.windows.windows(2).all(|pair| pair[0].to <= pair[1].from), "{:?}", result.windows);
@@ -110,8 +110,8 @@ fn every_stream_is_reported_per_window() {
 
 #[test]
 fn a_kill_lasts_until_everything_has_recovered() {
-    let story = kill(&within("{stable: api/write/lb/reused}", "30s")).down("api/write/lb", 10.2, 14.0);
-    let result = Story { ends: 40.0, ..story }.judged();
+    let scenario = kill(&within("{stable: api/write/lb/reused}", "30s")).down("api/write/lb", 10.2, 14.0);
+    let result = Scenario { ends: 40.0, ..scenario }.judged();
     let during = result.windows.iter().find(|span| span.part == Window::During).expect("it was there");
     assert!((during.to.seconds() - 14.0).abs() < 0.2, "{during:?}");
     let writes =

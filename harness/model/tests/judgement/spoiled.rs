@@ -1,7 +1,7 @@
 //! The cause of an inconclusive experiment: it is retried only if recoup or its machine spoiled it.
 
 use super::{
-    common::{FAULT, Story, nodes, status},
+    common::{FAULT, Scenario, nodes, status},
     judge::{asserted, kill, within},
 };
 use recoup_model::{
@@ -11,13 +11,13 @@ use recoup_model::{
 };
 
 /// An API server is down for `lasted` seconds, measured to a tenth of a second.
-fn gap(max: &str, lasted: f64) -> Story {
+fn gap(max: &str, lasted: f64) -> Scenario {
     let gap = format!("gap: {{of: api/write/cp2/reused, max: {max}}}");
     kill(&asserted(&gap)).down("api/write/cp2", FAULT + 1.0, FAULT + 1.0 + lasted)
 }
 
-fn inconclusive(story: &Story) -> ExperimentResult {
-    let judged = story.judged();
+fn inconclusive(scenario: &Scenario) -> ExperimentResult {
+    let judged = scenario.judged();
     assert_eq!(judged.verdict, Verdict::Inconclusive, "{:?}", judged.reasons);
     judged
 }
@@ -47,12 +47,12 @@ fn lost_samples_or_an_ineffective_fault_spoil_the_attempt() {
     let lost = |n: u64, t: f64| t > 20.0 && n.is_multiple_of(4);
     let few = kill(&asserted("gap: {of: api/write/cp2/reused, max: 5s}"));
     let few = few.fails("api/write/cp2", FailureClass::Observer, lost);
-    let blunt = Story { effective: false, ..gap("5s", 1.0) };
+    let blunt = Scenario { effective: false, ..gap("5s", 1.0) };
     let restless = gap("5s", 1.0).answering("etcd/status", |stream, n, t| {
         Ok(status(stream, Some(if t < 5.0 { "cp1" } else { "cp2" }), 2, n))
     });
-    for (story, why) in [(few, "recoup lost"), (blunt, "no effect"), (restless, "leader changed")] {
-        let judged = inconclusive(&story);
+    for (scenario, why) in [(few, "recoup lost"), (blunt, "no effect"), (restless, "leader changed")] {
+        let judged = inconclusive(&scenario);
         assert!(judged.spoiled(), "{:?} {:?}", judged.reasons, judged.findings);
         assert!(judged.reasons.iter().any(|reason| reason.contains(why)), "{:?}", judged.reasons);
     }
@@ -81,7 +81,7 @@ fn a_node_that_joins_or_leaves_spoils_the_experiment() {
 #[test]
 fn a_node_that_an_operation_of_the_provider_loses_spoils_the_experiment() {
     let gap = asserted("gap: {of: api/write/lb/reused, max: 5s}");
-    let fewer = Story::new("operation: {name: roll}", &gap, "provider");
+    let fewer = Scenario::new("operation: {name: roll}", &gap, "provider");
     let fewer = fewer.answering("nodes", |_, _, t| match nodes(&[]) {
         Observed::Nodes(list) if t > 20.0 => Ok(Observed::Nodes(list[..4].to_vec())),
         all => Ok(all),
@@ -118,7 +118,7 @@ fn a_finding_is_kept_in_a_spoiled_attempt() {
 /// A retry must not hide an outage, even if the fault had no effect. After an unsteady baseline nobody knows its cause.
 #[test]
 fn an_outage_over_budget_is_not_retried_after_a_steady_baseline() {
-    let blunt = inconclusive(&Story { effective: false, ..gap("5s", 20.0) });
+    let blunt = inconclusive(&Scenario { effective: false, ..gap("5s", 20.0) });
     assert!(!blunt.spoiled());
     assert!(blunt.reasons[1].starts_with("besides, gap api/write/cp2/reused: "), "{:?}", blunt.reasons);
     let leaders = |stream: &Stream, n, t| Ok(status(stream, Some(if t < 5.0 { "cp1" } else { "cp2" }), 2, n));
@@ -131,7 +131,7 @@ fn an_outage_over_budget_is_not_retried_after_a_steady_baseline() {
 fn unmet_assertions_of_a_spoiled_attempt_are_kept() {
     let milestone = kill(&within("{stable: api/write/cp2/reused}", "6s"));
     let blunt = milestone.down("api/write/cp2", FAULT + 1.0, FAULT + 21.0);
-    let blunt = inconclusive(&Story { effective: false, ..blunt });
+    let blunt = inconclusive(&Scenario { effective: false, ..blunt });
     let seen = blunt.seen();
     assert!(blunt.spoiled() && seen.len() == 1 && seen[0].contains("the budget is 6 s"), "{seen:?}");
 }

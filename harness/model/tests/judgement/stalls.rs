@@ -1,7 +1,7 @@
 //! Times in which recoup itself was stalled: neither a failure of the cluster nor proof of its health.
 
 use super::{
-    common::{Story, at, record},
+    common::{Scenario, at, record},
     judge::{asserted, kill},
 };
 use recoup_model::{
@@ -19,10 +19,10 @@ fn stalled(from: f64, to: f64) -> Record {
 /// Requests between second 30 and 34 time out after a second, while recoup is stalled.
 fn unanswered(max: &str, stalls: Vec<Record>) -> ExperimentResult {
     let within = |t: f64| (30.0..34.0).contains(&t);
-    let story = kill(&asserted(&format!("gap: {{of: {STREAM}, max: {max}}}")))
+    let scenario = kill(&asserted(&format!("gap: {{of: {STREAM}, max: {max}}}")))
         .fails(STREAM, FailureClass::Timeout, move |_, t| within(t))
         .takes(STREAM, move |_, t| if within(t) { 1.0 } else { 0.005 });
-    Story { more: stalls, ..story }.judged()
+    Scenario { more: stalls, ..scenario }.judged()
 }
 
 #[test]
@@ -51,9 +51,9 @@ fn a_response_delayed_only_by_a_stall_is_not_slow() {
     // The stall is recorded before and after the samples it delayed.
     for recorded in [32.2, 34.0] {
         let judged = |stalls: Vec<Record>| {
-            let story = kill(&asserted(&format!("gap: {{of: {STREAM}, max: 1500ms}}")))
+            let scenario = kill(&asserted(&format!("gap: {{of: {STREAM}, max: 1500ms}}")))
                 .takes(STREAM, |_, t| if (30.0..32.2).contains(&t) { 32.205 - t } else { 0.005 });
-            Story { more: stalls, ..story }.judged()
+            Scenario { more: stalls, ..scenario }.judged()
         };
         let stall = |from, to| Record { at: at(recorded), ..stalled(from, to) };
         // All responses arrived together. The outage began no later than when the first request became slow.

@@ -6,11 +6,11 @@ use proptest::{prelude::*, sample::Index};
 use recoup_model::{
     cluster::observation::Observed,
     judge::judge,
-    record::event::{Event, Record, WatchNews},
+    record::event::{Event, Record, WatchEvent},
     result::Verdict,
 };
 
-use super::common::{FAULT, Story, cluster, record};
+use super::common::{FAULT, Scenario, cluster, record};
 
 /// An event between two writes.
 #[derive(Clone, Copy, Debug)]
@@ -43,25 +43,25 @@ const WRITES: usize = 80;
 static STORY: LazyLock<(Vec<Record>, recoup_model::plan::Plan)> = LazyLock::new(|| {
     let lines = "  assertions:\n    - gap: {of: workload/pod/*, max: 5s}\n  probes: {workload: {period: 1s}}";
     let step = "signal: {process: kube-scheduler, on: controlPlane, signal: KILL}";
-    let mut story = Story::new(step, lines, "cp1").answering("api/write/lb", |_, n, _| {
+    let mut scenario = Scenario::new(step, lines, "cp1").answering("api/write/lb", |_, n, _| {
         // Other clients write too: the probe's writes are every third revision.
         let revision = (n < WRITES as u64).then_some(100 + 3 * n);
         Ok(Observed::Acknowledged { number: n, revision })
     });
-    story.ends = FAULT + 10.0;
-    (story.records(), story.plan)
+    scenario.ends = FAULT + 10.0;
+    (scenario.records(), scenario.plan)
 });
 
 /// Returns a correct watcher's events, the revisions it received by watching, and those of them that a list would also
 /// have returned.
-fn follow(course: &[Happens]) -> (Vec<WatchNews>, Vec<u64>, Vec<u64>) {
-    let mut news = vec![WatchNews::Listed { revision: 99 }, WatchNews::Opened { after: 99 }];
+fn follow(course: &[Happens]) -> (Vec<WatchEvent>, Vec<u64>, Vec<u64>) {
+    let mut news = vec![WatchEvent::Listed { revision: 99 }, WatchEvent::Opened { after: 99 }];
     let (mut pending, mut unseen, mut announced): (Vec<u64>, Vec<u64>, Vec<u64>) = Default::default();
     let (mut known, mut away, mut expired) = (99, None, false);
     let mut covered = Vec::new();
-    let flush = |pending: &mut Vec<u64>, news: &mut Vec<WatchNews>| {
+    let flush = |pending: &mut Vec<u64>, news: &mut Vec<WatchEvent>| {
         if !pending.is_empty() {
-            news.push(WatchNews::Changed { revisions: std::mem::take(pending) });
+            news.push(WatchEvent::Changed { revisions: std::mem::take(pending) });
         }
     };
     for n in 0..WRITES {
@@ -69,12 +69,12 @@ fn follow(course: &[Happens]) -> (Vec<WatchNews>, Vec<u64>, Vec<u64>) {
         match away {
             Some(0) => {
                 if expired {
-                    news.extend([WatchNews::Expired, WatchNews::Closed { failure: None }]);
+                    news.extend([WatchEvent::Expired, WatchEvent::Closed { failure: None }]);
                     known = unseen.last().copied().unwrap_or(known) + 1;
-                    news.push(WatchNews::Listed { revision: known });
+                    news.push(WatchEvent::Listed { revision: known });
                     unseen.clear();
                 }
-                news.push(WatchNews::Opened { after: known });
+                news.push(WatchEvent::Opened { after: known });
                 announced.extend(&unseen);
                 pending.append(&mut unseen);
                 known = pending.last().copied().unwrap_or(known);
@@ -99,7 +99,7 @@ fn follow(course: &[Happens]) -> (Vec<WatchNews>, Vec<u64>, Vec<u64>) {
             Happens::Bookmark => {
                 flush(&mut pending, &mut news);
                 known = revision + 1;
-                news.push(WatchNews::Bookmark { revision: known });
+                news.push(WatchEvent::Bookmark { revision: known });
                 continue;
             }
             Happens::Closes => (0, false),
@@ -107,7 +107,7 @@ fn follow(course: &[Happens]) -> (Vec<WatchNews>, Vec<u64>, Vec<u64>) {
             Happens::Expires(writes) => (writes, true),
         };
         flush(&mut pending, &mut news);
-        news.push(WatchNews::Closed { failure: None });
+        news.push(WatchEvent::Closed { failure: None });
         (away, expired) = (Some(leaves), gone);
         if gone {
             covered.push(revision);
@@ -117,7 +117,7 @@ fn follow(course: &[Happens]) -> (Vec<WatchNews>, Vec<u64>, Vec<u64>) {
     (news, announced, covered)
 }
 
-fn judged(news: Vec<WatchNews>) -> (Verdict, String) {
+fn judged(news: Vec<WatchEvent>) -> (Verdict, String) {
     let (records, plan) = &*STORY;
     let mut records = records.clone();
     for (n, news) in (0_u32..).zip(news) {
@@ -133,9 +133,9 @@ fn judged(news: Vec<WatchNews>) -> (Verdict, String) {
     (invariant.verdict, invariant.detail)
 }
 
-fn change(news: &mut [WatchNews], revision: u64, with: impl Fn(&mut Vec<u64>, usize)) {
+fn change(news: &mut [WatchEvent], revision: u64, with: impl Fn(&mut Vec<u64>, usize)) {
     for one in news {
-        if let WatchNews::Changed { revisions } = one
+        if let WatchEvent::Changed { revisions } = one
             && let Some(n) = revisions.iter().position(|other| *other == revision)
         {
             return with(revisions, n);

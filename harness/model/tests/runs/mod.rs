@@ -6,6 +6,7 @@
 //! attempt was due, how late it was sent, the index of the answer if it has changed, and the index of the failure.
 //!
 //! The recorded faults are judged by the conditions of the current suites.
+#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 use std::{
     collections::BTreeMap,
@@ -125,7 +126,7 @@ pub fn recorded(path: &Path) -> (Plan, Fingerprint, Vec<Record>) {
             let period = i64::try_from(period / u128::from(rows.step)).unwrap();
             records.extend(samples(&rows, period));
         } else {
-            records.push(serde_json::from_str(line).unwrap());
+            records.push(Record::from_json(line.as_bytes()).unwrap());
         }
     }
     records.sort_by_key(|record: &Record| record.at);

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use recoup_node::INGRESS_FOLDER;
 use serde_json::{Value, json};
 
-use super::{PATIENCE, ProxyKind, Routes};
+use super::{PROXY_TIMEOUT_SECONDS, ProxyKind, Routes};
 
 pub(super) const PROXY: ProxyKind = ProxyKind {
     program: "envoy",
@@ -21,12 +21,12 @@ const CLUSTERS: &str = "clusters.json";
 fn files(address: SocketAddr, routes: &Routes, retries: bool) -> Vec<(&'static str, String)> {
     let clusters = routes.iter().map(|(host, service)| cluster(host, *service));
     let hosts = routes.keys().map(|host| {
-        let mut action = json!({ "cluster": host, "timeout": format!("{PATIENCE}s") });
+        let mut action = json!({ "cluster": host, "timeout": format!("{PROXY_TIMEOUT_SECONDS}s") });
         if retries {
-            let each = format!("{PATIENCE}s");
+            let each = format!("{PROXY_TIMEOUT_SECONDS}s");
             action["retry_policy"] = json!({ "retry_on": "5xx", "num_retries": 2, "per_try_timeout": each });
             // For all three attempts, including the pauses between them.
-            action["timeout"] = json!(format!("{}s", 3 * PATIENCE + 1));
+            action["timeout"] = json!(format!("{}s", 3 * PROXY_TIMEOUT_SECONDS + 1));
         }
         let others = json!({ "match": { "prefix": "/" }, "route": action });
         // WebSockets live for longer.

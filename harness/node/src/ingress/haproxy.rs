@@ -3,7 +3,7 @@
 
 use std::{fmt::Write as _, net::SocketAddr};
 
-use super::{PATIENCE, ProxyKind, Routes};
+use super::{PROXY_TIMEOUT_SECONDS, ProxyKind, Routes};
 
 /// By default, HAProxy does not start if the limit of open files is too low for its `maxconn`.
 const START: &str = "global
@@ -27,7 +27,9 @@ pub(super) const PROXY: ProxyKind = ProxyKind {
 
 fn files(address: SocketAddr, routes: &Routes, retries: bool) -> Vec<(&'static str, String)> {
     let retries = if retries { RETRIES } else { "" };
-    let mut text = format!("{START}  timeout server {PATIENCE}s\n{retries}frontend http\n  bind {address}\n");
+    let mut text = format!(
+        "{START}  timeout server {PROXY_TIMEOUT_SECONDS}s\n{retries}frontend http\n  bind {address}\n"
+    );
     for host in routes.keys() {
         let _ = writeln!(text, "  use_backend {host} if {{ hdr(host) -i {host} }}");
     }

@@ -31,7 +31,7 @@ const SERVICES: &str = "/api/v1/services";
 /// behind.
 const PERIOD: Duration = Duration::from_millis(500);
 /// How many seconds the proxy waits for an answer.
-const PATIENCE: u32 = 5;
+const PROXY_TIMEOUT_SECONDS: u32 = 5;
 /// A proxy that does not listen by then has failed.
 const START_LIMIT: Duration = Duration::from_secs(20);
 
@@ -46,7 +46,7 @@ struct ProxyKind {
     /// They name its files relative to [`INGRESS_FOLDER`].
     arguments: &'static [&'static str],
     /// The names and texts of its files, for the address on which it listens. It gives up on requests after
-    /// [`PATIENCE`] or, with `retries`, after it has sent them three times.
+    /// [`PROXY_TIMEOUT_SECONDS`] or, with `retries`, after it has sent them three times.
     files: fn(address: SocketAddr, routes: &Routes, retries: bool) -> Vec<(&'static str, String)>,
     /// It reads its files again after SIGHUP. Otherwise it notices by itself that they have been replaced.
     needs_signal: bool,

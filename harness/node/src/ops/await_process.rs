@@ -73,7 +73,7 @@ fn wait_while_open(node: &Node, wait: &ProcessWait, closed: &Receiver<()>) -> Re
             break;
         }
         if closed.recv_timeout(INTERVAL) != Err(RecvTimeoutError::Timeout) {
-            return Err("nobody waits for the answer any more".to_owned());
+            return Err("the caller has disconnected".to_owned());
         }
     }
     node.find_component(*process).into_iter().for_each(|process| add_process(&mut report, process));
@@ -180,9 +180,9 @@ mod tests {
         assert_eq!((id.pid, report.processes.len()), (process.0.id(), 1));
 
         let known = wait(&lab, ProcessChange::OtherThan(vec![id.clone()]), 300, &closed).unwrap();
-        assert!(!known.waited.unwrap().came() && known.processes.len() == 1, "it is known: {known:?}");
+        assert!(!known.waited.unwrap().happened() && known.processes.len() == 1, "it is known: {known:?}");
         for change in [ProcessChange::Gone(vec![id]), ProcessChange::NoneLeft] {
-            assert!(!wait(&lab, change, 0, &closed).unwrap().waited.unwrap().came(), "it still exists");
+            assert!(!wait(&lab, change, 0, &closed).unwrap().waited.unwrap().happened(), "it still exists");
         }
         let gone = thread::scope(|scope| {
             scope.spawn(|| {
@@ -193,7 +193,7 @@ mod tests {
             wait(&lab, ProcessChange::NoneLeft, 20_000, &closed).unwrap()
         });
         let waited = gone.waited.unwrap();
-        assert!(waited.came() && waited.missed_after.is_some() && gone.processes.is_empty(), "{gone:?}");
+        assert!(waited.happened() && waited.missed_after.is_some() && gone.processes.is_empty(), "{gone:?}");
     }
 
     /// A cancelled run must not leave a wait on the node.

@@ -22,7 +22,7 @@ mod static_pod;
 mod static_pod_flags;
 mod unit;
 
-use recoup_action::action::{ActionReport, HoldMeans, NodeAction};
+use recoup_action::action::{ActionReport, HoldMethod, NodeAction};
 
 use crate::node::{Node, Result};
 
@@ -40,10 +40,10 @@ pub fn act(node: &Node, action: &NodeAction) -> Result<ActionReport> {
             Ok(ActionReport { processes: node.find_component(*process), ..ActionReport::default() })
         }
         NodeAction::AwaitProcess(wait) => await_process::wait(node, wait),
-        NodeAction::StaticPodHold { pod, kill, by: HoldMeans::Manifest } => {
+        NodeAction::StaticPodHold { pod, kill, by: HoldMethod::Manifest } => {
             static_pod::hold_manifest(node, pod.process(), *kill)
         }
-        NodeAction::StaticPodHold { pod, kill, by: HoldMeans::Runtime } => {
+        NodeAction::StaticPodHold { pod, kill, by: HoldMethod::Runtime } => {
             static_pod::freeze_runtime(node, pod.process(), *kill)
         }
         NodeAction::StaticPodRestore { pod } => static_pod::restore(node, pod.process()),
@@ -70,12 +70,12 @@ pub fn act(node: &Node, action: &NodeAction) -> Result<ActionReport> {
         NodeAction::LimitCount { process } => limit::count(node, *process),
         NodeAction::EtcdFill => etcd_quota::fill(node),
         NodeAction::EtcdFree => etcd_quota::free(node),
-        NodeAction::EtcdLook => etcd_quota::inspect(node),
+        NodeAction::ReadEtcdSpace => etcd_quota::inspect(node),
         NodeAction::CertificateExpire { process } => certificate::expire(node, *process),
         NodeAction::CertificateRestore { process } => certificate::restore(node, *process),
         NodeAction::CertificateCheck { process } => Ok(certificate::check(node, *process)),
         NodeAction::LoadClear => request_load::clear(node),
-        NodeAction::ProxyLook => proxy_work::read(node, proxy_work::PORT),
+        NodeAction::ReadProxyStatus => proxy_work::read(node, proxy_work::PORT),
         NodeAction::ProxyModeSet { mode } => proxy_mode::set(node, *mode),
         NodeAction::ProxyModeRestore { .. } => proxy_mode::restore(node),
         NodeAction::DeadlineSet { id, after, undo, step } => deadline::set(node, id, *after, undo, *step),

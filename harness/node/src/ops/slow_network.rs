@@ -13,7 +13,7 @@ use std::{
 
 use recoup_action::{
     action::{ActionReport, ProcessState, Signal},
-    impairment::{SlowMeans, SlowRule, Slowed},
+    impairment::{DelayMethod, SlowRule, Slowed},
     time::Span,
 };
 
@@ -38,15 +38,15 @@ pub fn add(
     rule: &SlowRule,
     life: Span,
     seed: u64,
-    by: Option<SlowMeans>,
+    by: Option<DelayMethod>,
 ) -> Result<ActionReport> {
     let ours = RuleSet::new(node, TABLE, &rule.tag)?;
     // Validate the rule before anything is changed.
     parse_peers(&rule.peers)?;
     ours.let_pass()?;
     let added = match by {
-        Some(SlowMeans::Nfqueue) => ours.add_program(rule, life, seed),
-        Some(SlowMeans::Netem) => ours.add_netem(rule),
+        Some(DelayMethod::Nfqueue) => ours.add_program(rule, life, seed),
+        Some(DelayMethod::Netem) => ours.add_netem(rule),
         None => ours.add_netem(rule).or_else(|_| {
             ours.let_pass()?;
             ours.add_program(rule, life, seed)
@@ -149,8 +149,8 @@ impl RuleSet<'_> {
     }
 
     /// Adds netem in a class of its own, for packets with our mark.
-    fn add_netem(&self, rule: &SlowRule) -> Result<SlowMeans> {
-        if !is_supported(self.node, SlowMeans::Netem) {
+    fn add_netem(&self, rule: &SlowRule) -> Result<DelayMethod> {
+        if !is_supported(self.node, DelayMethod::Netem) {
             return Err("netem does not work on this node".to_owned());
         }
         let device = default_device(self.node);
@@ -163,10 +163,10 @@ impl RuleSet<'_> {
         create_netem(self.node, &device, &netem_options(rule))?;
         let (chain, target) = (format!("POSTROUTING 1 -o {device}"), format!("MARK --set-xmark {MARK}"));
         self.replace(&[(&chain, "-d")], &parse_peers(&rule.peers)?, &rule.ports, &target)?;
-        Ok(SlowMeans::Netem)
+        Ok(DelayMethod::Netem)
     }
 
-    fn add_program(&self, rule: &SlowRule, life: Span, seed: u64) -> Result<SlowMeans> {
+    fn add_program(&self, rule: &SlowRule, life: Span, seed: u64) -> Result<DelayMethod> {
         let log = self.file("log");
         create_folder_of(&log)?;
         let output = File::create(&log).map_err(with_path(&log))?;
@@ -180,7 +180,7 @@ impl RuleSet<'_> {
                 let chain = format!("PREROUTING 1 -i {}", default_device(self.node));
                 let target = format!("NFQUEUE --queue-num {queue} --queue-bypass");
                 self.replace(&[(&chain, "-s")], &parse_peers(&rule.peers)?, &rule.ports, &target)?;
-                return Ok(SlowMeans::Nfqueue);
+                return Ok(DelayMethod::Nfqueue);
             }
             self.node.pause(Duration::from_millis(50));
         }
@@ -222,17 +222,17 @@ fn create_netem(node: &Node, device: &str, options: &str) -> Result<()> {
 }
 
 /// Runs [`test_means`] in a network namespace of its own, which ends with the command.
-fn is_supported(node: &Node, means: SlowMeans) -> bool {
+fn is_supported(node: &Node, means: DelayMethod) -> bool {
     this_program().is_ok_and(|program| node.run("unshare", &["--net", &program, "try", means.name()]).is_ok())
 }
 
 pub fn is_possible(node: &Node) -> bool {
-    is_supported(node, SlowMeans::Netem) || is_supported(node, SlowMeans::Nfqueue)
+    is_supported(node, DelayMethod::Netem) || is_supported(node, DelayMethod::Nfqueue)
 }
 
 /// Tries a method of delaying packets on the loopback device of the current network namespace.
 pub fn test_means(node: &Node, means: &str) -> Result<()> {
-    if means == SlowMeans::Netem.name() {
+    if means == DelayMethod::Netem.name() {
         return create_netem(node, "lo", "limit 20000 delay 1000us 100us loss random 0.1000%");
     }
     let rule = "-A PREROUTING -i lo -s 192.0.2.1 -p tcp --dport 1 -m comment --comment recoup:try \
@@ -284,7 +284,7 @@ mod tests {
     }
 
     fn add_netem(lab: &Lab, rule: &SlowRule) -> Result<ActionReport> {
-        add(&lab.node, rule, Span::seconds(60), 1, Some(SlowMeans::Netem))
+        add(&lab.node, rule, Span::seconds(60), 1, Some(DelayMethod::Netem))
     }
 
     #[test]

@@ -41,7 +41,7 @@ pub fn take(node: &Node) -> Result<ActionReport> {
     let arguments = ["list-units", "--all", "--plain", "--no-legend", "recoup-*"];
     let units = node.run("systemctl", &arguments).unwrap_or_default();
     let names = units.lines().filter_map(|line| line.split_whitespace().next());
-    snapshot.extend(names.map(|name| format!("unit of ours: {name}")));
+    snapshot.extend(names.map(|name| format!("recoup's unit: {name}")));
     snapshot.sort();
     Ok(ActionReport { snapshot, ..ActionReport::default() })
 }
@@ -125,7 +125,7 @@ fn add_processes(node: &Node, snapshot: &mut Vec<String>) {
         if node.program_of(pid).is_some_and(|name| name.starts_with(AGENT))
             && node.list_items(pid, "cmdline").get(1).is_some_and(|command| command == "hold")
         {
-            snapshot.push("process of ours: recoup-node hold".to_owned());
+            snapshot.push("recoup's process: recoup-node hold".to_owned());
         }
     }
 }
@@ -199,7 +199,7 @@ fn add_files(node: &Node, snapshot: &mut Vec<String>) {
 }
 
 fn add_tree(path: &Path, snapshot: &mut Vec<String>) {
-    snapshot.push(format!("file of ours: {}", path.display()));
+    snapshot.push(format!("recoup's file: {}", path.display()));
     if path.is_dir() && !path.is_symlink() {
         list(path).iter().for_each(|path| add_tree(path, snapshot));
     }
@@ -270,16 +270,16 @@ mod tests {
         let new: Vec<String> = take_lines(&lab).into_iter().filter(|line| !before.contains(line)).collect();
         let expected = [
             "drop-in /run/systemd/system/kubelet.service.d/90-recoup.conf: sha256 e3b0c44298fc1c14",
-            "file of ours: /etc/kubernetes/recoup-held",
-            "file of ours: /etc/kubernetes/recoup-held/etcd.yaml",
-            "file of ours: /kind/recoup/owed/run-1.json",
-            "file of ours: /run/recoup",
-            "file of ours: /run/recoup/limit-etcd",
             "packet filter: iptables filter: -A INPUT -m comment --comment recoup:run-1 -j DROP",
             "packet filter: iptables filter: -A INPUT -s 10.0.0.1/32 -j REJECT --reject-with icmp-port-unreachable",
             "packet filter: iptables filter: policy of INPUT is DROP",
+            "recoup's file: /etc/kubernetes/recoup-held",
+            "recoup's file: /etc/kubernetes/recoup-held/etcd.yaml",
+            "recoup's file: /kind/recoup/owed/run-1.json",
+            "recoup's file: /run/recoup",
+            "recoup's file: /run/recoup/limit-etcd",
+            "recoup's unit: recoup-run-1.timer",
             "stopped process: recoup-stopped",
-            "unit of ours: recoup-run-1.timer",
         ];
         assert_eq!(new, expected);
     }

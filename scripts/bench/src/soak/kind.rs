@@ -34,7 +34,7 @@ const DEADLINE_GRACE: Duration = Duration::from_secs(15 + 15);
 /// A killed static pod's restart may be delayed by up to five minutes.
 const HEALTHY_LIMIT: Duration = Duration::from_secs(600);
 /// Restart back-offs are reset if the cluster stays unhealthy for this long.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 /// Time between node snapshots.
 const LOOK: Duration = Duration::from_millis(500);
 
@@ -305,7 +305,7 @@ impl Place<'_> {
                 if since.elapsed() > HEALTHY_LIMIT {
                     bail!("{} does not become healthy again: {}", self.soak.name, problems.join("; "));
                 }
-                if since.elapsed() > PATIENCE && !helped {
+                if since.elapsed() > TIMEOUT && !helped {
                     helped = true;
                     // This may fail while the cluster is unreachable.
                     for (node, _) in self.cluster.in_backoff().await.unwrap_or_default() {

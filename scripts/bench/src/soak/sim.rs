@@ -125,7 +125,7 @@ async fn kill_run(soak: &Soak, number: u64, candidates: &[Candidate]) -> Result<
     while !cluster.health().await.is_empty() {
         anyhow::ensure!(
             killed.elapsed() < HEALTHY_LIMIT,
-            "kill {number}: {} does not get healthy",
+            "kill {number}: {} does not become healthy",
             kill.experiment
         );
         tokio::time::sleep(Duration::from_secs(1)).await;

@@ -50,7 +50,7 @@ mod tests {
         assert!(differences(&snapshot(&["a", "b"]), &snapshot(&["a", "b"])).is_empty());
         assert_eq!(differences(&snapshot(&["a", "b"]), &snapshot(&["b", "c"])), ["n: + c", "n: - a"]);
         assert_eq!(differences(&snapshot(&["a"]), &Snapshot::new()), ["n: - a"]);
-        let load = "namespace of ours: recoup-load";
+        let load = "recoup's namespace: recoup-load";
         assert_eq!(differences(&snapshot(&["a"]), &snapshot(&["a", load])), [format!("n: + {load}")]);
         assert!(differences(&snapshot(&["a", load]), &snapshot(&["a"])).is_empty());
     }

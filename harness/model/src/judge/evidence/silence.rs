@@ -42,7 +42,7 @@ fn silenced(step: &Step) -> Vec<Silenced> {
             vec![of(*process, false, api.then_some(API_SERVER_START))]
         }
         // A graceful termination may take the whole time.
-        Effect::StaysDown { process, gently, .. } => vec![of(*process, false, hold.filter(|_| !gently))],
+        Effect::StaysDown { process, graceful, .. } => vec![of(*process, false, hold.filter(|_| !graceful))],
         // Health ports are probed from the node itself, which is down as well.
         Effect::NodeHangs | Effect::NodeStops => {
             vec![of(Process::KubeApiserver, true, hold), of(Process::Etcd, true, hold)]
@@ -123,5 +123,5 @@ fn check(streams: &[&Series], silenced: &Silenced, hit: &Hit<'_>, first: bool) -
         return Some((false, "no request failed after the injection".into()));
     }
     // An earlier step may have silenced it already, so this is an error only for the first step.
-    first.then(|| (false, "it did not answer before it was hit either".into()))
+    first.then(|| (false, "it was already unresponsive before the fault".into()))
 }

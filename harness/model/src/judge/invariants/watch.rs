@@ -13,7 +13,7 @@ use crate::{
     analysis::timeline::{Timeline, answers},
     cluster::observation::{Failure, Observation, Observed},
     judge::outcome::{AssertionOutcome, Judged, fail, inconclusive, pass},
-    record::event::WatchNews,
+    record::event::WatchEvent,
     time::Offset,
 };
 
@@ -68,20 +68,20 @@ struct Watcher<'t> {
     /// Errors of the server.
     wrong: Vec<String>,
     /// Contradictions in the record itself.
-    doubts: Vec<String>,
+    warnings: Vec<String>,
 }
 
 impl<'t> Watcher<'t> {
-    fn receive(&mut self, at: Offset, news: &'t WatchNews) {
+    fn receive(&mut self, at: Offset, news: &'t WatchEvent) {
         match news {
-            WatchNews::Listed { revision } => self.listed(at, *revision),
-            WatchNews::Opened { after } => {
+            WatchEvent::Listed { revision } => self.listed(at, *revision),
+            WatchEvent::Opened { after } => {
                 if self.first.is_none() {
-                    self.doubts.push(format!("it was opened at revision {after} without a list before"));
+                    self.warnings.push(format!("it was opened at revision {after} without a list before"));
                     (self.first, self.known) = (Some(*after), *after);
                 } else if *after != self.known {
                     let known = self.known;
-                    self.doubts.push(format!(
+                    self.warnings.push(format!(
                         "at {at}, it continued from revision {after}, although it already knew revision \
                          {known}"
                     ));
@@ -89,26 +89,26 @@ impl<'t> Watcher<'t> {
                 self.reopened += usize::from(self.closed.take().is_some());
                 self.open = true;
             }
-            WatchNews::Changed { revisions } => {
+            WatchEvent::Changed { revisions } => {
                 if !self.open {
-                    self.doubts.push(format!("it received changes at {at} while it was closed"));
+                    self.warnings.push(format!("it received changes at {at} while it was closed"));
                 }
                 revisions.iter().for_each(|revision| self.changed(*revision));
             }
             // All changes up to there have been sent.
-            WatchNews::Bookmark { revision } => {
+            WatchEvent::Bookmark { revision } => {
                 if *revision < self.known {
                     self.wrong
                         .push(format!("a bookmark went back from {} to {revision} at {at}", self.known));
                 }
                 self.known = self.known.max(*revision);
             }
-            WatchNews::Expired => {
+            WatchEvent::Expired => {
                 self.expired = true;
                 self.expiries += 1;
                 self.open = false;
             }
-            WatchNews::Closed { failure } => {
+            WatchEvent::Closed { failure } => {
                 self.open = false;
                 self.closed = Some((at, failure.as_ref()));
             }
@@ -119,7 +119,7 @@ impl<'t> Watcher<'t> {
         match self.first {
             None => self.first = Some(revision),
             Some(_) if !self.expired => {
-                self.doubts.push(format!("it listed again at {at}, although its revision had not expired"));
+                self.warnings.push(format!("it listed again at {at}, although its revision had not expired"));
             }
             // The list is a quorum read: it must be newer than all earlier changes.
             Some(_) if revision < self.known => {
@@ -168,9 +168,9 @@ impl<'t> Watcher<'t> {
                 wrong.push(format!("{} changes were {what}: revision {}", revisions.len(), list(revisions)));
             }
         }
-        if !self.doubts.is_empty() {
+        if !self.warnings.is_empty() {
             // Apparent errors of the server may follow from those of the watcher itself.
-            let all: Vec<&str> = self.doubts.iter().chain(&wrong).map(String::as_str).collect();
+            let all: Vec<&str> = self.warnings.iter().chain(&wrong).map(String::as_str).collect();
             let why = format!("the record contradicts itself: {}", all.join("; "));
             return Ok(AssertionOutcome::unknown(why));
         }

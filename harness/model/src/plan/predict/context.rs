@@ -102,8 +102,8 @@ fn impact(step: &Step) -> Option<(Process, FaultImpact<'_>)> {
     let hold = fault.hold().unwrap_or_default().0;
     let effects = fault.effects();
     let (process, how, times, every) = effects.iter().find_map(|effect| match effect {
-        Effect::Ends { process, gently, times, every } => {
-            Some((*process, if *gently { How::Term } else { How::Kill }, *times, every.0))
+        Effect::Ends { process, graceful, times, every } => {
+            Some((*process, if *graceful { How::Term } else { How::Kill }, *times, every.0))
         }
         Effect::Hangs { process } => Some((*process, How::Stop(hold), 1, Duration::ZERO)),
         Effect::StaysDown { process, manifest_removed, .. } => {

@@ -1,7 +1,7 @@
 //! False verdicts that occurred on real clusters, each fixed.
 
 use super::{
-    common::{FAULT, Story, at, nodes, record},
+    common::{FAULT, Scenario, at, nodes, record},
     judge::{STOP, assert_bounds, asserted, kill, within},
 };
 use recoup_model::{
@@ -27,8 +27,8 @@ fn an_outage_caused_by_the_rollback_is_timed_from_the_rollback() {
         let milestone = format!(
             "  milestones:\n    - {{name: m, when: {{stable: api/write/cp2/reused}}, since: {since}, within: 10s}}"
         );
-        let story = Story::new(STOP, &milestone, "cp1").down("etcd/put/cp1", FAULT, back);
-        Story { undo: Some(back), ..story.down("api/write/cp2", from, to) }.judged()
+        let scenario = Scenario::new(STOP, &milestone, "cp1").down("etcd/put/cp1", FAULT, back);
+        Scenario { undo: Some(back), ..scenario.down("api/write/cp2", from, to) }.judged()
     };
     let not_seen = |result: ExperimentResult| {
         assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
@@ -85,8 +85,8 @@ fn moment(second: f64) -> u64 {
 #[test]
 fn lateness_under_cpu_contention_is_not_a_cluster_failure() {
     let late = |others: fn(f64) -> u64, lasts: f64| {
-        let story = kill(&writes_within("5s")).down("api/write/cp2", FAULT, FAULT + lasts);
-        Story { more: used(others), ..story }.judged()
+        let scenario = kill(&writes_within("5s")).down("api/write/cp2", FAULT, FAULT + lasts);
+        Scenario { more: used(others), ..scenario }.judged()
     };
     let contended = late(|second| if second < FAULT { 0 } else { 600 }, 8.0);
     assert_eq!(contended.verdict, Verdict::Inconclusive, "{:?}", contended.reasons);
@@ -115,7 +115,7 @@ fn lateness_under_cpu_contention_is_not_a_cluster_failure() {
 #[test]
 fn the_container_runtime_does_not_count_as_contention() {
     let judged = |runtime: bool| {
-        let story = kill(&writes_within("5s")).down("api/write/cp2", FAULT, FAULT + 8.0);
+        let scenario = kill(&writes_within("5s")).down("api/write/cp2", FAULT, FAULT + 8.0);
         let mut more = used(|second| if second < FAULT { 0 } else { 600 });
         // The runtime accounts for 500 of these 600 thousandths.
         let mut runtime_ms = 0;
@@ -124,7 +124,7 @@ fn the_container_runtime_does_not_count_as_contention() {
             processors.runtime_ms = Some(runtime_ms);
             runtime_ms += if record.at < at(FAULT) { 0 } else { 5_000 };
         }
-        Story { more, ..story }.judged()
+        Scenario { more, ..scenario }.judged()
     };
     let with_runtime = judged(true);
     assert_eq!(with_runtime.verdict, Verdict::Fail, "{:?}", with_runtime.reasons);
@@ -143,16 +143,17 @@ fn the_container_runtime_does_not_count_as_contention() {
 #[test]
 fn contention_excuses_only_lateness() {
     let asserted = asserted("fails: {of: api/write/cp2/reused}");
-    let story = Story::new(STOP, &asserted, "cp1").down("etcd/put/cp1", FAULT, FAULT + 20.0);
-    let judged = Story { more: used(|_| 650), undo: Some(FAULT + 20.0), ..story }.judged();
+    let scenario = Scenario::new(STOP, &asserted, "cp1").down("etcd/put/cp1", FAULT, FAULT + 20.0);
+    let judged = Scenario { more: used(|_| 650), undo: Some(FAULT + 20.0), ..scenario }.judged();
     assert_eq!(judged.verdict, Verdict::Fail, "{:?}", judged.reasons);
 }
 
 /// A long outage that was over in time hid a shorter one that was not over when observation ended.
 #[test]
 fn the_worst_outage_decides_and_not_the_longest() {
-    let story = kill(&asserted("gap: {of: api/write/*/reused, max: 5s}"));
-    let judged = story.down("api/write/cp2", FAULT, FAULT + 4.0).down("api/write/cp3", 57.0, 1000.0).judged();
+    let scenario = kill(&asserted("gap: {of: api/write/*/reused, max: 5s}"));
+    let judged =
+        scenario.down("api/write/cp2", FAULT, FAULT + 4.0).down("api/write/cp3", 57.0, 1000.0).judged();
     assert_eq!(judged.verdict, Verdict::Inconclusive, "{:?}", judged.reasons);
     assert!(
         judged.reasons[0].contains("writes to the API server of cp3 failed for more than"),
@@ -166,8 +167,8 @@ fn the_worst_outage_decides_and_not_the_longest() {
 fn an_assertion_of_no_failures_tolerates_few_lost_samples() {
     let losing = |every: u64| {
         let lost = move |n: u64, t: f64| t > FAULT && n.is_multiple_of(every);
-        let story = kill(&asserted("gap: {of: api/write/cp2/reused, max: 0s}"));
-        story.fails("api/write/cp2/reused", FailureClass::Observer, lost).judged()
+        let scenario = kill(&asserted("gap: {of: api/write/cp2/reused, max: 0s}"));
+        scenario.fails("api/write/cp2/reused", FailureClass::Observer, lost).judged()
     };
     let few = losing(100);
     assert_eq!(few.verdict, Verdict::Pass, "{:?}", few.reasons);
@@ -185,8 +186,8 @@ fn an_assertion_of_no_failures_tolerates_few_lost_samples() {
 #[test]
 fn brief_contention_does_not_excuse_a_cluster_that_stays_unhealthy() {
     let unhealthy = |others: fn(f64) -> u64| {
-        let story = kill(&asserted("gap: {of: api/write/*/reused, max: 1s}"));
-        Story { more: used(others), after: vec!["cp2 is not ready".into()], ..story }.judged()
+        let scenario = kill(&asserted("gap: {of: api/write/*/reused, max: 1s}"));
+        Scenario { more: used(others), after: vec!["cp2 is not ready".into()], ..scenario }.judged()
     };
     let throughout = unhealthy(|_| 650);
     assert_eq!(throughout.verdict, Verdict::Inconclusive, "{:?}", throughout.reasons);
@@ -201,13 +202,13 @@ fn a_node_stall_is_not_attributed_to_the_fault() {
     let (from, to) = (FAULT + 3.0, FAULT + 4.0);
     let judged = |target: &str, prober: f64| {
         let gap = asserted("gap: {of: workload/service/w1, max: 0s}");
-        let story = Story::new("signal: {process: kube-proxy, on: worker, signal: KILL}", &gap, target);
+        let scenario = Scenario::new("signal: {process: kube-proxy, on: worker, signal: KILL}", &gap, target);
         let until = |until: f64| move |_: u64, t: f64| (from..until).contains(&t);
-        let story = story
+        let scenario = scenario
             .fails("workload/service/w1", FailureClass::Timeout, until(from + 0.3))
             .fails("workload/pod/w2", FailureClass::Observer, until(prober))
             .takes("workload/", move |_, t| if (from..to).contains(&t) { 1.0 } else { 0.005 });
-        story.judged()
+        scenario.judged()
     };
     let still = judged("cp1", to);
     assert_eq!(still.verdict, Verdict::Inconclusive, "{:?}", still.reasons);
@@ -222,8 +223,8 @@ fn a_node_stall_is_not_attributed_to_the_fault() {
 fn a_node_without_workload_pods_is_not_considered_stalled() {
     let gap = asserted("gap: {of: workload/service/w1, max: 0s}");
     let lines = format!("  probes: {{mesh: {{enabled: true}}}}\n{gap}");
-    let story = Story::new("signal: {process: kube-proxy, on: worker, signal: KILL}", &lines, "cp1");
-    let judged = story
+    let scenario = Scenario::new("signal: {process: kube-proxy, on: worker, signal: KILL}", &lines, "cp1");
+    let judged = scenario
         .fails("workload/service/w1", FailureClass::Timeout, |_, t| (FAULT + 3.0..FAULT + 3.3).contains(&t))
         .fails("podmesh/w2", FailureClass::Observer, |_, _| true)
         .takes("podmesh/w2", |_, _| 1.5)
@@ -236,9 +237,9 @@ fn a_node_without_workload_pods_is_not_considered_stalled() {
 fn contention_excuses_a_bystander_in_an_experiment_without_a_fault() {
     let judged = |others: fn(f64) -> u64| {
         let lines = asserted("gap: {of: workload/service/*, max: 1s}");
-        let story = Story { more: used(others), ..Story::new("wait: 50s", &lines, "cp1") };
-        let story = story.answering("nodes", |_, _, t| Ok(nodes(if t > 45.0 { &["w2"] } else { &[] })));
-        story.expecting(&lines).judged()
+        let scenario = Scenario { more: used(others), ..Scenario::new("wait: 50s", &lines, "cp1") };
+        let scenario = scenario.answering("nodes", |_, _, t| Ok(nodes(if t > 45.0 { &["w2"] } else { &[] })));
+        scenario.expecting(&lines).judged()
     };
     let contended = judged(|_| 650);
     assert_eq!(contended.verdict, Verdict::Inconclusive, "{:?}", contended.reasons);
@@ -252,7 +253,7 @@ fn contention_excuses_a_bystander_in_an_experiment_without_a_fault() {
 fn only_external_contention_excuses_flapping() {
     let judged = |others: u64| {
         let down = |_: u64, t: f64| (0.0..1.8).contains(&(t - FAULT)) || (4.0..4.6).contains(&(t - FAULT));
-        let story = kill(&writes_within("4s")).fails("api/write/cp2", FailureClass::Timeout, down);
+        let scenario = kill(&writes_within("4s")).fails("api/write/cp2", FailureClass::Timeout, down);
         let more = readings(|second, sum| {
             // There was room before the fault, so the machine is not too small.
             let (idle, others) = if second < FAULT { (6_000, 0) } else { (500, others) };
@@ -260,7 +261,7 @@ fn only_external_contention_excuses_flapping() {
             sum.busy_ms += 10_000 - idle;
             sum.cluster_ms += 10_000 - idle - others;
         });
-        Story { more, ..story }.judged()
+        Scenario { more, ..scenario }.judged()
     };
     assert_eq!(judged(0).verdict, Verdict::Fail, "the cluster used all of it");
     assert_eq!(judged(6_000).verdict, Verdict::Inconclusive);
@@ -278,7 +279,7 @@ fn a_machine_saturated_before_the_fault_excuses_the_cluster() {
             sum.cluster_ms += 9_000 - idle;
             sum.harness_ms += 1_000;
         });
-        Story { more, ..kill(&writes_within(budget)).down("api/write/cp2", FAULT, FAULT + 8.0) }.judged()
+        Scenario { more, ..kill(&writes_within(budget)).down("api/write/cp2", FAULT, FAULT + 8.0) }.judged()
     };
     let full = judged(300, "5s");
     assert_eq!((full.verdict, full.spoiled()), (Verdict::Inconclusive, true), "{:?}", full.reasons);
@@ -296,12 +297,12 @@ fn a_machine_saturated_before_the_fault_excuses_the_cluster() {
 #[test]
 fn contention_does_not_excuse_a_later_outage() {
     let judged = |contention_from: f64| {
-        let story = kill(&asserted("gap: {of: api/write/cp2/reused, max: 5s}"));
-        let story = story.down("api/write/cp2", FAULT + 30.0, FAULT + 40.0);
+        let scenario = kill(&asserted("gap: {of: api/write/cp2/reused, max: 5s}"));
+        let scenario = scenario.down("api/write/cp2", FAULT + 30.0, FAULT + 40.0);
         let others = move |second: f64| {
             if (contention_from..contention_from + 10.0).contains(&second) { 600 } else { 0 }
         };
-        Story { more: used(others), ..story }.judged().verdict
+        Scenario { more: used(others), ..scenario }.judged().verdict
     };
     assert_eq!(judged(FAULT + 5.0), Verdict::Fail);
     assert_eq!(judged(FAULT + 30.0), Verdict::Inconclusive);
@@ -311,8 +312,8 @@ fn contention_does_not_excuse_a_later_outage() {
 #[test]
 fn contention_does_not_excuse_an_earlier_outage() {
     let judged = |assertion: &str| {
-        let story = kill(assertion).down("api/write/cp2", FAULT, FAULT + 8.0);
-        Story { more: used(|second| if second < FAULT + 20.0 { 0 } else { 600 }), ..story }.judged()
+        let scenario = kill(assertion).down("api/write/cp2", FAULT, FAULT + 8.0);
+        Scenario { more: used(|second| if second < FAULT + 20.0 { 0 } else { 600 }), ..scenario }.judged()
     };
     for text in [writes_within("5s"), asserted("gap: {of: api/write/cp2/reused, max: 1s}")] {
         let judged = judged(&text);
@@ -327,12 +328,12 @@ fn a_service_has_not_recovered_while_every_other_request_fails() {
     let suite = plans.iter().find(|plan| plan.id == "cni/node-restart").unwrap();
     let judged = |until: f64| {
         let lines = "  probes: {mesh: {enabled: true}}\n  assertions:\n    - mesh: {expect: unchanged}";
-        let mut story = Story::new("stopNode: {on: workloadNode, for: 20s}", lines, "w1");
-        story.plan.milestones.clone_from(&suite.milestones);
-        story.plan.predictions = predict(&story.plan, &Configuration::documented(33, 3));
+        let mut scenario = Scenario::new("stopNode: {on: workloadNode, for: 20s}", lines, "w1");
+        scenario.plan.milestones.clone_from(&suite.milestones);
+        scenario.plan.predictions = predict(&scenario.plan, &Configuration::documented(33, 3));
         let fails = move |n: u64, t: f64| n.is_multiple_of(2) && (FAULT..until).contains(&t);
-        let story = story.fails("workload/service/w2", FailureClass::Timeout, fails);
-        let result = Story { undo: Some(FAULT + 20.0), ends: 110.0, ..story }.judged();
+        let scenario = scenario.fails("workload/service/w2", FailureClass::Timeout, fails);
+        let result = Scenario { undo: Some(FAULT + 20.0), ends: 110.0, ..scenario }.judged();
         result.milestones.iter().map(|one| one.verdict).max()
     };
     assert_eq!([FAULT + 40.0, 200.0].map(judged), [Verdict::Pass, Verdict::Fail].map(Some));
