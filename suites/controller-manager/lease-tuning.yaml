@@ -8,6 +8,9 @@ spec:
   profile: ha
   probes:
     convergence: {enabled: true}
+  # Three readings of the metrics, 10 s from first to last: in a shorter time, the count of Lease writes may miss those
+  # of all nodes, which renew every 10 s.
+  baseline: 15s
   observe: 75s
   milestones:
     - {name: new holder, when: {newHolder: kube-controller-manager}}

@@ -1,5 +1,8 @@
 //! Flags of static pods that an experiment changes on every control plane (`flags:`), and the mode of kube-proxy. They are
-//! set before the baseline and restored at the end, one node after the other.
+//! set before the baseline and restored at the end.
+//!
+//! etcd members and API servers restart one at a time, so that the API stays available. Instances that share a lease may
+//! restart together: only one of them works at any time, and its lease has to expire either way.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -61,22 +64,30 @@ async fn extend_deadline(context: &Context, entry: Entry) {
 /// Sets the plan's flags and mode of kube-proxy, and returns the settings that the cluster has then.
 ///
 /// # Errors
-/// Where a node refuses, a process does not start with its flags, or the cluster does not get healthy. [`restore`]
-/// restores what was set by then.
+/// If a node refuses, a process does not start with its flags, or the cluster does not become healthy. [`restore`]
+/// restores the flags that were already set.
 pub(crate) async fn set(context: &Context, plan: &Plan) -> Result<Configuration, ExperimentError> {
     require_health(context).await?;
     for (pod, args) in &plan.flags {
         let mut nodes = context.nodes(NodeRole::ControlPlane);
         let holder = lease_holder(context, *pod).await;
         nodes.sort_by_key(|node| Some(node) == holder.as_ref());
+        let runs_with = NodeAction::RunsWith { pod: *pod, args: args.clone() };
+        let mut unchanged = Vec::new();
         for node in nodes {
-            let runs_with = NodeAction::RunsWith { pod: *pod, args: args.clone() };
             if context.cluster.act(&node, &runs_with).await?.processes.is_empty() {
-                let flags = describe_flags(*pod, args);
-                context.recorder.progress(format!("{}: setting {flags} on {node}", plan.id));
-                set_on_node(context, &node, *pod, args, &runs_with).await?;
-                require_health(context).await?;
+                unchanged.push(node);
             }
+        }
+        // The first node always goes alone: if the component rejects the flags, the others keep working.
+        let (first, rest) = unchanged.split_at(unchanged.len().min(1));
+        let size = if lease_of(*pod).is_some() { usize::MAX } else { 1 };
+        for batch in first.chunks(1).chain(rest.chunks(size)) {
+            let flags = describe_flags(*pod, args);
+            context.recorder.progress(format!("{}: setting {flags} on {}", plan.id, batch.join(", ")));
+            let changes = batch.iter().map(|node| set_on_node(context, node, *pod, args, &runs_with));
+            join_all(changes).await.into_iter().collect::<Result<(), _>>()?;
+            require_health(context).await?;
         }
     }
     if let Some(mode) = plan.kube_proxy_mode
@@ -92,11 +103,14 @@ pub(crate) async fn set(context: &Context, plan: &Plan) -> Result<Configuration,
     Ok(context.cluster.configuration_now().await?)
 }
 
-/// The node whose process of this kind holds a lease. It is restarted last, so that the lease, which must expire first, moves
-/// only once.
+/// The lease that the instances of this pod share, if any.
+fn lease_of(pod: StaticPod) -> Option<&'static str> {
+    LEASES.into_iter().find(|lease| *lease == pod.process().program())
+}
+
+/// The node whose instance of this pod holds the lease. It is not restarted first, so that the lease moves only once.
 async fn lease_holder(context: &Context, pod: StaticPod) -> Option<String> {
-    let lease = LEASES.into_iter().find(|lease| *lease == pod.process().program())?;
-    context.targets(&Target::LeaseHolder(lease.to_owned()), 1).await.ok()?.pop()
+    context.targets(&Target::LeaseHolder(lease_of(pod)?.to_owned()), 1).await.ok()?.pop()
 }
 
 /// True if every kube-proxy has synced its rules, in this mode or, if not `wanted`, in another one.
@@ -170,7 +184,9 @@ async fn check_quota(
 ) -> Result<(), ExperimentError> {
     let quota = args.get("quota-backend-bytes").filter(|_| pod == StaticPod::Etcd);
     let Some(quota) = quota.and_then(|quota| quota.parse::<u64>().ok()) else { return Ok(()) };
-    let Some(space) = context.cluster.act(node, &NodeAction::ReadEtcdSpace).await?.space else { return Ok(()) };
+    let Some(space) = context.cluster.act(node, &NodeAction::ReadEtcdSpace).await?.space else {
+        return Ok(());
+    };
     // The cluster itself writes some more before the experiment begins.
     if space.size + space.size / 4 > quota {
         return Err(ExperimentError::Flags(format!(
@@ -181,9 +197,8 @@ async fn check_quota(
     Ok(())
 }
 
-/// Restores all flags, the last change first, but those of lease holders last. Ctrl-C does not stop this, but shortens it:
-/// between two nodes it waits at most [`RESTART_LIMIT_CANCELLED`], so that no quorum is lost, and after the last one not at
-/// all.
+/// Restores all flags, the last change first. Ctrl-C does not stop this, but shortens it: it waits at most
+/// [`RESTART_LIMIT_CANCELLED`] between two restarts, so that no quorum is lost, and does not wait after the last one.
 ///
 /// # Errors
 /// The first flags that could not be restored, after all others were. They stay in the ledger.
@@ -199,13 +214,14 @@ pub(crate) async fn restore(context: &Context) -> Result<(), ExperimentError> {
         // The flags are restored all the same.
         context.recorder.note(error.to_string());
     }
-    for pod in [StaticPod::KubeControllerManager, StaticPod::KubeScheduler] {
-        let (holder, undo) = (lease_holder(context, pod).await, NodeAction::ManifestRestore { pod });
-        entries.sort_by_key(|entry| entry.undo == undo && Some(&entry.node) == holder.as_ref());
-    }
+    let share_lease = |a: &Entry, b: &Entry| {
+        a.undo == b.undo && matches!(a.undo, NodeAction::ManifestRestore { pod } if lease_of(pod).is_some())
+    };
+    let batches: Vec<&[Entry]> = entries.chunk_by(share_lease).collect();
     let mut outcome = Ok(());
-    for (left, entry) in (0..entries.len()).rev().zip(&entries) {
-        outcome = outcome.and(restore_on_node(context, entry, left == 0).await);
+    for (left, batch) in (0..batches.len()).rev().zip(batches) {
+        let restored = join_all(batch.iter().map(|entry| restore_on_node(context, entry, left == 0))).await;
+        outcome = restored.into_iter().fold(outcome, Result::and);
     }
     outcome
 }
