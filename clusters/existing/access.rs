@@ -23,23 +23,20 @@ use recoup_model::{
         topology::{Fingerprint, Node, NodeRole, ProviderKind},
     },
     probes::{Rate, Stream},
-    remedy::Remedy,
     time::Span,
 };
-use tokio_util::sync::CancellationToken;
 
 use super::{
     client::ApiClient,
     cluster::ExistingCluster,
     kubeconfig::{KubeconfigOptions, Target},
-    workload::OwnWorkload,
 };
 use crate::{
     Attempt, ClusterError, Observer,
     kubernetes::{
-        api::{AGENT, Api, Server},
+        api::{Api, Server},
         certificates::{REACHABLE, describe, read_port, read_ports},
-        http::{authority, host_and_port},
+        http::{AGENT, authority, host_and_port},
         objects::{ZONE, internal_addresses, label},
         waiting::PERIOD,
     },
@@ -82,46 +79,6 @@ pub struct Observed {
     pub notes: Vec<String>,
 }
 
-/// Connects, and tries each probe once. If interrupted, returns fewer streams.
-///
-/// # Errors
-/// If the kubeconfig cannot be used, the server does not answer, or a requested workload cannot be deployed.
-pub async fn observe(
-    options: &ObservationOptions,
-    interrupted: &CancellationToken,
-) -> Result<Observed, ClusterError> {
-    let mut found = connect(&options.kubeconfig, options.namespace.clone()).await?;
-    found.add_urls(options).await?;
-    if let Some(image) = &options.workload_image {
-        let (kubeconfig, context) = (&options.kubeconfig, &found.cluster.fingerprint.cluster);
-        let (workload, streams, missing) =
-            OwnWorkload::place(kubeconfig, image, context, options.rate, interrupted).await?;
-        found.cluster.workload = Some(workload);
-        found.streams = streams;
-        found.not_testable.extend(missing);
-    } else {
-        found.not_testable.push("how soon pods start: no image was given (--workload-image)".into());
-        if options.urls.is_empty() {
-            found.not_testable.push("a workload: neither --url nor --workload-image was given".into());
-        }
-    }
-    found.choose_streams(options).await;
-    if found.streams.is_empty() {
-        if let Some(workload) = &found.cluster.workload {
-            for left in workload.cluster.delete_own_objects().await {
-                tracing::warn!("{left}");
-            }
-        }
-        let refused = found.not_testable.join("; ");
-        let why = format!(
-            "nothing can be observed: {refused}; `{}` prints a manifest with the permissions that recoup needs",
-            Remedy::Permissions
-        );
-        return Err(ClusterError::Kubeconfig { why, source: None });
-    }
-    Ok(found)
-}
-
 /// The certificates that a kubeconfig leads to: its user's own, that of the server, and those that the nodes serve, if
 /// they can be reached from here.
 ///
@@ -152,7 +109,7 @@ pub(super) async fn connect(
     namespace: Option<String>,
 ) -> Result<Observed, ClusterError> {
     let target = options.read().await?;
-    let client = Arc::new(target.client().await?);
+    let client = Arc::new(ApiClient::for_target(&target).await?);
     let lb = Server { endpoint: Endpoint::Lb, requests: client.clone(), period: PERIOD };
     let namespace = namespace.unwrap_or_else(|| target.config.default_namespace.clone());
     let mut cluster = ExistingCluster {
@@ -312,7 +269,7 @@ impl Observed {
         node.map_or_else(|| ip.to_owned(), |node| node.name.clone())
     }
 
-    async fn add_urls(&mut self, options: &ObservationOptions) -> Result<(), ClusterError> {
+    pub(super) async fn add_urls(&mut self, options: &ObservationOptions) -> Result<(), ClusterError> {
         for text in &options.urls {
             let url: reqwest::Url = text.parse().map_err(|error| ClusterError::Missing {
                 missing: format!("--url {text:?} is not a URL ({error})"),
@@ -331,7 +288,7 @@ impl Observed {
         Ok(())
     }
 
-    async fn choose_streams(&mut self, options: &ObservationOptions) {
+    pub(super) async fn choose_streams(&mut self, options: &ObservationOptions) {
         let rate = options.rate;
         let mut wanted: Vec<Observation> = Vec::new();
         for Server { endpoint: via, .. } in self.cluster.api.all() {

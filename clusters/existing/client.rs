@@ -1,9 +1,6 @@
 //! Requests to an API server as a kubeconfig describes it, on a kept or on a new connection. Each is sent once.
 
-use std::{
-    error::Error,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use async_trait::async_trait;
 use http_body_util::Full;
@@ -24,7 +21,10 @@ use hyper_util::{
     rt::{TokioExecutor, TokioTimer},
 };
 use kube::{Config, client::ConfigExt};
-use recoup_model::cluster::observation::{Conn, Failure};
+use recoup_model::{
+    cluster::observation::{Conn, Failure},
+    time::Span,
+};
 use recoup_node::to_hex;
 use ring::digest::{SHA256, digest};
 use rustls::{ClientConfig, client::Resumption};
@@ -33,15 +33,20 @@ use tower::{
     util::{BoxCloneSyncService, MapResponse},
 };
 
-use super::{credentials::Credentials, kubeconfig::Target};
-use crate::kubernetes::{
-    api::{AGENT, Requests},
-    failure::{from_chain, observer},
-    h2_connection::{PING_AFTER, PING_TIMEOUT},
-    http::Call,
+use super::{
+    credentials::{AnyError, Credentials, PLUGIN_LIMIT},
+    kubeconfig::{Target, failed, unusable},
+};
+use crate::{
+    ClusterError,
+    kubernetes::{
+        api::Requests,
+        failure::{from_chain, observer},
+        h2_connection::{PING_AFTER, PING_TIMEOUT},
+        http::{AGENT, Call},
+    },
 };
 
-pub(super) type AnyError = Box<dyn Error + Send + Sync>;
 type Service = BoxCloneSyncService<Request<Full<Bytes>>, Response<Incoming>, AnyError>;
 
 /// The certificates that the servers at one address have shown, in the order in which they were first seen.
@@ -75,8 +80,30 @@ pub(super) struct ApiClient {
 }
 
 impl ApiClient {
+    /// Builds a client on a separate thread, because that may run the credential plugin: a hanging plugin must block
+    /// neither the runtime nor the exit of this process.
+    pub async fn for_target(target: &Target) -> Result<ApiClient, ClusterError> {
+        let (done, made) = tokio::sync::oneshot::channel();
+        let copy = target.clone();
+        let runtime = tokio::runtime::Handle::current();
+        std::thread::spawn(move || {
+            let _entered = runtime.enter();
+            drop(done.send(ApiClient::new(&copy)));
+        });
+        match tokio::time::timeout(PLUGIN_LIMIT, made).await {
+            Ok(Ok(made)) => made.map_err(|error| failed(&target.place, error)),
+            Ok(Err(_)) => Err(failed(&target.place, "the client's thread panicked")),
+            Err(_) => Err(unusable(format!(
+                "the credential plugin `{}` did not answer within {}; run it by hand to see what it \
+                 waits for",
+                target.plugin.as_deref().unwrap_or_default(),
+                Span(PLUGIN_LIMIT)
+            ))),
+        }
+    }
+
     /// Connects at the first request. May run the user's credential plugin, and wait for it.
-    pub fn new(target: &Target) -> Result<ApiClient, AnyError> {
+    fn new(target: &Target) -> Result<ApiClient, AnyError> {
         let credentials = Credentials::new(&target.config)?;
         let mut config = target.config.clone();
         // kube would run the credential plugin again for a client certificate, but a token plugin returns none.

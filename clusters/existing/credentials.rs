@@ -3,7 +3,7 @@
 //! kube renews a token while a request waits for it. A credential plugin may take longer than a probe's time limit:
 //! each probe would restart the plugin and abandon it, and the cluster would appear to be down.
 
-use std::time::Duration;
+use std::{error::Error, time::Duration};
 
 use http_body_util::Full;
 use hyper::{
@@ -16,12 +16,14 @@ use recoup_model::{cluster::observation::Failure, time::Span};
 use tokio::{sync::watch, time::timeout};
 use tower::{Layer, ServiceExt, service_fn, util::BoxCloneSyncService};
 
-use super::{client::AnyError, kubeconfig::PLUGIN_LIMIT};
 use crate::kubernetes::failure::observer;
 
+/// Time limit of a credential plugin.
+pub(super) const PLUGIN_LIMIT: Duration = Duration::from_secs(30);
 /// Time between two renewals. kube asks a credential plugin again when its token is valid for less than a minute.
 const PERIOD: Duration = Duration::from_secs(5);
 
+pub(super) type AnyError = Box<dyn Error + Send + Sync>;
 /// The newest header, or why there is none.
 type Header = Result<HeaderValue, String>;
 

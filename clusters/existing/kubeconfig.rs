@@ -1,6 +1,6 @@
 //! Reads the kubeconfig as kubectl does, to find the cluster and the user.
 
-use std::{env, error::Error, ffi::OsStr, net::IpAddr, path::PathBuf, time::Duration};
+use std::{env, error::Error, ffi::OsStr, net::IpAddr, path::PathBuf};
 
 use hyper::Uri;
 use hyper_util::client::proxy::matcher::{Intercept, Matcher};
@@ -9,19 +9,12 @@ use kube::{
     Config,
     config::{ExecInteractiveMode, KubeConfigOptions, Kubeconfig, KubeconfigError},
 };
-use recoup_model::{
-    cluster::observation::{Failure, FailureClass},
-    time::Span,
-};
+use recoup_model::cluster::observation::{Failure, FailureClass};
 
-use super::client::ApiClient;
 use crate::{
     ClusterError,
     kubernetes::{certificates::first_expiry, http::authority},
 };
-
-/// Time limit of a credential plugin.
-pub(super) const PLUGIN_LIMIT: Duration = Duration::from_secs(30);
 
 /// Where a pod has the files of its service account.
 const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
@@ -47,7 +40,7 @@ pub(super) struct Target {
     /// The proxy on the way to the server, with its user and password.
     pub proxy: Option<Intercept>,
     /// The user's credential plugin, as a command line.
-    plugin: Option<String>,
+    pub plugin: Option<String>,
 }
 
 impl KubeconfigOptions {
@@ -179,28 +172,6 @@ impl KubeconfigOptions {
 }
 
 impl Target {
-    /// Builds a client on a separate thread, because that may run the credential plugin: a hanging plugin must block
-    /// neither the runtime nor the exit of this process.
-    pub async fn client(&self) -> Result<ApiClient, ClusterError> {
-        let (done, made) = tokio::sync::oneshot::channel();
-        let target = self.clone();
-        let runtime = tokio::runtime::Handle::current();
-        std::thread::spawn(move || {
-            let _entered = runtime.enter();
-            drop(done.send(ApiClient::new(&target)));
-        });
-        match tokio::time::timeout(PLUGIN_LIMIT, made).await {
-            Ok(Ok(made)) => made.map_err(|error| failed(&self.place, error)),
-            Ok(Err(_)) => Err(failed(&self.place, "the client's thread panicked")),
-            Err(_) => Err(unusable(format!(
-                "the credential plugin `{}` did not answer within {}; run it by hand to see what it \
-                 waits for",
-                self.plugin.as_deref().unwrap_or_default(),
-                Span(PLUGIN_LIMIT)
-            ))),
-        }
-    }
-
     /// When the user's client certificate expires, if there is one.
     pub fn client_certificate_expires(&self) -> Option<Timestamp> {
         let user = &self.config.auth_info;
@@ -259,12 +230,12 @@ fn proxy_of(server: &Uri, environment: &Matcher) -> Option<Intercept> {
     environment.intercept(server).filter(|_| !is_local)
 }
 
-fn unusable(why: String) -> ClusterError {
+pub(super) fn unusable(why: String) -> ClusterError {
     ClusterError::Kubeconfig { why, source: None }
 }
 
 /// The error for a kubeconfig at `place` that could not be read or used.
-fn failed(place: &str, error: impl Into<Box<dyn Error + Send + Sync>>) -> ClusterError {
+pub(super) fn failed(place: &str, error: impl Into<Box<dyn Error + Send + Sync>>) -> ClusterError {
     let source = error.into();
     ClusterError::Kubeconfig { why: format!("{place}: {source}"), source: Some(source) }
 }

@@ -7,11 +7,13 @@ mod cluster;
 mod credentials;
 mod kubeconfig;
 mod lock;
+mod observation;
 mod provider;
 mod watch;
 mod workload;
 
-pub use access::{ObservationOptions, Observed, observe, read_certificates};
+pub use access::{ObservationOptions, Observed, read_certificates};
 pub use cluster::ExistingCluster;
 pub use kubeconfig::KubeconfigOptions;
+pub use observation::observe;
 pub use provider::ExistingProvider;

@@ -28,7 +28,7 @@ use crate::{
         cluster::KubernetesCluster,
         failure::while_doing,
         host::Hosts,
-        ingress,
+        ingress_class,
         manifests::{Image, NAMESPACE, lease_path},
         metrics::Meters,
         node_prober::NodeProber,
@@ -250,7 +250,7 @@ impl Provider for ExistingProvider {
         progress: Progress<'_>,
     ) -> Result<(Arc<dyn Cluster>, bool), ClusterError> {
         let mut cluster = self.connect(progress).await?;
-        cluster.ingress = ingress::find(&cluster.api.lb, wanted.ingress_class.as_deref(), None).await?;
+        cluster.ingress = ingress_class::find(&cluster.api.lb, wanted.ingress_class.as_deref(), None).await?;
         if cluster.ingress.is_some() {
             cluster.capabilities.push(Capability::Ingress);
         }

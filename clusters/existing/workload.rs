@@ -3,21 +3,14 @@
 use std::{
     collections::BTreeMap,
     net::IpAddr,
-    path::Path,
     sync::{Arc, PoisonError, RwLock},
 };
 
 use k8s_openapi::api::core::v1::Pod;
-use recoup_model::{
-    cluster::observation::{Failure, NodeState, Observation, Observed, Route},
-    probes::{ProbeSpecs, Rate, RateSpec, Stream},
-    suite::WorkloadSpec,
-};
-use tokio_util::sync::CancellationToken;
+use recoup_model::cluster::observation::{Failure, NodeState, Observation, Observed};
 
-use super::{kubeconfig::KubeconfigOptions, provider::ExistingProvider};
 use crate::{
-    Attempt, Cluster, ClusterError, ClusterLock, Holder, Provider,
+    Attempt, ClusterLock,
     kubernetes::{
         api::{REQUEST_TIMEOUT, Server},
         cluster::KubernetesCluster,
@@ -26,65 +19,21 @@ use crate::{
         objects::pod_state,
         observe::served,
     },
-    ownership::Role,
 };
 
 /// The workload in place. No other process runs experiments on the cluster meanwhile.
 pub(super) struct OwnWorkload {
     pub(super) cluster: KubernetesCluster,
     /// Nodes whose route to the Service did not work at the start.
-    unrouted: Vec<String>,
+    pub(super) unrouted: Vec<String>,
     /// See [`find_substitutes`].
     substitutes: Arc<RwLock<BTreeMap<String, IpAddr>>>,
     _lock: Arc<dyn ClusterLock>,
 }
 
 impl OwnWorkload {
-    /// Deploys the workload from an image that the nodes can pull. Also returns the streams to observe and what is not
-    /// testable; both are empty if this is interrupted.
-    pub(super) async fn place(
-        kubeconfig: &KubeconfigOptions,
-        image: &str,
-        context: &str,
-        rate: Rate,
-        interrupted: &CancellationToken,
-    ) -> Result<(OwnWorkload, Vec<Stream>, Vec<String>), ClusterError> {
-        let kubeconfig = KubeconfigOptions { context: Some(context.to_owned()), ..kubeconfig.clone() };
-        let provider = ExistingProvider::new(kubeconfig, Some(image.to_owned()), false);
-        let lock = provider.lock(context, &Holder::this_process(Role::Run, Path::new("."))).await?;
-        let workload = WorkloadSpec::default();
-        let placing = async {
-            let cluster = provider.connect(&|message| tracing::debug!("{message}")).await?;
-            let fixture = tokio::select! {
-                fixture = cluster.fixture(&workload) => Some(fixture?),
-                () = interrupted.cancelled() => None,
-            };
-            Ok::<_, ClusterError>((cluster, fixture))
-        };
-        let (cluster, fixture) = match placing.await {
-            Ok(placed) => placed,
-            Err(error) => {
-                lock.clean_up().await;
-                return Err(error);
-            }
-        };
-        let mut own = OwnWorkload { cluster, unrouted: Vec::new(), substitutes: Arc::default(), _lock: lock };
-        let Some(fixture) = fixture else { return Ok((own, Vec::new(), Vec::new())) };
-        own.unrouted = fixture.unrouted;
-        let on = RateSpec { enabled: Some(true), ..RateSpec::default() };
-        let probes = ProbeSpecs { convergence: on, scheduling: on, ..ProbeSpecs::default() };
-        let nodes = own.cluster.fingerprint.nodes.iter().filter(|node| !own.unrouted.contains(&node.name));
-        let requests =
-            nodes.map(|node| Observation::Workload { from: node.name.clone(), to: Route::Service });
-        let streams = requests.map(|request| Stream::new(request, rate));
-        let converge = probes.convergence().map(|rate| Stream::new(Observation::Converge, rate));
-        let schedule = probes.scheduling().map(|rate| Stream::new(Observation::Schedule, rate));
-        let streams: Vec<Stream> = streams.chain(converge).chain(schedule).collect();
-        let streams =
-            streams.into_iter().filter(|stream| own.cluster.observes(&stream.observation)).collect();
-        let missing =
-            fixture.preconditions.into_iter().map(|(finding, remedy)| format!("{finding}; {remedy}"));
-        Ok((own, streams, missing.collect()))
+    pub(super) fn new(cluster: KubernetesCluster, lock: Arc<dyn ClusterLock>) -> OwnWorkload {
+        OwnWorkload { cluster, unrouted: Vec::new(), substitutes: Arc::default(), _lock: lock }
     }
 
     /// Finds substitutes for nodes that have left, in the background because the latency of the node list is measured.

@@ -45,7 +45,7 @@ use crate::{
         etcd::Member,
         failure::while_doing,
         host::Hosts,
-        ingress,
+        ingress_class,
         manifests::Image,
         metrics::Meters,
         node_prober::NodeProber,
@@ -252,7 +252,7 @@ pub async fn connect(
     }
     // The proxy image for the stand-in ingress controller, which only clusters that recoup created get.
     let balancer = Some(&*fingerprint.load_balancer).filter(|image| owned && *image != "none");
-    let ingress = ingress::find(&lb, ingress_class, balancer).await?;
+    let ingress = ingress_class::find(&lb, ingress_class, balancer).await?;
     if ingress.is_some() {
         capabilities.push(Capability::Ingress);
     }

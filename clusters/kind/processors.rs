@@ -9,14 +9,12 @@ use recoup_model::record::processors::Processors;
 use super::{
     containers::Container,
     docker::{Docker, failed},
-    runtime_use::RuntimeMeter,
+    runtime_use::{RuntimeMeter, TICK_MS},
 };
 use crate::ClusterError;
 
 /// Differs between boots of a kernel, and is the same in all its containers.
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
-/// A kernel counts its processors' time in hundredths of a second (`USER_HZ`).
-pub const TICK_MS: u64 = 10;
 
 /// Measures the CPU time of the containers that count as the cluster.
 pub struct ProcessorMeter {

@@ -8,7 +8,8 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-use super::processors::TICK_MS;
+/// A kernel counts its processors' time in hundredths of a second (`USER_HZ`).
+pub const TICK_MS: u64 = 10;
 use crate::subprocess::{arguments, pids};
 
 /// Daemons that serve all containers, by the 15 characters of their names that the kernel keeps. Their own use counts,

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use super::{
     failure::{observer, status, timed_out},
     h2_connection::H2Connection,
-    http::{Call, Http1Client, parse, parse_base, read, successful},
+    http::{AGENT, Call, Http1Client, parse, parse_base, read, successful},
     waiting::PERIOD,
 };
 use crate::ClusterError;
@@ -26,8 +26,6 @@ pub const API_PORT: u16 = 6443;
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time limit of the first request on a new kept connection.
 const RECONNECT_LIMIT: Duration = Duration::from_secs(2);
-/// The `User-Agent` of probes.
-pub const AGENT: &str = "recoup";
 /// Kept connections to the load balancer. It connects each to another API server, so that one of them is lost together
 /// with any of three servers.
 const LB_CONNECTIONS: usize = 3;

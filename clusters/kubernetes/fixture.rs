@@ -2,7 +2,6 @@
 
 use std::{
     collections::BTreeMap,
-    net::{IpAddr, SocketAddr},
     sync::{Arc, OnceLock, PoisonError},
     time::Duration,
 };
@@ -23,11 +22,11 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     api::REQUEST_TIMEOUT,
-    cluster::{DeployedWorkload, KubernetesCluster},
+    cluster::{DeployedWorkload, KubernetesCluster, parse_address},
     failure::{status, while_doing},
     http::Call,
-    ingress::IngressController,
-    manifests::{self, CONVERGE, INGRESS, NAMESPACE, PORT, PROBER, SCHEDULE, WORKLOAD, apps, core},
+    ingress_class::IngressController,
+    manifests::{self, CONVERGE, INGRESS, NAMESPACE, PROBER, SCHEDULE, WORKLOAD, apps, core},
     namespace,
     objects::{
         common_taints, containers, deleting, idle, is_on_all_nodes, is_settled, label, name, node_state,
@@ -340,12 +339,4 @@ impl KubernetesCluster {
         let service = read.map_err(while_doing(format!("read the Service {name}")))?;
         Ok(service.spec.unwrap_or_default())
     }
-}
-
-pub fn parse_address(text: Option<&str>) -> Result<SocketAddr, ClusterError> {
-    let address: Option<IpAddr> = text.and_then(|text| text.parse().ok());
-    address.map(|address| SocketAddr::new(address, PORT)).ok_or_else(|| ClusterError::Missing {
-        missing: format!("an address of the workload ({:?} is none)", text.unwrap_or_default()),
-        remedy: format!("look at `kubectl -n {NAMESPACE} get pods,services -o wide`"),
-    })
 }

@@ -19,12 +19,11 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::time::timeout;
 
-use super::{
-    api::AGENT,
-    failure::{from_status, from_transport, observer, timed_out},
-};
+use super::failure::{from_status, from_transport, observer, timed_out};
 use crate::ClusterError;
 
+/// The `User-Agent` of probes.
+pub const AGENT: &str = "recoup";
 /// Plain JSON.
 pub const JSON: &str = "application/json";
 /// JSON merge patch.

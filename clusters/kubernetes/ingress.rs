@@ -1,4 +1,4 @@
-//! The workload behind an ingress controller: the cluster's own or, on clusters that recoup created, a stand-in.
+//! The workload behind an ingress controller.
 
 use std::{net::SocketAddr, sync::PoisonError, time::Duration};
 
@@ -17,92 +17,28 @@ use recoup_model::{
     suite::ProxyMode,
     time::Span,
 };
-use recoup_node::{INGRESS_CLASS, INGRESS_PORT, SlowCount};
+use recoup_node::{INGRESS_PORT, SlowCount};
 use serde_json::json;
 use tokio::time::Instant;
 
 use super::{
-    api::{REQUEST_TIMEOUT, Server},
+    api::REQUEST_TIMEOUT,
     cluster::KubernetesCluster,
-    failure::{observer, status, while_doing},
+    failure::observer,
     http::parse,
+    ingress_class::{CLASSES, IngressController},
     manifests::{self, INGRESS, Manifest, NAMESPACE, PORT, WORKLOAD, apps},
-    objects::{is_on_all_nodes, label, name},
+    objects::{is_on_all_nodes, label},
     waiting::wait_for,
 };
 use crate::ClusterError;
 
 /// The host name of the workload's Ingress. Nobody resolves it: requests go to the controller's address.
 pub const HOST: &str = "workload.recoup.local";
-const CLASSES: &str = "/apis/networking.k8s.io/v1/ingressclasses";
 /// Charts give this label to the IngressClass and to the controller's Service.
 const APPLICATION: &str = "app.kubernetes.io/name";
-/// `true` on the IngressClass of Ingresses that name none.
-const DEFAULT: &str = "ingressclass.kubernetes.io/is-default-class";
 /// Where controllers listen for HTTP.
 const HTTP: u16 = 80;
-
-/// The controller that serves Ingresses.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum IngressController {
-    /// The cluster's own controller of that IngressClass.
-    Class(String),
-    /// recoup's stand-in, in this image of a proxy.
-    StandIn(String),
-}
-
-impl IngressController {
-    pub fn class(&self) -> &str {
-        match self {
-            IngressController::Class(name) => name,
-            IngressController::StandIn(_) => INGRESS_CLASS,
-        }
-    }
-}
-
-/// Finds the controller of the `wanted` IngressClass, or of the only or the default one. If there is none, returns a
-/// stand-in in the image `proxy`.
-///
-/// # Errors
-/// If the wanted IngressClass does not exist.
-pub async fn find(
-    lb: &Server,
-    wanted: Option<&str>,
-    proxy: Option<&str>,
-) -> Result<Option<IngressController>, ClusterError> {
-    let classes = match lb.list::<IngressClass>(CLASSES, REQUEST_TIMEOUT).await {
-        Ok(classes) => classes,
-        Err(failure) if status(&failure) == Some(404) => Vec::new(),
-        // Whether a named class exists is not known then.
-        Err(failure) if status(&failure) == Some(403) && wanted.is_none() => Vec::new(),
-        Err(failure) => return Err(while_doing("list the IngressClasses")(failure)),
-    };
-    let is_default = |class: &&IngressClass| {
-        class.metadata.annotations.iter().flatten().any(|(key, value)| key == DEFAULT && value == "true")
-    };
-    let defaults: Vec<&str> = classes.iter().filter(is_default).map(|class| name(&class.metadata)).collect();
-    let classes: Vec<&str> = classes.iter().map(|class| name(&class.metadata)).collect();
-    choose(wanted, &classes, &defaults, proxy)
-}
-
-fn choose(
-    wanted: Option<&str>,
-    classes: &[&str],
-    defaults: &[&str],
-    proxy: Option<&str>,
-) -> Result<Option<IngressController>, ClusterError> {
-    let class = |name: &str| Ok(Some(IngressController::Class(name.to_owned())));
-    match (wanted, classes, defaults) {
-        (Some(wanted), ..) if classes.contains(&wanted) => class(wanted),
-        (Some(wanted), ..) => Err(ClusterError::Missing {
-            missing: format!("there is no IngressClass {wanted:?}"),
-            remedy: "choose one of those that `kubectl get ingressclasses` lists".to_owned(),
-        }),
-        (None, [only], _) | (None, _, [only]) => class(only),
-        (None, [], _) => Ok(proxy.map(|proxy| IngressController::StandIn(proxy.to_owned()))),
-        (None, ..) => Ok(None),
-    }
-}
 
 /// An Ingress that leads requests for a host to the Service of the same name.
 pub fn manifest(namespace: &str, name: &str, class: &str, host: &str) -> Manifest {
@@ -274,24 +210,6 @@ mod tests {
 
     use super::*;
     use crate::kubernetes::example::cluster;
-
-    #[test]
-    fn the_users_controller_is_used_and_a_stand_in_only_if_there_is_none() {
-        let class = |name: &str| Some(IngressController::Class(name.to_owned()));
-        let proxy = Some("kindest/haproxy:v1");
-        let choose = |wanted, classes: &[&str]| {
-            let defaults: Vec<&str> = classes.iter().copied().filter(|class| class.ends_with('!')).collect();
-            choose(wanted, classes, &defaults, proxy).map_err(|error| error.to_string())
-        };
-        assert_eq!(choose(None, &[]), Ok(Some(IngressController::StandIn("kindest/haproxy:v1".to_owned()))));
-        assert_eq!(choose(None, &["nginx"]), Ok(class("nginx")));
-        assert_eq!(choose(None, &["nginx", "traefik"]), Ok(None), "which one is up to the user");
-        assert_eq!(choose(None, &["nginx", "traefik!"]), Ok(class("traefik!")), "the default one");
-        assert_eq!(choose(None, &["nginx!", "traefik!"]), Ok(None));
-        assert_eq!(choose(Some("traefik"), &["nginx", "traefik"]), Ok(class("traefik")));
-        let unknown = choose(Some("x"), &["nginx"]).unwrap_err();
-        assert!(unknown.contains("there is no IngressClass \"x\""), "{unknown}");
-    }
 
     async fn answer(api: &MockServer, path: &str, object: Value) {
         Mock::given(at(path)).respond_with(ResponseTemplate::new(200).set_body_json(object)).mount(api).await;

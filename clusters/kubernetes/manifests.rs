@@ -12,7 +12,6 @@ use tokio::time::{Duration, Instant};
 use super::{
     api::{REQUEST_TIMEOUT, Server},
     http::{APPLY, Call, METADATA_ONLY},
-    namespace::MANAGED_BY,
     objects::parse_minor,
     waiting::Waiting,
 };
@@ -26,6 +25,8 @@ pub const WORKLOAD: &str = "workload";
 pub const RENEWED: &str = "renewed";
 /// The Deployment that convergence probes scale.
 pub const CONVERGE: &str = "converge";
+/// The label of all of recoup's objects, and its value.
+pub const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "recoup");
 /// The probers' DaemonSet.
 pub const PROBER: &str = "prober";
 /// The DaemonSet of the agents, on clusters that recoup knows by their kubeconfig only.
@@ -78,7 +79,7 @@ impl Manifest {
         deadline: Instant,
     ) -> Result<(), ClusterError> {
         let path = format!("{}?fieldManager=recoup&force=true", self.path);
-        let mut waiting = Waiting::on(lb, format!("{} to be applied", self.path), deadline);
+        let mut waiting = Waiting::every(lb.period, format!("{} to be applied", self.path), deadline);
         loop {
             let call = Call::patch(&path, APPLY, self.object.to_string()).accept(METADATA_ONLY);
             let Err(failure) = lb.call(Conn::Reused, call, limit).await else { return Ok(()) };

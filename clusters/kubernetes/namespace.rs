@@ -9,14 +9,11 @@ use tokio::time::Instant;
 use super::{
     api::{REQUEST_TIMEOUT, Server},
     failure::status,
-    manifests::Manifest,
+    manifests::{MANAGED_BY, Manifest},
     objects::{deleting, label},
     waiting::Waiting,
 };
 use crate::ClusterError;
-
-/// The label of all of recoup's objects, and its value.
-pub const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "recoup");
 
 pub fn manifest(name: &str) -> Manifest {
     // Lets pods use the host's network, whatever the cluster enforces by default.
@@ -55,7 +52,7 @@ async fn find(lb: &Server, name: &str) -> Result<Found, Failure> {
 /// # Errors
 /// If somebody else has created it, the API server keeps refusing to show it, or the deadline passes.
 pub async fn claim(lb: &Server, name: &str, deadline: Instant) -> Result<bool, ClusterError> {
-    let mut waiting = Waiting::on(lb, format!("the namespace {name} to be available"), deadline);
+    let mut waiting = Waiting::every(lb.period, format!("the namespace {name} to be available"), deadline);
     let found = loop {
         match find(lb, name).await {
             Ok(Found::Terminating) => waiting.pause("an earlier one is still being removed").await?,
@@ -80,7 +77,7 @@ pub async fn claim(lb: &Server, name: &str, deadline: Instant) -> Result<bool, C
 /// Removes a namespace of recoup's with everything in it, and waits until it is gone. False if there was none; somebody
 /// else's stays as it is.
 pub async fn remove(lb: &Server, name: &str, deadline: Instant) -> Result<bool, ClusterError> {
-    let mut waiting = Waiting::on(lb, format!("the namespace {name} to be removed"), deadline);
+    let mut waiting = Waiting::every(lb.period, format!("the namespace {name} to be removed"), deadline);
     let mut found_one = false;
     loop {
         let last = match find(lb, name).await {

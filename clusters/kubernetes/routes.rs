@@ -17,9 +17,8 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     api::{REQUEST_TIMEOUT, Server},
-    cluster::{DeployedWorkload, KubernetesCluster},
+    cluster::{DeployedWorkload, KubernetesCluster, parse_address},
     failure::{status, while_doing},
-    fixture::parse_address,
     manifests::{self, NAMESPACE, RENEWED, core, pods_in, workload_pods},
     objects::{deleting, idle, name},
     waiting::wait_for,

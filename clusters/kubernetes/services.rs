@@ -30,9 +30,8 @@ use tokio::time::{Instant, interval, sleep};
 
 use super::{
     api::{REQUEST_TIMEOUT, Server},
-    cluster::KubernetesCluster,
+    cluster::{KubernetesCluster, parse_address},
     failure::while_doing,
-    fixture::parse_address,
     ingress,
     manifests::{Manifest, PORT, discovery},
     node_prober::NodeProber,

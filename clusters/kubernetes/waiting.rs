@@ -5,10 +5,7 @@ use std::{fmt::Display, time::Duration};
 use recoup_model::cluster::observation::Failure;
 use tokio::time::{Instant, sleep};
 
-use super::{
-    api::Server,
-    failure::{is_final, while_doing},
-};
+use super::failure::{is_final, while_doing};
 use crate::ClusterError;
 
 /// Between two checks.
@@ -29,9 +26,9 @@ impl Waiting {
         Waiting { what: what.into(), began: Instant::now(), deadline, period: PERIOD, refused_since: None }
     }
 
-    /// A wait with the server's polling period.
-    pub fn on(server: &Server, what: impl Into<String>, deadline: Instant) -> Waiting {
-        Waiting { period: server.period, ..Waiting::new(what, deadline) }
+    /// A wait with another polling period.
+    pub fn every(period: Duration, what: impl Into<String>, deadline: Instant) -> Waiting {
+        Waiting { period, ..Waiting::new(what, deadline) }
     }
 
     /// Pauses before the next check.

@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    action::{Process, ProcessId},
+    process::{Process, ProcessId},
     time::Span,
 };
 

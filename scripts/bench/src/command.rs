@@ -1,12 +1,13 @@
-//! The subcommands and their arguments.
-
-use std::path::PathBuf;
+//! The subcommands.
 
 use anyhow::{Result, ensure};
-use clap::{Args, Parser};
-use recoup_model::time::Span;
+use clap::Parser;
 
-use super::{accuracy, delay, mesh, open_loop, overhead, serve, soak};
+use super::{
+    accuracy,
+    args::{Accuracy, Delay, Load, Mesh, Overhead},
+    delay, mesh, open_loop, overhead, serve, soak,
+};
 
 /// Measures recoup itself.
 #[derive(Parser)]
@@ -31,103 +32,6 @@ pub enum Bench {
         #[arg(long)]
         count: usize,
     },
-}
-
-/// Arguments of `accuracy`.
-#[derive(Args, Clone, Debug)]
-pub struct Accuracy {
-    /// Number of outages of each kind, per probe period and CPU state (idle or busy).
-    #[arg(long, default_value_t = 1000)]
-    pub outages: usize,
-    /// Periods of the probes.
-    #[arg(long, value_delimiter = ',', default_value = "10ms,20ms,100ms")]
-    pub periods: Vec<Span>,
-    /// Measure only with a busy loop on each core (active 75 % of the time with a cluster) [default: idle and busy].
-    #[arg(long, conflicts_with = "idle")]
-    pub busy: bool,
-    /// Measure only without busy loops.
-    #[arg(long)]
-    pub idle: bool,
-    /// Maximum probes per second across all targets. An experiment on three control plane nodes sends about 300.
-    #[arg(long, default_value_t = 400)]
-    pub rate: u32,
-    /// Random seed.
-    #[arg(long, default_value_t = 1)]
-    pub seed: u64,
-    /// Also freeze an API server of this kind cluster. It must have been created by recoup and be otherwise unused.
-    #[arg(long)]
-    pub cluster: Option<String>,
-    /// Number of API server freezes, per probe period and CPU state.
-    #[arg(long, default_value_t = 100, requires = "cluster")]
-    pub freezes: usize,
-    /// Measure only the cluster's API server, and skip the local test servers.
-    #[arg(long, requires = "cluster")]
-    pub only_cluster: bool,
-    /// Output directory for accuracy.md and accuracy.json.
-    #[arg(long, default_value = "target/bench")]
-    pub out: PathBuf,
-}
-
-/// Arguments of `overhead`.
-#[derive(Args, Clone, Debug)]
-pub struct Overhead {
-    /// Probe rates to measure, per second.
-    #[arg(long, value_delimiter = ',', default_value = "100,300,1000")]
-    pub rates: Vec<u32>,
-    /// Duration of each measurement.
-    #[arg(long, default_value = "15s")]
-    pub duration: Span,
-    /// Output directory for overhead.md and overhead.json.
-    #[arg(long, default_value = "target/bench")]
-    pub out: PathBuf,
-}
-
-/// Arguments of `mesh`.
-#[derive(Args, Clone, Debug)]
-pub struct Mesh {
-    /// Node counts to measure.
-    #[arg(long, value_delimiter = ',', default_value = "5,10,20,50")]
-    pub nodes: Vec<u8>,
-    /// Time between two requests of a pair; with more than 90 pairs it is up to four times as long, as in experiments.
-    #[arg(long, default_value = "1s")]
-    pub period: Span,
-    /// Duration of each measurement.
-    #[arg(long = "for", default_value = "20s")]
-    pub duration: Span,
-}
-
-/// Arguments of `delay`.
-#[derive(Args, Clone, Debug)]
-pub struct Delay {
-    /// Packet delays to measure.
-    #[arg(long, value_delimiter = ',', default_value = "10ms,50ms,200ms")]
-    pub delays: Vec<Span>,
-    /// Packet rates to measure, per second.
-    #[arg(long, value_delimiter = ',', default_value = "100,1000")]
-    pub rates: Vec<u32>,
-    /// Duration of each measurement.
-    #[arg(long, default_value = "3s")]
-    pub duration: Span,
-    /// Output directory for delay.md and delay.json.
-    #[arg(long, default_value = "target/bench")]
-    pub out: PathBuf,
-}
-
-/// Arguments of `load`.
-#[derive(Args, Clone, Debug)]
-pub struct Load {
-    /// Open-loop request rates to measure, per second.
-    #[arg(long, value_delimiter = ',', default_value = "1000,4000,8000")]
-    pub rates: Vec<u32>,
-    /// Duration of each measurement, including those in which the server stalls for 1 s halfway through.
-    #[arg(long, default_value = "10s")]
-    pub duration: Span,
-    /// Number of connections.
-    #[arg(long, default_value_t = 12)]
-    pub connections: u32,
-    /// Output directory for load.md and load.json.
-    #[arg(long, default_value = "target/bench")]
-    pub out: PathBuf,
 }
 
 impl Bench {

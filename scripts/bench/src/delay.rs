@@ -14,7 +14,7 @@ use anyhow::{Context as _, Result, bail};
 use recoup_model::time::Span;
 use serde::Serialize;
 
-use super::{command, machine::Machine, netns::Pair, table::write};
+use super::{args, machine::Machine, netns::Pair, table::write};
 
 /// The goal: p50 and p99 are within this tolerance of the requested delay.
 const GOAL: Duration = Duration::from_millis(2);
@@ -43,7 +43,7 @@ pub struct DelayResult {
 ///
 /// # Errors
 /// If it cannot be measured (it needs root, `ip`, `iptables` and NFQUEUE), or the goal was missed.
-pub fn run(args: &command::Delay) -> Result<()> {
+pub fn run(args: &args::Delay) -> Result<()> {
     let machine = Machine::read();
     let pair = Pair::new().context("two network namespaces: this needs root, ip, iptables and NFQUEUE")?;
     let mut rows =

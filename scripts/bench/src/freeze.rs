@@ -23,11 +23,11 @@ use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{
-    accuracy::{Rows, add, cpu_state},
+    args,
     cell::{CONNS, Cell, rate},
-    command,
     heartbeat::{Heartbeat, Stall},
     measure::{Measured, Probing, read},
+    rows::{Rows, add, cpu_state},
     script::{Mode, end, script},
     target::Truth,
     witness::{Freeze, Witness, slow_by_itself},
@@ -47,7 +47,7 @@ const STOPS_WITHIN: Duration = Duration::from_secs(1);
 
 /// Repeatedly freezes an API server while probing it. Periods are measured separately to keep its backlog small. Adds
 /// the results to `rows` and returns a description of the cluster.
-pub fn run(name: &str, args: &command::Accuracy, busy: bool, rows: &mut Rows) -> Result<String> {
+pub fn run(name: &str, args: &args::Accuracy, busy: bool, rows: &mut Rows) -> Result<String> {
     let harness = real_time()?;
     harness.block_on(async {
         let cluster = cluster(name).await?;
@@ -123,7 +123,7 @@ fn median(spans: &[(Offset, Offset)]) -> f64 {
 /// Runs the freezes. Also returns the intervals in which the start of a freeze is unknown.
 async fn freezes(
     process: &Frozen,
-    args: &command::Accuracy,
+    args: &args::Accuracy,
     period: Duration,
     clock: Clock,
 ) -> Result<(Vec<Freeze>, Vec<Stall>)> {

@@ -5,6 +5,7 @@
 //! ground truth are specific to the benchmark.
 
 mod accuracy;
+mod args;
 mod cell;
 mod cluster;
 mod command;
@@ -20,6 +21,7 @@ mod netns;
 mod open_loop;
 mod overhead;
 mod per_core;
+mod rows;
 mod score;
 mod script;
 mod serve;

@@ -25,8 +25,8 @@ use recoup_node::{PROBER_PORT, WORKLOAD_PORT};
 use tokio::time::sleep;
 
 use super::{
+    args,
     cluster::fingerprint,
-    command,
     machine::Machine,
     measure::Probing,
     netns::{Holder, install},
@@ -40,7 +40,7 @@ const SETTLE: Duration = Duration::from_secs(2);
 ///
 /// # Errors
 /// If a program does not start, or a port that it needs is in use.
-pub fn run(args: &command::Mesh) -> Result<()> {
+pub fn run(args: &args::Mesh) -> Result<()> {
     println!("{}. CPU in percent of a core.\n", Machine::read().describe());
     println!(
         "| nodes | period of a pair | requests/s | answered | CPU: a prober | a pod | the harness | memory of a prober | p50 | p99 |"

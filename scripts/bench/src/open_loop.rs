@@ -27,8 +27,8 @@ use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
 use super::{
+    args,
     cluster::Address,
-    command,
     machine::Machine,
     overhead::{Servers, usage},
     table::write,
@@ -74,7 +74,7 @@ struct Stall {
 ///
 /// # Errors
 /// If it cannot be measured.
-pub fn run(args: &command::Load) -> Result<()> {
+pub fn run(args: &args::Load) -> Result<()> {
     let machine = Machine::read();
     let servers = Servers::start(1)?;
     let address = servers.addresses.first().context("no server")?;
@@ -179,7 +179,7 @@ fn stall(what: String, times: &Histogram, slow: u64) -> Stall {
     Stall { what, requests, slow, p50, p99, p999, longest }
 }
 
-fn markdown(machine: &Machine, costs: &[Cost], stalls: &[Stall], args: &command::Load) -> Result<String> {
+fn markdown(machine: &Machine, costs: &[Cost], stalls: &[Stall], args: &args::Load) -> Result<String> {
     let mut text = String::new();
     let (connections, length) = (args.connections, args.duration);
     writeln!(text, "# Cost and accuracy of the request load\n\n{}.\n", machine.describe())?;

@@ -19,8 +19,8 @@ use serde::Serialize;
 use tokio::time::sleep;
 
 use super::{
+    args,
     cluster::{Address, Targets},
-    command,
     machine::Machine,
     measure::{Probing, lateness, lost, read},
     table::write,
@@ -59,7 +59,7 @@ struct Used {
 ///
 /// # Errors
 /// If it cannot be measured.
-pub fn run(args: &command::Overhead) -> Result<()> {
+pub fn run(args: &args::Overhead) -> Result<()> {
     let machine = Machine::read();
     let most = args.rates.iter().max().copied().unwrap_or(0);
     let streams = |rate: u32| (f64::from(rate) * PERIOD.as_secs_f64()).round().max(1.0);

@@ -7,8 +7,8 @@ use recoup_model::time::Span;
 use serde_json::{Value, json};
 
 use super::{
-    accuracy::{Figures, Key, Rows, cpu_state},
     machine::Machine,
+    rows::{Figures, Key, Rows, cpu_state},
     score::Errors,
 };
 
@@ -205,4 +205,21 @@ pub fn write(dir: &Path, name: &str, markdown: &str, json: &str) -> Result<()> {
     }
     println!("{markdown}");
     Ok(())
+}
+
+impl Row {
+    /// Sums the figures whose keys match `fits` into one row.
+    pub fn sum(name: Vec<String>, period: Duration, rows: &Rows, fits: impl Fn(&Key) -> bool) -> Option<Row> {
+        let mut sum = Figures::default();
+        let mut any = false;
+        for (_, figures) in rows.iter().filter(|(key, _)| fits(key)) {
+            any = true;
+            sum.score.add(&figures.score);
+            sum.attempts += figures.attempts;
+            sum.lost += figures.lost;
+            sum.latest = sum.latest.max(figures.latest);
+            sum.stalled = sum.stalled.max(figures.stalled);
+        }
+        any.then_some(Row { name, period: Span(period), figures: sum })
+    }
 }

@@ -91,3 +91,11 @@ impl Attempt {
         }
     }
 }
+
+/// The minimum number of attempts for computing a share.
+pub(crate) const MIN_ATTEMPTS: usize = 10;
+
+/// The attempts that were sent after one moment and whose outcome was known by another.
+pub(crate) fn during(attempts: &[Attempt], from: Offset, to: Offset) -> impl Iterator<Item = &Attempt> {
+    attempts.iter().filter(move |attempt| attempt.sent >= from && attempt.known_at() <= to)
+}

@@ -4,6 +4,7 @@ pub mod attempt;
 pub mod leftovers;
 pub mod metrics;
 pub(crate) mod milestone_time;
+pub(crate) mod node_stall;
 pub mod observer_stall;
 pub mod outage;
 pub(crate) mod state_rows;

@@ -13,8 +13,8 @@ use super::{
 };
 use crate::{
     analysis::{
-        attempt::{Attempt, Outcome},
-        observer_stall::stalled_node,
+        attempt::{Attempt, MIN_ATTEMPTS, Outcome, during},
+        node_stall::stalled_node,
         outage::{outages_beyond, outages_unanswered, resolution, unseen},
         states,
         timeline::{BoundedTime, Series, Timeline},
@@ -24,9 +24,6 @@ use crate::{
     suite::{Assertion, Drained, Gap, Share, Slowdown, variant_key},
     time::{Offset, Span},
 };
-
-/// The minimum number of attempts for computing a share.
-pub(super) const ENOUGH: usize = 10;
 
 /// A shorter time without attempts is ignored.
 const MOMENT: Duration = Duration::from_secs(1);
@@ -245,11 +242,6 @@ fn unseen_longer(matching: &[&Series], max: Span, fault: BoundedTime, end: Offse
     Some(format!("{stream} received no requests for {}, so its state in that time is unknown", Span(unseen)))
 }
 
-/// The attempts that were sent after one moment and whose outcome was known by another.
-pub(super) fn during(attempts: &[Attempt], from: Offset, to: Offset) -> impl Iterator<Item = &Attempt> {
-    attempts.iter().filter(move |attempt| attempt.sent >= from && attempt.known_at() <= to)
-}
-
 /// The share of attempts that count. The stream with the smallest share decides.
 fn share(timeline: &Timeline, settings: &Share, counts: fn(&Attempt) -> bool, word: &str) -> Judged {
     let matching = timeline.require(&settings.of)?;
@@ -260,7 +252,7 @@ fn share(timeline: &Timeline, settings: &Share, counts: fn(&Attempt) -> bool, wo
         let counted: Vec<&Attempt> =
             during(&series.attempts, from, undo).filter(|attempt| attempt.good() || attempt.bad()).collect();
         let (name, all) = (series.stream.name.as_str(), counted.len());
-        if all < ENOUGH {
+        if all < MIN_ATTEMPTS {
             return Err(format!("{name}: only {all} attempts while the fault lasted"));
         }
         let hits = counted.iter().filter(|attempt| counts(attempt)).count();
@@ -291,7 +283,7 @@ fn same_leader(timeline: &Timeline, fault: BoundedTime) -> Judged {
             "members followed another leader ({other}, term {term}) {after} after the fault"
         ));
     }
-    if since.len() < ENOUGH {
+    if since.len() < MIN_ATTEMPTS {
         return Err(format!("only {} answers of members after the fault", since.len()));
     }
     pass(format!("{before} led throughout ({} answers after the fault)", since.len()))
@@ -318,7 +310,7 @@ fn same_holder(timeline: &Timeline, lease: &str, fault: BoundedTime) -> Judged {
         let after = Span(done.since(fault.at));
         return fail(format!("{before} lost the lease: {other} held it {after} after the fault"));
     }
-    if since.len() < ENOUGH {
+    if since.len() < MIN_ATTEMPTS {
         return Err(format!("the lease was read only {} times after the fault", since.len()));
     }
     pass(format!("{before} held it throughout ({} answers after the fault)", since.len()))
@@ -343,7 +335,7 @@ fn no_replacement(timeline: &Timeline, fault: BoundedTime) -> Judged {
             }
         }
     }
-    if listed.is_empty() && served < ENOUGH {
+    if listed.is_empty() && served < MIN_ATTEMPTS {
         return Err("neither lists nor answers of pods while the fault lasted".into());
     }
     pass(format!("no new pod in {} lists and {served} answers while the fault lasted", listed.len()))

@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 
 use super::{
-    assertion::ENOUGH,
     mesh::FAILURES,
     outcome::{Judged, fail, inconclusive, pass},
 };
 use crate::{
-    analysis::{states::pod_lists, timeline::Timeline},
+    analysis::{attempt::MIN_ATTEMPTS, states::pod_lists, timeline::Timeline},
     cluster::observation::{Observed, PodState},
     faults::Step,
     suite::Drained,
@@ -52,7 +51,7 @@ pub(crate) fn drained(timeline: &Timeline, settings: &Drained) -> Judged {
                         Some(format!("{stream}: {failed} new connections failed, perhaps those to {name}"));
                 }
             }
-            if answered >= ENOUGH {
+            if answered >= MIN_ATTEMPTS {
                 left.insert(name);
             }
         }

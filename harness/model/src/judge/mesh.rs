@@ -1,13 +1,12 @@
 //! `mesh`: which connections between nodes change during the fault.
 
 use super::{
-    assertion::during,
     outcome::{Judged, fail, pass},
     slowdown::{compare, describe},
 };
 use crate::{
     analysis::{
-        attempt::Outcome,
+        attempt::{Outcome, during},
         timeline::Timeline,
         windows::{response_times, windows},
     },

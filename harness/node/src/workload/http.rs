@@ -10,7 +10,7 @@ use std::{
 
 use serde_json::json;
 
-use super::websocket::answer_pings;
+use super::websocket_server::answer_pings;
 
 /// The largest head of a message, in bytes. The target of a request may contain a command with the addresses of hundreds of
 /// nodes.

@@ -9,6 +9,7 @@ mod fetch;
 mod http;
 mod kept;
 mod websocket;
+mod websocket_server;
 
 use std::{
     env,

@@ -2,8 +2,8 @@
 //! keeps it.
 
 use std::{
-    io::{self, ErrorKind, Read, Write as _},
-    net::{SocketAddr, TcpStream},
+    io::{Read, Write as _},
+    net::SocketAddr,
     time::{Duration, Instant},
 };
 
@@ -13,36 +13,8 @@ use super::{
     fetch::{Connection, Failed, measure, send, while_doing},
     http::read_head,
     kept::{keep, take},
+    websocket_server::{KEY, PING, PONG, malformed},
 };
-
-/// The key of the example in RFC 6455, and the server's answer to it: with another key, the answer would have to be
-/// computed.
-const KEY: &str = "dGhlIHNhbXBsZSBub25jZQ==";
-const ACCEPT: &str = "s3pPLMBiTxaQ9kYGzzhZRbK+xOo=";
-/// An empty ping of a client, whose mask is zero, and its answer.
-const PING: [u8; 6] = [0x89, 0x80, 0, 0, 0, 0];
-const PONG: [u8; 2] = [0x8a, 0];
-
-fn malformed(message: &str) -> io::Error {
-    io::Error::new(ErrorKind::InvalidData, message)
-}
-
-/// Opens a WebSocket, and answers its pings until the client closes it.
-pub fn answer_pings(mut stream: &TcpStream, reader: &mut impl Read) -> io::Result<()> {
-    let answer = format!(
-        "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\
-         Sec-WebSocket-Accept: {ACCEPT}\r\n\r\n"
-    );
-    stream.write_all(answer.as_bytes())?;
-    let mut ping = [0; PING.len()];
-    loop {
-        reader.read_exact(&mut ping)?;
-        if ping != PING {
-            return Err(malformed("only pings are answered"));
-        }
-        stream.write_all(&PONG)?;
-    }
-}
 
 /// Sends a ping on the WebSocket to a host at `address` that is kept for this, or on a new one if there is none. A kept
 /// one that was closed is a failure, and the next ping opens another.
@@ -84,7 +56,7 @@ mod tests {
     use std::{io::BufReader, net::TcpListener, thread};
 
     use super::*;
-    use crate::workload::http::serve;
+    use crate::workload::{http::serve, websocket_server::answer_pings};
 
     fn pings(address: SocketAddr) -> Vec<String> {
         let ping = |_| ping(address, "host", "/", Duration::from_secs(5)).class;

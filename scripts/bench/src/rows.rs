@@ -1,0 +1,74 @@
+//! The figures of the accuracy measurement, by row of its table.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use recoup_model::{analysis::outage::outages, cluster::observation::Conn};
+
+use super::{
+    explain::explain,
+    heartbeat::worst,
+    measure::{Measured, lateness, lost},
+    score::{Score, score},
+    script::Mode,
+};
+
+/// Identifies a table row.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Key {
+    /// Measured with a busy loop on each core.
+    pub busy: bool,
+    /// The probes' period.
+    pub period: Duration,
+    /// How the target was down.
+    pub mode: Mode,
+    /// Whether each request uses a new connection.
+    pub new: bool,
+    /// Through TLS.
+    pub tls: bool,
+}
+
+impl Key {
+    /// Measured on a real API server.
+    pub fn frozen(&self) -> bool {
+        self.mode == Mode::Freeze
+    }
+}
+
+/// A row's figures.
+#[derive(Clone, Debug, Default)]
+pub struct Figures {
+    /// The comparison with the ground truth.
+    pub score: Score,
+    /// The total number of attempts.
+    pub attempts: usize,
+    /// Attempts without a result because the observer failed or stalled.
+    pub lost: usize,
+    /// Worst delay of an attempt behind its schedule, in milliseconds.
+    pub latest: f64,
+    /// Longest scheduler stall or unrelated server slowdown, in milliseconds.
+    pub stalled: f64,
+}
+
+/// All rows.
+pub type Rows = BTreeMap<Key, Figures>;
+
+/// Adds what one stream measured to its row.
+pub fn add(rows: &mut Rows, period: Duration, busy: bool, one: &Measured) {
+    let key = Key { busy, period, mode: one.cell.mode, new: one.conn == Conn::New, tls: one.cell.tls };
+    let figures = rows.entry(key).or_default();
+    let found = score(&one.truths, &outages(&one.attempts), 2 * period, &one.stalls);
+    for (truth, outage) in &found.odd {
+        let seen = explain(truth, outage.as_ref(), &one.attempts, &one.stalls, period);
+        eprintln!("{key:?}: {seen}");
+    }
+    figures.score.add(&found);
+    figures.attempts += one.attempts.len();
+    figures.lost += lost(&one.attempts);
+    figures.latest = figures.latest.max(lateness(&one.attempts).1);
+    figures.stalled = figures.stalled.max(worst(&one.stalls));
+}
+
+/// The name of the CPU state in reports.
+pub fn cpu_state(busy: bool) -> &'static str {
+    if busy { "busy" } else { "idle" }
+}
