@@ -167,6 +167,13 @@ struct LedgerFile {
     cut: bool,
 }
 
+impl Drop for LedgerFile {
+    // Closing the file is not enough: a child process that another thread is just starting has it open, too.
+    fn drop(&mut self) {
+        self.file.unlock().ok();
+    }
+}
+
 /// The state that results from applying all of a ledger's lines.
 #[derive(Default)]
 pub(crate) struct State {

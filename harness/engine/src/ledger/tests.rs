@@ -139,3 +139,13 @@ fn deadlines_are_named_after_run_and_entry_in_letters_digits_and_dashes() {
     let entry = ledger.register_rollback(ProviderKind::Kind, "c", "n", 1, NodeAction::Unpause).unwrap();
     assert_eq!(entry.deadline.as_deref(), Some("20250102T030405Z-1-x-1"));
 }
+
+/// Regression: a run that had ended looked active while any child process was between `fork` and `exec`.
+#[test]
+fn a_dropped_ledger_is_unlocked_even_if_a_child_process_has_inherited_its_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let ledger = Ledger::open(dir.path()).unwrap();
+    let _inherited = lock(&ledger.file).file.try_clone().unwrap();
+    drop(ledger);
+    Ledger::open(dir.path()).unwrap();
+}
