@@ -238,16 +238,18 @@ impl Ledger {
     pub fn open(dir: &Path) -> Result<Ledger, LedgerError> {
         let path = dir.join(FILE);
         let failed = |source| LedgerError::File(path.clone(), source);
-        let mut file = OpenOptions::new().create(true).read(true).append(true).open(&path).map_err(failed)?;
+        let file = OpenOptions::new().create(true).read(true).append(true).open(&path).map_err(failed)?;
         match file.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => return Err(LedgerError::Busy(path)),
             Err(TryLockError::Error(source)) => return Err(failed(source)),
         }
+        // Wrapped at once, so that an error below unlocks it as well.
+        let mut file = LedgerFile { file, new: false, cut: false };
         let mut text = String::new();
-        file.read_to_string(&mut text).map_err(failed)?;
+        file.file.read_to_string(&mut text).map_err(failed)?;
         let (state, cut) = State::read(&path, &text)?;
-        let file = LedgerFile { file, new: text.is_empty(), cut };
+        (file.new, file.cut) = (text.is_empty(), cut);
         Ok(Ledger {
             path: Arc::new(path),
             file: Arc::new(Mutex::new(file)),
