@@ -1,4 +1,4 @@
-//! An experiment changes flags one node at a time and always restores them afterwards.
+//! An experiment changes flags without losing a quorum, and always restores them afterwards.
 
 use std::{
     path::PathBuf,
@@ -136,7 +136,7 @@ fn short() -> Plan {
 }
 
 #[tokio::test(start_paused = true)]
-async fn flags_are_changed_node_by_node_used_for_predictions_and_restored() {
+async fn flags_are_changed_used_for_predictions_and_restored() {
     let bed = TestBed::new(None);
     let ran = bed.run(&short(), |_, _| false).await;
     let result = &ran.run.experiments[0];

@@ -276,7 +276,7 @@ async fn a_cancel_at_any_moment_ends_the_run_within_seconds() {
     }
 }
 
-/// Flags are restored one node at a time, each within the kubelet's 20 s file check, with a health check in between.
+/// A restored flag takes effect within the kubelet's 20 s file check.
 /// Regression: the run waited up to 150 s for the process and 150 s for health on every node, including the last: 900
 /// s for three nodes.
 #[tokio::test(start_paused = true)]

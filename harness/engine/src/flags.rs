@@ -79,11 +79,8 @@ pub(crate) async fn set(context: &Context, plan: &Plan) -> Result<Configuration,
                 unchanged.push(node);
             }
         }
-        // The first node always goes alone: if the component rejects the flags, the others keep working.
-        let (first, rest) = unchanged.split_at(unchanged.len().min(1));
-        let size = if lease_of(*pod).is_some() { usize::MAX } else { 1 };
-        for batch in first.chunks(1).chain(rest.chunks(size)) {
-            let flags = describe_flags(*pod, args);
+        let flags = describe_flags(*pod, args);
+        for batch in split_into_batches(*pod, &unchanged) {
             context.recorder.progress(format!("{}: setting {flags} on {}", plan.id, batch.join(", ")));
             let changes = batch.iter().map(|node| set_on_node(context, node, *pod, args, &runs_with));
             join_all(changes).await.into_iter().collect::<Result<(), _>>()?;
@@ -103,6 +100,19 @@ pub(crate) async fn set(context: &Context, plan: &Plan) -> Result<Configuration,
     Ok(context.cluster.configuration_now().await?)
 }
 
+/// The groups of nodes whose flags change together. The first node always goes alone: if the component rejects the flags,
+/// the others keep working.
+fn split_into_batches(pod: StaticPod, nodes: &[String]) -> impl Iterator<Item = &[String]> {
+    let (first, rest) = nodes.split_at(nodes.len().min(1));
+    let size = if lease_of(pod).is_some() { usize::MAX } else { 1 };
+    first.chunks(1).chain(rest.chunks(size))
+}
+
+/// True if both undos restart instances that share a lease.
+fn may_restore_together(a: &NodeAction, b: &NodeAction) -> bool {
+    a == b && matches!(a, NodeAction::ManifestRestore { pod } if lease_of(*pod).is_some())
+}
+
 /// The lease that the instances of this pod share, if any.
 fn lease_of(pod: StaticPod) -> Option<&'static str> {
     LEASES.into_iter().find(|lease| *lease == pod.process().program())
@@ -119,7 +129,7 @@ async fn proxies_work(context: &Context, mode: KubeProxyMode, wanted: bool) -> b
         work.synced.is_some() && work.mode.is_some_and(|now| (now == mode.to_string()) == wanted)
     };
     let asked = context.cluster.fingerprint().nodes.iter().map(|node| async move {
-        // One that is just restarting does not answer.
+        // A kube-proxy that is restarting does not answer.
         context.cluster.act(&node.name, &NodeAction::ReadProxyStatus).await.ok()?.proxy
     });
     join_all(asked).await.into_iter().all(|work| work.is_some_and(works))
@@ -214,10 +224,7 @@ pub(crate) async fn restore(context: &Context) -> Result<(), ExperimentError> {
         // The flags are restored all the same.
         context.recorder.note(error.to_string());
     }
-    let share_lease = |a: &Entry, b: &Entry| {
-        a.undo == b.undo && matches!(a.undo, NodeAction::ManifestRestore { pod } if lease_of(pod).is_some())
-    };
-    let batches: Vec<&[Entry]> = entries.chunk_by(share_lease).collect();
+    let batches: Vec<&[Entry]> = entries.chunk_by(|a, b| may_restore_together(&a.undo, &b.undo)).collect();
     let mut outcome = Ok(());
     for (left, batch) in (0..batches.len()).rev().zip(batches) {
         let restored = join_all(batch.iter().map(|entry| restore_on_node(context, entry, left == 0))).await;
@@ -311,4 +318,26 @@ async fn require_health(context: &Context) -> Result<(), ExperimentError> {
     }
     let (problems, waited) = (problems.join("; "), Span(began.elapsed()));
     Err(ExperimentError::Flags(format!("the cluster was not healthy within {waited}: {problems}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The simulation cannot change the flags of etcd or API servers, so no other test shows this.
+    #[test]
+    fn only_instances_that_share_a_lease_restart_together() {
+        let nodes = ["cp1", "cp2", "cp3"].map(str::to_owned);
+        let sizes = |pod| split_into_batches(pod, &nodes).map(<[String]>::len).collect::<Vec<_>>();
+        let undo = |pod| NodeAction::ManifestRestore { pod };
+        for pod in [StaticPod::Etcd, StaticPod::KubeApiserver] {
+            assert_eq!(sizes(pod), [1, 1, 1]);
+            assert!(!may_restore_together(&undo(pod), &undo(pod)));
+        }
+        for pod in [StaticPod::KubeControllerManager, StaticPod::KubeScheduler] {
+            assert_eq!(sizes(pod), [1, 2]);
+            assert!(may_restore_together(&undo(pod), &undo(pod)));
+            assert!(!may_restore_together(&undo(pod), &undo(StaticPod::Etcd)));
+        }
+    }
 }
