@@ -76,7 +76,7 @@ pub(super) struct ApiClient {
     certificates: Certificates,
     kept: Service,
     new: Service,
-    with_own_connections: Service,
+    separate: Service,
 }
 
 impl ApiClient {
@@ -132,7 +132,7 @@ impl ApiClient {
         connector.set_nodelay(true);
         let certificates = Certificates::default();
         let seen = &certificates;
-        let [kept, new, with_own_connections] = match &target.proxy {
+        let [kept, new, separate] = match &target.proxy {
             None => services(config, &tls, &connector, seen)?,
             Some(proxy) if proxy.uri().scheme_str() == Some("socks5") => {
                 let mut through = SocksV5::new(proxy.uri().clone(), connector);
@@ -156,7 +156,7 @@ impl ApiClient {
             certificates,
             kept,
             new,
-            with_own_connections,
+            separate,
         })
     }
 }
@@ -183,7 +183,7 @@ impl Requests for ApiClient {
     }
 
     fn with_own_connections(&self) -> Arc<dyn Requests> {
-        Arc::new(ApiClient { kept: self.with_own_connections.clone(), ..self.clone() })
+        Arc::new(ApiClient { kept: self.separate.clone(), ..self.clone() })
     }
 }
 

@@ -30,7 +30,7 @@ const PERIOD: Duration = Duration::from_millis(250);
 /// container, whose processes are not visible here; after that its creator has the cluster's lock.
 const YOUNG: Duration = Duration::from_secs(20);
 
-/// Deletes the named cluster if it was created with the token, until no more containers appear. Keeps a complete
+/// Deletes the named cluster if it was created with the token, until no new container appears. Keeps a complete
 /// cluster unless `even_complete` is set, and always one with another token or none. `kind` gets the rest of `limit`.
 pub async fn discard(
     docker: &Docker,

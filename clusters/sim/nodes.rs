@@ -89,15 +89,15 @@ pub(super) fn act(world: &mut World, node: usize, action: &NodeAction) -> Result
         return Err(format!("container {name} is paused, unpause the container before exec"));
     }
     let mut report = ActionReport::default();
-    let lock_world = |world: &World, process| states(world.running(node, process));
+    let processes_of = |world: &World, process| states(world.running(node, process));
     match action {
         NodeAction::Pause => report.changed = world.pause(node, true),
         NodeAction::Unpause => report.changed = world.pause(node, false),
         NodeAction::InspectNode => {}
         NodeAction::Snapshot => report.snapshot = snapshot(world, node),
-        NodeAction::Inspect { process } => report.processes = lock_world(world, *process),
+        NodeAction::Inspect { process } => report.processes = processes_of(world, *process),
         NodeAction::Signal { process, signal, only } => {
-            report.processes = lock_world(world, *process);
+            report.processes = processes_of(world, *process);
             report.processes.retain(|seen| only.as_ref().is_none_or(|only| seen.id == *only));
             report.changed = !report.processes.is_empty() && world.signal(node, *process, *signal);
         }
@@ -113,17 +113,17 @@ pub(super) fn act(world: &mut World, node: usize, action: &NodeAction) -> Result
             };
         }
         NodeAction::StaticPodHold { pod, kill, by } => {
-            report.processes = lock_world(world, pod.process());
+            report.processes = processes_of(world, pod.process());
             report.changed = hold(world, node, pod.process(), *kill, *by)?;
         }
         NodeAction::ContainerHold { process } => {
-            report.processes = lock_world(world, *process);
+            report.processes = processes_of(world, *process);
             report.changed = hold(world, node, *process, true, HoldMethod::Runtime)?;
         }
         NodeAction::StaticPodRestore { pod } => report.changed = release(world, node, pod.process())?,
         NodeAction::ContainerRelease { process } => report.changed = release(world, node, *process)?,
         NodeAction::UnitStop { unit } => {
-            report.processes = lock_world(world, unit.process());
+            report.processes = processes_of(world, unit.process());
             world.end(node, unit.process());
             let slot = world.slot(node, unit.process())?;
             report.changed = slot.held.replace(HoldMethod::Manifest).is_none();
@@ -138,7 +138,7 @@ pub(super) fn act(world: &mut World, node: usize, action: &NodeAction) -> Result
             if report.changed {
                 world.start(node, process);
             }
-            report.processes = lock_world(world, process);
+            report.processes = processes_of(world, process);
         }
         NodeAction::UnitOverride { unit, settings } => {
             world.nodes[node].drop_ins.insert(unit.process(), settings.clone());
@@ -155,7 +155,7 @@ pub(super) fn act(world: &mut World, node: usize, action: &NodeAction) -> Result
         }
         NodeAction::ManifestRestore { pod } => report.changed = world.set_flags(node, pod.process(), None)?,
         NodeAction::RunsWith { pod, args } if world.runs_with(node, pod.process(), args) => {
-            report.processes = lock_world(world, pod.process());
+            report.processes = processes_of(world, pod.process());
         }
         NodeAction::RunsWith { .. } => {}
         NodeAction::DropAdd { rule } => {
@@ -165,7 +165,7 @@ pub(super) fn act(world: &mut World, node: usize, action: &NodeAction) -> Result
         NodeAction::Disconnect { process, tag } => {
             let rule = DropRule { tag: tag.clone(), peers: Vec::new(), ports: Vec::new(), only: None };
             add_filter(world, node, rule, Some(*process));
-            (report.processes, report.changed) = (lock_world(world, *process), true);
+            (report.processes, report.changed) = (processes_of(world, *process), true);
         }
         NodeAction::DropRemove { tag } => {
             let removed = world.nodes[node].filters.extract_if(.., |filter| filter.rule.tag == *tag);

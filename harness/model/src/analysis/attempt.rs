@@ -32,7 +32,7 @@ pub struct Attempt {
     /// For how long recoup itself was stalled during the attempt.
     pub stalled: Duration,
     /// True for a long operation rather than a request
-    /// ([`Observation::is_sequential`](crate::cluster::observation::Observation::unscheduled)). Its result is missing
+    /// ([`Observation::is_sequential`](crate::cluster::observation::Observation::is_sequential)). Its result is missing
     /// while it runs.
     pub operation: bool,
     pub outcome: Outcome,

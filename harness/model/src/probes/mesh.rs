@@ -28,6 +28,7 @@ fn pairs(nodes: impl Iterator<Item = String>) -> Vec<(String, String)> {
 /// With more than eight nodes, the period is this many times longer, so that the total rate stays the same. The factor is
 /// at most 4 (15 nodes): otherwise, a fault of 30 s would have too few requests per pair for a median.
 pub(super) fn period_factor(layout: &Layout) -> u32 {
-    let pairs = pairs(layout.all()).len() + pairs(layout.workers()).len();
+    let count_pairs = |nodes: usize| nodes * nodes.saturating_sub(1);
+    let pairs = count_pairs(layout.nodes.len()) + count_pairs(layout.workers().count());
     u32::try_from(pairs).unwrap_or(u32::MAX).div_ceil(90).clamp(1, 4)
 }
