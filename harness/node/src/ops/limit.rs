@@ -258,6 +258,18 @@ mod tests {
     }
 
     #[test]
+    fn a_snapshot_has_the_quota_of_a_pod_once_however_many_processes_it_has() {
+        let (lab, _etcd, [cpu, _]) = lab_with_pod(2);
+        lab.write(&format!("{cpu}/cpu.max"), "10000 100000\n");
+        let child = lab.start("etcd");
+        lab.write(&format!("/proc/{}/cgroup", child.0.id()), "0::/k/pod1/c\n");
+        assert_eq!(lab.node.find_component(ETCD).len(), 2);
+        let mut snapshot = Vec::new();
+        crate::ops::snapshot::add_limits(&lab.node, &mut snapshot);
+        assert_eq!(snapshot, ["processor quota of etcd: 10000 100000"]);
+    }
+
+    #[test]
     fn a_component_is_limited_in_both_versions_until_the_limit_is_cleared() {
         for version in [1, 2] {
             let (lab, _etcd, [cpu, io]) = lab_with_pod(version);

@@ -156,20 +156,23 @@ fn find_left_frozen(node: &Node, mut find: impl FnMut(&Node) -> BTreeSet<String>
     found
 }
 
-/// Adds limits under the names of the components, because the groups of pods come and go.
-fn add_limits(node: &Node, snapshot: &mut Vec<String>) {
+/// Adds limits under the names of the components, because the groups of pods come and go. Each stands once, because the
+/// processes of a pod come and go, too.
+pub(super) fn add_limits(node: &Node, snapshot: &mut Vec<String>) {
+    let mut limits = BTreeSet::new();
     for process in Process::ALL {
         for found in node.find_component(process) {
             let group = |controller| node.component_group(found.id.pid, controller).ok();
             let quota = group("cpu").and_then(|group| group.get(&Setting::Quota).ok());
             if let Some(quota) = quota.filter(|quota| !quota.starts_with("-1 ") && !quota.starts_with("max "))
             {
-                snapshot.push(format!("processor quota of {process}: {quota}"));
+                limits.insert(format!("processor quota of {process}: {quota}"));
             }
             let disks = group("blkio").map(|group| group.disk_limits()).unwrap_or_default();
-            snapshot.extend(disks.into_iter().map(|limit| format!("disk limit of {process}: {limit}")));
+            limits.extend(disks.into_iter().map(|limit| format!("disk limit of {process}: {limit}")));
         }
     }
+    snapshot.extend(limits);
 }
 
 fn add_files(node: &Node, snapshot: &mut Vec<String>) {
