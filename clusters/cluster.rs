@@ -167,12 +167,19 @@ pub trait Cluster: Observer + Nodes {
     /// network, there are no probers, and requests to the workload are not observed.
     ///
     /// # Errors
-    /// What is still missing after two minutes.
+    /// The cause as soon as it is final ([`ClusterError::Blocked`] if no other workload would fare better), else what is
+    /// still missing after two minutes.
     async fn fixture(&self, workload: &WorkloadSpec) -> Result<Fixture, ClusterError>;
 
     /// Whether an observation is possible on this cluster; asked once the fixture is in place.
     fn observes(&self, _observation: &Observation) -> bool {
         true
+    }
+
+    /// The workers that take no further pod of the workload, each with the reason; asked once the fixture is in place.
+    /// It may take ten seconds.
+    async fn closed_workers(&self) -> Vec<(String, String)> {
+        Vec::new()
     }
 
     /// The pods that match a selector; without a selector, the workload's pods.
@@ -251,6 +258,11 @@ pub trait Cluster: Observer + Nodes {
     /// The current containers of static pods, of kube-system's other pods and of the workload.
     async fn containers(&self) -> Result<Vec<ContainerState>, Failure>;
 
+    /// Those of [`Cluster::containers`] that their kubelet has begun to stop, a sentence each.
+    async fn stopping_containers(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Removes what fixtures and loads have put into a cluster that recoup did not create; does nothing on recoup's own
     /// clusters. Returns a message for each thing that could not be removed.
     async fn remove_own_objects(&self) -> Vec<String>;
@@ -262,8 +274,8 @@ pub trait Cluster: Observer + Nodes {
     async fn etcd_members(&self) -> Result<Vec<ListedMember>, Failure>;
 
     /// Everything that is wrong with the cluster now: nodes or API servers not ready, members without leader, leases
-    /// not renewed within their duration, missing standbys or pods of the workload, and a kube-proxy that is still
-    /// being restarted with other settings. Empty if it is healthy.
+    /// not renewed within their duration, missing standbys or pods of the workload, containers that are being stopped,
+    /// and a kube-proxy that is still being restarted with other settings. Empty if it is healthy.
     async fn health(&self) -> Vec<String>;
 }
 
@@ -301,6 +313,11 @@ pub enum ClusterError {
     },
     #[error("cluster {name:?} exists, but {what}: {remedy}")]
     Unfit { name: String, what: String, remedy: String },
+    /// The cluster itself says why no experiment can be set up, and waiting will not change that.
+    #[error("{what}: {why}")]
+    Blocked { what: String, why: String },
+    #[error("a kind cluster cannot have the name {name:?}: {why}")]
+    Name { name: String, why: String },
     #[error("{missing}: {remedy}")]
     Missing { missing: String, remedy: String },
     #[error(
@@ -323,10 +340,21 @@ pub enum ClusterError {
 }
 
 impl ClusterError {
+    /// The error of something that only some experiments need: it does not block the others.
+    pub(crate) fn for_this_experiment(self) -> ClusterError {
+        match self {
+            ClusterError::Blocked { what, why } => {
+                ClusterError::Kubernetes { doing: what, source: why.into() }
+            }
+            other => other,
+        }
+    }
+
     /// Adds text to the end of the message.
     pub(crate) fn with_notes(mut self, notes: &str) -> ClusterError {
         match &mut self {
             ClusterError::Command { output: text, .. }
+            | ClusterError::Blocked { why: text, .. }
             | ClusterError::TimedOut { last: text, .. }
             | ClusterError::Missing { remedy: text, .. } => text.push_str(notes),
             ClusterError::Docker { source, .. } | ClusterError::Kubernetes { source, .. } => {

@@ -16,6 +16,7 @@ pub use cluster::{
     Attempt, AuditedWrite, Cluster, ClusterError, Fixture, LOAD_SETUP_TIMEOUT, LoadRequest, LoadSettings,
     LoadTarget, Observer, ReadBack, ServiceTarget, WatchCallback,
 };
+pub use kubernetes::noting_resends;
 pub use ownership::{ClusterLock, Holder, Note, PendingRollback};
 pub use profile::{LeaderElection, PROFILES, Profile, ProfileNode};
 pub use provider::{ClusterCreation, ClusterRequest, Discarded, ListedCluster, Nodes, Progress, Provider};

@@ -175,6 +175,12 @@ pub trait Provider: Send + Sync {
     /// Clusters whose creation by recoup was interrupted, with their tokens.
     async fn unfinished(&self) -> Result<Vec<(String, String)>, ClusterError>;
 
+    /// Whether recoup has created the cluster, or has noted on it that something is left to undo. Changes nothing and
+    /// starts nothing on it. True for a provider that lists only the cluster that the user named.
+    async fn has_traces(&self, _cluster: &str) -> Result<bool, ClusterError> {
+        Ok(true)
+    }
+
     /// Takes the cluster's own lock, whose holder may inject faults and roll back those of others. It is free again as
     /// soon as it is dropped or its process dies.
     ///

@@ -37,7 +37,8 @@ use crate::{
         api::{Api, Server},
         certificates::{REACHABLE, describe, read_port, read_ports},
         http::{AGENT, authority, host_and_port},
-        objects::{ZONE, internal_addresses, label},
+        left_out::LeftOut,
+        objects::{ZONE, internal_addresses, label, name, role},
         waiting::PERIOD,
     },
 };
@@ -114,6 +115,7 @@ pub(super) async fn connect(
     let namespace = namespace.unwrap_or_else(|| target.config.default_namespace.clone());
     let mut cluster = ExistingCluster {
         fingerprint: fingerprint(&target.context),
+        left_out: LeftOut::default(),
         namespace,
         api: Api { lb, servers: Vec::new() },
         urls: BTreeMap::new(),
@@ -192,8 +194,13 @@ impl Observed {
         }
         match self.cluster.api.lb.list::<ApiNode>("/api/v1/nodes?resourceVersion=0", FIRST).await {
             Ok(nodes) => {
+                let has_address = |wanted: &str| {
+                    nodes.iter().any(|one| name(&one.metadata) == wanted && node(one).is_some())
+                };
+                self.cluster.left_out = LeftOut::find(&nodes, has_address, Timestamp::now());
                 let fingerprint = &mut self.cluster.fingerprint;
-                let info = nodes.first().and_then(|node| node.status.as_ref()?.node_info.as_ref());
+                let first = nodes.iter().find(|node| !self.cluster.left_out.has(name(&node.metadata)));
+                let info = first.and_then(|node| node.status.as_ref()?.node_info.as_ref());
                 if let Some(info) = info {
                     fingerprint.runtime.clone_from(&info.container_runtime_version);
                     fingerprint.kernel.clone_from(&info.kernel_version);
@@ -382,10 +389,8 @@ fn leads_to(url: &Uri, ip: &str, port: i32) -> bool {
 
 fn node(node: &ApiNode) -> Option<Node> {
     let address = *internal_addresses(node).first()?;
-    let has = |role: &str| label(&node.metadata, &format!("node-role.kubernetes.io/{role}")).is_some();
-    let role = if has("control-plane") || has("master") { NodeRole::ControlPlane } else { NodeRole::Worker };
     let zone = label(&node.metadata, ZONE).map(str::to_owned);
-    Some(Node { name: node.metadata.name.clone()?, role, zone, address })
+    Some(Node { name: node.metadata.name.clone()?, role: role(node), zone, address })
 }
 
 #[cfg(test)]

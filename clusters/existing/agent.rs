@@ -14,10 +14,7 @@ use recoup_model::{
     },
 };
 use recoup_node::{AGENT_PORT, Answer, CommandOutput, PENDING_ROLLBACKS, to_hex};
-use ring::{
-    hmac,
-    rand::{SecureRandom, SystemRandom},
-};
+use ring::hmac;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
@@ -26,15 +23,17 @@ use crate::{
     kind::{agent_path, hash},
     kubernetes::{
         api::{REQUEST_TIMEOUT, Server},
+        diagnosis::Diagnosis,
         etcd::Member,
         failure::{status, while_doing},
         host::{API_SERVER_MANIFEST, Hosts},
         http::{Http1Client, parse},
+        left_out::LeftOut,
         manifests::{self, Image},
         merge_settings::{NodeSettings, merge},
-        refused::Refusals,
+        node_prober::new_secret,
         tls::trust,
-        waiting::Waiting,
+        waiting::wait_for,
     },
 };
 
@@ -66,10 +65,11 @@ impl AgentHosts {
         Ok(AgentHosts { client, key: hmac::Key::new(hmac::HMAC_SHA256, key.as_bytes()), nodes, minor })
     }
 
-    /// Whether at least one agent answers.
-    pub async fn answer(&self) -> bool {
+    /// The nodes whose agents answer.
+    pub async fn answering(&self) -> Vec<Node> {
         let asked = self.nodes.iter().map(|node| self.run(&node.name, &["true"]));
-        join_all(asked).await.iter().any(Result::is_ok)
+        let answers = self.nodes.iter().zip(join_all(asked).await);
+        answers.filter(|(_, answer)| answer.is_ok()).map(|(node, _)| node.clone()).collect()
     }
 
     /// Removes the agents from the cluster.
@@ -86,14 +86,16 @@ impl AgentHosts {
         lb: &Server,
         image: &Image,
         nodes: Vec<Node>,
+        left_out: &LeftOut,
         minor: u32,
     ) -> Result<AgentHosts, ClusterError> {
-        let key = new_key()?;
+        let key = new_secret();
         let deadline = Instant::now() + START_LIMIT;
-        let refusals = Refusals::begin(lb).await;
         manifests::agent_key(&key).apply(lb, deadline).await?;
-        manifests::agents(image, &hash(key.as_bytes())[..12]).apply(lb, deadline).await?;
-        AgentHosts::new(&key, nodes, minor)?.wait(refusals, deadline).await
+        let mut agents = manifests::agents(image, &hash(key.as_bytes())[..12]);
+        left_out.keep_off(&mut agents.object);
+        agents.apply(lb, deadline).await?;
+        AgentHosts::new(&key, nodes, minor)?.wait(lb, deadline).await
     }
 
     /// The same agents, on the nodes that the cluster has now. Waits for those on new nodes.
@@ -103,22 +105,17 @@ impl AgentHosts {
     pub async fn follow(&self, lb: &Server, nodes: Vec<Node>) -> Result<AgentHosts, ClusterError> {
         let (client, key, minor) = (self.client.clone(), self.key.clone(), self.minor);
         let hosts = AgentHosts { client, key, nodes, minor };
-        hosts.wait(Refusals::begin(lb).await, Instant::now() + START_LIMIT).await
+        hosts.wait(lb, Instant::now() + START_LIMIT).await
     }
 
     /// Waits until all agents answer.
-    async fn wait(self, mut refusals: Refusals<'_>, deadline: Instant) -> Result<AgentHosts, ClusterError> {
-        let waiting = Waiting::new("recoup's agents on the nodes to answer", deadline);
-        loop {
-            let asked = self.nodes.iter().map(|node| self.run(&node.name, &["true"]));
-            match try_join_all(asked).await {
-                Ok(_) => return Ok(self),
-                Err(error) => {
-                    refusals.check().await?;
-                    waiting.pause(error).await?;
-                }
-            }
-        }
+    async fn wait(self, lb: &Server, deadline: Instant) -> Result<AgentHosts, ClusterError> {
+        let ask = || {
+            try_join_all(self.nodes.iter().map(|node| self.run(&node.name, &["true"])).collect::<Vec<_>>())
+        };
+        let answers = wait_for("recoup's agents on the nodes to answer", deadline, ask);
+        Diagnosis::new(lb, &[], &self.nodes).during(answers).await??;
+        Ok(self)
     }
 
     async fn run(&self, node: &str, argv: &[&str]) -> Result<String, ClusterError> {
@@ -208,15 +205,6 @@ async fn read_key(lb: &Server) -> Result<Option<String>, ClusterError> {
         Err(failure) if status(&failure) == Some(404) => Ok(None),
         Err(failure) => Err(while_doing("look for agents that a killed run left")(failure)),
     }
-}
-
-fn new_key() -> Result<String, ClusterError> {
-    let mut key = [0; 32];
-    SystemRandom::new().fill(&mut key).map_err(|_| ClusterError::Missing {
-        missing: "random numbers".to_owned(),
-        remedy: "look at this system's /dev/urandom".to_owned(),
-    })?;
-    Ok(to_hex(&key))
 }
 
 #[async_trait]

@@ -1,4 +1,4 @@
-//! Requests to an API server as a kubeconfig describes it, on a kept or on a new connection. Each is sent once.
+//! Requests to an API server as a kubeconfig describes it, on a kept or on a new connection.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -35,6 +35,7 @@ use tower::{
 
 use super::{
     credentials::{AnyError, Credentials, PLUGIN_LIMIT},
+    identity::tls_of,
     kubeconfig::{Target, failed, unusable},
 };
 use crate::{
@@ -110,7 +111,7 @@ impl ApiClient {
         if credentials.has_header() {
             config.auth_info.exec = None;
         }
-        ApiClient::open(target, config.rustls_client_config()?, credentials)
+        ApiClient::open(target, tls_of(&config)?, credentials)
     }
 
     /// A client of one API server by its own address, as the same user. Runs no credential plugin.
@@ -163,7 +164,7 @@ impl ApiClient {
 
 #[async_trait]
 impl Requests for ApiClient {
-    async fn send(&self, conn: Conn, mut call: Call) -> Result<Response<Incoming>, Failure> {
+    async fn send_once(&self, conn: Conn, mut call: Call) -> Result<Response<Incoming>, Failure> {
         call.path.insert_str(0, self.base.path().trim_end_matches('/'));
         let mut request = call.request(&self.base, AGENT)?;
         if let Some(header) = self.credentials.header().await? {

@@ -14,7 +14,7 @@ use k8s_openapi::{
 };
 use recoup_model::cluster::{
     observation::{Conn, Endpoint, Failure, FailureClass, Freshness, NodeState, Observation, Observed},
-    topology::Fingerprint,
+    topology::{self, Fingerprint},
 };
 use tokio::time::{Instant, timeout};
 
@@ -25,6 +25,7 @@ use crate::{
         api::Api,
         failure::{from_status, from_transport, observer, timed_out},
         http::{APPLY, Call, METADATA_LIST, METADATA_ONLY, parse},
+        left_out::LeftOut,
         manifests::pods_in,
         objects::{node_state, running_containers},
         observe::read_lease,
@@ -46,6 +47,8 @@ const SLOTS: u64 = 4;
 /// A cluster that is reached by its kubeconfig.
 pub struct ExistingCluster {
     pub(super) fingerprint: Fingerprint,
+    /// The nodes that experiments leave out; an observation has them all.
+    pub(super) left_out: LeftOut,
     pub(super) namespace: String,
     /// The server of the kubeconfig, and API servers by their own addresses.
     pub(super) api: Api,
@@ -58,6 +61,11 @@ pub struct ExistingCluster {
 }
 
 impl ExistingCluster {
+    /// The nodes on which recoup's pods can run.
+    pub(super) fn usable_nodes(&self) -> Vec<topology::Node> {
+        self.fingerprint.nodes.iter().filter(|node| !self.left_out.has(&node.name)).cloned().collect()
+    }
+
     /// A read that every user of the namespace may make.
     pub(super) fn probe(&self, from: Freshness) -> Call {
         let query = if from == Freshness::Cache { "?resourceVersion=0" } else { "" };

@@ -91,7 +91,7 @@ impl KubeconfigOptions {
                 "{place}: {by} names the {kind} {name:?}, which is not defined; defined are: {known}"
             ))
         };
-        let by = if self.context.is_some() { "--context" } else { "`current-context`" };
+        let by = if self.context.is_some() { "the command line" } else { "`current-context`" };
         let found = kubeconfig.contexts.iter().find(|one| one.name == context);
         let found = found
             .and_then(|one| one.context.as_ref())

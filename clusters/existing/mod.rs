@@ -5,6 +5,7 @@ mod agent;
 mod client;
 mod cluster;
 mod credentials;
+mod identity;
 mod kubeconfig;
 mod lock;
 mod observation;

@@ -89,6 +89,7 @@ async fn place_workload(
     let mut own = OwnWorkload::new(cluster, lock);
     let Some(fixture) = fixture else { return Ok((own, Vec::new(), Vec::new())) };
     own.unrouted = fixture.unrouted;
+    let left_out = own.cluster.left_out.describe();
     let on = RateSpec { enabled: Some(true), ..RateSpec::default() };
     let probes = ProbeSpecs { convergence: on, scheduling: on, ..ProbeSpecs::default() };
     let nodes = own.cluster.fingerprint.nodes.iter().filter(|node| !own.unrouted.contains(&node.name));
@@ -99,5 +100,5 @@ async fn place_workload(
     let streams: Vec<Stream> = streams.chain(converge).chain(schedule).collect();
     let streams = streams.into_iter().filter(|stream| own.cluster.observes(&stream.observation)).collect();
     let missing = fixture.preconditions.into_iter().map(|(finding, remedy)| format!("{finding}; {remedy}"));
-    Ok((own, streams, missing.collect()))
+    Ok((own, streams, missing.chain(left_out).collect()))
 }

@@ -26,6 +26,7 @@ use crate::{
         api::{REQUEST_TIMEOUT, Server},
         certificates,
         cluster::KubernetesCluster,
+        diagnosis::check_alarms,
         failure::while_doing,
         host::Hosts,
         ingress_class,
@@ -63,23 +64,20 @@ impl ExistingProvider {
         ExistingProvider { kubeconfig, image, node_agent, agents: Arc::default(), left: Arc::default() }
     }
 
-    /// The agents on `nodes`, which must be all of the cluster's nodes; starts them at the first call. None if agents
+    /// The agents on the cluster's usable nodes; starts them at the first call. None if agents
     /// are disabled.
-    async fn agents(
-        &self,
-        lb: &Server,
-        nodes: &[Node],
-        minor: u32,
-    ) -> Result<Option<Arc<AgentHosts>>, ClusterError> {
+    async fn agents(&self, cluster: &ExistingCluster) -> Result<Option<Arc<AgentHosts>>, ClusterError> {
+        let (lb, nodes) = (&cluster.api.lb, cluster.usable_nodes());
         let Some(name) = self.image.clone().filter(|_| self.node_agent) else { return Ok(None) };
         let mut agents = self.agents.lock().await;
         let started = match &*agents {
             // An empty list only means that the API did not list the nodes.
             Some(known) if nodes.is_empty() || known.nodes == nodes => return Ok(Some(Arc::clone(known))),
-            Some(known) => known.follow(lb, nodes.to_vec()).await?,
+            Some(known) => known.follow(lb, nodes).await?,
             None => {
                 let image = Image { name, pulled: true };
-                let started = AgentHosts::start(lb, &image, nodes.to_vec(), minor).await;
+                let minor = parse_minor(&cluster.fingerprint.kubernetes);
+                let started = AgentHosts::start(lb, &image, nodes, &cluster.left_out, minor).await;
                 // Otherwise later runs would look for these agents.
                 if started.is_err()
                     && let Err(error) = AgentHosts::remove(lb).await
@@ -121,19 +119,28 @@ impl ExistingProvider {
 
     async fn find_agents(&self, cluster: &str) -> Result<Option<Arc<AgentHosts>>, NoAgents> {
         let again = |error: ClusterError| (error.to_string(), AGENTS_AGAIN.to_owned());
-        let ExistingCluster { api, fingerprint, .. } = self.reach(cluster).await.map_err(again)?.cluster;
-        let (nodes, minor) = (fingerprint.nodes, parse_minor(&fingerprint.kubernetes));
+        let cluster = self.reach(cluster).await.map_err(again)?.cluster;
+        let ExistingCluster { api, fingerprint, left_out, .. } = &cluster;
+        let (mut nodes, minor) = (cluster.usable_nodes(), parse_minor(&fingerprint.kubernetes));
+        // A killed run may be why a kubelet is silent. Its agent still answers then.
+        let silent: Vec<Node> =
+            fingerprint.nodes.iter().filter(|node| left_out.is_silent(&node.name)).cloned().collect();
+        if !silent.is_empty()
+            && let Some(left) = AgentHosts::find(&api.lb, silent, minor).await.map_err(again)?
+        {
+            nodes.extend(left.answering().await);
+        }
         // Without this check, every rollback would count as done because its node seems not to exist.
         if nodes.is_empty() {
             let remedy =
                 "try again when the API answers; the kubeconfig's user must be allowed to list nodes";
             return Err(("the API lists none".to_owned(), remedy.to_owned()));
         }
-        match AgentHosts::find(&api.lb, nodes.clone(), minor).await.map_err(again)? {
-            Some(left) if !self.node_agent || left.answer().await => Ok(Some(Arc::new(left))),
-            Some(_) => self.agents(&api.lb, &nodes, minor).await.map_err(again),
+        match AgentHosts::find(&api.lb, nodes, minor).await.map_err(again)? {
+            Some(left) if !self.node_agent || !left.answering().await.is_empty() => Ok(Some(Arc::new(left))),
+            Some(_) => self.agents(&cluster).await.map_err(again),
             // No run has left an agent, so new ones are started for later faults.
-            None => self.agents(&api.lb, &nodes, minor).await.map_err(|error| {
+            None => self.agents(&cluster).await.map_err(|error| {
                 let remedy = format!(
                     "the nodes must be able to pull the image of --workload-image (`{}` writes it for your \
                      registry), and to run privileged pods in the namespace {NAMESPACE}",
@@ -146,9 +153,7 @@ impl ExistingProvider {
 
     pub(super) async fn connect(&self, progress: Progress<'_>) -> Result<KubernetesCluster, ClusterError> {
         let reached = access::connect(&self.kubeconfig, None).await?;
-        let ExistingCluster { api, fingerprint, .. } = &reached.cluster;
-        let minor = parse_minor(&fingerprint.kubernetes);
-        let agents = self.agents(&api.lb, &fingerprint.nodes, minor).await?;
+        let agents = self.agents(&reached.cluster).await?;
         let mut cluster = self.open(reached, agents, progress).await?;
         certificates::add_served(&cluster.fingerprint.nodes, &mut cluster.configuration).await;
         Ok(cluster)
@@ -160,7 +165,9 @@ impl ExistingProvider {
         agents: Option<Arc<AgentHosts>>,
         progress: Progress<'_>,
     ) -> Result<KubernetesCluster, ClusterError> {
-        let ExistingCluster { api, fingerprint, .. } = reached.cluster;
+        let nodes = reached.cluster.usable_nodes();
+        let ExistingCluster { api, mut fingerprint, left_out, .. } = reached.cluster;
+        fingerprint.nodes = nodes;
         let planes = fingerprint.with_role(NodeRole::ControlPlane).count();
         let minor = parse_minor(&fingerprint.kubernetes);
         let (mut capabilities, mut members, mut configuration) = match &agents {
@@ -189,7 +196,7 @@ impl ExistingProvider {
         }
         read_leases(&api.lb, &mut configuration).await;
         let missing = reached.not_testable.iter().map(|what| format!("not testable: {what}"));
-        let missing: Vec<String> = missing.collect();
+        let missing: Vec<String> = missing.chain(left_out.describe()).collect();
         missing.iter().cloned().for_each(progress);
         configuration.warnings.extend(reached.notes.into_iter().chain(missing));
         Ok(KubernetesCluster {
@@ -198,6 +205,7 @@ impl ExistingProvider {
             capabilities,
             configuration,
             fingerprint,
+            left_out,
             api: Arc::new(api),
             tls: None,
             members,
@@ -250,6 +258,7 @@ impl Provider for ExistingProvider {
         progress: Progress<'_>,
     ) -> Result<(Arc<dyn Cluster>, bool), ClusterError> {
         let mut cluster = self.connect(progress).await?;
+        check_alarms(&cluster.members).await?;
         cluster.ingress = ingress_class::find(&cluster.api.lb, wanted.ingress_class.as_deref(), None).await?;
         if cluster.ingress.is_some() {
             cluster.capabilities.push(Capability::Ingress);
@@ -286,8 +295,7 @@ impl Provider for ExistingProvider {
         // Nodes may have joined or left since this process has started its agents.
         let are_started = self.agents.lock().await.is_some();
         if are_started {
-            let ExistingCluster { api, fingerprint, .. } = self.reach(cluster).await?.cluster;
-            self.agents(&api.lb, &fingerprint.nodes, parse_minor(&fingerprint.kubernetes)).await?;
+            self.agents(&self.reach(cluster).await?.cluster).await?;
         }
         match self.agents_for_undos(cluster).await? {
             Some(agents) => agents.pending_rollbacks().await.map_err(|error| ClusterError::Missing {

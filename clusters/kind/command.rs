@@ -18,7 +18,9 @@ use crate::{
 };
 
 /// Lines of a failed command that go into its error.
-const KEPT_LINES: usize = 40;
+const KEPT_LINES: usize = 3;
+/// The longest of these lines, in characters.
+const LONGEST: usize = 400;
 /// Time limit of read-only commands.
 const READ_LIMIT: Duration = Duration::from_secs(30);
 /// Five nodes took two minutes on two cores; kind itself waits four for kubeadm in each of three steps.
@@ -68,7 +70,7 @@ impl Kind {
     /// run.
     ///
     /// # Errors
-    /// kind's own message. Containers stay, so that their logs can be read.
+    /// kind's own message, with the rest of its output in `kind.log`. Containers stay, so that their logs can be read.
     pub async fn create(
         &self,
         cluster: &str,
@@ -83,7 +85,9 @@ impl Kind {
         let arguments = ["create", "cluster", "--name", cluster, "--image", image, "--config", &config];
         let arguments = [&arguments[..], &["--kubeconfig", &kubeconfig, "--retain"]].concat();
         let mut prepared = Some(prepared);
+        let mut output = String::new();
         let mut on_line = |line: &str| {
+            output.extend([line, "\n"]);
             if line.contains("✓ Preparing nodes")
                 && let Some(prepared) = prepared.take()
             {
@@ -95,7 +99,12 @@ impl Kind {
                 progress(format!("kind: {step}"));
             }
         };
-        self.run(CREATE_LIMIT, &arguments, &mut on_line).await.map(drop)
+        let created = self.run(CREATE_LIMIT, &arguments, &mut on_line).await;
+        let log = folder.join("kind.log");
+        created.map(drop).map_err(|error| match std::fs::write(&log, output) {
+            Ok(()) => error.with_notes(&format!("\nkind's output: {}", log.display())),
+            Err(_) => error,
+        })
     }
 
     pub async fn delete(&self, cluster: &str) -> Result<(), ClusterError> {
@@ -186,15 +195,21 @@ pub fn check_engine() -> Result<(), ClusterError> {
     }
 }
 
-/// The part of kind's report that says what went wrong: from its ERROR line on, else its last lines.
+/// The lines of kind's report that say what went wrong: its own error and those of the commands that it ran, without
+/// their logs and stack traces. If it has none, its last lines.
 fn summarize(lines: &[String]) -> String {
-    let error = lines.iter().position(|line| line.starts_with("ERROR"));
-    let lines = &lines[error.unwrap_or_else(|| lines.len().saturating_sub(KEPT_LINES))..];
-    if lines.len() <= KEPT_LINES {
-        return lines.join("\n");
+    let is_error = |line: &&String| {
+        let line = line.trim_start_matches("Command Output:").trim_start().to_lowercase();
+        ["error", "docker: ", "[error"].iter().any(|begin| line.starts_with(begin))
+    };
+    let mut kept: Vec<&String> = lines.iter().filter(is_error).take(KEPT_LINES).collect();
+    if kept.is_empty() {
+        kept.extend(&lines[lines.len().saturating_sub(KEPT_LINES)..]);
     }
-    // The first line is kind's summary, the last ones are kubeadm's own reasons.
-    format!("{}\n[…]\n{}", lines[0], lines[lines.len() - KEPT_LINES..].join("\n"))
+    kept.iter()
+        .map(|line| line.trim().chars().take(LONGEST).collect::<String>())
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 #[cfg(test)]
@@ -210,10 +225,13 @@ mod tests {
         let mut lines: Vec<String> =
             vec![" ✓ Preparing nodes".into(), "ERROR: failed to create cluster: no".into()];
         assert_eq!(summarize(&lines), "ERROR: failed to create cluster: no");
-        lines.extend((0..100).map(|number| format!("kubeadm says {number}")));
-        let long = summarize(&lines);
-        assert!(long.starts_with("ERROR: failed to create cluster: no\n[…]\n"), "{long}");
-        assert!(long.ends_with("kubeadm says 99") && long.lines().count() == KEPT_LINES + 2, "{long}");
+        lines.extend((0..100).map(|number| format!("I0101 kubeadm logs {number}")));
+        lines.push("error execution phase preflight: no memory".into());
+        lines.extend((0..100).map(|number| format!("\tk8s.io/kubeadm/runner.go:{number}")));
+        assert_eq!(
+            summarize(&lines),
+            "ERROR: failed to create cluster: no\nerror execution phase preflight: no memory"
+        );
         assert_eq!(summarize(&["only this".into()]), "only this");
     }
 }

@@ -46,6 +46,7 @@ use crate::{
         failure::while_doing,
         host::Hosts,
         ingress_class,
+        left_out::LeftOut,
         manifests::Image,
         metrics::Meters,
         node_prober::NodeProber,
@@ -176,9 +177,15 @@ pub async fn connect(
 ) -> Result<KubernetesCluster, ClusterError> {
     let (lb, tls) = open_api(&docker, cluster).await?;
     let kind_nodes = KindNodes::connect(docker.clone(), cluster).await?;
-    let listed: Vec<KubernetesNode> =
+    let mut listed: Vec<KubernetesNode> =
         lb.list("/api/v1/nodes", REQUEST_TIMEOUT).await.map_err(while_doing("list its nodes"))?;
     let mut containers = docker.containers(cluster).await?;
+    let has_container = |name: &str| nodes(&containers).any(|node| node.name == name);
+    // A container whose node is unwell is a problem of the cluster's health.
+    let foreign: Vec<_> =
+        listed.iter().filter(|node| !has_container(name(&node.metadata))).cloned().collect();
+    let left_out = LeftOut::find(&foreign, has_container, jiff::Timestamp::now());
+    left_out.remove_from(&mut listed);
     choose_addresses(cluster, &mut containers, &listed)?;
     let owned = ClusterOwner::read(&docker, &containers).await?.is_some();
     let planes: Vec<_> = control_planes(&containers).collect();
@@ -189,6 +196,7 @@ pub async fn connect(
     let servers = servers.collect::<Result<Vec<_>, _>>()?;
     let mut capabilities = kind_nodes.capabilities().await?;
     let mut restrictions: Vec<_> = restrict_dual_stack(&mut capabilities, &listed).into_iter().collect();
+    restrictions.extend(left_out.describe());
     let members = match try_join_all(planes.iter().map(|node| open_member(&docker, node))).await {
         Ok(members) => members,
         Err(error) if owned => return Err(error),
@@ -274,6 +282,7 @@ pub async fn connect(
         hosts: Some(Arc::new(hosts)),
         capabilities,
         fingerprint,
+        left_out,
         api,
         tls: Some(tls),
         members,

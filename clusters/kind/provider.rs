@@ -10,15 +10,17 @@ use recoup_model::{
 };
 use tempfile::TempDir;
 use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
 
 use super::{
     agent, audit, cleanup_partial,
     command::{Kind, check_engine, scratch},
     config, connect,
     containers::{Container, nodes, token},
+    crash_loop,
     docker::Docker,
     doctor::resource_warnings,
-    first_workload, lock, network,
+    first_workload, lock, name, network,
     node_image::{self, SelectedImage},
     nodes::KindNodes,
     ownership::{self, ClusterOwner},
@@ -26,7 +28,8 @@ use super::{
 };
 use crate::{
     Cluster, ClusterError, ClusterLock, ClusterRequest, Discarded, Holder, ListedCluster, Nodes,
-    PendingRollback, Progress, Provider, kubernetes::own_objects::OBJECTS,
+    PendingRollback, Progress, Provider,
+    kubernetes::{diagnosis::check_alarms, own_objects::OBJECTS},
 };
 
 /// kind clusters, through the `kind` command and its Docker engine.
@@ -52,6 +55,9 @@ impl Provider for KindProvider {
     }
 
     async fn usable(&self, wanted: &ClusterRequest) -> Result<(), ClusterError> {
+        if !wanted.adopt {
+            name::check(&wanted.name, &wanted.profile)?;
+        }
         // Where podman is used, Docker is usually missing, too.
         check_engine()?;
         let docker = Docker::connect().await?;
@@ -117,6 +123,8 @@ impl Provider for KindProvider {
         let profile = if wanted.adopt { "" } else { &*wanted.profile.name };
         let class = wanted.ingress_class.as_deref();
         let cluster = connect::connect(docker, &wanted.name, profile, &image, &version, class).await?;
+        check_alarms(&cluster.members).await?;
+        cluster.left_out.describe().into_iter().for_each(progress);
         if !cluster.own {
             cluster.warnings().await.into_iter().for_each(progress);
         }
@@ -162,6 +170,15 @@ impl Provider for KindProvider {
         Ok(unfinished)
     }
 
+    async fn has_traces(&self, cluster: &str) -> Result<bool, ClusterError> {
+        let docker = Docker::connect().await?;
+        let containers = docker.containers(cluster).await?;
+        Ok(token(&containers).is_some()
+            || ClusterOwner::read(&docker, &containers).await?.is_some()
+            || has_objects(&docker, &containers).await?
+            || !ownership::pending_rollbacks(&docker, cluster).await?.is_empty())
+    }
+
     async fn lock(&self, cluster: &str, holder: &Holder) -> Result<Arc<dyn ClusterLock>, ClusterError> {
         let docker = Docker::connect().await?;
         cleanup_partial::give_precedence_to_creator(&docker, cluster).await?;
@@ -174,11 +191,7 @@ impl Provider for KindProvider {
 
     async fn remove_leftover_objects(&self, cluster: &str) -> Result<Option<Vec<String>>, ClusterError> {
         let docker = Docker::connect().await?;
-        let mut is_noted = false;
-        for node in nodes(&docker.containers(cluster).await?) {
-            is_noted = is_noted || !docker.copy_files(&node.name, OBJECTS).await?.is_empty();
-        }
-        if !is_noted {
+        if !has_objects(&docker, &docker.containers(cluster).await?).await? {
             return Ok(None);
         }
         let connected = connect::connect(docker, cluster, "", "", "", None).await?;
@@ -190,6 +203,16 @@ impl Provider for KindProvider {
     async fn nodes(&self, cluster: &str) -> Result<Arc<dyn Nodes>, ClusterError> {
         Ok(Arc::new(KindNodes::connect(Docker::connect().await?, cluster).await?))
     }
+}
+
+/// Whether a node notes that the cluster contains objects of recoup's.
+async fn has_objects(docker: &Docker, containers: &[Container]) -> Result<bool, ClusterError> {
+    for node in nodes(containers) {
+        if !docker.copy_files(&node.name, OBJECTS).await?.is_empty() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 async fn find_existing(docker: &Docker, wanted: &ClusterRequest) -> Result<Existing, ClusterError> {
@@ -292,6 +315,7 @@ async fn create(
     kind: &str,
     progress: Progress<'_>,
 ) -> Result<String, ClusterError> {
+    name::check(&wanted.name, &wanted.profile)?;
     let choice = node_image::choose(docker, kind, wanted).await?;
     progress(format!(
         "creating kind cluster {}: profile {}, {}, {} ({})",
@@ -323,7 +347,17 @@ async fn try_create(
         .map_err(|source| ClusterError::File { path: path.display().to_string(), source })?;
     let (prepared, are_prepared) = oneshot::channel();
     let kind = Kind::default();
-    let creating = kind.create(&wanted.name, &choice.image, folder.path(), progress, prepared);
+    let has_started = CancellationToken::new();
+    let follow = |step: String| {
+        if step.ends_with("Starting control-plane") {
+            has_started.cancel();
+        }
+        progress(step);
+    };
+    let creating = kind.create(&wanted.name, &choice.image, folder.path(), &follow, prepared);
+    // On further control planes, API servers exit until their etcd members have joined.
+    let first = format!("{}-control-plane", wanted.name);
+    let crashing = has_started.run_until_cancelled(crash_loop::watch(docker, &wanted.name, &first));
     // As early as possible, so that the cluster is marked as recoup's even if its creation is interrupted.
     let marking = async {
         if are_prepared.await.is_ok() {
@@ -333,7 +367,10 @@ async fn try_create(
         }
         Ok::<(), ClusterError>(())
     };
-    let (created, marked) = futures::future::join(creating, marking).await;
+    let (created, marked) = tokio::select! {
+        ended = futures::future::join(creating, marking) => ended,
+        Some(cause) = crashing => return Err(cause),
+    };
     created?;
     marked?;
     progress(format!("waiting for the nodes of {}", wanted.name));

@@ -16,9 +16,9 @@ pub const NEW: Duration = Duration::from_secs(300);
 pub const EXISTING: Duration = Duration::from_secs(90);
 /// Between checks.
 const PERIOD: Duration = Duration::from_secs(1);
-/// Prints `NAME STATUS` of every node that the API knows.
+/// Prints `NAME STATUS MESSAGE` of every node that the API knows.
 const SCRIPT: &str = r#"kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout 5s get nodes \
-    -o jsonpath='{range .items[*]}{.metadata.name} {.status.conditions[?(@.type=="Ready")].status}{"\n"}{end}'"#;
+    -o jsonpath='{range .items[*]}{.metadata.name} {.status.conditions[?(@.type=="Ready")].status} {.status.conditions[?(@.type=="Ready")].message}{"\n"}{end}'"#;
 
 /// Waits until the Ready condition of each node is true.
 pub async fn wait(docker: &Docker, cluster: &str, limit: Duration) -> Result<(), ClusterError> {
@@ -51,8 +51,10 @@ fn describe_unready(containers: &[Container], answer: &str) -> Vec<String> {
     let unready = nodes(containers).filter_map(|node| {
         let mut lines = answer.lines().filter_map(|line| line.split_once(' '));
         match lines.find(|(name, _)| *name == node.name) {
-            Some((_, "True")) => None,
-            Some((name, status)) => Some(format!("{name} is not Ready ({status})")),
+            Some((_, status)) if status.starts_with("True") => None,
+            Some((name, status)) => {
+                Some(format!("{name} is not Ready ({})", status.trim().replacen(' ', ": ", 1)))
+            }
             None => Some(format!("{} has not joined", node.name)),
         }
     });
@@ -71,8 +73,14 @@ mod tests {
         let containers =
             [("c-control-plane", plane), ("c-worker", worker), ("c-worker2", worker), ("c-lb", None)]
                 .map(|(name, role)| Container::example(name, role, [127, 0, 0, 1]));
-        let unready = describe_unready(&containers, "c-control-plane True\nc-worker2 Unknown\n");
-        assert_eq!(unready, ["c-worker has not joined", "c-worker2 is not Ready (Unknown)"]);
+        let unready = describe_unready(
+            &containers,
+            "c-control-plane True\nc-worker2 False cni plugin not initialized\n",
+        );
+        assert_eq!(
+            unready,
+            ["c-worker has not joined", "c-worker2 is not Ready (False: cni plugin not initialized)"]
+        );
         let ready = "c-control-plane True\nc-worker True\nc-worker2 True\n";
         assert!(describe_unready(&containers, ready).is_empty());
     }

@@ -16,6 +16,7 @@ use super::{
     failure::{observer, status, timed_out},
     h2_connection::H2Connection,
     http::{AGENT, Call, Http1Client, parse, parse_base, read, successful},
+    resend::once_more,
     waiting::PERIOD,
 };
 use crate::ClusterError;
@@ -30,11 +31,19 @@ const RECONNECT_LIMIT: Duration = Duration::from_secs(2);
 /// with any of three servers.
 const LB_CONNECTIONS: usize = 3;
 
-/// Sends requests to one server, each once.
+/// Sends requests to one server. None is processed twice, and no failure is hidden by a second try.
 #[async_trait]
 pub trait Requests: Send + Sync {
     /// Sends a request on a kept or on a new connection, and waits for the head of its answer, whatever its status.
-    async fn send(&self, conn: Conn, call: Call) -> Result<Response<Incoming>, Failure>;
+    async fn send_once(&self, conn: Conn, call: Call) -> Result<Response<Incoming>, Failure>;
+
+    /// The same, and once more if a kept connection closes without the server having processed the request.
+    async fn send(&self, conn: Conn, call: Call) -> Result<Response<Incoming>, Failure> {
+        match conn {
+            Conn::New => self.send_once(conn, call).await,
+            Conn::Reused => once_more(|| self.send_once(conn, call.clone())).await,
+        }
+    }
 
     /// Opens the kept connections again, if that can help.
     async fn reconnect(&self) {}
@@ -76,7 +85,7 @@ impl Certified {
 
 #[async_trait]
 impl Requests for Certified {
-    async fn send(&self, conn: Conn, call: Call) -> Result<Response<Incoming>, Failure> {
+    async fn send_once(&self, conn: Conn, call: Call) -> Result<Response<Incoming>, Failure> {
         match conn {
             Conn::New => self.new.send(call.request(&self.base, AGENT)?).await,
             Conn::Reused => self.kept(&call).send(call).await,
@@ -123,7 +132,7 @@ impl Server {
         Ok(Server { endpoint, requests, period: PERIOD })
     }
 
-    /// Sends a request once and returns the body of a successful answer, within `limit`.
+    /// Sends a request and returns the body of a successful answer, within `limit`.
     pub async fn call(&self, conn: Conn, call: Call, limit: Duration) -> Result<Bytes, Failure> {
         let exchange = async { read(successful(self.requests.send(conn, call).await?).await?).await };
         timeout(limit, exchange).await.map_err(|_| timed_out(limit))?

@@ -5,8 +5,10 @@ use std::{
     mem,
     net::{IpAddr, SocketAddr},
     sync::{Arc, OnceLock, PoisonError, RwLock},
+    time::Duration,
 };
 
+use k8s_openapi::api::core::v1::Node as ApiNode;
 use recoup_model::{
     action::Capability,
     cluster::{
@@ -20,11 +22,12 @@ use serde_json::Value;
 use tokio::sync::Mutex;
 
 use super::{
-    api::Api,
+    api::{Api, Server},
     etcd::Member,
     failure::observer,
     host::Hosts,
     ingress_class::IngressController,
+    left_out::LeftOut,
     manifests::{Image, NAMESPACE, PORT},
     metrics::Meters,
     node_prober::NodeProber,
@@ -51,6 +54,8 @@ pub struct KubernetesCluster {
     /// Found by trial.
     pub capabilities: Vec<Capability>,
     pub fingerprint: Fingerprint,
+    /// The nodes of the API that are not in the fingerprint.
+    pub left_out: LeftOut,
     pub configuration: Configuration,
     pub api: Arc<Api>,
     /// TLS as the cluster's administrator; none if that takes more than a client certificate.
@@ -75,6 +80,13 @@ impl KubernetesCluster {
     pub fn node(&self, name: &str) -> Result<&Node, Failure> {
         let mut nodes = self.fingerprint.nodes.iter();
         nodes.find(|node| node.name == name).ok_or_else(|| observer(format!("there is no node {name}")))
+    }
+
+    /// The nodes as an API server lists them now, without those that are left out.
+    pub async fn list_nodes(&self, server: &Server, limit: Duration) -> Result<Vec<ApiNode>, Failure> {
+        let mut nodes = server.list("/api/v1/nodes", limit).await?;
+        self.left_out.remove_from(&mut nodes);
+        Ok(nodes)
     }
 
     pub fn member(&self, name: &str) -> Result<&Member, Failure> {

@@ -1,14 +1,15 @@
 //! The etcd members, each asked directly with the certificate that its node's own health check uses.
 
 use std::{
+    collections::BTreeSet,
     net::{IpAddr, SocketAddr},
     sync::{Mutex, PoisonError},
     time::{Duration, Instant},
 };
 
 use etcd_client::{
-    Certificate, Client, ConnectOptions, DeleteOptions, GetOptions, Identity, ResponseHeader, StatusResponse,
-    TlsOptions,
+    AlarmAction, AlarmType, Certificate, Client, ConnectOptions, DeleteOptions, GetOptions, Identity,
+    ResponseHeader, StatusResponse, TlsOptions,
 };
 use futures::future::join_all;
 use recoup_model::cluster::{
@@ -129,6 +130,13 @@ impl Member {
 
     pub async fn status(&self, limit: Duration) -> Result<StatusResponse, Failure> {
         self.within(limit, self.client().status()).await
+    }
+
+    /// The alarms of all members, as `etcdctl alarm list` names them.
+    pub async fn alarms(&self, limit: Duration) -> Result<Vec<String>, Failure> {
+        let answer = self.within(limit, self.client().alarm(AlarmAction::Get, AlarmType::None, None)).await?;
+        let names = answer.alarms().iter().map(|one| one.alarm().as_str_name().to_owned());
+        Ok(names.collect::<BTreeSet<_>>().into_iter().collect())
     }
 
     /// Puts a number under its own key in this stream, and returns the new revision.

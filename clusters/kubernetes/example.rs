@@ -51,6 +51,7 @@ pub fn cluster(api: &str, own: bool) -> KubernetesCluster {
         own,
         capabilities: Vec::new(),
         fingerprint,
+        left_out: Default::default(),
         configuration: Configuration::documented(33, 1),
         api: Arc::new(Api { lb: server(api), servers: Vec::new() }),
         members: Vec::new(),

@@ -10,6 +10,7 @@ use recoup_model::{
     time::Span,
 };
 
+use super::resend::proof_of_no_effect;
 use crate::ClusterError;
 
 /// The failure of a request without answer.
@@ -26,7 +27,9 @@ pub fn from_chain(error: &(dyn Error + 'static)) -> Failure {
     let cause = chain.last().map(ToString::to_string).unwrap_or_default();
     // rustls adds a link to its documentation.
     let cause = cause.split(": https://docs.rs/").next().unwrap_or_default().to_owned();
-    let about = chain.len().checked_sub(2).and_then(|at| chain.get(at)).map(ToString::to_string);
+    let proof = chain.iter().find_map(|link| proof_of_no_effect(*link)).map(str::to_owned);
+    let about =
+        proof.or_else(|| chain.len().checked_sub(2).and_then(|at| chain.get(at)).map(ToString::to_string));
     match about {
         Some(about) if !about.contains(&cause) => Failure::new(class, format!("{about}: {cause}")),
         _ => Failure::new(class, cause),

@@ -9,7 +9,7 @@ use std::{
 use futures::future::{join_all, try_join_all};
 use k8s_openapi::api::{
     apps::v1::{DaemonSet, Deployment},
-    core::v1::{ConfigMap, Node as ApiNode, Pod, Service, ServiceSpec},
+    core::v1::{ConfigMap, Pod, Service, ServiceSpec},
 };
 use recoup_model::{
     cluster::{
@@ -23,6 +23,7 @@ use tokio::time::{Instant, sleep};
 use super::{
     api::REQUEST_TIMEOUT,
     cluster::{DeployedWorkload, KubernetesCluster, parse_address},
+    diagnosis::Diagnosis,
     failure::{status, while_doing},
     http::Call,
     ingress_class::IngressController,
@@ -32,8 +33,7 @@ use super::{
         common_taints, containers, deleting, idle, is_on_all_nodes, is_settled, label, name, node_state,
         pod_state,
     },
-    refused::{Refusals, describe_unready},
-    waiting::{PERIOD, Waiting, wait_for},
+    waiting::{PERIOD, Waiting, wait_for, wait_for_answer},
     writes,
 };
 use crate::{ClusterError, Fixture};
@@ -55,17 +55,21 @@ impl KubernetesCluster {
         namespace::claim(lb, NAMESPACE, deadline).await?;
         let mut without_probers =
             self.fingerprint.nodes.is_empty().then(|| "the API shows no nodes".to_owned());
+        let mut diagnosis = Diagnosis::new(lb, &self.members, &self.fingerprint.nodes);
         let placed = loop {
-            match self.fill_namespace(workload, without_probers.as_deref(), deadline).await {
-                // Many clusters allow no pods in the nodes' network. The rest of the workload does not need them.
-                Err(ClusterError::Kubernetes { doing, source })
-                    if self.hosts.is_none() && doing.ends_with(PROBER) =>
-                {
-                    lb.delete(apps("daemonsets", PROBER), REQUEST_TIMEOUT).await.ok();
-                    without_probers = Some(source.to_string());
+            let filling = self.fill_namespace(workload, without_probers.as_deref(), deadline);
+            let may_do_without = self.hosts.is_none() && without_probers.is_none();
+            // Many clusters allow no pods in the nodes' network. The rest of the workload does not need them.
+            let why = match diagnosis.during(filling).await {
+                Err(cause) if may_do_without && cause.refused.as_deref() == Some(PROBER) => cause.why,
+                Ok(Err(ClusterError::Blocked { what, why })) if may_do_without && what.contains(PROBER) => {
+                    why
                 }
-                placed => break placed,
-            }
+                Err(cause) => break Err(cause.into()),
+                Ok(placed) => break placed,
+            };
+            lb.delete(apps("daemonsets", PROBER), REQUEST_TIMEOUT).await.ok();
+            without_probers = Some(why);
         };
         if placed.is_err() && !self.own {
             // A controller whose pods were refused waits longer each time before it tries again, so the next fixture
@@ -89,7 +93,7 @@ impl KubernetesCluster {
         namespace::manifest(NAMESPACE).apply(lb, deadline).await?;
         // No pod is admitted without the default ServiceAccount; a controller creates it shortly after the namespace.
         let account = format!("{}/default", core("serviceaccounts"));
-        wait_for("the namespace's service account", deadline, || {
+        wait_for_answer("the namespace's service account", deadline, || {
             lb.call(Conn::Reused, Call::get(&account), REQUEST_TIMEOUT)
         })
         .await?;
@@ -101,9 +105,8 @@ impl KubernetesCluster {
         if workload.ingress.is_none() && matches!(self.ingress, Some(IngressController::StandIn(_))) {
             let (what, path) =
                 ("the stand-in for an ingress controller to be removed", apps("daemonsets", INGRESS));
-            wait_for(what, deadline, || lb.delete(&path, REQUEST_TIMEOUT)).await?;
+            wait_for_answer(what, deadline, || lb.delete(&path, REQUEST_TIMEOUT)).await?;
         }
-        let mut refusals = Refusals::begin(lb).await;
         let taints = self.read_taints().await;
         let mut manifests = manifests::all(image, workload, self.has_workers(), &taints);
         manifests.retain(|one| without_probers.is_none() || one.path != apps("daemonsets", PROBER));
@@ -111,17 +114,18 @@ impl KubernetesCluster {
         if self.hosts.is_none() && self.fingerprint.with_role(NodeRole::Worker).nth(1).is_some() {
             manifests::prepare_for_drains(&mut manifests, &self.fingerprint.kubernetes);
         }
+        manifests.iter_mut().for_each(|manifest| self.left_out.keep_off(&mut manifest.object));
         let applied: Vec<_> = manifests.iter().map(|manifest| manifest.apply(lb, deadline)).collect();
         try_join_all(applied).await?;
         let probe = manifests::probe().path;
         let probe =
             wait_for("the ConfigMap for reads", deadline, || lb.read::<ConfigMap>(&probe, REQUEST_TIMEOUT))
                 .await?;
-        *self.schedule_pod.write().unwrap_or_else(PoisonError::into_inner) =
-            manifests::schedule_pod(image, self.has_workers(), &taints, probe.metadata.uid);
+        let mut pod = manifests::schedule_pod(image, self.has_workers(), &taints, probe.metadata.uid);
+        self.left_out.keep_off(&mut pod);
+        *self.schedule_pod.write().unwrap_or_else(PoisonError::into_inner) = pod;
         self.remove_used_pods().await.map_err(while_doing("remove what earlier experiments left"))?;
-        let (spread, cleared) =
-            tokio::join!(self.spread(workload, deadline, &mut refusals), self.clear_writes(deadline));
+        let (spread, cleared) = tokio::join!(self.spread(workload, deadline), self.clear_writes(deadline));
         cleared?;
         let pods = spread?;
         // Otherwise the workload would be probed at its addresses from the last experiment.
@@ -156,7 +160,7 @@ impl KubernetesCluster {
 
     /// The keys of taints that would keep the workload off all nodes.
     async fn read_taints(&self) -> Vec<String> {
-        let nodes = self.api.lb.list::<ApiNode>("/api/v1/nodes?resourceVersion=0", REQUEST_TIMEOUT);
+        let nodes = self.list_nodes(&self.api.lb, REQUEST_TIMEOUT);
         // Pods that cannot be scheduled say why.
         let mut nodes: Vec<_> = nodes.await.unwrap_or_default().iter().map(node_state).collect();
         if self.has_workers() {
@@ -212,8 +216,10 @@ impl KubernetesCluster {
 
     /// Removes what write probes wrote.
     async fn clear_writes(&self, deadline: Instant) -> Result<(), ClusterError> {
-        wait_for("the write probes' objects", deadline, || writes::prepare(&self.api, REQUEST_TIMEOUT))
-            .await?;
+        wait_for_answer("the write probes' objects", deadline, || {
+            writes::prepare(&self.api, REQUEST_TIMEOUT)
+        })
+        .await?;
         wait_for("the write probes' etcd keys to be removed", deadline, || self.remove_keys()).await
     }
 
@@ -222,11 +228,10 @@ impl KubernetesCluster {
         &self,
         workload: &WorkloadSpec,
         deadline: Instant,
-        refusals: &mut Refusals<'_>,
     ) -> Result<Vec<PodState>, ClusterError> {
         let mut rebalances = 0;
         loop {
-            let pods = self.wait_until_settled(workload.replicas, deadline, refusals).await?;
+            let pods = self.wait_until_settled(workload.replicas, deadline).await?;
             let Some(pod) = self.find_crowded_pod(&pods).filter(|_| rebalances < REBALANCES) else {
                 return Ok(pods);
             };
@@ -253,7 +258,6 @@ impl KubernetesCluster {
         &self,
         replicas: u32,
         deadline: Instant,
-        refusals: &mut Refusals<'_>,
     ) -> Result<Vec<PodState>, ClusterError> {
         let waiting = Waiting::new("the workload to be ready", deadline);
         let mut forced = false;
@@ -262,10 +266,7 @@ impl KubernetesCluster {
             forced |= force;
             match self.check_workload(replicas, force).await {
                 Ok(pods) => return Ok(pods),
-                Err(missing) => {
-                    refusals.check().await?;
-                    waiting.pause(missing).await?;
-                }
+                Err(missing) => waiting.pause(missing).await?,
             }
         }
     }
@@ -300,13 +301,11 @@ impl KubernetesCluster {
         let nodes = self.fingerprint.nodes.len();
         if let Some(probers) = probers.filter(|probers| !is_on_all_nodes(probers, nodes)) {
             let ready = probers.status.map(|status| status.number_ready).unwrap_or_default();
-            let why = describe_unready(&pods, PROBER);
-            return Err(format!("{ready} of {nodes} probers are ready{why}"));
+            return Err(format!("{ready} of {nodes} probers are ready"));
         }
         if !is_settled(&deployment, 0, replicas) {
             let ready = deployment.status.and_then(|status| status.ready_replicas).unwrap_or_default();
-            let why = describe_unready(&pods, WORKLOAD);
-            return Err(format!("{ready} of {replicas} pods of the workload are ready{why}"));
+            return Err(format!("{ready} of {replicas} pods of the workload are ready"));
         }
         if !is_settled(&converge, 0, 0) {
             let left = converge.status.and_then(|status| status.replicas).unwrap_or_default();

@@ -2,7 +2,7 @@
 //!
 //! A pool sends a request again, on another connection, when the server closes the one on which the request was
 //! waiting. Such a retry would hide the very failure that a probe looks for. Here an attempt is one request on one
-//! connection, and it fails with that connection.
+//! connection, and it fails with that connection. The exception is in [`super::resend`].
 
 use std::{sync::Arc, time::Duration};
 
@@ -26,6 +26,7 @@ use tokio_rustls::TlsConnector;
 use super::{
     failure::{from_transport, timed_out},
     http::{Call, host_and_port, successful},
+    resend::{had_no_effect, once_more},
 };
 
 /// client-go pings a kept connection that was silent for this long (`HTTP2_READ_IDLE_TIMEOUT_SECONDS`) …
@@ -92,12 +93,17 @@ impl H2Connection {
     /// Why there was none; a connection that broke meanwhile is a reset.
     pub async fn send(&self, call: Call) -> Result<Response<Incoming>, Failure> {
         let request = call.request(&self.base, self.agent)?;
-        self.sender().await?.send_request(request).await.map_err(from_transport)
+        let answer = self.sender().await?.send_request(request).await.map_err(from_transport);
+        // The server is closing this connection.
+        if answer.as_ref().is_err_and(had_no_effect) {
+            self.disconnect().await;
+        }
+        answer
     }
 
-    /// Sends a request once and waits for the end of a successful answer without keeping it.
+    /// Sends a request as [`once_more`] does, and waits for the end of a successful answer without keeping it.
     pub async fn exchange_and_discard(&self, call: Call) -> Result<(), Failure> {
-        let mut body = successful(self.send(call).await?).await?;
+        let mut body = successful(once_more(|| self.send(call.clone())).await?).await?;
         while let Some(frame) = body.frame().await {
             frame.map_err(from_transport)?;
         }

@@ -32,7 +32,7 @@ const LEASE_WATCH: Duration = Duration::from_secs(6);
 impl KubernetesCluster {
     /// See [`crate::Cluster::health`].
     pub async fn find_problems(&self) -> Vec<String> {
-        let (mut problems, servers, members, leases, standbys, workload, proxies) = tokio::join!(
+        let (mut problems, servers, members, leases, standbys, workload, proxies, stopping) = tokio::join!(
             self.nodes_not_ready(),
             join_all(self.api.servers.iter().map(|server| self.server_not_ready(server))),
             self.members_without_leader(),
@@ -40,6 +40,7 @@ impl KubernetesCluster {
             self.standbys_missing(),
             self.workload_unavailable(),
             self.proxies_outdated(),
+            self.find_stopping(),
         );
         problems.extend(servers.into_iter().flatten());
         problems.extend(members);
@@ -47,6 +48,7 @@ impl KubernetesCluster {
         problems.extend(standbys);
         problems.extend(workload);
         problems.extend(proxies);
+        problems.extend(stopping);
         problems
     }
 
@@ -55,7 +57,7 @@ impl KubernetesCluster {
         if self.fingerprint.nodes.is_empty() {
             return Vec::new();
         }
-        let listed = match self.api.lb.list::<Node>("/api/v1/nodes", REQUEST_TIMEOUT).await {
+        let listed = match self.list_nodes(&self.api.lb, REQUEST_TIMEOUT).await {
             Ok(listed) => listed,
             Err(failure) => return vec![format!("nodes cannot be listed: {failure}")],
         };

@@ -5,13 +5,14 @@ use recoup_model::{
     suite::{ProxyMode, Routing, WorkloadSpec},
 };
 pub use recoup_node::WORKLOAD_PORT as PORT;
-use recoup_node::{INGRESS_FOLDER, WORKLOAD_PROGRAM};
+use recoup_node::{INGRESS_FOLDER, TOKEN_HASH, WORKLOAD_PROGRAM};
 use serde_json::{Value, json};
 use tokio::time::{Duration, Instant};
 
 use super::{
     api::{REQUEST_TIMEOUT, Server},
     http::{APPLY, Call, METADATA_ONLY},
+    node_prober::NodeProber,
     objects::parse_minor,
     waiting::Waiting,
 };
@@ -149,7 +150,7 @@ pub fn all(image: &Image, workload: &WorkloadSpec, workers: bool, taints: &[Stri
     vec![
         probe(),
         service(WORKLOAD, workload.routing),
-        daemon_set(PROBER, container("prober", PROBER, image)),
+        daemon_set(PROBER, with_token(container("prober", PROBER, image))),
         deployment(WORKLOAD, image, workload, workers, taints),
         deployment(CONVERGE, image, &none, workers, taints),
     ]
@@ -274,6 +275,7 @@ fn deployment(
 ) -> Manifest {
     let mut pod = pod_spec(name, image, workers, taints, workload.toleration_seconds);
     if name == WORKLOAD {
+        pod["containers"][0] = with_token(pod["containers"][0].take());
         pod["containers"][0]["readinessProbe"] =
             json!({ "httpGet": { "path": "/", "port": PORT }, "periodSeconds": 1 });
         // Preferred, not required: a replacement must fit on the remaining worker.
@@ -368,6 +370,14 @@ fn pod_spec(
     spec
 }
 
+/// Lets a container relay this process's requests. The manifest has only the token's hash, so it needs no Secret.
+fn with_token(mut container: Value) -> Value {
+    if let Some(variables) = container["env"].as_array_mut() {
+        variables.push(json!({ "name": TOKEN_HASH, "value": NodeProber::token_hash() }));
+    }
+    container
+}
+
 fn container(mode: &str, app: &str, image: &Image) -> Value {
     let field =
         |name: &str, path: &str| json!({ "name": name, "valueFrom": { "fieldRef": { "fieldPath": path } } });
@@ -376,6 +386,8 @@ fn container(mode: &str, app: &str, image: &Image) -> Value {
         "image": image.name,
         "imagePullPolicy": if image.pulled { "IfNotPresent" } else { "Never" },
         "command": [program_path(), mode],
+        // Its last output then shows in the pod's status.
+        "terminationMessagePolicy": "FallbackToLogsOnError",
         // Some policies admit no pod without them.
         "resources": { "requests": { "cpu": "10m", "memory": "16Mi" } },
         "env": [
@@ -491,14 +503,23 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn an_internal_error_that_lasts_is_final() {
+        let (mock, words) = (MockServer::start().await, "etcdserver: mvcc: database space exceeded");
+        answer(&mock, 500, words, u64::MAX).await;
+        let deadline = Instant::now() + Duration::from_secs(20);
+        let error = probe().apply(&server(&mock.uri()), deadline).await.unwrap_err();
+        assert!(matches!(&error, ClusterError::Blocked { why, .. } if why.contains(words)), "{error}");
+    }
+
+    #[tokio::test]
     async fn transient_failures_are_retried() {
         let mock = MockServer::start().await;
-        for status in [403, 409, 429, 404, 503] {
+        for status in [403, 409, 429, 404, 500, 503] {
             answer(&mock, status, "no", 1).await;
         }
         answer(&mock, 200, "", 1).await;
         let deadline = Instant::now() + Duration::from_secs(20);
         service("x", Routing::Even).apply(&server(&mock.uri()), deadline).await.unwrap();
-        assert_eq!(mock.received_requests().await.unwrap().len(), 6);
+        assert_eq!(mock.received_requests().await.unwrap().len(), 7);
     }
 }

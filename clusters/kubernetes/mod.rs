@@ -3,7 +3,9 @@
 
 pub(crate) mod api;
 pub(crate) mod certificates;
+mod closed_workers;
 pub(crate) mod cluster;
+pub(crate) mod diagnosis;
 pub(crate) mod etcd;
 #[cfg(test)]
 pub(crate) mod example;
@@ -15,6 +17,7 @@ pub(crate) mod host;
 pub(crate) mod http;
 pub(crate) mod ingress;
 pub(crate) mod ingress_class;
+pub(crate) mod left_out;
 mod load;
 pub(crate) mod manifests;
 pub(crate) mod merge_settings;
@@ -24,7 +27,7 @@ pub(crate) mod node_prober;
 pub(crate) mod objects;
 pub(crate) mod observe;
 pub(crate) mod own_objects;
-pub(crate) mod refused;
+mod resend;
 mod restarts;
 #[cfg(test)]
 mod retry_tests;
@@ -32,6 +35,7 @@ mod reused_address;
 pub mod routes;
 mod services;
 pub(crate) mod settings;
+mod stopping;
 mod target;
 pub(crate) mod tls;
 mod traits;
@@ -41,4 +45,5 @@ mod watch;
 pub(crate) mod writes;
 
 pub use node_prober::NodeProber;
+pub use resend::noting_resends;
 pub use target::{HttpLoad, HttpTarget};

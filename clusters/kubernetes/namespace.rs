@@ -1,16 +1,18 @@
 //! The namespaces that recoup creates. A namespace with recoup's label is used and later removed; one with the same
 //! name but without the label belongs to somebody else and is refused.
 
+use hyper::Method;
 use k8s_openapi::api::core::v1::Namespace;
-use recoup_model::cluster::observation::Failure;
+use recoup_model::cluster::observation::{Conn, Failure};
 use serde_json::json;
 use tokio::time::Instant;
 
 use super::{
     api::{REQUEST_TIMEOUT, Server},
     failure::status,
+    http::Call,
     manifests::{MANAGED_BY, Manifest},
-    objects::{deleting, label},
+    objects::{deleting, label, name},
     waiting::Waiting,
 };
 use crate::ClusterError;
@@ -23,12 +25,13 @@ pub fn manifest(name: &str) -> Manifest {
     Manifest { path: path(name), object }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 enum Found {
     Nothing,
     Recoups,
     SomebodyElses,
-    Terminating,
+    /// With what keeps it.
+    Terminating(String),
 }
 
 fn path(name: &str) -> String {
@@ -37,14 +40,45 @@ fn path(name: &str) -> String {
 
 async fn find(lb: &Server, name: &str) -> Result<Found, Failure> {
     match lb.read::<Namespace>(path(name), REQUEST_TIMEOUT).await {
-        Ok(Namespace { metadata, .. }) => Ok(match label(&metadata, MANAGED_BY.0) {
-            _ if deleting(&metadata) => Found::Terminating,
+        Ok(namespace) => Ok(match label(&namespace.metadata, MANAGED_BY.0) {
+            _ if deleting(&namespace.metadata) => Found::Terminating(help_to_go(lb, namespace).await?),
             Some(by) if by == MANAGED_BY.1 => Found::Recoups,
             _ => Found::SomebodyElses,
         }),
         Err(failure) if status(&failure) == Some(404) => Ok(Found::Nothing),
         Err(failure) => Err(failure),
     }
+}
+
+/// Says what keeps a terminating namespace. If an aggregated API is down, the namespace controller empties a namespace and
+/// then keeps it forever, in case it has objects of that API. One of recoup's has none, so its finalizer is removed.
+async fn help_to_go(lb: &Server, mut namespace: Namespace) -> Result<String, Failure> {
+    let conditions = namespace.status.iter().flat_map(|status| status.conditions.iter().flatten());
+    let raised: Vec<_> = conditions.filter(|condition| condition.status == "True").collect();
+    let why: Vec<&str> = raised.iter().filter_map(|condition| condition.message.as_deref()).collect();
+    let why = if why.is_empty() { "it is still being removed".to_owned() } else { why.join("; ") };
+    let is_empty = matches!(raised[..], [only] if only.type_ == "NamespaceDeletionDiscoveryFailure");
+    if !is_empty || label(&namespace.metadata, MANAGED_BY.0) != Some(MANAGED_BY.1) {
+        return Ok(why);
+    }
+    let name = name(&namespace.metadata).to_owned();
+    let finalizers = namespace.spec.iter_mut().filter_map(|spec| spec.finalizers.as_mut());
+    finalizers.for_each(|finalizers| finalizers.retain(|finalizer| finalizer != "kubernetes"));
+    let call =
+        Call { method: Method::PUT, ..Call::post(format!("{}/finalize", path(&name)), &json!(namespace)) };
+    match lb.call(Conn::Reused, call, REQUEST_TIMEOUT).await {
+        Ok(_) => tracing::warn!(
+            "recoup has finalized its empty namespace {name}, which Kubernetes would keep: {why}"
+        ),
+        Err(failure) if status(&failure) == Some(403) => {
+            return Err(Failure {
+                message: format!("{}; without that, it stays: {why}", failure.message),
+                ..failure
+            });
+        }
+        Err(failure) => tracing::debug!(%failure, name, "the namespace was not finalized"),
+    }
+    Ok(why)
 }
 
 /// Waits until the namespace either does not exist or is a usable one of recoup's. True if it exists.
@@ -55,7 +89,9 @@ pub async fn claim(lb: &Server, name: &str, deadline: Instant) -> Result<bool, C
     let mut waiting = Waiting::every(lb.period, format!("the namespace {name} to be available"), deadline);
     let found = loop {
         match find(lb, name).await {
-            Ok(Found::Terminating) => waiting.pause("an earlier one is still being removed").await?,
+            Ok(Found::Terminating(why)) => {
+                waiting.pause(format!("an earlier one is terminating: {why}")).await?
+            }
             Ok(found) => break found,
             Err(failure) => waiting.pause_after(failure, &format!("read the namespace {name}")).await?,
         }
@@ -84,13 +120,15 @@ pub async fn remove(lb: &Server, name: &str, deadline: Instant) -> Result<bool, 
             Ok(Found::Nothing | Found::SomebodyElses) => return Ok(found_one),
             // Another run has created it again.
             Ok(Found::Recoups) if found_one => return Ok(true),
-            Ok(Found::Recoups) => lb.delete(path(name), REQUEST_TIMEOUT).await,
-            Ok(Found::Terminating) => Ok(()),
+            Ok(Found::Recoups) => {
+                lb.delete(path(name), REQUEST_TIMEOUT).await.map(|()| "it was deleted".to_owned())
+            }
+            Ok(Found::Terminating(why)) => Ok(why),
             Err(failure) => Err(failure),
         };
         found_one |= last.is_ok();
         match last {
-            Ok(()) => waiting.pause("it is still being removed").await?,
+            Ok(why) => waiting.pause(why).await?,
             Err(failure) => waiting.pause_after(failure, &format!("remove the namespace {name}")).await?,
         }
     }
@@ -184,5 +222,32 @@ mod tests {
         assert_eq!(mock.received_requests().await.unwrap().len(), 2);
         let mock = shows(vec![manifest("recoup").object]).await;
         claim(&server(&mock.uri()), "recoup", soon()).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn an_empty_namespace_that_an_unavailable_api_keeps_is_finalized() {
+        let kept = |conditions: &[&str], by: &str| {
+            let mut namespace = terminating();
+            let raised =
+                |kind: &&str| json!({ "type": kind, "status": "True", "message": format!("{kind} says so") });
+            namespace["status"]["conditions"] = conditions.iter().map(raised).collect();
+            namespace["spec"]["finalizers"] = json!(["kubernetes", "example.com/other"]);
+            namespace["metadata"]["labels"][MANAGED_BY.0] = json!(by);
+            namespace
+        };
+        let finalized = async |namespace: Value| {
+            let mock = shows(vec![namespace, Value::Null]).await;
+            claim(&server(&mock.uri()), "recoup", soon()).await.unwrap();
+            let requests = mock.received_requests().await.unwrap();
+            let put = requests.iter().find(|request| request.url.path().ends_with("/recoup/finalize"))?;
+            Some(put.body_json::<Value>().unwrap()["spec"]["finalizers"].take())
+        };
+        let (discovery, content) = ("NamespaceDeletionDiscoveryFailure", "NamespaceContentRemaining");
+        assert_eq!(finalized(kept(&[discovery], "recoup")).await, Some(json!(["example.com/other"])));
+        assert_eq!(finalized(kept(&[discovery, content], "recoup")).await, None);
+        assert_eq!(finalized(kept(&[discovery], "helm")).await, None);
+        let mock = shows(vec![kept(&[content], "recoup")]).await;
+        let error = remove(&server(&mock.uri()), "recoup", Instant::now()).await.unwrap_err().to_string();
+        assert!(error.ends_with("NamespaceContentRemaining says so"), "{error}");
     }
 }

@@ -2,6 +2,7 @@
 
 use std::{
     net::{IpAddr, SocketAddr},
+    sync::LazyLock,
     time::{Duration, Instant},
 };
 
@@ -9,7 +10,7 @@ use recoup_model::{
     cluster::observation::{Conn, Failure, FailureClass},
     time::Span,
 };
-use recoup_node::{Fetched, PROBER_PORT};
+use recoup_node::{Fetched, PROBER_PORT, hash_token, to_hex};
 use serde::Deserialize;
 
 use super::{
@@ -27,6 +28,14 @@ const LATE: Duration = Duration::from_millis(200);
 /// failure: the node was starved outside of the route and the pod. A failed request counts however late it is reported.
 const DETOUR: Duration = Duration::from_millis(500);
 
+/// The token without which probers and the workload relay no request: a new one in every process.
+static TOKEN: LazyLock<String> = LazyLock::new(new_secret);
+
+/// 256 random bits in hexadecimal digits.
+pub fn new_secret() -> String {
+    to_hex(&rand::random::<[u8; 32]>())
+}
+
 /// The workload's response.
 #[derive(Debug, PartialEq, Eq, Deserialize)]
 pub struct Identity {
@@ -43,6 +52,11 @@ impl NodeProber {
     /// A client that keeps its connections to them.
     pub fn new() -> Result<NodeProber, ClusterError> {
         Ok(NodeProber(Http1Client::persistent(trust(Vec::new())?, Some(Duration::from_secs(1)))))
+    }
+
+    /// What probers and the workload need in the variable [`recoup_node::TOKEN_HASH`] to serve this process.
+    pub fn token_hash() -> String {
+        hash_token(&TOKEN)
     }
 
     /// Sends GET `path` to `target` from the node at `from`, and returns an answer of 2xx.
@@ -74,7 +88,7 @@ impl NodeProber {
     async fn ask(&self, from: IpAddr, query: &str, limit: Duration) -> Result<Fetched, Failure> {
         let by_prober = |failure: Failure| observer(format!("prober on {from}: {}", failure.message));
         let inner = (limit * 9 / 10).as_millis();
-        let request = format!("/fetch?{query}&timeoutMs={inner}");
+        let request = format!("/fetch?{query}&timeoutMs={inner}&token={}", *TOKEN);
         let asked = Instant::now();
         let answer = self.0.get(SocketAddr::new(from, PROBER_PORT), &request, limit + LATE).await;
         let fetched = answer.and_then(|body| parse(&body)).map_err(by_prober)?;

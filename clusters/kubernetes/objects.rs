@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, net::IpAddr};
 
+use jiff::Timestamp;
 use k8s_openapi::{
     api::{
         apps::v1::{DaemonSet, Deployment},
@@ -11,7 +12,10 @@ use k8s_openapi::{
 };
 use recoup_model::{
     action::Capability,
-    cluster::observation::{ContainerState, NodeState, PodState},
+    cluster::{
+        observation::{ContainerState, NodeState, PodState},
+        topology::NodeRole,
+    },
 };
 
 pub const ZONE: &str = "topology.kubernetes.io/zone";
@@ -46,6 +50,16 @@ fn is_running(container: &ContainerStatus) -> bool {
     container.state.as_ref().is_some_and(|state| state.running.is_some())
 }
 
+pub fn started_at(container: &ContainerStatus) -> Option<Timestamp> {
+    Some(container.state.as_ref()?.running.as_ref()?.started_at.as_ref()?.0)
+}
+
+/// The scheduler's reason, if it has found no node for the pod.
+pub fn unschedulable(pod: &Pod) -> Option<&str> {
+    let mut conditions = pod.status.as_ref()?.conditions.iter().flatten();
+    conditions.find(|one| one.type_ == "PodScheduled" && one.status == "False")?.message.as_deref()
+}
+
 pub fn running_containers(pod: &Pod) -> impl Iterator<Item = ContainerState> {
     containers(pod).iter().filter(|one| is_running(one)).map(move |container| ContainerState {
         node: node_of(pod).unwrap_or_default().to_owned(),
@@ -65,6 +79,11 @@ pub fn runs(pod: &Pod) -> bool {
 /// stopped pod as `terminated`, or as `waiting` once their sandbox is gone.)
 pub fn idle(pod: &Pod) -> bool {
     !containers(pod).is_empty() && !containers(pod).iter().any(is_running)
+}
+
+pub fn role(node: &Node) -> NodeRole {
+    let has = |role: &str| label(&node.metadata, &format!("node-role.kubernetes.io/{role}")).is_some();
+    if has("control-plane") || has("master") { NodeRole::ControlPlane } else { NodeRole::Worker }
 }
 
 pub fn node_state(node: &Node) -> NodeState {

@@ -2,11 +2,7 @@
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
-use k8s_openapi::api::{
-    apps::v1::Deployment,
-    coordination::v1::Lease,
-    core::v1::{Node, Pod},
-};
+use k8s_openapi::api::{apps::v1::Deployment, coordination::v1::Lease, core::v1::Pod};
 use recoup_model::{
     cluster::{
         observation::{
@@ -111,7 +107,7 @@ impl KubernetesCluster {
                 read_lease(self.api.in_turn(number), &self.fingerprint.nodes, name, timeout).await
             }
             Observation::Nodes => {
-                let nodes = self.api.in_turn(number).list::<Node>("/api/v1/nodes", timeout).await?;
+                let nodes = self.list_nodes(self.api.in_turn(number), timeout).await?;
                 Ok(Observed::Nodes(nodes.iter().map(node_state).collect()))
             }
             Observation::Pods => {

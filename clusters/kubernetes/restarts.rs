@@ -8,14 +8,14 @@ use std::{collections::BTreeMap, time::Duration};
 
 use futures::future::join_all;
 use jiff::{SignedDuration, Timestamp};
-use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
+use k8s_openapi::api::core::v1::Pod;
 use recoup_model::{cluster::observation::Failure, time::Span};
 
 use super::{
     api::REQUEST_TIMEOUT,
     cluster::KubernetesCluster,
     manifests::{core, pods_in},
-    objects::{containers, deleting, name, node_of},
+    objects::{containers, deleting, name, node_of, started_at},
 };
 
 /// The kubelet forgets a container's back-off after twice the longest one, 2 * 300 s (flowcontrol.Backoff).
@@ -107,10 +107,6 @@ fn last_restart(pod: &Pod, now: Timestamp) -> Option<Restart> {
         |at: Option<Timestamp>, started| Some(Restart { at: at?, pod: name(&pod.metadata).into(), started });
     restart(ended.filter(recent).max(), false)
         .or_else(|| restart(started.filter(recent).max().filter(|_| is_static), true))
-}
-
-fn started_at(container: &ContainerStatus) -> Option<Timestamp> {
-    Some(container.state.as_ref()?.running.as_ref()?.started_at.as_ref()?.0)
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! No client sends a request again by itself: what a server closes, refuses or abandons fails one attempt, and the
-//! server sees one request.
+//! A request that a server may have processed is never sent again: it fails one attempt. One that the server says it has
+//! not processed is sent once more.
 
 use std::{
     io::{Read, Write},
@@ -18,6 +18,7 @@ use tokio::{
 use super::{
     example::server,
     http::{Call, Http1Client, parse_base, read, successful},
+    noting_resends,
     tls::trust,
 };
 
@@ -109,7 +110,7 @@ fn serve(
 }
 
 #[tokio::test]
-async fn a_request_on_a_kept_connection_that_the_server_shuts_down_is_not_sent_again() {
+async fn a_request_after_a_goaway_takes_a_new_connection_and_the_one_in_flight_is_not_sent_again() {
     // The first connection shuts down with a request still in flight, as in an API server's graceful shutdown: the
     // third request is not answered, and no other may follow.
     let mut leaving = Http2::start(|asked| match asked {
@@ -124,21 +125,44 @@ async fn a_request_on_a_kept_connection_that_the_server_shuts_down_is_not_sent_a
     assert_eq!(tokio::join!(ask(), ask()), (Ok(()), Ok(())), "overlapping requests share a connection");
     let unanswered = tokio::spawn(ask());
     leaving.pings.recv().await.expect("the client knows that the server leaves");
-    assert_eq!(ask().await.unwrap_err().class, FailureClass::Reset);
     assert_eq!(ask().await, Ok(()), "the next attempt has a connection of its own");
     unanswered.abort();
     assert_eq!(leaving.asked(), [(0, 1), (0, 3), (0, 5), (1, 1)]);
 }
 
 #[tokio::test]
-async fn a_stream_that_is_refused_or_abandoned_is_not_requested_again() {
-    let refuses = Http2::start(|(_, id)| frame(RST_STREAM, 0, id, &REFUSED_STREAM));
-    let abandons = Http2::start(|_| goaway(0));
-    for http2 in [refuses, abandons] {
-        let failure = server(&http2.base).call(Conn::Reused, Call::get("/"), SOON).await.unwrap_err();
-        assert_eq!(failure.class, FailureClass::Reset, "{failure}");
-        assert_eq!(http2.asked(), [(0, 1)]);
+async fn a_request_that_the_server_has_not_processed_is_sent_once_more_and_counted() {
+    let refuses = Http2::start(|asked| match asked {
+        (0, id) => frame(RST_STREAM, 0, id, &REFUSED_STREAM),
+        (_, id) => frame(HEADERS, WHOLE, id, OK),
+    });
+    let discards = Http2::start(|asked| match asked {
+        (0, _) => goaway(0),
+        (_, id) => frame(HEADERS, WHOLE, id, OK),
+    });
+    for http2 in [refuses, discards] {
+        let client = server(&http2.base);
+        let ask = async || noting_resends(client.call(Conn::Reused, Call::get("/"), SOON)).await;
+        assert!(matches!(ask().await, (Ok(_), true)));
+        assert!(matches!(ask().await, (Ok(_), false)));
+        assert_eq!(http2.asked(), [(0, 1), (1, 1), (1, 3)]);
     }
+}
+
+#[tokio::test]
+async fn a_server_that_processes_nothing_fails_the_attempt() {
+    let discards = Http2::start(|_| goaway(0));
+    let failure = server(&discards.base).call(Conn::Reused, Call::get("/"), SOON).await.unwrap_err();
+    assert_eq!(failure.class, FailureClass::Reset, "{failure}");
+    assert_eq!(discards.asked(), [(0, 1), (1, 1)]);
+}
+
+#[tokio::test]
+async fn a_stream_that_the_server_may_have_processed_is_not_requested_again() {
+    let internal_error = Http2::start(|(_, id)| frame(RST_STREAM, 0, id, &[0, 0, 0, 2]));
+    let failure = server(&internal_error.base).call(Conn::Reused, Call::get("/"), SOON).await.unwrap_err();
+    assert_eq!(failure.class, FailureClass::Reset, "{failure}");
+    assert_eq!(internal_error.asked(), [(0, 1)]);
 }
 
 #[tokio::test]

@@ -12,6 +12,7 @@ use rustls::{
     },
     crypto::{CryptoProvider, ring, verify_tls12_signature, verify_tls13_signature},
     pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime, pem::PemObject},
+    sign::{CertifiedKey, SingleCertAndKey},
 };
 use serde::Deserialize;
 use serde_json::Value;
@@ -43,10 +44,24 @@ pub fn read_kubeconfig(text: &str) -> Result<(String, ClientConfig), ClusterErro
 
 /// TLS with a client certificate, from PEM texts.
 pub fn client_tls(authority: &[u8], certificate: &[u8], key: &[u8]) -> Result<ClientConfig, ClusterError> {
-    let certificates =
-        |pem| CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>().map_err(unusable);
-    let identity = (certificates(certificate)?, PrivateKeyDer::from_pem_slice(key).map_err(unusable)?);
-    configure(certificates(authority)?, Some(identity))
+    let authorities =
+        CertificateDer::pem_slice_iter(authority).collect::<Result<_, _>>().map_err(unusable)?;
+    configure(authorities, Some(identity(certificate, key).map_err(unusable)?))
+}
+
+/// A client certificate with its key, from PEM texts. rustls' own check that they belong together refuses certificates
+/// of X.509 version 1, which MicroK8s issues and API servers accept.
+pub fn identity(certificate: &[u8], key: &[u8]) -> Result<Arc<SingleCertAndKey>, String> {
+    let chain = CertificateDer::pem_slice_iter(certificate).collect::<Result<Vec<_>, _>>();
+    let chain = chain.map_err(|error| format!("the client certificate: {error}"))?;
+    let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| format!("the client key: {error}"))?;
+    let key = ring::sign::any_supported_type(&key).map_err(|error| format!("the client key: {error}"))?;
+    let first = chain.first().and_then(|der| x509_parser::parse_x509_certificate(der).ok());
+    let (_, first) = first.ok_or("the client certificate cannot be read")?;
+    if key.public_key().is_some_and(|public| public.as_ref() != first.public_key().raw) {
+        return Err("the client key does not belong to the client certificate".to_owned());
+    }
+    Ok(Arc::new(CertifiedKey::new(chain, key).into()))
 }
 
 /// TLS that trusts these authorities.
@@ -65,7 +80,7 @@ pub fn trust_anybody() -> Result<ClientConfig, ClusterError> {
 /// client.
 fn configure(
     authorities: Vec<CertificateDer<'static>>,
-    identity: Option<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)>,
+    identity: Option<Arc<SingleCertAndKey>>,
 ) -> Result<ClientConfig, ClusterError> {
     let mut roots = RootCertStore::empty();
     for authority in authorities {
@@ -78,7 +93,7 @@ fn configure(
         .map_err(unusable)?
         .with_root_certificates(roots);
     let mut tls = match identity {
-        Some((chain, key)) => builder.with_client_auth_cert(chain, key).map_err(unusable)?,
+        Some(identity) => builder.with_client_cert_resolver(identity),
         None => builder.with_no_client_auth(),
     };
     tls.resumption = Resumption::disabled();

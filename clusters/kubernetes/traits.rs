@@ -96,6 +96,10 @@ impl Cluster for KubernetesCluster {
         }
     }
 
+    async fn closed_workers(&self) -> Vec<(String, String)> {
+        self.find_closed_workers().await
+    }
+
     async fn pods(&self, of: Option<&PodSelector>, timeout: Duration) -> Result<Vec<PodState>, Failure> {
         let path = of.map_or_else(workload_pods, |of| {
             let labels = of.labels.iter().map(|(name, value)| format!("{name}%3D{value}"));
@@ -185,6 +189,10 @@ impl Cluster for KubernetesCluster {
 
     async fn containers(&self) -> Result<Vec<ContainerState>, Failure> {
         Ok(self.watched_pods().await?.iter().flat_map(running_containers).collect())
+    }
+
+    async fn stopping_containers(&self) -> Vec<String> {
+        self.find_stopping().await
     }
 
     async fn remove_own_objects(&self) -> Vec<String> {

@@ -672,7 +672,8 @@ async fn an_unusable_setting_is_refused_with_the_name_of_its_field() {
     let path = lab.directory.path().join("kubeconfig");
     let refused = observe_with(&path, Some("other")).await.err().expect("no such context").to_string();
     assert!(
-        refused.contains("--context names the context \"other\"") && refused.ends_with("defined are: it"),
+        refused.contains("the command line names the context \"other\"")
+            && refused.ends_with("defined are: it"),
         "{refused}"
     );
     let text = fs::read_to_string(&path).unwrap().replace("user: u,", "user: nobody,");

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use recoup_clusters::{Attempt, Observer};
+use recoup_clusters::{Attempt, Observer, noting_resends};
 use recoup_model::{
     cluster::observation::{Failure, FailureClass, Observed},
     probes::Stream,
@@ -129,9 +129,13 @@ impl Probe {
         let attempt = Attempt { number, timeout: limit };
         let due = clock.offset(due);
         let mut cut_off = CutOff { probe: Some(&self), due, sent };
-        let answer = timeout(limit + GRACE, self.observer.observe(&self.stream.observation, attempt)).await;
+        let observing = timeout(limit + GRACE, self.observer.observe(&self.stream.observation, attempt));
+        let (answer, was_resent) = noting_resends(observing).await;
         cut_off.probe = None;
         let done = clock.now();
+        if was_resent {
+            self.recorder.record(Event::Resent { stream: self.index });
+        }
         let answer = answer.unwrap_or_else(|_| Err(Failure::new(FailureClass::Timeout, "no answer in time")));
         let record = |observed, failure| {
             let sample = Sample { stream: self.index, due, sent, done, observed, failure };

@@ -35,6 +35,14 @@ pub const WORKLOAD_PORT: u16 = 8080;
 /// The port of the prober, on the address of its node.
 pub const PROBER_PORT: u16 = 10900;
 
+/// The variable with the [`hash_token`] of the token that probers and the workload require to relay a request.
+pub const TOKEN_HASH: &str = "TOKEN_HASH";
+
+/// The SHA-256 of a token, in hexadecimal digits.
+pub fn hash_token(token: &str) -> String {
+    to_hex(&hmac_sha256::Hash::hash(token.as_bytes()))
+}
+
 /// The port of the agent as a service, on the address of its node.
 pub const AGENT_PORT: u16 = 10901;
 

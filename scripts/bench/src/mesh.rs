@@ -21,7 +21,7 @@ use recoup_model::{
     probes::{ProbeSpecs, RateSpec},
     time::Span,
 };
-use recoup_node::{PROBER_PORT, WORKLOAD_PORT};
+use recoup_node::{PROBER_PORT, TOKEN_HASH, WORKLOAD_PORT};
 use tokio::time::sleep;
 
 use super::{
@@ -67,6 +67,7 @@ fn measure(count: u8, period: Span, length: Duration) -> Result<f64> {
     let start = |mode: &str, node: &str| {
         let mut command = Command::new(&program);
         command.arg(mode).env("HOST_IP", node).env("NODE_NAME", node).stdin(Stdio::null());
+        command.env(TOKEN_HASH, NodeProber::token_hash());
         command.spawn().map(Holder)
     };
     let pods = [start("serve", "")?];

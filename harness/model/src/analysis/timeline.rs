@@ -192,6 +192,10 @@ pub struct Timeline {
     pub(crate) snapshots: leftovers::ByNode,
     /// The containers before the baseline and after the rollback, if they were listed.
     pub(crate) containers: (Option<Vec<ContainerState>>, Option<Vec<ContainerState>>),
+    /// What the cluster lacks for the experiment.
+    pub(crate) unmet: Option<String>,
+    /// By the stream's name: the attempts with a request that was sent once more.
+    pub(crate) resent: BTreeMap<String, u64>,
     /// Why recoup aborted the experiment.
     pub(crate) aborted: Option<String>,
     /// The times of the first and the last record.
@@ -223,6 +227,12 @@ impl Timeline {
                 let series = usize::try_from(sample.stream).ok().and_then(|n| self.series.get_mut(n));
                 series.into_iter().for_each(|series| series.push(sample, &mut self.stalls));
             }
+            Event::Resent { stream } => {
+                if let Some(series) = self.series.get(*stream as usize) {
+                    *self.resent.entry(series.stream.name.clone()).or_default() += 1;
+                }
+            }
+            Event::RequirementUnmet { reason } => self.unmet = Some(reason.clone()),
             Event::PhaseStarted { phase } => {
                 let started = self.phases.entry(*phase).or_insert(at);
                 // A baseline without a steady state starts again: the last one counts.

@@ -155,6 +155,19 @@ impl LiveJudge {
     pub fn result(&self) -> ExperimentResult {
         let timeline = &self.timeline;
         let plan = &timeline.plan;
+        if let Some(reason) = &timeline.unmet {
+            return ExperimentResult {
+                id: plan.id.clone(),
+                trial: plan.trial,
+                hypothesis: plan.hypothesis.clone(),
+                verdict: Verdict::Skipped,
+                reasons: vec![reason.clone()],
+                simulated: self.simulated,
+                started: timeline.started(),
+                ended: timeline.ended(),
+                ..ExperimentResult::default()
+            };
+        }
         let machine = machine_use(timeline);
         let contention = contention(machine.as_ref(), timeline);
         let contention = contention.as_ref();
@@ -195,6 +208,7 @@ impl LiveJudge {
             notes: notes
                 .chain(membership)
                 .chain(timeline.stalls.describe())
+                .chain(describe_resent(timeline))
                 .chain(readings::describe_silent(timeline))
                 .collect(),
         };
@@ -293,6 +307,11 @@ fn real_outages(result: &ExperimentResult, timeline: &Timeline) -> Vec<String> {
     failed.map(|(one, _)| one.reason()).collect()
 }
 
+fn describe_resent(timeline: &Timeline) -> Option<String> {
+    let all: u64 = timeline.resent.values().sum();
+    (all > 0).then(|| format!("requests that a server had not processed (GOAWAY) were sent once more: {all}"))
+}
+
 fn fault_windows(timeline: &Timeline, evidence: &[Evidence]) -> Vec<FaultWindow> {
     let started = timeline.faults().filter_map(|(n, step, trace)| Some((n, step, trace?)));
     let windows = started.map(|(n, step, trace)| {
@@ -339,6 +358,7 @@ fn stream_result(timeline: &Timeline, series: &Series, windows: &[WindowSpan]) -
         attempts: good + failed,
         failed,
         lost: series.attempts.len() as u64 - good - failed,
+        resent: timeline.resent.get(&series.stream.name).copied().unwrap_or_default(),
         p50: quantile(50),
         p99: quantile(99),
         outages,

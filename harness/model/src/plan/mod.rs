@@ -7,6 +7,7 @@ pub mod load_schedule;
 pub mod majority;
 pub mod predict;
 pub mod requirements;
+pub mod room;
 
 use std::collections::BTreeMap;
 

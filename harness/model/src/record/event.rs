@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// The version of the record's format. A reader supports this one and all earlier ones.
-pub const FORMAT: u32 = 8;
+pub const FORMAT: u32 = 9;
 
 /// A line of a run's record.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -82,10 +82,15 @@ pub enum Event {
     MembersListed(Membership),
     /// A problem before the baseline, for example a kube-proxy that does not follow Services, and what was done about it.
     Precondition { finding: String, remedy: String },
+    /// The cluster lacks something that the experiment needs, which showed only with the workload in place. Nothing is
+    /// injected, and the verdict is Skipped.
+    RequirementUnmet { reason: String },
     /// A phase of the experiment begins.
     PhaseStarted { phase: Phase },
     /// An attempt of a probe.
     Sample(Sample),
+    /// The next sample of this stream had a request that was sent once more, because the server had not processed it.
+    Resent { stream: u32 },
     /// A step begins. The rollback of a fault is in the ledger.
     StepStarted {
         step: u32,

@@ -98,6 +98,10 @@ impl Outage {
     }
 }
 
+fn is_zero(number: &u64) -> bool {
+    *number == 0
+}
+
 /// The results of a probe stream.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -112,6 +116,9 @@ pub struct StreamResult {
     pub failed: u64,
     /// The number of attempts that recoup itself lost.
     pub lost: u64,
+    /// The number of attempts with a request that was sent once more, because the server had not processed it.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub resent: u64,
     /// The median response time in the baseline.
     pub p50: Option<Span>,
     /// The 99th percentile of the response time in the baseline.

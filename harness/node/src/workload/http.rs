@@ -108,6 +108,7 @@ fn write_answer(mut stream: &TcpStream, (status, body): &Answer, keep_alive: boo
     let reason = match status {
         200 => "OK",
         400 => "Bad Request",
+        403 => "Forbidden",
         404 => "Not Found",
         _ => "Service Unavailable",
     };

@@ -2,7 +2,7 @@
 //!
 //! The workload (`serve`) answers with its identity. The `prober` runs in the network of its node and makes one HTTP
 //! request for each request that it gets, so that the harness sees a route as the node sees it. The workload's pods do
-//! the same for the pod network.
+//! the same for the pod network. Both relay only requests with the token of the run that started them.
 
 mod agent;
 mod fetch;
@@ -19,7 +19,7 @@ use std::{
     time::Duration,
 };
 
-use recoup_node::{AGENT_PORT, PROBER_PORT, SlowCount, WORKLOAD_PORT};
+use recoup_node::{AGENT_PORT, PROBER_PORT, SlowCount, TOKEN_HASH, WORKLOAD_PORT, hash_token};
 use serde_json::json;
 
 use crate::node::Result;
@@ -38,12 +38,18 @@ pub fn serve_workload() -> Result<()> {
     let identity = json!({
         "pod": variable("POD_NAME"), "node": variable("NODE_NAME"), "app": variable("APP"),
     });
-    let identity = identity.to_string();
-    listen(&all_addresses(WORKLOAD_PORT), move |target| answer_as_workload(&identity, target))
+    let (identity, hash) = (identity.to_string(), variable(TOKEN_HASH));
+    listen(&all_addresses(WORKLOAD_PORT), move |target| answer_as_workload(&identity, &hash, target))
 }
 
 pub fn serve_prober() -> Result<()> {
-    listen(&[on_node(PROBER_PORT)?], answer_as_prober)
+    let hash = variable(TOKEN_HASH);
+    if hash.is_empty() {
+        return Err(format!(
+            "{TOKEN_HASH} is not set: use the image that this run's version of recoup writes"
+        ));
+    }
+    listen(&[on_node(PROBER_PORT)?], move |target| answer_as_prober(&hash, target))
 }
 
 pub fn serve_agent() -> Result<()> {
@@ -69,14 +75,14 @@ fn listen(addresses: &[SocketAddr], handler: impl Fn(&str) -> Answer + Send + Sy
     http::serve(&listener, MAX_CONNECTIONS, handler)
 }
 
-/// Answers `/`, and `/fetch/IP:PORT/MILLIS` with the result of a request to that address. The path has no query,
-/// because it is itself part of a query to the prober.
-fn answer_as_workload(identity: &str, target: &str) -> Answer {
+/// Answers `/`, and `/fetch/IP:PORT/MILLIS&token=T` with the result of a request to that address. The path has no
+/// query, because it is itself part of a query to the prober, which appends the token.
+fn answer_as_workload(identity: &str, hash: &str, target: &str) -> Answer {
     if target == "/" {
         return (200, identity.to_owned());
     }
     match target.strip_prefix("/fetch/").and_then(|rest| rest.split_once('/')) {
-        Some((address, millis)) => fetch_for(&format!("addr={address}&path=/&timeoutMs={millis}")),
+        Some((address, rest)) => fetch_for(hash, &format!("addr={address}&path=/&timeoutMs={rest}")),
         None => answer_late(target).unwrap_or_else(|| message(404, "there is no such path")),
     }
 }
@@ -96,23 +102,28 @@ fn answer_late(target: &str) -> Option<Answer> {
     Some((200, json!({}).to_string()))
 }
 
-fn answer_as_prober(target: &str) -> Answer {
+fn answer_as_prober(hash: &str, target: &str) -> Answer {
     match target.split_once('?') {
         None if target == "/" => (200, json!({ "node": variable("NODE_NAME") }).to_string()),
-        Some(("/fetch", query)) => fetch_for(query),
+        Some(("/fetch", query)) => fetch_for(hash, query),
         _ => message(404, "there is no such path"),
     }
 }
 
-/// Answers `/fetch?addr=IP:PORT&path=/…&timeoutMs=N`. With `host=NAME`, the request is for that host. With
+/// Answers `/fetch?addr=IP:PORT&path=/…&timeoutMs=N&token=T` if the token has that hash. With `host=NAME`, the request
+/// is for that host. With
 /// `kept=http`, it uses a connection that is kept, and with `kept=websocket` it is a ping on a WebSocket that is kept. The
 /// values are not percent-encoded.
-fn fetch_for(query: &str) -> Answer {
+fn fetch_for(hash: &str, query: &str) -> Answer {
+    let Some(token) = parameter(query, "token").filter(|token| hash_token(token) == hash) else {
+        return message(403, "the token of this run is missing");
+    };
     let address = parameter(query, "addr").and_then(|address| address.parse::<SocketAddr>().ok());
     let millis = parameter(query, "timeoutMs").and_then(|millis| millis.parse::<u64>().ok());
     let (Some(address), Some(millis), Some(path)) = (address, millis, parameter(query, "path")) else {
         return message(400, "addr=IP:PORT, path or timeoutMs=N is missing");
     };
+    let path = &if path.starts_with("/fetch/") { format!("{path}&token={token}") } else { path.to_owned() };
     let host = parameter(query, "host").map_or_else(|| address.to_string(), str::to_owned);
     let timeout = Duration::from_millis(millis.clamp(1, 60_000));
     let fetched = match parameter(query, "kept") {
@@ -148,18 +159,50 @@ mod tests {
         let serve = || {
             let listener = TcpListener::bind("127.0.0.1:0").unwrap();
             let address = listener.local_addr().unwrap();
-            thread::spawn(move || http::serve(&listener, 4, |target| answer_as_workload("me", target)));
+            thread::spawn(move || {
+                http::serve(&listener, 4, |target| answer_as_workload("me", &hash_token("t"), target))
+            });
             address
         };
         let (one, other) = (serve(), serve());
-        let ask = |path: &str| answer_as_prober(&format!("/fetch?addr={one}&path={path}&timeoutMs=2000")).1;
+        let ask = |path: &str| {
+            answer_as_prober(
+                &hash_token("t"),
+                &format!("/fetch?addr={one}&path={path}&timeoutMs=2000&token=t"),
+            )
+            .1
+        };
         let body = ask(&format!("/fetch/{other}/1000"));
         assert!(body.contains(r#"{\"ok\":true,\"status\":200,\"body\":\"me\""#), "{body}");
         for (path, status) in [("/", 200), ("/fetch/nobody/1000", 400), ("/other", 404)] {
             let body = ask(path);
             assert!(body.contains(&format!("\"status\":{status}")), "{body}");
         }
-        assert_eq!(answer_as_prober("/fetch?addr=127.0.0.1:1&path=/&timeoutMs=soon").0, 400);
+        assert_eq!(
+            answer_as_prober(&hash_token("t"), "/fetch?addr=127.0.0.1:1&path=/&timeoutMs=soon&token=t").0,
+            400
+        );
+    }
+
+    #[test]
+    fn nothing_is_relayed_without_the_token_of_the_run() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        listener.set_nonblocking(true).unwrap();
+        let (target, hash) = (listener.local_addr().unwrap(), hash_token("t"));
+        for token in
+            [String::new(), "&token=".to_owned(), "&token=other".to_owned(), format!("&token={hash}")]
+        {
+            let asked = format!("/fetch?addr={target}&path=/&timeoutMs=100{token}");
+            assert_eq!(answer_as_prober(&hash, &asked).0, 403, "{token}");
+            for hash in [&*hash, ""] {
+                assert_eq!(
+                    answer_as_workload("me", hash, &format!("/fetch/{target}/100{token}")).0,
+                    403,
+                    "{token}"
+                );
+            }
+        }
+        assert!(listener.accept().is_err(), "no request was sent");
     }
 
     #[test]

@@ -1,0 +1,147 @@
+use std::time::Duration;
+
+use serde_json::{Value, from_value, json};
+use tokio::time::Instant;
+
+use super::{
+    symptoms::Objects,
+    watch::{Cause, History},
+};
+use crate::ClusterError;
+
+/// The first final cause and its second, if the objects are read once a second for a minute.
+fn diagnose(objects: impl Fn(u64) -> Objects) -> Option<(u64, Cause)> {
+    let (began, mut history) = (Instant::now(), History::default());
+    (0..60).find_map(|second| {
+        Some((second, history.update(&objects(second), began + Duration::from_secs(second))?))
+    })
+}
+
+fn pod(name: &str, node: Option<&str>, status: Value) -> Value {
+    let metadata = json!({ "name": name, "uid": name, "labels": { "app": "workload" } });
+    json!({ "metadata": metadata, "spec": { "nodeName": node, "containers": [] }, "status": status })
+}
+
+fn event(uid: &str, kind: &str, reason: &str, message: &str, count: u64) -> Value {
+    json!({
+        "metadata": {}, "involvedObject": { "uid": uid },
+        "type": kind, "reason": reason, "message": message, "count": count,
+    })
+}
+
+fn objects(pods: Value, events: Value) -> Objects {
+    Objects { pods: from_value(pods).unwrap(), events: from_value(events).unwrap(), ..Objects::default() }
+}
+
+fn sentence(cause: Cause) -> String {
+    ClusterError::from(cause).to_string()
+}
+
+fn sandbox_failures(count: u64) -> Objects {
+    let warning = event("w", "Warning", "FailedCreatePodSandBox", "failed to find\nplugin \"ptp\"", count);
+    objects(json!([pod("w", Some("n1"), json!({}))]), json!([warning]))
+}
+
+#[test]
+fn a_warning_is_final_when_the_kubelet_has_tried_again_in_vain() {
+    let (second, cause) = diagnose(|second| sandbox_failures(1 + second / 12)).unwrap();
+    assert_eq!((second, cause.is_partial), (12, false));
+    assert_eq!(
+        sentence(cause),
+        "pod recoup/w on n1 does not become ready: FailedCreatePodSandBox: failed to find plugin \"ptp\""
+    );
+}
+
+#[test]
+fn warnings_that_stop_are_not_final_however_long_the_pod_takes() {
+    assert_eq!(diagnose(|second| sandbox_failures(second.min(3) + 1)), None);
+}
+
+#[test]
+fn pods_on_a_node_that_is_not_ready_are_waited_for() {
+    let recovering = |second| Objects { unready: ["n1".to_owned()].into(), ..sandbox_failures(second) };
+    assert_eq!(diagnose(recovering), None);
+}
+
+fn refused(message: &str, pods: Value) -> Objects {
+    let condition = json!({ "type": "ReplicaFailure", "status": "True", "message": message });
+    let deployment = json!({ "metadata": { "name": "workload" }, "status": { "conditions": [condition] } });
+    let status = json!({ "desiredNumberScheduled": 2, "currentNumberScheduled": 0 });
+    let probers = json!({ "metadata": { "name": "prober", "uid": "d" }, "status": status });
+    Objects {
+        deployments: from_value(json!([deployment])).unwrap(),
+        daemon_sets: from_value(json!([probers])).unwrap(),
+        ..objects(pods, json!([event("d", "Warning", "FailedCreate", message, 1)]))
+    }
+}
+
+#[test]
+fn a_lasting_refusal_is_quoted_whatever_its_words() {
+    let words = "Internal error occurred: failed calling webhook \"policy.example\"";
+    let (second, cause) = diagnose(|_| refused(words, json!([]))).unwrap();
+    assert_eq!(second, 5);
+    assert_eq!(sentence(cause), format!("the pods of Deployment recoup/workload cannot be created: {words}"));
+    let (_, cause) = diagnose(|_| Objects { deployments: Vec::new(), ..refused(words, json!([])) }).unwrap();
+    assert_eq!((cause.refused.as_deref(), &*cause.why), (Some("prober"), words));
+    let passes = |second| if second < 4 { refused(words, json!([])) } else { Objects::default() };
+    assert_eq!(diagnose(passes), None);
+}
+
+#[test]
+fn an_old_refusal_of_a_daemon_set_that_has_its_pods_is_no_symptom() {
+    let mut objects = Objects { deployments: Vec::new(), ..refused("no", json!([])) };
+    objects.daemon_sets[0].status.as_mut().unwrap().current_number_scheduled = 2;
+    assert_eq!(objects.symptoms(), []);
+}
+
+#[test]
+fn a_cluster_with_room_for_some_pods_is_not_blocked() {
+    let ready = pod("a", Some("n1"), json!({ "conditions": [{ "type": "Ready", "status": "True" }] }));
+    let (_, cause) = diagnose(|_| refused("exceeded quota", json!([ready]))).unwrap();
+    assert!(matches!(ClusterError::from(cause), ClusterError::Kubernetes { .. }));
+}
+
+#[test]
+fn a_pod_without_a_node_is_final_unless_an_autoscaler_brings_one() {
+    let condition =
+        json!({ "type": "PodScheduled", "status": "False", "message": "0/2 nodes are available" });
+    let pending = |events: Value| {
+        let pods = json!([pod("w", None, json!({ "conditions": [condition] }))]);
+        diagnose(|_| objects(pods.clone(), events.clone())).map(|(second, cause)| (second, sentence(cause)))
+    };
+    let expected = Some((12, "pod recoup/w cannot be scheduled: 0/2 nodes are available".to_owned()));
+    assert_eq!(pending(json!([])), expected);
+    assert_eq!(pending(json!([event("w", "Normal", "NotTriggerScaleUp", "", 1)])), expected);
+    assert_eq!(pending(json!([event("w", "Normal", "TriggeredScaleUp", "", 1)])), None);
+}
+
+fn with_container(container: Value) -> Objects {
+    objects(json!([pod("w", Some("n1"), json!({ "containerStatuses": [container] }))]), json!([]))
+}
+
+#[test]
+fn a_missing_image_is_named_with_the_way_out() {
+    let waits = |second: u64| {
+        let reason = if second.is_multiple_of(2) { "ErrImagePull" } else { "ImagePullBackOff" };
+        with_container(
+            json!({ "image": "w:1", "state": { "waiting": { "reason": reason, "message": "gone" } } }),
+        )
+    };
+    let (second, cause) = diagnose(waits).unwrap();
+    assert_eq!(second, 7);
+    assert!(cause.why.starts_with("ImagePullBackOff (image w:1): gone; push the image"), "{cause:?}");
+}
+
+#[test]
+fn a_container_that_keeps_exiting_is_reported_with_its_last_output() {
+    let exits = |restarts: u64| {
+        let ended = json!({ "exitCode": 255, "message": "starting\nexec format error\n" });
+        let state = json!({ "waiting": { "reason": "CrashLoopBackOff" } });
+        with_container(
+            json!({ "restartCount": restarts, "state": state, "lastState": { "terminated": ended } }),
+        )
+    };
+    let (_, cause) = diagnose(|second| exits(1 + second / 11)).unwrap();
+    assert_eq!(sentence(cause), "pod recoup/w on n1 keeps exiting: exec format error (exit code 255)");
+    assert_eq!(diagnose(|_| exits(4)), None, "it only waits for the end of an earlier back-off");
+}
