@@ -58,6 +58,16 @@ pub trait Interceptor: Send + Sync {
         cluster.fixture(workload).await
     }
 
+    /// See [`Cluster::closed_workers`].
+    async fn closed_workers(&self, cluster: &Arc<dyn Cluster>) -> Vec<(String, String)> {
+        cluster.closed_workers().await
+    }
+
+    /// See [`Cluster::stopping_containers`].
+    async fn stopping_containers(&self, cluster: &Arc<dyn Cluster>) -> Vec<String> {
+        cluster.stopping_containers().await
+    }
+
     /// See [`Observer::observe`].
     ///
     /// # Errors
@@ -227,6 +237,10 @@ impl Provider for FaultyProvider {
         self.inner.unfinished().await
     }
 
+    async fn has_traces(&self, cluster: &str) -> Result<bool, ClusterError> {
+        self.inner.has_traces(cluster).await
+    }
+
     async fn lock(&self, cluster: &str, holder: &Holder) -> Result<Arc<dyn ClusterLock>, ClusterError> {
         self.inner.lock(cluster, holder).await.map(|lock| self.interceptor.locked(lock))
     }
@@ -307,6 +321,14 @@ impl Cluster for Faulty {
 
     async fn fixture(&self, workload: &WorkloadSpec) -> Result<Fixture, ClusterError> {
         self.interceptor.fixture(&self.inner, workload).await
+    }
+
+    async fn closed_workers(&self) -> Vec<(String, String)> {
+        self.interceptor.closed_workers(&self.inner).await
+    }
+
+    async fn stopping_containers(&self) -> Vec<String> {
+        self.interceptor.stopping_containers(&self.inner).await
     }
 
     async fn pods(&self, of: Option<&PodSelector>, timeout: Duration) -> Result<Vec<PodState>, Failure> {

@@ -20,6 +20,7 @@ mod members;
 mod ownership;
 mod predictions;
 mod records;
+mod set_up;
 mod sizes;
 mod steady_state;
 mod undo;

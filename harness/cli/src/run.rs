@@ -84,6 +84,8 @@ pub fn run_plans(
     let wanted = settings.wanted(&plans[0].profile)?;
     let selected = match &args.disrupt {
         Some(context) => {
+            let provider = ExistingProvider::new(kubeconfig(args), None, false);
+            runtime::real_time()?.block_on(provider.usable(&wanted))?;
             let why = format!("--disrupt names the context {context}");
             SelectedProvider { kind: ProviderKind::Existing, why, fell_back: false }
         }

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use recoup_clusters::{Fixture, Observer};
+use recoup_clusters::{ClusterError, Fixture, Observer};
 use recoup_model::{
     action::{Capability, ProcessId},
     await_process::ProcessChange,
@@ -17,6 +17,8 @@ use recoup_model::{
     plan::{
         Plan, majority,
         predict::{predict, unpredicted},
+        requirements::requirements,
+        room::lack_of_room,
     },
     record::event::{Event, Phase, Stage, read_back_name},
     result::ExperimentResult,
@@ -62,7 +64,7 @@ const LOOK_PERIOD: Duration = Duration::from_millis(500);
 /// Runs and judges one experiment. However it ends, every fault is undone and every flag restored before it returns.
 ///
 /// # Errors
-/// [`EngineError::Interrupted`], or a record that cannot be written.
+/// [`EngineError::Interrupted`], a record that cannot be written, or [`ClusterError::Blocked`].
 #[tracing::instrument(name = "experiment", skip_all, fields(id = plan.id, trial = plan.trial))]
 pub async fn run(context: &Context, plan: &Plan) -> Result<ExperimentResult, EngineError> {
     let Context { cluster, recorder, cancel, .. } = context;
@@ -78,6 +80,15 @@ pub async fn run(context: &Context, plan: &Plan) -> Result<ExperimentResult, Eng
                 return Err(interrupted);
             }
         };
+    let ready = match ready {
+        // Unless the experiment's own settings may be the cause.
+        Err(ExperimentError::Cluster(error @ ClusterError::Blocked { .. }))
+            if plan.flags.is_empty() && plan.kube_proxy_mode.is_none() =>
+        {
+            return Err(error.into());
+        }
+        ready => ready,
+    };
     recorder.begin_experiment();
     let control_planes = cluster.fingerprint().with_role(NodeRole::ControlPlane).count();
     let mut plan = plan.for_control_planes(control_planes);
@@ -200,6 +211,13 @@ async fn measure(
     if !unless_cancelled(cancel, check_health(context, Stage::Before)).await? {
         return Ok(());
     }
+    if requirements(plan).workload {
+        let closed = unless_cancelled(cancel, cluster.closed_workers()).await?;
+        if let Some(reason) = lack_of_room(plan, &cluster.fingerprint().nodes, &closed) {
+            recorder.record(Event::RequirementUnmet { reason });
+            return Ok(());
+        }
+    }
     if cluster.capabilities().contains(&Capability::EtcdAccess) {
         let members = unless_cancelled(cancel, list_members(context)).await?;
         let has_majority = majority::fits(&members, plan, &cluster.fingerprint().nodes);
@@ -318,16 +336,18 @@ async fn reach_steady_state(context: &Context, plan: &Plan) -> bool {
         sleep(length(round)).await;
         let mut live = LiveJudge::new(plan, context.cluster.fingerprint());
         recorder.experiment().iter().for_each(|record| live.push(record));
-        let disturbances = live.disturbances();
+        let mut disturbances = live.disturbances();
+        // The kubelet's event may have been delayed by an earlier experiment's fault.
+        disturbances.extend(context.cluster.stopping_containers().await);
         if disturbances.is_empty() {
             if round > 1 {
                 let before = before.join("; ");
                 recorder.note(format!(
                     "baseline {round} was in a steady state, the previous one was not: {before}"
                 ));
-                // What has restarted since the first list did so without the fault.
-                record_containers(context, Stage::Before).await;
             }
+            // What has restarted since the first list did so without the fault.
+            record_containers(context, Stage::Before).await;
             return true;
         }
         if Instant::now() + length(round + 1) > deadline {

@@ -85,18 +85,23 @@ pub async fn lock(
 }
 
 /// Undoes what dead runs left on all clusters of this provider, whichever directory they ran from, and deletes clusters
-/// that they left unfinished. Clusters that are in use are left alone.
+/// that they left unfinished. Clusters that are in use are left alone, and so are those without a trace of recoup.
 ///
 /// # Errors
 /// If a ledger cannot be read, or the provider does not answer. An unreachable node is reported in the result.
 pub async fn heal(runs: &Path, provider: &dyn Provider) -> Result<Report, EngineError> {
     let found = ledger::find(runs)?;
     let holder = Holder::this_process(Role::Heal, runs);
-    let mut clusters: BTreeSet<String> =
-        provider.list().await?.into_iter().map(|listed| listed.name).collect();
+    let (mut clusters, mut healed, mut in_use) = (BTreeSet::new(), Vec::new(), Vec::new());
+    for listed in provider.list().await? {
+        match provider.has_traces(&listed.name).await {
+            Ok(true) => drop(clusters.insert(listed.name)),
+            Ok(false) | Err(ClusterError::NoSuchCluster(_)) => {}
+            Err(error) => healed.push(unknown_run(&listed.name, error)),
+        }
+    }
     let ledgers = found.unhealed.iter().flat_map(|(_, ledger)| ledger.open_clusters());
     clusters.extend(ledgers.filter(|(kind, _)| *kind == provider.kind()).map(|(_, cluster)| cluster));
-    let (mut healed, mut in_use) = (Vec::new(), Vec::new());
     let is_existing = provider.kind() == ProviderKind::Existing;
     for cluster in clusters {
         let held = match lock(provider, &cluster, &holder).await {
@@ -105,19 +110,15 @@ pub async fn heal(runs: &Path, provider: &dyn Provider) -> Result<Report, Engine
                 in_use.push(error.to_string());
                 continue;
             }
-            // It is not yet known whether the lock's holder is alive.
-            Err(error @ ClusterError::Missing { .. }) => {
+            // This lock needs the API, which may be down until the ledgers' undos are done. Nothing else is touched.
+            Err(error) if is_existing && !matches!(error, ClusterError::Missing { .. }) => {
+                healed.push(unknown_run(&cluster, error));
+                None
+            }
+            // It is not known whether another run uses the cluster.
+            Err(error) => {
                 healed.push(unknown_run(&cluster, error));
                 continue;
-            }
-            Err(error) if is_existing => {
-                healed.push(unknown_run(&cluster, error));
-                None
-            }
-            // If its nodes do not answer, each undo below says so.
-            Err(error) => {
-                tracing::warn!(%error, cluster, "its lock cannot be taken");
-                None
             }
         };
         let done = heal_locked(&found.unhealed, provider, &cluster, held.as_deref(), false).await?;

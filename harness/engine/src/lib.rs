@@ -11,6 +11,7 @@ pub mod reaper;
 pub mod recorder;
 pub mod requirements;
 pub mod runtime;
+mod set_up_failures;
 pub mod signals;
 
 mod audit;

@@ -40,6 +40,7 @@ use crate::{
     reaper::Reaper,
     recorder::{Clock, Listener, Recorder},
     requirements::{cluster_lacks, profile_lacks},
+    set_up_failures::SetUpFailures,
     signals::{PendingUndos, unless_cancelled},
     teardown::{Locks, Teardown},
     undo::undo_all,
@@ -106,6 +107,8 @@ pub struct Session {
     ledger: Ledger,
     /// By profile.
     clusters: BTreeMap<String, KnownCluster>,
+    /// By profile.
+    set_up_failures: BTreeMap<String, SetUpFailures>,
     locks: Locks,
     /// The profile of the cluster that was recorded most recently.
     current: Option<String>,
@@ -149,6 +152,7 @@ impl Session {
             recorder,
             ledger,
             clusters: BTreeMap::new(),
+            set_up_failures: BTreeMap::new(),
             locks: Locks::new(),
             current: None,
             overhead,
@@ -169,12 +173,16 @@ impl Session {
 
     /// The cluster of a profile, created or adopted on the first call. Faults left by dead runs are undone first.
     pub async fn cluster(&mut self, profile: &str) -> Result<Arc<dyn Cluster>, EngineError> {
+        self.set_up_failures_of(profile).check()?;
         self.notice_changed_nodes(profile).await;
         let known = self.clusters.get(profile).filter(|known| !known.reconnect);
         let (cluster, created) = match known.map(|known| Arc::clone(&known.handle)) {
             Some(cluster) if self.current.as_deref() == Some(profile) => return Ok(cluster),
             Some(cluster) => (cluster, false),
-            None => self.obtain(profile).await?,
+            None => self
+                .obtain(profile)
+                .await
+                .inspect_err(|error| self.set_up_failures_of(profile).note_error(error))?,
         };
         let leftovers = self.clusters.get(profile).and_then(|known| known.leftovers.clone());
         if let Some(snapshots) = leftovers.filter(|_| !created) {
@@ -194,6 +202,10 @@ impl Session {
         let configuration = Some(Box::new(cluster.configuration().clone()));
         self.recorder.record(Event::ClusterReady { fingerprint, created, configuration });
         Ok(cluster)
+    }
+
+    fn set_up_failures_of(&mut self, profile: &str) -> &mut SetUpFailures {
+        self.set_up_failures.entry(profile.to_owned()).or_default()
     }
 
     /// Marks the cluster for reconnection if nodes have joined or left.
@@ -316,7 +328,12 @@ impl Session {
             lacks = cluster_lacks(plan, self.cluster(&plan.profile).await?.as_ref());
         }
         if lacks.is_empty() {
-            return self.experiment(plan).await.map(Ok);
+            let result = self.experiment(plan).await?;
+            let unmet = self.recorder.experiment().into_iter().find_map(|record| match record.event {
+                Event::RequirementUnmet { reason } => Some(reason),
+                _ => None,
+            });
+            return Ok(unmet.map_or(Ok(result), Err));
         }
         let lacks = lacks.join("; ");
         self.skip(plan, &lacks);
@@ -367,6 +384,11 @@ impl Session {
             trial_seed(self.settings.seed, &plan.id, plan.trial),
         );
         let result = experiment::run(&context, plan).await;
+        let failures = self.set_up_failures.entry(plan.profile.clone()).or_default();
+        match &result {
+            Ok(_) => failures.note_experiment(plan, &self.recorder.experiment()),
+            Err(error) => failures.note_error(error),
+        }
         self.undo_the_rest().await;
         if result.as_ref().is_ok_and(|result| result.verdict == Verdict::Inconclusive)
             && let Some(known) = self.clusters.get_mut(&plan.profile)

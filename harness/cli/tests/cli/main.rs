@@ -8,6 +8,7 @@ mod fallback;
 mod interrupted;
 mod observe;
 mod repeated;
+mod unfit;
 #[cfg(target_os = "linux")]
 mod unread;
 

@@ -1,0 +1,117 @@
+//! Clusters that are unfit for an experiment: nothing is injected, and nothing is blamed on a fault.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU32, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use recoup_clusters::{Cluster, ClusterError, Fixture};
+use recoup_engine::reader::read_run;
+use recoup_model::{
+    cluster::topology::NodeRole,
+    record::event::{Event, Phase},
+    result::Verdict,
+    suite::WorkloadSpec,
+};
+use recoup_tests::{
+    faulty::{FaultyProvider, Interceptor},
+    offline::{Lab, plan},
+};
+
+#[derive(Default)]
+struct Unfit {
+    /// The error of every fixture.
+    refuses: Option<fn() -> ClusterError>,
+    fixtures: AtomicU32,
+    is_cordoned: bool,
+    /// For so many baselines, a container is being stopped.
+    stopping: AtomicU32,
+}
+
+#[async_trait]
+impl Interceptor for Unfit {
+    async fn fixture(
+        &self,
+        cluster: &Arc<dyn Cluster>,
+        workload: &WorkloadSpec,
+    ) -> Result<Fixture, ClusterError> {
+        self.fixtures.fetch_add(1, Relaxed);
+        match self.refuses {
+            Some(error) => Err(error()),
+            None => cluster.fixture(workload).await,
+        }
+    }
+
+    async fn closed_workers(&self, cluster: &Arc<dyn Cluster>) -> Vec<(String, String)> {
+        let first = cluster.fingerprint().with_role(NodeRole::Worker).take(usize::from(self.is_cordoned));
+        first.map(|node| (node.name.clone(), "it is cordoned".to_owned())).collect()
+    }
+
+    async fn stopping_containers(&self, _: &Arc<dyn Cluster>) -> Vec<String> {
+        let left = self.stopping.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1));
+        left.map(|_| "etcd is being stopped".to_owned()).into_iter().collect()
+    }
+}
+
+fn lab(unfit: Unfit) -> (Lab, Arc<Unfit>) {
+    let (mut lab, unfit) = (Lab::new().unwrap(), Arc::new(unfit));
+    lab.provider = Some(FaultyProvider::with(lab.sim.clone(), unfit.clone()));
+    (lab, unfit)
+}
+
+fn count(lab: &Lab, is: impl Fn(&Event) -> bool) -> usize {
+    lab.records().iter().filter(|record| is(&record.event)).count()
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_experiment_whose_replacement_has_no_room_is_skipped_with_the_node() {
+    let (lab, _) = lab(Unfit { is_cordoned: true, ..Unfit::default() });
+    let plans = ["kubelet/down", "etcd/leader-loss/kill"].map(|id| plan(id).unwrap());
+    let mut session = lab.session(&plans, 1, |_| ()).unwrap();
+    let reason = session.run_or_skip(&plans[0]).await.unwrap().unwrap_err();
+    assert!(reason.ends_with("recoup-ha-worker has none (it is cordoned)"), "{reason}");
+    assert_eq!(count(&lab, |event| matches!(event, Event::StepStarted { .. })), 0);
+    assert_eq!(session.run_or_skip(&plans[1]).await.unwrap().unwrap().verdict, Verdict::Pass);
+    let dir = session.dir().to_owned();
+    session.finish().await.0.unwrap();
+    let skipped = &read_run(&dir, true).unwrap().judged.experiments[0];
+    assert_eq!((skipped.verdict, &skipped.reasons), (Verdict::Skipped, &vec![reason]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_fault_is_injected_while_a_container_is_being_stopped() {
+    let (lab, _) = lab(Unfit { stopping: AtomicU32::new(2), ..Unfit::default() });
+    let ran = lab.run(&[plan("etcd/leader-loss/kill").unwrap()], 1).await.unwrap();
+    assert_eq!(ran.run.experiments[0].verdict, Verdict::Pass);
+    assert_eq!(count(&lab, |event| matches!(event, Event::PhaseStarted { phase: Phase::Baseline })), 3);
+}
+
+/// The errors of four experiments on a cluster whose fixtures fail like this, and the number of fixtures.
+async fn errors(error: fn() -> ClusterError) -> (Vec<String>, u32) {
+    let (lab, unfit) = lab(Unfit { refuses: Some(error), ..Unfit::default() });
+    let ran = lab.run(&vec![plan("etcd/leader-loss/kill").unwrap(); 4], 1).await.unwrap();
+    let errors = ran.experiments.iter().filter_map(|one| one.as_ref().err()).map(ToString::to_string);
+    (errors.collect(), unfit.fixtures.load(Relaxed))
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_final_cause_is_waited_for_once() {
+    let found = errors(|| ClusterError::Blocked { what: "no pod starts".into(), why: "no CNI".into() }).await;
+    assert_eq!(found, (vec!["no pod starts: no CNI".to_owned(); 4], 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_set_up_that_times_out_is_waited_for_twice() {
+    let late = || ClusterError::TimedOut {
+        waited: Duration::from_secs(9),
+        what: "pods".into(),
+        last: "none".into(),
+    };
+    let (errors, fixtures) = errors(late).await;
+    assert_eq!((errors.len(), fixtures), (2, 2));
+    assert!(errors[0].starts_with("2 experiments in a row could not be set up: waited 9"), "{errors:?}");
+}
