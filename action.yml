@@ -3,7 +3,7 @@ description: Breaks the control plane of a kind cluster on this runner, and fail
 
 inputs:
   suites:
-    description: Which experiments, and further arguments of `recoup run`, separated by spaces. Without any, the quick set runs.
+    description: Which experiments, and further arguments of `recoup run`, separated by spaces or line breaks. Without any, the quick set runs.
     default: ""
   kubernetes:
     description: A Kubernetes version of clusters/versions.yaml, as in 1.36. Without one, the default of that list.
@@ -12,7 +12,7 @@ inputs:
     description: The kind release, as in v0.33.0. Without one, that of clusters/versions.yaml.
     default: ""
   fail-on:
-    description: "`inconclusive` also fails the job if an experiment gave no verdict; `fail` only if the cluster failed one."
+    description: "`inconclusive` also fails the job if an experiment gave no verdict; `fail` only if the cluster failed one, or if none passed."
     default: inconclusive
   name:
     description: The name of the artifact with the report and the record. Each job of a matrix needs its own.
@@ -49,6 +49,8 @@ runs:
         KUBERNETES: ${{ inputs.kubernetes }}
       run: |
         cd "$GITHUB_ACTION_PATH"
+        # A block of YAML ends with a line break.
+        KIND=$(xargs <<<"$KIND") KUBERNETES=$(xargs <<<"$KUBERNETES")
         go install "sigs.k8s.io/kind@${KIND:-$(sed -n 's/^  release: //p' clusters/versions.yaml)}"
         PATH="$(go env GOPATH)/bin:$PATH"
         go env GOPATH | sed 's|$|/bin|' >> "$GITHUB_PATH"

@@ -3,10 +3,25 @@
 //! `DRIVER describe` prints the names of its operations. `DRIVER inject NAME` carries one out, `DRIVER evidence NAME`
 //! ends with status 0 while it is in effect, or has been carried out, and `DRIVER undo NAME` ends it. `undo` must do
 //! nothing if there is nothing to undo.
+//!
+//! Suites, undo logs and the notes on nodes can all name a driver, and any of them may come from somebody else. So a
+//! driver is started only in one place, and only after this process has called [`allow`] for it.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::BTreeSet,
+    io,
+    os::unix::fs::PermissionsExt,
+    path::{Path, PathBuf},
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
 
-use recoup_model::action::{ActionReport, DriverCommand, NodeAction, ProviderOperation};
+use recoup_model::{
+    action::{ActionReport, DriverCommand, NodeAction, ProviderOperation},
+    faults::Step,
+    plan::Plan,
+    remedy::quoted,
+};
 use tokio::process::Command;
 
 use crate::{
@@ -18,6 +33,85 @@ use crate::{
 const ANSWER_LIMIT: Duration = Duration::from_secs(30);
 /// How many of the driver's last output lines go into an error.
 const KEPT_LINES: usize = 10;
+
+/// What the user has consented to. It belongs to the process, as the command line does.
+static CONSENT: Mutex<Consent> = Mutex::new(Consent { allowed: BTreeSet::new(), refused: BTreeSet::new() });
+
+/// Drivers by their real paths.
+struct Consent {
+    allowed: BTreeSet<String>,
+    refused: BTreeSet<String>,
+}
+
+fn consent() -> MutexGuard<'static, Consent> {
+    CONSENT.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Lets this process run a driver, and returns its real path. Call it only if the user has asked for that.
+///
+/// # Errors
+/// If there is no such file.
+pub fn allow(driver: &Path) -> io::Result<String> {
+    let path = real_path(driver)?;
+    consent().allowed.insert(path.clone());
+    Ok(path)
+}
+
+/// The real paths of the drivers that this process may run.
+pub fn allowed() -> Vec<String> {
+    consent().allowed.iter().cloned().collect()
+}
+
+/// The drivers that were not run because they are not allowed.
+pub fn refused() -> Vec<String> {
+    consent().refused.iter().cloned().collect()
+}
+
+/// The option of the command line that allows a driver, ready for a shell.
+pub fn option(driver: &str) -> String {
+    format!("--driver={}", quoted(driver))
+}
+
+/// The real path of a driver that this process may run.
+///
+/// # Errors
+/// If it is not allowed.
+pub fn check(driver: &str) -> Result<String, ClusterError> {
+    let path = real_path(Path::new(driver)).unwrap_or_else(|_| driver.to_owned());
+    let mut consent = consent();
+    if consent.allowed.contains(&path) {
+        return Ok(path);
+    }
+    let missing = format!("the command line does not allow the program {}", quoted(&path));
+    let remedy = format!("if you trust it, add {}", option(&path));
+    consent.refused.insert(path);
+    Err(ClusterError::Missing { missing, remedy })
+}
+
+/// The drivers that the steps of an experiment name.
+pub fn named_by(plan: &Plan) -> impl Iterator<Item = &str> {
+    plan.steps.iter().filter_map(|step| match step {
+        Step::Operation(operation) => operation.driver.as_deref(),
+        _ => None,
+    })
+}
+
+/// The file of that name, or else the program of that name in the PATH, without symbolic links.
+fn real_path(driver: &Path) -> io::Result<String> {
+    let path = driver.canonicalize().or_else(|error| in_path(driver).ok_or(error)?.canonicalize())?;
+    Ok(path.display().to_string())
+}
+
+/// The file that a shell would run for a name without a `/`.
+pub fn in_path(program: &Path) -> Option<PathBuf> {
+    let dirs = std::env::var_os("PATH").filter(|_| !program.to_string_lossy().contains('/'))?;
+    std::env::split_paths(&dirs).map(|dir| dir.join(program)).find(|file| is_program(file))
+}
+
+/// True for a file that can be executed.
+pub fn is_program(file: &Path) -> bool {
+    file.metadata().is_ok_and(|file| file.is_file() && file.permissions().mode() & 0o111 != 0)
+}
 
 /// Carries out an action that concerns the provider rather than a reachable node; none for any other action.
 pub async fn act(node: &str, action: &NodeAction) -> Option<Result<ActionReport, ClusterError>> {
@@ -34,7 +128,7 @@ pub async fn act(node: &str, action: &NodeAction) -> Option<Result<ActionReport,
 /// The operations that a driver knows: the words that `DRIVER describe` prints.
 ///
 /// # Errors
-/// If the driver cannot be run, fails, or does not end within 30 s.
+/// If the driver is not [allowed](allow), cannot be run, fails, or does not end within 30 s.
 pub async fn operations(driver: &str) -> Result<BTreeSet<String>, ClusterError> {
     let words = succeed(driver, &["describe"], ANSWER_LIMIT).await?;
     Ok(String::from_utf8_lossy(&words).split_whitespace().map(str::to_owned).collect())
@@ -58,7 +152,7 @@ async fn operate(operation: &ProviderOperation) -> Result<ActionReport, ClusterE
 }
 
 async fn run(driver: &str, arguments: &[&str], limit: Duration) -> Result<subprocess::Ended, ClusterError> {
-    let mut command = Command::new(driver);
+    let mut command = Command::new(check(driver)?);
     command.args(arguments);
     let line = command_line(&[[driver].as_slice(), arguments].concat());
     subprocess::run(command, &line, limit, &mut |_| ()).await
@@ -105,6 +199,13 @@ esac
             let operation = ProviderOperation { driver, name: name.to_owned(), command, within };
             async move { act(NodeAction::PROVIDER, &NodeAction::Operate(operation)).await.unwrap() }
         };
+        let refused = ask("fail-over", DriverCommand::Inject).await.unwrap_err().to_string();
+        assert!(refused.contains("does not allow the program") && refused.contains("--driver="), "{refused}");
+        assert!(
+            ask("fail-over", DriverCommand::Undo).await.is_err() && !dir.path().join("driver.on").exists()
+        );
+        assert!(operations(&driver.display().to_string()).await.is_err());
+        allow(&driver).unwrap();
         let changed = |command| async move { ask("fail-over", command).await.unwrap().changed };
         assert!(!changed(DriverCommand::Evidence).await && !changed(DriverCommand::Undo).await);
         assert!(changed(DriverCommand::Inject).await && changed(DriverCommand::Evidence).await);

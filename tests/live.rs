@@ -11,7 +11,7 @@ use std::{
 
 use anyhow::{Context, Result, anyhow};
 use recoup_clusters::{
-    Discarded, Provider,
+    Discarded, Provider, driver,
     select::{ClusterOption, SelectedProvider, provider, select_provider},
 };
 use recoup_engine::{
@@ -48,6 +48,8 @@ pub struct Live {
     chosen: Result<SelectedProvider, String>,
     plans: Vec<Plan>,
     active_run: Option<ActiveRun>,
+    /// An experiment has passed or failed, and was not merely skipped.
+    tested: bool,
 }
 
 struct ActiveRun {
@@ -64,10 +66,18 @@ impl Live {
     /// finds out which provider there is. Changes nothing.
     ///
     /// # Errors
-    /// If a variable has an invalid value.
+    /// If a variable has an invalid value, or an experiment names a program that [`driver::allow`] has not allowed.
     pub fn from_env(plans: &[Plan]) -> Result<Live> {
         // `cargo test` runs in a checkout, whose user may have no `recoup` in the PATH.
         remedy::call_as("cargo recoup");
+        for plan in plans {
+            if let Some(named) = driver::named_by(plan).find(|named| driver::check(named).is_err()) {
+                anyhow::bail!(
+                    "{} would run the program {named:?}, which tests do not allow; nothing was run",
+                    plan.id
+                );
+            }
+        }
         let read = |name: &str| env::var(name).ok().filter(|value| !value.is_empty());
         let option: ClusterOption = match read("RECOUP_CLUSTER") {
             Some(text) => text.parse().map_err(|error| anyhow!("RECOUP_CLUSTER: {error}"))?,
@@ -114,7 +124,12 @@ impl Live {
             Some("ignore") => true,
             Some(other) => anyhow::bail!("RECOUP_BUSY: {other:?} is neither fail nor ignore"),
         };
-        Ok(Live { settings, ignore_busy, chosen, plans: plans.to_vec(), active_run: None })
+        Ok(Live { settings, ignore_busy, chosen, plans: plans.to_vec(), active_run: None, tested: false })
+    }
+
+    /// Names the experiments that will be run. The record lists them, and counts those that it lacks as inconclusive.
+    pub fn select(&mut self, is_selected: impl Fn(&Plan) -> bool) {
+        self.plans.retain(is_selected);
     }
 
     /// The settings for new runs.
@@ -140,10 +155,11 @@ impl Live {
         if self.settings.cancel.is_cancelled() {
             return Ended::Failed("INCONCLUSIVE: interrupted before it began".into());
         }
-        match self.try_run(kind, plan) {
-            Ok(ended) => ended,
-            Err(error) => Ended::Failed(format!("INCONCLUSIVE: {error:#}")),
-        }
+        let ended = self
+            .try_run(kind, plan)
+            .unwrap_or_else(|error| Ended::Failed(format!("INCONCLUSIVE: {error:#}")));
+        self.tested |= !matches!(ended, Ended::Skipped(_));
+        ended
     }
 
     fn try_run(&mut self, kind: ProviderKind, plan: &Plan) -> Result<Ended> {
@@ -154,10 +170,11 @@ impl Live {
         let ActiveRun { session, runtime, dir, .. } = self.active_run.insert(active_run);
         let dir = dir.clone();
         runtime.block_on(async {
-            let result = match session.run_or_skip(plan).await? {
-                Ok(result) => result,
-                Err(skip_reason) => return Ok(Ended::Skipped(skip_reason)),
-            };
+            let result =
+                match session.run_or_skip(plan).await.inspect_err(|error| session.give_up(plan, error))? {
+                    Ok(result) => result,
+                    Err(skip_reason) => return Ok(Ended::Skipped(skip_reason)),
+                };
             let busy = result.spoiled() && result.machine.is_some_and(|machine| machine.was_contended());
             Ok(match result.verdict {
                 Verdict::Pass => Ended::Passed,
@@ -189,7 +206,7 @@ impl Live {
     /// lines to show.
     ///
     /// # Errors
-    /// If reports cannot be written, faults are left, or a cluster cannot be deleted.
+    /// If reports cannot be written, faults are left, a cluster cannot be deleted, or every experiment was skipped.
     pub fn finish(self) -> Result<Vec<String>> {
         let Some(ActiveRun { session, signals, provider, dir, runtime }) = self.active_run else {
             return Ok(Vec::new());
@@ -217,6 +234,10 @@ impl Live {
                 }
                 Discarded::Nothing | Discarded::Foreign => {}
             }
+        }
+        // nextest starts a process for each experiment: only the merged records show whether anything was tested.
+        if !self.tested && env::var_os("NEXTEST_RUN_ID").is_none() {
+            anyhow::bail!("nothing was tested, because every experiment was skipped\n{}", lines.join("\n"));
         }
         Ok(lines)
     }

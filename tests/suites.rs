@@ -44,7 +44,7 @@ fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
         let trials = plans.into_iter().map(|plan| trial(plan, Arc::clone(&nothing), false)).collect();
         return Ok(libtest_mimic::run(arguments, trials).exit_code());
     }
-    let live = Live::from_env(&plans)?;
+    let mut live = Live::from_env(&plans)?;
     let warning = match live.chosen() {
         Ok(chosen) => {
             let warning = chosen.warning();
@@ -60,6 +60,10 @@ fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
         }
     };
     let simulated = warning.is_some();
+    live.select(|plan| {
+        let trial = trial(plan.clone(), Arc::default(), simulated);
+        !arguments.is_filtered_out(&trial) && !arguments.is_ignored(&trial)
+    });
     let live = Arc::new(Mutex::new(Some(live)));
     let trials = plans.into_iter().map(|plan| trial(plan, Arc::clone(&live), simulated)).collect();
     let conclusion = libtest_mimic::run(arguments, trials);

@@ -4,7 +4,7 @@
 
 use std::{env, process::Command};
 
-use recoup_model::plan::builtin::builtin;
+use recoup_model::plan::{builtin::builtin, from_suite::load};
 use recoup_tests::live::{Ended, Live};
 
 /// Runs `test` in a child process, without Docker and with only these variables. Returns its stderr.
@@ -55,4 +55,34 @@ fn outside_ci_the_suites_are_simulated_with_a_warning() {
         stderr.contains("ended: Passed") && stderr.contains("SIMULATED, because kind is not usable"),
         "{stderr}"
     );
+}
+
+#[test]
+#[ignore = "started by the others, in an environment of its own"]
+fn a_skipped_experiment_of_the_suites() {
+    let plans = builtin().unwrap();
+    let mut live = Live::from_env(&plans).unwrap();
+    // The simulation has no disks.
+    let skipped = plans.iter().find(|plan| plan.id == "etcd/full-disk").unwrap();
+    live.select(|plan| plan == skipped);
+    assert!(matches!(live.run(skipped), Ended::Skipped(_)));
+    eprintln!("finished: {:?}", live.finish().map(drop));
+}
+
+#[test]
+fn the_suites_fail_if_every_experiment_was_skipped() {
+    let (test, sim) = ("a_skipped_experiment_of_the_suites", ("RECOUP_CLUSTER", "sim"));
+    let stderr = run_without_docker(test, &[sim]);
+    assert!(stderr.contains("finished: Err(nothing was tested"), "{stderr}");
+    let one_of_many = run_without_docker(test, &[sim, ("NEXTEST_RUN_ID", "1")]);
+    assert!(one_of_many.contains("finished: Ok"), "{one_of_many}");
+}
+
+#[test]
+fn the_suites_refuse_an_experiment_that_names_a_program() {
+    let suite = "apiVersion: recoup/v1\nkind: Experiment\nmetadata: {name: a/b}\nspec:\n  hypothesis: h\n  \
+        profile: ha\n  assertions: [{gap: {of: api/read/lb/reused, max: 5s}}]\n  \
+        variants: [{name: default, steps: [{operation: {name: x, driver: ./theirs}}]}]\n";
+    let refused = Live::from_env(&load("x.yaml", suite).unwrap()).err().unwrap().to_string();
+    assert!(refused.contains("a/b would run the program \"./theirs\""), "{refused}");
 }

@@ -69,7 +69,7 @@ async fn a_record_is_readable_wherever_it_is_truncated() {
         write(&format!("{}\n", lines[..count].join("\n")));
         let reading = read_run(&dead, true).unwrap();
         assert_eq!(reading.judged.incomplete, count < lines.len(), "{count} lines");
-        assert_eq!(reading.judged.experiments.len(), usize::from(count > began), "{count} lines");
+        assert_eq!(reading.judged.experiments.len(), 1, "{count} lines");
         for result in &reading.judged.experiments {
             let expected = if count > ended { Verdict::Pass } else { Verdict::Inconclusive };
             assert_eq!(result.verdict, expected, "{count} of {} lines: {:?}", lines.len(), result.reasons);

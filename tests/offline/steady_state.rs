@@ -145,18 +145,21 @@ async fn an_inconclusive_experiment_is_retried_and_both_attempts_are_reported() 
 async fn without_steady_state_no_fault_is_injected_and_findings_are_kept() {
     let lasts = Duration::from_secs(3600);
     let cases = [
-        (Unstable { lasts, forgets: true, ..Unstable::default() }, "besides, acknowledged writes"),
+        (Unstable { lasts, forgets: true, ..Unstable::default() }, "acknowledged writes", Verdict::Fail),
         (
             Unstable { lasts, sickens: true, ..Unstable::default() },
             "besides, the cluster was not healthy afterwards",
+            Verdict::Inconclusive,
         ),
     ];
-    for (interceptor, expected_reason) in cases {
+    for (interceptor, expected_reason, verdict) in cases {
         let (lab, ran) = on(interceptor, 2).await;
         let one = only(&ran);
-        assert_eq!((one.verdict, one.earlier.len()), (Verdict::Inconclusive, 0));
-        assert!(one.reasons[0].starts_with("no fault was injected"), "{:?}", one.reasons);
-        assert!(one.reasons[1].contains("attempts failed before the fault"), "{:?}", one.reasons);
+        assert_eq!((one.verdict, one.earlier.len()), (verdict, 0));
+        // A broken invariant comes first.
+        let missing = &one.reasons[usize::from(verdict == Verdict::Fail)..];
+        assert!(missing[0].contains("no fault was injected"), "{:?}", one.reasons);
+        assert!(missing[1].contains("attempts failed before the fault"), "{:?}", one.reasons);
         assert!(!lab.records().iter().any(|record| matches!(record.event, Event::StepStarted { .. })));
         assert!(
             one.reasons.iter().any(|reason| reason.starts_with(expected_reason)),

@@ -8,22 +8,22 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use recoup_clusters::kind::hash;
+use recoup_clusters::{kind::hash, select::ClusterOption};
 use recoup_engine::{EVENTS, reader::read_run};
 use recoup_model::{
-    acceptance::{self, AcceptanceFile, Product, selects},
+    acceptance::{self, AcceptanceFile, Answer, Answered, Level, Product, selects},
     plan::{Plan, builtin::builtin, from_suite},
     remedy::Remedy,
-    result::RunResult,
+    result::{RunResult, Verdict},
 };
 use recoup_report::{answers_terminal, html_with_answers, json, junit, readme};
 
 use crate::{
-    args,
+    args, consent,
     exit::{CliError, Exit},
     output::print,
     redact::Redactor,
-    run::run_plans,
+    run::{check_cluster, run_plans},
     select::load_files,
     terminal::terminal,
 };
@@ -45,6 +45,7 @@ pub const RESULTS: &str = "results.json";
 pub const QUESTIONS: &str = "acceptance.yaml";
 
 pub fn accept(args: &args::Accept) -> Result<Exit> {
+    check_cluster(&args.options)?;
     if fs::read_dir(&args.out).is_ok_and(|mut entries| entries.next().is_some()) {
         let message = format!("{} is not empty", args.out.display());
         return Err(CliError::new(Exit::Usage, message, "name a new directory with --out").into());
@@ -63,6 +64,13 @@ pub fn accept(args: &args::Accept) -> Result<Exit> {
             terminal().say(&format!("the provider's driver, {driver}, is not used without --allow-driver"));
         }
     }
+    if args.allow_driver && file.spec.driver.is_none() {
+        consent::allow_named(&plans)?;
+    }
+    // A simulation that nobody asked for must not answer for a product.
+    if options.cluster == ClusterOption::Auto {
+        options.cluster = ClusterOption::Kind;
+    }
     options.repeat = options.repeat.or(Some(file.spec.repeats));
     // Fail early: the experiments may take an hour.
     fs::create_dir_all(&args.out).with_context(|| args.out.display().to_string())?;
@@ -71,7 +79,18 @@ pub fn accept(args: &args::Accept) -> Result<Exit> {
         (!args.keep_names).then(|| Redactor::new(options.disrupt.as_deref(), options.driver.as_deref()));
     let results = write_bundle(&run, &file, &text, &args.out, redactor)?;
     print(&format!("\n{}bundle: {}\n", answers_terminal(&file, &results), args.out.display()))?;
-    Ok(Exit::of_verdict(acceptance::verdict(&file.spec.answer(&results.experiments))))
+    exit_of(&file.spec.answer(&results.experiments))
+}
+
+/// Passes only by the answer to a required question: no other answer could have failed the acceptance.
+fn exit_of(answers: &[Answered<'_>]) -> Result<Exit> {
+    let verdict = acceptance::verdict(answers);
+    let is_accepted = |one: &Answered<'_>| one.question.level == Level::Must && one.answer == Answer::Yes;
+    if verdict > Verdict::Skipped || answers.iter().any(is_accepted) {
+        return Ok(Exit::of_verdict(verdict));
+    }
+    let help = "provide what the questions that are NOT TESTABLE need, or give a question the level `must`";
+    Err(CliError::new(Exit::Inconclusive, "no required question was tested", help).into())
 }
 
 /// Writes the bundle of a run, and returns its results.

@@ -164,6 +164,9 @@ pub struct Run {
     /// Also measure the connections between all nodes, as with the probe `mesh` in a suite.
     #[arg(long)]
     pub mesh: bool,
+    /// Run the programs that the suite files name as the `driver` of an operation. They run on this machine.
+    #[arg(long)]
+    pub allow_driver: bool,
     #[command(flatten)]
     pub options: RunOptions,
 }
@@ -230,7 +233,7 @@ pub struct Accept {
     /// The directory of the bundle. It must be new or empty.
     #[arg(long, value_name = "DIR")]
     pub out: PathBuf,
-    /// Run the driver that the file names.
+    /// Run the driver that the file names or, if it names none, those that its suites name.
     #[arg(long)]
     pub allow_driver: bool,
     /// Keep addresses, names of servers, the context's name, and messages about the namespaces of others.
@@ -286,7 +289,8 @@ pub struct Observe {
     /// A request without an answer after this time has failed.
     #[arg(long, value_name = "DURATION", default_value = "2s")]
     pub timeout: Span,
-    /// The longest outage allowed, for example 5s, or api/write/lb/new=5s for one stream. May be repeated.
+    /// The longest outage allowed: for example 5s for the API, every --url and the workload, or api/write/lb/new=5s for one
+    /// stream. May be repeated.
     #[arg(long, value_name = "[STREAM=]DURATION")]
     pub max_outage: Vec<String>,
     /// A YAML file with more of these budgets: a list of entries like `{of: api/write/lb/new, max: 5s}`.
@@ -319,6 +323,9 @@ pub struct Reap {
     pub dir: PathBuf,
     #[command(flatten)]
     pub reached: KnownByKubeconfig,
+    /// A driver that the run was allowed to use.
+    #[arg(long, value_name = "FILE")]
+    pub driver: Vec<PathBuf>,
 }
 
 #[derive(Debug, Args)]
@@ -385,6 +392,9 @@ pub struct Heal {
     /// Start new agents from this image on the nodes of the cluster of --context if a killed run has left none.
     #[arg(long, visible_alias = "agent-image", value_name = "IMAGE", requires = "context")]
     pub workload_image: Option<String>,
+    /// Let this program undo the provider's operations that a killed run has left. It runs on this machine. May be repeated.
+    #[arg(long, value_name = "FILE")]
+    pub driver: Vec<PathBuf>,
 }
 
 /// A cluster that is known by its kubeconfig, with what killed runs have left on it.

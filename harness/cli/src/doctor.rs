@@ -19,8 +19,17 @@ pub fn doctor(args: &args::Doctor) -> Result<Exit> {
     let runtime = runtime::real_time()?;
     let by_kubeconfig = args.kubeconfig.is_some() || args.context.is_some();
     let mut checks = if by_kubeconfig { Vec::new() } else { runtime.block_on(kind::doctor(&wanted)) };
+    let is_usable = |checks: &[Check]| checks.iter().all(|check| check.ok || !check.required);
+    let has_kind = is_usable(&checks);
     if by_kubeconfig || args.adopt.is_some() {
         match runtime.block_on(find_certificates(args, by_kubeconfig)) {
+            Ok(certificates) if certificates.is_empty() => checks.push(Check {
+                name: "certificates".into(),
+                ok: false,
+                required: true,
+                found: "none could be read, so nothing was checked".into(),
+                remedy: String::new(),
+            }),
             Ok(certificates) => checks.extend(check_certificates(&certificates)),
             Err(error) => checks.push(Check {
                 name: "certificates".into(),
@@ -31,8 +40,7 @@ pub fn doctor(args: &args::Doctor) -> Result<Exit> {
             }),
         }
     }
-    let usable = checks.iter().all(|check| check.ok || !check.required);
-    let exit = if usable { Exit::Passed } else { Exit::NoCluster };
+    let exit = if is_usable(&checks) { Exit::Passed } else { Exit::NoCluster };
     if args.output == args::Format::Json {
         print(&format!("{:#}\n", serde_json::to_value(&checks)?))?;
         return Ok(exit);
@@ -41,6 +49,7 @@ pub fn doctor(args: &args::Doctor) -> Result<Exit> {
     for check in &checks {
         let sign = match (check.ok, check.required) {
             (true, _) => "ok",
+            (false, true) if check.name.starts_with("certificate ") => "EXPIRED",
             (false, true) => "MISSING",
             (false, false) => "warning",
         };
@@ -51,7 +60,7 @@ pub fn doctor(args: &args::Doctor) -> Result<Exit> {
     }
     text += &if by_kubeconfig {
         String::new()
-    } else if usable {
+    } else if has_kind {
         "\nThis machine can run kind clusters.\n".to_owned()
     } else {
         let simulate = Remedy::Run(RunOn::Simulation);
@@ -75,7 +84,7 @@ fn check_certificates(certificates: &[Certificate]) -> Vec<Check> {
     let check = |(one, nodes): (&Certificate, Vec<&str>)| Check {
         name: format!("certificate {}", one.file),
         ok: !one.expires_soon(),
-        required: false,
+        required: one.days_left < 0,
         found: format!("{}, on {}", one.time_left(), nodes.join(", ")),
         remedy: if one.expires_soon() {
             "renew it (with kubeadm: `kubeadm certs renew all`), and restart the components that use it"
@@ -113,5 +122,7 @@ mod tests {
             (true, "3000 days left, until day 3000, on b, a"),
         ];
         assert_eq!(found, expected);
+        let required: Vec<bool> = checks.iter().map(|check| check.required).collect();
+        assert_eq!(required, [true, false, false], "only an expired one decides the exit code");
     }
 }

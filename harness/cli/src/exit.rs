@@ -1,6 +1,11 @@
 //! The exit codes, and how an error is turned into a code and a message.
 
-use std::{error::Error, process::ExitCode};
+use std::{
+    error::Error,
+    num::NonZeroU8,
+    os::unix::process::ExitStatusExt,
+    process::{ExitCode, ExitStatus},
+};
 
 use recoup_clusters::ClusterError;
 use recoup_engine::{EngineError, ledger::LedgerError, reader::ReadError};
@@ -28,25 +33,49 @@ Exit codes:
 /// How the command ended; see [`HELP`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Exit {
-    Passed = 0,
-    Failed = 1,
-    Usage = 2,
-    Inconclusive = 3,
-    NoCluster = 4,
-    Foreign = 5,
-    Record = 6,
-    Io = 7,
-    Unhealed = 8,
-    Interrupted = 130,
+    Passed,
+    Failed,
+    Usage,
+    Inconclusive,
+    NoCluster,
+    Foreign,
+    Record,
+    Io,
+    Unhealed,
+    Interrupted,
+    /// The code with which an observed command has failed.
+    Command(NonZeroU8),
 }
 
 impl From<Exit> for ExitCode {
     fn from(exit: Exit) -> ExitCode {
-        ExitCode::from(exit as u8)
+        ExitCode::from(exit.code())
     }
 }
 
 impl Exit {
+    fn code(self) -> u8 {
+        match self {
+            Exit::Passed => 0,
+            Exit::Failed => 1,
+            Exit::Usage => 2,
+            Exit::Inconclusive => 3,
+            Exit::NoCluster => 4,
+            Exit::Foreign => 5,
+            Exit::Record => 6,
+            Exit::Io => 7,
+            Exit::Unhealed => 8,
+            Exit::Interrupted => 130,
+            Exit::Command(code) => code.get(),
+        }
+    }
+
+    /// The code of a command that has failed, as a shell reports it.
+    pub fn of_failed_command(status: ExitStatus) -> Exit {
+        let code = status.code().or_else(|| Some(128 + status.signal()?));
+        code.and_then(|code| NonZeroU8::new(u8::try_from(code).ok()?)).map_or(Exit::Failed, Exit::Command)
+    }
+
     pub fn of_verdict(verdict: Verdict) -> Exit {
         match verdict {
             Verdict::Fail => Exit::Failed,
@@ -197,7 +226,7 @@ mod tests {
             Exit::Interrupted,
         ];
         let codes = HELP.lines().skip(1).filter_map(|line| line.split_whitespace().next()?.parse().ok());
-        assert_eq!(codes.collect::<Vec<u8>>(), all.map(|exit| exit as u8));
+        assert_eq!(codes.collect::<Vec<u8>>(), all.map(Exit::code));
     }
 
     #[test]

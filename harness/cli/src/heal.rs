@@ -8,12 +8,15 @@ use recoup_engine::{EngineError, heal::heal as heal_clusters, ledger, runtime};
 use recoup_model::{cluster::topology::ProviderKind, remedy::Remedy};
 
 use crate::{
-    args,
+    args, consent,
     exit::{CliError, Exit},
     output::print,
 };
 
 pub fn heal(args: &args::Heal) -> Result<Exit> {
+    for driver in &args.driver {
+        consent::allow(driver)?;
+    }
     let runs = &args.runs.dir;
     let runtime = runtime::real_time()?;
     let (mut text, mut left) = (String::new(), 0);
@@ -71,6 +74,7 @@ pub fn heal(args: &args::Heal) -> Result<Exit> {
     }
     let message = format!("{left} things could not be undone");
     let again = Remedy::Heal(Some(runs.clone()));
-    let help = format!("fix the problems above, then run `{again}` again");
+    let help =
+        consent::advise_heal().unwrap_or_else(|| format!("fix the problems above, then run `{again}` again"));
     Err(CliError::new(Exit::Unhealed, message, help).into())
 }

@@ -1,41 +1,28 @@
 //! `recoup observe`: measures the availability of an existing cluster without injecting faults.
 
-use std::{
-    ffi::{OsStr, OsString},
-    fs,
-    io::{self, IsTerminal},
-    path::Path,
-    pin::pin,
-    process::{ExitStatus, Stdio},
-    sync::Arc,
-    time::Duration,
-};
+use std::{fs, path::Path, sync::Arc, time::Duration};
 
 use anyhow::{Context, Result};
 use recoup_clusters::existing::{self, ExistingCluster, KubeconfigOptions, ObservationOptions};
 use recoup_engine::{EngineError, observe, recorder::Recorder, runtime::real_time, signals::Signals};
 use recoup_model::{
-    figure,
+    cluster::observation::Observation,
     plan::Plan,
     probes::{Rate, Stream},
+    record::{credentials::hide_in_urls, event::Event},
+    result::Verdict,
     suite::{Assertion, Gap, Pattern, yaml},
     time::Span,
 };
 use recoup_report::{observation, write_all};
-use rustix::process::{Pid, Signal, kill_process, kill_process_group};
-use tokio::{
-    io::{AsyncBufReadExt, BufReader},
-    net::{TcpListener, unix::pipe},
-    process::Command,
-    signal::unix::{SignalKind, signal},
-    time::{Instant, sleep, timeout},
-};
+use tokio::{net::TcpListener, time::sleep};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
     args,
     exit::{CliError, Exit},
     metrics::Metrics,
+    observed_command::{self, Shortfall},
     output::print,
     progress,
     terminal::terminal,
@@ -43,8 +30,10 @@ use crate::{
 
 /// The experiment's name in record and reports.
 const ID: &str = "observe";
-/// The default streams of a budget: API requests to the address in the kubeconfig.
+/// The streams of every budget that names none: API requests to the address in the kubeconfig.
 const THROUGH_KUBECONFIG: &str = "api/*/lb/*";
+/// Its further streams, which exist if the command line asks for them.
+const ON_REQUEST: [&str; 2] = ["url/*", "workload/service/*"];
 
 /// Observes until the duration has elapsed, the command has exited, or a signal (such as Ctrl-C) arrives.
 pub fn observe(args: &args::Observe) -> Result<Exit> {
@@ -54,17 +43,29 @@ pub fn observe(args: &args::Observe) -> Result<Exit> {
         let help = format!("the period must be at least {SHORTEST_PERIOD}, and the timeout longer than 0 s");
         return Err(CliError::new(Exit::Usage, message, help).into());
     }
-    let mut assertions = args.max_outage.iter().map(|text| budget(text)).collect::<Result<Vec<_>>>()?;
+    let mut budgets = args.max_outage.iter().map(|text| budget(text)).collect::<Result<Vec<_>>>()?;
     if let Some(file) = &args.budgets {
-        assertions.extend(read_budgets(file)?);
+        budgets.extend(read_budgets(file)?);
+    }
+    let is_web =
+        |url: &&String| ["http://", "https://"].iter().any(|web| url.to_lowercase().starts_with(web));
+    if let Some(number) = args.url.iter().position(|url| !is_web(&url)) {
+        // Without its scheme, the password in it cannot be told from the rest.
+        let message = format!("--url number {} does not begin with http:// or https://", number + 1);
+        return Err(
+            CliError::new(Exit::Usage, message, "write it as in https://shop.example.com/healthz").into()
+        );
+    }
+    if let Some(program) = args.command.first() {
+        observed_command::check_exists(program)?;
     }
     let runtime = real_time()?;
-    let ended = runtime.block_on(observe_until_over(args, assertions));
+    let ended = runtime.block_on(observe_until_over(args, &budgets));
     runtime.shutdown_background();
     ended
 }
 
-async fn observe_until_over(args: &args::Observe, assertions: Vec<Assertion>) -> Result<Exit> {
+async fn observe_until_over(args: &args::Observe, budgets: &[Budget]) -> Result<Exit> {
     // Bind before creating anything on the cluster: the address may be in use.
     let requests = match args.listen {
         Some(address) => {
@@ -90,18 +91,25 @@ async fn observe_until_over(args: &args::Observe, assertions: Vec<Assertion>) ->
     });
     let found = existing::observe(&options, &interrupted).await.map_err(EngineError::from)?;
     for missing in &found.not_testable {
-        terminal().say(&format!("NOT TESTABLE  {missing}"));
+        terminal().say(&format!("NOT TESTABLE  {}", hide_in_urls(missing)));
     }
     let mut notes = found.notes;
     notes.extend(found.not_testable.into_iter().map(|missing| format!("not testable: {missing}")));
-    let plan = plan(found.streams, assertions);
+    let plan = plan(found.streams, budgets);
     let cluster = Arc::new(found.cluster);
     // Skip this check after an interruption, which may leave the list of streams incomplete.
-    if let Some(error) = unmatched_budget(&plan).filter(|_| !interrupted.is_cancelled()) {
+    let unmeasured = unmeasured_url(&plan, &args.url).or_else(|| unmatched_budget(&plan));
+    if let Some(error) = unmeasured.filter(|_| !interrupted.is_cancelled()) {
         clean_up(args, &cluster, &signals).await;
         return Err(error.into());
     }
-    let until = async |recorder: &Recorder| until(args, &interrupted, recorder).await;
+    let mut fell_short = None;
+    let until = async |recorder: &Recorder| {
+        if let Err(Shortfall { exit, reason }) = until(args, &interrupted, recorder).await {
+            recorder.record(Event::ExperimentAborted { id: ID.into(), reason });
+            fell_short = Some(exit);
+        }
+    };
     let observer = Arc::clone(&cluster) as Arc<dyn recoup_clusters::Observer>;
     let mut listener = progress::listener();
     if let Some(requests) = requests {
@@ -124,8 +132,14 @@ async fn observe_until_over(args: &args::Observe, assertions: Vec<Assertion>) ->
     for checked in run.experiments.iter().flat_map(|result| &result.assertions) {
         text += &format!("\n{} {}: {}\n", checked.verdict, checked.name, checked.detail);
     }
+    for result in run.experiments.iter().filter(|result| result.verdict != Verdict::Pass) {
+        let shown = |reason: &&String| result.assertions.iter().any(|one| reason.ends_with(&one.detail));
+        let others = result.reasons.iter().filter(|reason| !shown(reason));
+        text.extend(others.map(|reason| format!("\n{}: {reason}\n", Verdict::Inconclusive)));
+    }
     print(&text)?;
-    Ok(Exit::of_verdict(run.verdict()))
+    // An exceeded budget counts, whatever else happened.
+    Ok(fell_short.filter(|_| run.verdict() != Verdict::Fail).unwrap_or(Exit::of_verdict(run.verdict())))
 }
 
 /// Removes the objects that recoup created, and reports any that remain.
@@ -141,21 +155,35 @@ async fn clean_up(args: &args::Observe, cluster: &ExistingCluster, signals: &Sig
 }
 
 /// An experiment that breaks nothing.
-fn plan(streams: Vec<Stream>, assertions: Vec<Assertion>) -> Plan {
-    let hypothesis = if assertions.is_empty() {
+fn plan(streams: Vec<Stream>, budgets: &[Budget]) -> Plan {
+    let hypothesis = if budgets.is_empty() {
         "No budget was given (--max-outage, --budgets): the figures are for information, and nothing was judged."
     } else {
         "The cluster keeps answering within the budgets."
     };
+    let gaps = budgets.iter().flat_map(|budget| match budget {
+        Budget::Of(gap) => vec![gap.clone()],
+        Budget::Bare(max) => {
+            let patterns =
+                ON_REQUEST.into_iter().filter(|of| matches_any(&Pattern((*of).to_owned()), &streams));
+            let patterns = std::iter::once(THROUGH_KUBECONFIG).chain(patterns);
+            patterns.map(|of| Gap { of: Pattern(of.to_owned()), max: *max }).collect()
+        }
+    });
+    let assertions = gaps.map(Assertion::Gap).collect();
     let (id, hypothesis) = (ID.into(), hypothesis.into());
     Plan { id, hypothesis, trial: 1, assertions, streams, ..Plan::default() }
+}
+
+fn matches_any(pattern: &Pattern, streams: &[Stream]) -> bool {
+    streams.iter().any(|stream| pattern.fits(&stream.name, &[], &[]))
 }
 
 /// The first budget that applies to no stream.
 fn unmatched_budget(plan: &Plan) -> Option<CliError> {
     let names: Vec<&str> = plan.streams.iter().map(|stream| stream.name.as_str()).collect();
     let unmatched = plan.assertions.iter().find_map(|assertion| match assertion {
-        Assertion::Gap(Gap { of, .. }) if !names.iter().any(|name| of.fits(name, &[], &[])) => Some(of),
+        Assertion::Gap(Gap { of, .. }) if !matches_any(of, &plan.streams) => Some(of),
         _ => None,
     });
     let message = format!("the budget for {} applies to none of the streams", unmatched?.0);
@@ -163,163 +191,68 @@ fn unmatched_budget(plan: &Plan) -> Option<CliError> {
     Some(CliError::new(Exit::Usage, message, help))
 }
 
+/// The error if a URL has no stream, because its server rejects the request.
+fn unmeasured_url(plan: &Plan, urls: &[String]) -> Option<CliError> {
+    let measured = plan.streams.iter().filter(|stream| matches!(stream.observation, Observation::Url { .. }));
+    let help = "the line with NOT TESTABLE says why; give a URL that answers with a success or a redirect";
+    (measured.count() < urls.len()).then(|| CliError::new(Exit::Usage, "a --url cannot be measured", help))
+}
+
+/// The longest outage allowed.
+#[derive(Debug, PartialEq)]
+enum Budget {
+    /// For the API and for everything else that the command line asks to request.
+    Bare(Span),
+    /// For the streams that it names.
+    Of(Gap),
+}
+
 /// `5s`, or `STREAM=5s`.
-fn budget(text: &str) -> Result<Assertion> {
-    let (of, max) = text.split_once('=').unwrap_or((THROUGH_KUBECONFIG, text));
+fn budget(text: &str) -> Result<Budget> {
+    let (of, max) = text.split_once('=').map_or((None, text), |(of, max)| (Some(of), max));
     let max = max.parse().map_err(|error| {
         let help = "write a duration (5s), or one for some streams (api/write/lb/new=5s)";
         CliError::new(Exit::Usage, format!("--max-outage {text}: {error}"), help)
     })?;
-    Ok(Assertion::Gap(Gap { of: Pattern(of.to_owned()), max }))
+    Ok(of.map_or(Budget::Bare(max), |of| Budget::Of(Gap { of: Pattern(of.to_owned()), max })))
 }
 
 /// Reads budgets from a file. They have the same fields as `gap` in suites.
-fn read_budgets(file: &Path) -> Result<impl Iterator<Item = Assertion> + use<>> {
+fn read_budgets(file: &Path) -> Result<impl Iterator<Item = Budget> + use<>> {
     let name = file.display().to_string();
     let text = fs::read_to_string(file).with_context(|| name.clone())?;
-    let budgets: Vec<Gap> = yaml::parse(&name, &text)?;
-    Ok(budgets.into_iter().map(Assertion::Gap))
+    let budgets: Option<Vec<Gap>> = yaml::parse(&name, &text)?;
+    let budgets = budgets.filter(|budgets| !budgets.is_empty()).ok_or_else(|| {
+        let help = "write a list of entries like `- {of: api/write/lb/new, max: 5s}`, or leave out --budgets";
+        CliError::new(Exit::Usage, format!("{name} contains no budget, so nothing could fail"), help)
+    })?;
+    Ok(budgets.into_iter().map(Budget::Of))
 }
 
 /// Waits until the duration has elapsed, the command has exited, or a signal arrives.
-async fn until(args: &args::Observe, interrupted: &CancellationToken, recorder: &Recorder) {
-    if args.command.is_empty() {
-        let length = args.duration.map_or(Duration::MAX, |span| span.0);
-        interrupted.run_until_cancelled(sleep(length)).await;
-    } else {
-        command(&args.command, interrupted, recorder).await;
+async fn until(
+    args: &args::Observe,
+    interrupted: &CancellationToken,
+    recorder: &Recorder,
+) -> Result<(), Shortfall> {
+    if let Some((program, arguments)) = args.command.split_first() {
+        return observed_command::run(program, arguments, interrupted, recorder).await;
     }
-}
-
-/// Runs the command, and records what it prints.
-async fn command(command: &[OsString], interrupted: &CancellationToken, recorder: &Recorder) {
-    let Some((program, arguments)) = command.split_first() else { return };
-    let line = command.iter().map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ");
-    // The record shows the cluster before the command, and the end of the last outage.
-    if interrupted.run_until_cancelled(sleep(MARGIN)).await.is_none() {
-        return;
+    let length = args.duration.map_or(Duration::MAX, |span| span.0);
+    match (interrupted.run_until_cancelled(sleep(length)).await, args.duration) {
+        (None, Some(wanted)) => {
+            Err(Shortfall::interrupted(&format!("before the {wanted} of --for were over")))
+        }
+        _ => Ok(()),
     }
-    recorder.progress(format!("begins: {line}"));
-    let (began, mut last) = (Instant::now(), String::new());
-    let stop = async {
-        interrupted.cancelled().await;
-        recorder.progress(format!("interrupted: the command has {} to end", Span(GRACE)));
-    };
-    let status = execute(program, arguments, stop, |printed| {
-        recorder.progress(format!("output: {printed}"));
-        last = format!("; its last line: {printed}");
-    });
-    let status = status.await;
-    let took = figure::duration(began.elapsed());
-    recorder.note(match status {
-        Ok(status) => format!("`{line}` ended after {took}: {status}{last}"),
-        Err(error) => format!("`{line}` could not be run or stopped: {error}"),
-    });
-    interrupted.run_until_cancelled(sleep(MARGIN)).await;
-}
-
-/// Runs a program to completion. `print` receives the non-empty lines of its stdout and stderr. After `stop`, the
-/// program has time to clean up before it is killed. If this future is dropped, the program keeps running.
-async fn execute(
-    program: &OsStr,
-    arguments: &[OsString],
-    stop: impl Future<Output = ()>,
-    mut print: impl FnMut(String),
-) -> io::Result<ExitStatus> {
-    let (reader, writer) = io::pipe()?;
-    let mut command = Command::new(program);
-    command.args(arguments).stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
-    // At a terminal, Ctrl-C reaches all processes of the command, and the command can ask for a password there.
-    let at_terminal = io::stdin().is_terminal();
-    if !at_terminal {
-        command.process_group(0);
-    }
-    // Unlike Ctrl-C, SIGTERM reaches only recoup.
-    let mut terminated = signal(SignalKind::terminate())?;
-    let mut child = command.spawn()?;
-    let pid = child.id().and_then(|pid| Pid::from_raw(i32::try_from(pid).ok()?));
-    // `command` holds the pipe open, and a last line without a line break is only read once the pipe is closed.
-    drop(command);
-    let mut lines = BufReader::new(pipe::Receiver::from_owned_fd(reader.into())?).split(b'\n');
-    let mut print_line = |line: Vec<u8>| {
-        let line: String = String::from_utf8_lossy(&line).trim_end().chars().take(LONGEST_LINE).collect();
-        if !line.is_empty() {
-            print(line);
-        }
-    };
-    let mut overdue = pin!(async {
-        stop.await;
-        // Signal the whole group: a shell runs its trap only after its foreground child has exited.
-        if let Some(group) = pid.filter(|_| !at_terminal) {
-            kill_process_group(group, Signal::TERM).ok();
-        }
-        tokio::select! {
-            () = sleep(GRACE) => {}
-            Some(()) = terminated.recv(), if at_terminal => {
-                if let Some(pid) = pid {
-                    kill_process(pid, Signal::TERM).ok();
-                }
-                sleep(GRACE).await;
-            }
-        }
-    });
-    let status = loop {
-        tokio::select! {
-            Ok(Some(line)) = lines.next_segment() => print_line(line),
-            status = child.wait() => break status,
-            () = &mut overdue => {
-                child.kill().await?;
-                break child.wait().await;
-            }
-        }
-    };
-    // The rest of the output. The pipe stays open if the command has left a process behind.
-    let rest = async {
-        while let Ok(Some(line)) = lines.next_segment().await {
-            print_line(line);
-        }
-    };
-    timeout(Duration::from_millis(100), rest).await.ok();
-    status
 }
 
 /// Without a pause between requests, recoup would put load on the cluster.
 const SHORTEST_PERIOD: Span = Span::millis(10);
 
-/// Maximum length of a recorded line, in characters.
-const LONGEST_LINE: usize = 500;
-
-/// How long an interrupted command may take to clean up. `recoup run` may need 35 s for in-flight actions, and 120 s to
-/// remove its objects.
-const GRACE: Duration = Duration::from_secs(180);
-
-/// Observation before and after a command.
-const MARGIN: Duration = Duration::from_secs(5);
-
 #[cfg(test)]
 mod tests {
-    use recoup_engine::recorder::Clock;
-    use recoup_model::record::event::Event;
-
     use super::*;
-
-    /// The clock is paused, because the cluster is observed for [`MARGIN`] before and after the command.
-    #[tokio::test(start_paused = true)]
-    async fn a_command_is_recorded_with_its_status_and_output() {
-        let dir = tempfile::tempdir().unwrap();
-        let recorder =
-            Recorder::create(&dir.path().join("events"), Clock::start(), Arc::new(|_| ())).unwrap();
-        // The last line has no line break.
-        let words = ["sh", "-c", "echo one; echo two >&2; printf three; exit 3"].map(OsString::from);
-        command(&words, &CancellationToken::new(), &recorder).await;
-        let messages = recorder.experiment().into_iter().filter_map(|record| match record.event {
-            Event::ClusterProgress { message } | Event::Note { message } => Some(message),
-            _ => None,
-        });
-        let messages: Vec<String> = messages.collect();
-        assert_eq!(messages[1..4], ["output: one", "output: two", "output: three"]);
-        assert!(messages[4].ends_with("exit status: 3; its last line: three"), "{messages:?}");
-    }
 
     #[test]
     fn budgets_are_read_from_a_file_and_errors_include_the_line() {

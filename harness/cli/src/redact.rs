@@ -7,6 +7,7 @@ use std::{
     path::Path,
 };
 
+use recoup_model::record::credentials::{HIDDEN, hide_in_urls};
 use serde_json::json;
 
 /// Replaces everything that identifies a cluster and its users. Equal names get equal replacements, so the record's
@@ -44,7 +45,7 @@ impl Redactor {
     /// Replaces the names and addresses in a line of a record.
     pub fn redact(&mut self, line: &str) -> String {
         let replace = |line: String, (name, by): &(String, String)| line.replace(name, by);
-        let line = self.names.iter().fold(hide_names(&replace_hosts(line)), replace);
+        let line = self.names.iter().fold(hide_names(&replace_hosts(&hide_in_urls(line))), replace);
         let is_part = |c: char| c.is_ascii_alphanumeric() || ":.-".contains(c);
         let mut text = String::with_capacity(line.len());
         for piece in line.split_inclusive(|c: char| !is_part(c)) {
@@ -75,7 +76,9 @@ impl Redactor {
                 let address = joined_by(separator).replace(separator, ".").parse::<Ipv4Addr>().ok()?;
                 Some((separator, address))
             };
-            let found = address('.').or_else(|| address('-'));
+            let dotted = address('.')
+                .filter(|(_, address)| !is_version(text, *address, &from_digit[joined_by('.').len()..]));
+            let found = dotted.or_else(|| address('-'));
             let number = joined_by(found.map_or('.', |(separator, _)| separator));
             match found {
                 Some((separator, address)) => {
@@ -104,6 +107,22 @@ impl Redactor {
     }
 }
 
+/// True if four numbers with dots are part of a version, judging by the text before and after them.
+fn is_version(before: &str, numbers: Ipv4Addr, after: &str) -> bool {
+    let word =
+        before.rsplit(|c: char| !c.is_ascii_alphanumeric() && !".-".contains(c)).next().unwrap_or_default();
+    // As in 5.14.0-70.13.1.1.el9.
+    let is_release = word.strip_suffix('-').is_some_and(|version| {
+        let parts: Vec<&str> = version.trim_start_matches('v').split('.').collect();
+        parts.len() == 3 && parts.iter().all(|part| part.parse::<u32>().is_ok())
+    });
+    // As in 6.6.87.2-microsoft-standard-WSL2. The name of a node may begin with an address, as in 10.0.0.7-worker.
+    let [major, minor, ..] = numbers.octets();
+    let has_suffix = after.strip_prefix('-').is_some_and(|rest| rest.starts_with(char::is_alphabetic))
+        || after.starts_with(['+', '~', '_']);
+    word == "v" || is_release || before.ends_with(r#""kernel":""#) || (has_suffix && major < 10 && minor < 50)
+}
+
 /// A text as it appears within a JSON string.
 fn escape(text: &str) -> String {
     let quoted = json!(text).to_string();
@@ -125,7 +144,9 @@ fn hide_names(line: &str) -> String {
 fn replace_hosts(line: &str) -> String {
     let mut parts = line.split_inclusive("://");
     let mut text = parts.next().unwrap_or_default().to_owned();
+    let user = format!("{HIDDEN}@");
     for part in parts {
+        let part = part.strip_prefix(&user).unwrap_or(part);
         let end = part.find(|c: char| !c.is_ascii_alphanumeric() && !".-".contains(c)).unwrap_or(part.len());
         let (host, rest) = part.split_at(end);
         let is_web = text.ends_with("http://") || text.ends_with("https://");
@@ -153,6 +174,31 @@ mod tests {
         ] {
             assert_eq!(redactor.redact(text), redacted);
         }
+    }
+
+    #[test]
+    fn a_version_with_four_numbers_is_not_an_address() {
+        let mut redactor = Redactor::new(None, None);
+        for version in [
+            "on 6.6.87.2-microsoft-standard-WSL2",
+            "5.14.0-70.13.1.1.el9_0.x86_64",
+            "v1.30.2.1, 1.7.2.1+k3s1",
+            r#"{"kernel":"5.15.167.4"}"#,
+        ] {
+            assert_eq!(redactor.redact(version), version);
+        }
+        assert_eq!(
+            redactor.redact("10.0.0.7-worker, dev10.0.0.7, 6.6.87.2, 10.0.0.7-6.6.87.2"),
+            "198.18.0.1-worker, dev198.18.0.1, 198.18.0.2, 198.18.0.1-198.18.0.2"
+        );
+    }
+
+    #[test]
+    fn passwords_and_tokens_in_urls_are_left_out() {
+        let line =
+            r#"{"message":"https://me:hunter2@api.shop.test/x?token=hunter2 http://me:hunter2@10.0.0.7:80"}"#;
+        let redacted = r#"{"message":"https://server.example/x?*** http://198.18.0.1:80"}"#;
+        assert_eq!(Redactor::new(None, None).redact(line), redacted);
     }
 
     #[test]

@@ -1,8 +1,9 @@
 //! `recoup run`: runs experiments, and writes their reports.
 
 use std::{
+    collections::BTreeSet,
     io::{self, IsTerminal},
-    path::{Path, PathBuf},
+    path::PathBuf,
     sync::Arc,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
@@ -10,9 +11,8 @@ use std::{
 use anyhow::{Context, Result};
 use recoup_clusters::{
     Discarded, Provider,
-    driver::operations,
     existing::{ExistingProvider, KubeconfigOptions},
-    select::{SelectedProvider, provider, select_provider},
+    select::{ClusterOption, SelectedProvider, provider, select_provider},
 };
 use recoup_engine::{
     ATTEMPTS, EngineError, Session, Settings,
@@ -21,7 +21,7 @@ use recoup_engine::{
     signals::{self, Signals},
 };
 use recoup_model::{
-    acceptance::LEFT_OUT,
+    acceptance::{LEFT_OUT, selects},
     cluster::topology::ProviderKind,
     faults::Step,
     figure::count,
@@ -33,7 +33,7 @@ use recoup_report::write_all;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    args,
+    args, consent,
     describe::durations,
     exit::{CliError, Exit},
     output::print_until,
@@ -48,7 +48,11 @@ use crate::{
 const THREADS_LIMIT: Duration = Duration::from_secs(2);
 
 pub fn run(args: &args::Run) -> Result<Exit> {
+    check_cluster(&args.options)?;
     let mut plans = select(&args.selection)?;
+    if args.allow_driver {
+        consent::allow_named(&plans)?;
+    }
     for plan in plans.iter_mut().filter(|_| args.mesh) {
         plan.probes.mesh.enabled = Some(true);
     }
@@ -67,7 +71,11 @@ pub fn run(args: &args::Run) -> Result<Exit> {
             durations(&predicted)
         ));
     }
-    run_plans(&args.options, plans, quick_set).map(|(_, results)| Exit::of_verdict(results.verdict()))
+    let (_, results) = run_plans(&args.options, plans, quick_set)?;
+    if results.verdict() == Verdict::Pass {
+        check_named_ones_ran(&args.selection.suites, &results)?;
+    }
+    Ok(Exit::of_verdict(results.verdict()))
 }
 
 /// Runs experiments, and returns the run's directory with their results. `quick_set` is printed before they run.
@@ -76,7 +84,7 @@ pub fn run_plans(
     mut plans: Vec<Plan>,
     quick_set: Option<String>,
 ) -> Result<(PathBuf, RunResult)> {
-    add_driver(&mut plans, args.driver.as_deref())?;
+    consent::assign_drivers(&mut plans, args.driver.as_deref())?;
     group_by_profile(&mut plans);
     check_profiles(args, &plans)?;
     let plans = in_rounds(&plans, args.repeat.unwrap_or(1));
@@ -128,20 +136,39 @@ pub fn run_plans(
     ended
 }
 
-/// Assigns the driver to the steps whose operation it supports.
-fn add_driver(plans: &mut [Plan], driver: Option<&Path>) -> Result<()> {
-    let Some(driver) = driver else { return Ok(()) };
-    let driver = driver.canonicalize().with_context(|| driver.display().to_string())?.display().to_string();
-    let known = runtime::real_time()?.block_on(operations(&driver)).map_err(|error| {
-        let help = "a driver must print the names of its operations if it is called with `describe`";
-        CliError::new(Exit::Usage, error.to_string(), help)
-    })?;
-    for step in plans.iter_mut().flat_map(|plan| &mut plan.steps) {
-        if let Step::Operation(operation) = step {
-            operation.driver = known.contains(&operation.name).then(|| driver.clone());
+/// Refuses to disturb a real cluster if the simulation was asked for.
+pub fn check_cluster(args: &args::RunOptions) -> Result<(), CliError> {
+    let Some(context) = args.disrupt.as_ref().filter(|_| args.cluster == ClusterOption::Sim) else {
+        return Ok(());
+    };
+    let message = format!(
+        "--disrupt breaks the real cluster of {context}, and --cluster sim or RECOUP_CLUSTER=sim asks for the simulation"
+    );
+    let help =
+        "leave out --disrupt for the simulation, or use --cluster auto for the real cluster; nothing was run";
+    Err(CliError::new(Exit::Usage, message, help))
+}
+
+/// Refuses to pass if something that the command line names was skipped entirely: an experiment, a group, or an
+/// experiment of a file.
+fn check_named_ones_ran(named: &[String], results: &RunResult) -> Result<(), CliError> {
+    let all = &results.experiments;
+    let ran: BTreeSet<&str> =
+        all.iter().filter(|one| one.verdict != Verdict::Skipped).map(|one| one.id.as_str()).collect();
+    let mut untested: BTreeSet<&str> = BTreeSet::new();
+    for one in all.iter().filter(|one| !named.is_empty() && !ran.contains(one.id.as_str())) {
+        let groups: Vec<&str> =
+            named.iter().map(String::as_str).filter(|name| selects(name, &one.id)).collect();
+        if groups.is_empty() {
+            untested.insert(&one.id);
         }
+        untested.extend(groups.into_iter().filter(|name| !ran.iter().any(|id| selects(name, id))));
     }
-    Ok(())
+    if untested.is_empty() {
+        return Ok(());
+    }
+    let message = format!("asked for, but skipped: {}", Vec::from_iter(untested).join(", "));
+    Err(CliError::new(Exit::Inconclusive, message, "provide what the reasons above name, or leave these out"))
 }
 
 /// Groups experiments by profile, because switching clusters takes minutes.
@@ -238,27 +265,17 @@ async fn run_session(
 
 async fn run_all(args: &args::RunOptions, plans: &[Plan], session: &mut Session) -> Result<(), EngineError> {
     let mut stop: Option<String> = None;
-    let mut failed = Ok(());
     for plan in plans {
         if let Some(reason) = &stop {
             session.skip(plan, reason);
             continue;
         }
-        match run_one(args, plan, session).await {
-            Ok(verdict @ (Verdict::Fail | Verdict::Inconclusive)) if args.fail_fast => {
-                stop = Some(format!("{LEFT_OUT}: the result of {} was {verdict}", plan.id));
-            }
-            Ok(_) => {}
-            Err(EngineError::Cluster(error)) => {
-                let reason = format!("there is no usable cluster for {}: {error}", plan.id);
-                session.skip(plan, &reason);
-                stop = Some(reason);
-                failed = Err(EngineError::Cluster(error));
-            }
-            Err(error) => return Err(error),
+        let verdict = run_one(args, plan, session).await.inspect_err(|error| session.give_up(plan, error))?;
+        if args.fail_fast && matches!(verdict, Verdict::Fail | Verdict::Inconclusive) {
+            stop = Some(format!("{LEFT_OUT}: the result of {} was {verdict}", plan.id));
         }
     }
-    failed
+    Ok(())
 }
 
 /// Runs one experiment, or skips it if something that it needs is missing.

@@ -9,7 +9,10 @@ use std::{
 };
 
 use recoup_model::{
-    record::event::{Event, Record, WatchEvent},
+    record::{
+        credentials::hide_in_urls,
+        event::{Event, Record, WatchEvent},
+    },
     time::Offset,
 };
 use tokio::time::{Instant, sleep};
@@ -66,6 +69,29 @@ struct Inner {
     lines: Lines,
 }
 
+/// The event without the passwords and tokens of URLs, which the messages of clients and programs repeat.
+fn without_credentials(mut event: Event) -> Event {
+    match &mut event {
+        // There are thousands of these.
+        Event::Sample(sample) => {
+            if let Some(failure) = &mut sample.failure {
+                failure.message = hide_in_urls(&failure.message).into_owned();
+            }
+            event
+        }
+        Event::Watched { news: WatchEvent::Changed { .. }, .. } => event,
+        _ => {
+            let record = Record { at: Offset::default(), event };
+            let hidden = record.to_json().ok().and_then(|json| {
+                let json = String::from_utf8_lossy(&json);
+                let hidden = Some(hide_in_urls(&json)).filter(|hidden| *hidden != json)?;
+                Record::from_json(hidden.as_bytes()).ok()
+            });
+            hidden.unwrap_or(record).event
+        }
+    }
+}
+
 impl Recorder {
     /// Creates the file.
     pub fn create(path: &Path, clock: Clock, listener: Listener) -> Result<Recorder, EngineError> {
@@ -111,6 +137,7 @@ impl Recorder {
     }
 
     fn record_if(&self, is_current: impl Fn(u64) -> bool, event: Event) {
+        let event = without_credentials(event);
         // Held until the line is handed over, so that the file has the order of the events.
         let mut inner = lock(&self.inner);
         if !is_current(inner.number) {

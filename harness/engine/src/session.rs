@@ -412,6 +412,17 @@ impl Session {
         self.recorder.record(Event::ExperimentSkipped { id, hypothesis, reason });
     }
 
+    /// Records the error that ended the attempt to run an experiment. If that one has no result, it is inconclusive, and
+    /// so is every later one that the run does not carry out.
+    pub fn give_up(&mut self, plan: &Plan, error: &EngineError) {
+        // The last line of the record says so.
+        if !matches!(error, EngineError::Interrupted) {
+            // The error itself is reported in full, once.
+            let reason = error.to_string().lines().next().unwrap_or_default().to_owned();
+            self.recorder.record(Event::ExperimentAborted { id: plan.id.clone(), reason });
+        }
+    }
+
     /// Ends the run, whatever its outcome: completes the record and reads the results from it. Cluster cleanup is left
     /// to the [`Teardown`], so that reports can be written first.
     ///

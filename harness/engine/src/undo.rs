@@ -7,7 +7,7 @@ use std::{
 
 use futures::future::join_all;
 use recoup_clusters::{ClusterError, Nodes, Provider};
-use recoup_model::action::NodeAction;
+use recoup_model::action::{DriverCommand, NodeAction};
 use tokio::time::{Instant, sleep};
 
 use crate::ledger::{Entry, Ledger, SETUP};
@@ -122,6 +122,14 @@ async fn undo_on(
     entry: &Entry,
     is_final: impl Fn(bool) -> bool,
 ) -> Result<bool, ClusterError> {
+    // The consent to a driver's undos is none to the operations that somebody else's file asks of it.
+    if let NodeAction::Operate(operation) = &entry.undo
+        && operation.command != DriverCommand::Undo
+    {
+        let missing = format!("{entry} is listed as an undo, but would start or query an operation");
+        let remedy = "recoup writes no such entry; remove it".to_owned();
+        return Err(ClusterError::Missing { missing, remedy });
+    }
     let changed = nodes.act(&entry.node, &entry.undo).await?.changed;
     if is_final(changed) {
         entry.clear_deadline(nodes).await?;

@@ -64,3 +64,51 @@ fn the_action_shows_a_summary_and_annotations_and_respects_fail_on() {
     let arguments = fs::read_to_string(dir.path().join("arguments")).unwrap();
     assert_eq!(arguments, "run --cluster kind --runs recoup-runs etcd kubelet --kubernetes 1.36\n");
 }
+
+/// Runs the step with these inputs, and a recoup that exits with `status` after experiments with these verdicts.
+/// Returns the exit code, and the arguments that recoup got.
+fn step(inputs: &[(&str, &str)], status: u8, verdicts: &[&str]) -> (Option<i32>, String) {
+    let dir = tempfile::tempdir().expect("a directory");
+    let all: Vec<String> = verdicts
+        .iter()
+        .map(|verdict| format!(r#"{{"id": "a/b", "verdict": "{verdict}", "reasons": []}}"#))
+        .collect();
+    let results = format!(r#"echo '{{"experiments": [{}]}}' >recoup-runs/1/results.json"#, all.join(","));
+    let results = if verdicts.is_empty() { ":" } else { &results };
+    // A function, which the script inherits, needs no executable file.
+    let script = format!(
+        "recoup() {{ printf '%s|' \"$@\" >arguments; mkdir -p recoup-runs/1; {results}; return {status}; }}; \
+         export -f recoup; bash \"$0\""
+    );
+    let output = Command::new("bash")
+        .args(["-c", &script])
+        .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("../github-run"))
+        .current_dir(&dir)
+        .env_clear()
+        .env("PATH", env::var_os("PATH").unwrap_or_default())
+        .env("GITHUB_STEP_SUMMARY", "summary")
+        .envs(inputs.iter().copied())
+        .output()
+        .expect("bash");
+    (output.status.code(), fs::read_to_string(dir.path().join("arguments")).unwrap_or_default())
+}
+
+#[test]
+fn every_line_of_an_input_counts() {
+    let suites = "etcd/leader-loss  kubelet\r\n# cni\n\nmy#1.yaml # the shop\n*.yaml\n--repeat 2\n";
+    let inputs = [("SUITES", suites), ("KUBERNETES", "1.36\n"), ("FAIL_ON", "fail\n")];
+    let all = "run|--cluster|kind|--runs|recoup-runs|etcd/leader-loss|kubelet|my#1.yaml|*.yaml|--repeat|2|--kubernetes|1.36|";
+    assert_eq!(step(&inputs, 0, &["pass"]), (Some(0), all.to_owned()));
+    assert_eq!(step(&[("SUITES", "\n")], 0, &["pass"]).1, "run|--cluster|kind|--runs|recoup-runs|");
+    for several in [("KUBERNETES", "1.35\n1.36\n"), ("FAIL_ON", "fail\ninconclusive")] {
+        assert_eq!(step(&[several], 0, &["pass"]), (Some(2), String::new()), "{several:?}");
+    }
+}
+
+#[test]
+fn the_action_is_green_only_if_an_experiment_has_passed() {
+    assert_eq!(step(&[("SUITES", "--help")], 0, &[]).0, Some(2));
+    for verdicts in [&[][..], &["skipped"], &["inconclusive", "skipped"]] {
+        assert_eq!(step(&[("FAIL_ON", "fail")], 3, verdicts).0, Some(3), "{verdicts:?}");
+    }
+}

@@ -4,7 +4,7 @@ use std::{fs, path::Path, process::Command};
 
 use crate::{run_recoup, write_script};
 
-const FILE: &str = r#"apiVersion: recoup/v1
+pub const FILE: &str = r#"apiVersion: recoup/v1
 kind: Acceptance
 metadata: {name: small}
 spec:
@@ -19,7 +19,7 @@ spec:
     needs: a driver
 "#;
 
-const OPERATION: &str = r#"apiVersion: recoup/v1
+pub const OPERATION: &str = r#"apiVersion: recoup/v1
 kind: Experiment
 metadata: {name: other/operation}
 spec:

@@ -4,9 +4,12 @@
 
 mod accept;
 mod command;
+mod consent;
+mod exit_zero;
 mod fallback;
 mod interrupted;
 mod observe;
+mod observe_outcomes;
 mod repeated;
 #[cfg(target_os = "linux")]
 mod unread;

@@ -15,11 +15,11 @@ use std::{
 
 use recoup_model::result::RunResult;
 
-use super::{api_server, only_run, read, recoup, run_recoup, send};
+use super::{api_server, only_run, read, recoup, run_recoup, send, write_script};
 
 /// The server's state.
 #[derive(Default)]
-struct Api {
+pub struct Api {
     down: AtomicBool,
     /// The server received a request to delete recoup's objects.
     cleaned: AtomicBool,
@@ -27,7 +27,7 @@ struct Api {
 
 impl Api {
     /// Starts the server, and writes its kubeconfig into the directory.
-    fn start(dir: &Path) -> Arc<Api> {
+    pub fn start(dir: &Path) -> Arc<Api> {
         let api = Arc::new(Api::default());
         let shared = Arc::clone(&api);
         fs::write(dir.join("kubeconfig"), api_server(move |request| shared.answer(request))).unwrap();
@@ -51,7 +51,7 @@ impl Api {
 }
 
 /// Reads up to a line with these words.
-fn read_until(stderr: &mut impl BufRead, words: &str) {
+pub fn read_until(stderr: &mut impl BufRead, words: &str) {
     let (mut line, mut before) = (String::new(), String::new());
     while !line.contains(words) {
         before += &line;
@@ -110,7 +110,8 @@ fn an_interrupted_command_undoes_what_it_did_and_its_status_is_noted() {
     let _api = Api::start(dir.path());
     // The shell runs the trap only when the program that it waits for has ended.
     let script = "trap 'sleep 0.3; echo undone; exit 5' TERM; sh -c 'echo broken; exec sleep 60'; exit 1";
-    let args = ["observe", "--kubeconfig", "kubeconfig", "--", "sh", "-c", script];
+    write_script(dir.path(), "upgrade", script);
+    let args = ["observe", "--kubeconfig", "kubeconfig", "--", "./upgrade"];
     let mut command = recoup(dir.path(), &args);
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().unwrap();
@@ -121,7 +122,7 @@ fn an_interrupted_command_undoes_what_it_did_and_its_status_is_noted() {
     let mut rest = String::new();
     stderr.read_to_string(&mut rest).unwrap();
     let (code, stdout, _) = read(&child.wait_with_output().unwrap());
-    assert_eq!(code, 0, "there is no budget: {stdout}{rest}");
+    assert_eq!(code, 130, "{stdout}{rest}");
     assert!(rest.contains("output: undone"), "{rest}");
     assert!(stdout.contains("exit status: 5; its last line: undone"), "{stdout}");
 }

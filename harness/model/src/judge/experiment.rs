@@ -28,13 +28,14 @@ use crate::{
     },
     faults::{Effect, Step},
     plan::Plan,
-    record::event::Record,
+    record::event::{Event, Record},
     result::{
         AssertionResult, Bystander, Cause, ExperimentResult, FaultWindow, LoadResult, MachineUse,
         StreamResult, Verdict, WindowSpan,
     },
     suite::{Assertion, Milestone, Since, Window},
     time::{Offset, Span},
+    trials::repetition::UNCLEAR,
 };
 
 /// Judges an experiment from its records. The same records always give the same result.
@@ -53,6 +54,8 @@ pub struct LiveJudge {
     pub(super) timeline: Timeline,
     simulated: bool,
     instance: String,
+    /// Why an observation fell short of what was asked for. What it did measure is valid.
+    shortfall: Option<String>,
 }
 
 impl LiveJudge {
@@ -62,12 +65,18 @@ impl LiveJudge {
             timeline: Timeline::new(plan, fingerprint),
             simulated: fingerprint.provider.simulated(),
             instance: fingerprint.instance.clone(),
+            shortfall: None,
         }
     }
 
     /// Adds a record.
     pub fn push(&mut self, record: &Record) {
-        self.timeline.push(record);
+        match &record.event {
+            Event::ExperimentAborted { reason, .. } if self.timeline.plan.steps.is_empty() => {
+                self.shortfall = Some(reason.clone());
+            }
+            _ => self.timeline.push(record),
+        }
     }
 
     /// The results of its request loads so far.
@@ -199,6 +208,11 @@ impl LiveJudge {
                 .collect(),
         };
         decide(&mut result, timeline, contention);
+        let unmeasured = unmeasured(&result, timeline).filter(|_| result.verdict == Verdict::Pass);
+        for reason in self.shortfall.iter().cloned().chain(unmeasured) {
+            result.verdict = result.verdict.max(Verdict::Inconclusive);
+            result.reasons.push(reason);
+        }
         result
     }
 }
@@ -225,8 +239,8 @@ fn invariants(timeline: &Timeline) -> Vec<AssertionResult> {
     all.into_iter().map(|(name, judged)| judged.unwrap_or_else(skipped).named(name)).collect()
 }
 
-/// Derives the verdict, its reasons and the findings from the results of all conditions. If a precondition is missing, no
-/// condition decides, but the findings are still reported.
+/// Derives the verdict, its reasons and the findings from the results of all conditions. If a precondition is missing, only
+/// a broken invariant decides, but the other findings are still reported.
 fn decide(result: &mut ExperimentResult, timeline: &Timeline, contention: Option<&Contention>) {
     let unhealthy = timeline.after.as_ref().filter(|problems| !problems.is_empty());
     let unhealthy =
@@ -238,12 +252,18 @@ fn decide(result: &mut ExperimentResult, timeline: &Timeline, contention: Option
         {
             result.reasons.push(format!("the machine had no free CPU time: {machine}"));
         }
-        let invariants = result.invariants.iter().filter(|one| one.verdict == Verdict::Fail);
+        let failed = result.invariants.iter().filter(|one| one.verdict == Verdict::Fail);
+        let (broken, invariants): (Vec<_>, Vec<_>) = failed.partition(|one| is_certain(one, timeline));
+        let broken: Vec<String> = broken.into_iter().map(AssertionResult::reason).collect();
+        let invariants = invariants.into_iter();
         let bystanders = result.bystanders.iter().filter(|one| one.verdict == Verdict::Fail);
         let findings = invariants.map(AssertionResult::reason).chain(bystanders.map(Bystander::reason));
         let findings = findings.chain(real_outages(result, timeline));
         result.findings = findings.chain(unhealthy).map(|finding| format!("besides, {finding}")).collect();
-        result.reasons.extend(result.findings.iter().cloned());
+        if !broken.is_empty() {
+            fail_by_invariants(result, timeline, &broken);
+        }
+        result.reasons.extend(result.findings.iter().skip(broken.len()).cloned());
         return;
     }
     let health = unhealthy.map(|reason| match contention.filter(|contention| contention.lasting) {
@@ -277,6 +297,48 @@ fn decide(result: &mut ExperimentResult, timeline: &Timeline, contention: Option
         result.verdict = Verdict::Skipped;
         result.reasons = own.into_iter().map(|(_, reason)| reason).collect();
     }
+}
+
+/// False if recoup's own error may explain a failed invariant. A lease holder may write for a while after its thaw, and
+/// the time of that is unknown if a freeze ended by itself or its undo is not recorded.
+fn is_certain(invariant: &AssertionResult, timeline: &Timeline) -> bool {
+    let freezes = |effect: &Effect| {
+        matches!(effect, Effect::Hangs { .. } | Effect::Disconnected { .. } | Effect::NodeHangs)
+    };
+    let mut frozen =
+        timeline.faults().filter(|(_, step, _)| step.has(freezes)).filter_map(|(.., trace)| trace);
+    !invariant.name.starts_with("leadership ")
+        || frozen.all(|trace| {
+            let is_undone = |node: &String| trace.undone.iter().any(|(other, ..)| other == node);
+            trace.evidence.iter().all(|(_, _, held, _)| *held) && trace.targets.iter().all(is_undone)
+        })
+}
+
+/// Fails an experiment that lacks a precondition by its broken invariants. Its other conditions remain undecided.
+fn fail_by_invariants(result: &mut ExperimentResult, timeline: &Timeline, broken: &[String]) {
+    result.verdict = Verdict::Fail;
+    let unclear = result.reasons.iter().map(|reason| format!("{UNCLEAR}{reason}"));
+    result.reasons = broken.iter().cloned().chain(unclear).collect();
+    result.findings.splice(..0, broken.iter().cloned());
+    let assertions = result.assertions.iter_mut().zip(&timeline.plan.assertions);
+    let assertions = assertions.filter(|(_, assertion)| !matches!(assertion, Assertion::NoLostWrites(_)));
+    let verdicts = assertions.map(|(one, _)| &mut one.verdict);
+    let verdicts = verdicts.chain(result.milestones.iter_mut().map(|one| &mut one.verdict));
+    for verdict in verdicts.chain(result.bystanders.iter_mut().map(|one| &mut one.verdict)) {
+        *verdict = Verdict::Inconclusive.min(*verdict);
+    }
+}
+
+/// What an observation has not measured at all. It has no baseline whose attempts would be counted.
+fn unmeasured(result: &ExperimentResult, timeline: &Timeline) -> Option<String> {
+    timeline.observation()?;
+    let silent = result.streams.iter().filter(|stream| stream.attempts == 0).map(|stream| &stream.name);
+    if silent.clone().count() == result.streams.len() {
+        return Some("nothing was measured: no request has a result".to_owned());
+    }
+    let silent: Vec<&str> =
+        silent.filter(|name| result.decisive.contains(name)).map(String::as_str).collect();
+    (!silent.is_empty()).then(|| format!("no request of {} has a result", silent.join(", ")))
 }
 
 /// The `gap` assertions that failed after a steady state. Such an outage was the cluster's, whatever else was spoiled: a

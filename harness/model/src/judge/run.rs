@@ -1,5 +1,7 @@
 //! The result of a whole run, from its record.
 
+use std::collections::BTreeMap;
+
 use super::LiveJudge;
 use crate::{
     cluster::topology::Fingerprint,
@@ -8,6 +10,12 @@ use crate::{
     time::Offset,
     trials::repetition::repetitions,
 };
+
+/// How the reason begins with which recoup 0.1 skipped the rest of a run that had lost its cluster.
+const WITHOUT_CLUSTER: [&str; 2] = ["there is no usable cluster for ", "the cluster for "];
+
+/// The most trials of one experiment that are listed as not run. A run that repeats until Ctrl-C has thousands.
+const LISTED_TRIALS: u32 = 100;
 
 /// Why a record cannot be judged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -39,7 +47,8 @@ pub enum RecordError {
 /// Judges every experiment of a record again.
 ///
 /// # Errors
-/// If it is not a record of a known format. A record that ends early is no error: its result is `incomplete`.
+/// If it is not a record of a known format. A record that ends early is no error: its result is `incomplete`,
+/// and the experiments that it lacks are inconclusive.
 pub fn run_result(records: &[Record]) -> Result<RunResult, RecordError> {
     let mut results = ResultCollector::new(true);
     records.iter().try_for_each(|record| results.push(record))?;
@@ -58,12 +67,31 @@ pub struct ResultCollector {
     live: Option<LiveJudge>,
     /// Records of recoup's own resource usage, and of when it probed.
     used: Vec<Record>,
+    /// The ids of the experiments that the run was to carry out, once for each trial.
+    planned: Vec<String>,
+    /// The error that made the run give up.
+    given_up: Option<String>,
+    /// The record has its last line.
+    finished: bool,
+    /// The time of the last record.
+    last: Offset,
 }
 
 impl ResultCollector {
     /// With `again`, every experiment is judged; otherwise only those without a recorded result.
     pub fn new(again: bool) -> ResultCollector {
-        ResultCollector { again, format: FORMAT, run: None, cluster: None, live: None, used: Vec::new() }
+        ResultCollector {
+            again,
+            format: FORMAT,
+            run: None,
+            cluster: None,
+            live: None,
+            used: Vec::new(),
+            planned: Vec::new(),
+            given_up: None,
+            finished: false,
+            last: Offset::default(),
+        }
     }
 
     /// Adds the next record.
@@ -74,6 +102,7 @@ impl ResultCollector {
         let Some(run) = &mut self.run else {
             return self.begin(record);
         };
+        self.last = self.last.max(record.at);
         if let Some(open) = &mut self.live {
             open.push(record);
         }
@@ -105,11 +134,12 @@ impl ResultCollector {
             }
             Event::ExperimentSkipped { id, hypothesis, reason } => {
                 run.experiments.extend(self.live.take().map(cut));
+                let without_cluster = WITHOUT_CLUSTER.iter().any(|begin| reason.starts_with(begin));
                 run.experiments.push(ExperimentResult {
                     id: id.clone(),
                     trial: next(&run.experiments, id),
                     hypothesis: hypothesis.clone(),
-                    verdict: Verdict::Skipped,
+                    verdict: if without_cluster { Verdict::Inconclusive } else { Verdict::Skipped },
                     reasons: vec![reason.clone()],
                     started: record.at,
                     ended: record.at,
@@ -117,20 +147,24 @@ impl ResultCollector {
                 });
             }
             Event::PhaseStarted { .. } | Event::Overhead { .. } => self.used.push(record.clone()),
-            Event::RunFinished { interrupted } => run.incomplete = *interrupted,
+            Event::ExperimentAborted { reason, .. } if self.live.is_none() => {
+                self.given_up = Some(reason.clone());
+            }
+            Event::RunFinished { interrupted } => (run.incomplete, self.finished) = (*interrupted, true),
             _ => {}
         }
         Ok(())
     }
 
     fn begin(&mut self, record: &Record) -> Result<(), RecordError> {
-        let Event::RunStarted { format, run, recoup, started, seed, experiments: _ } = &record.event else {
+        let Event::RunStarted { format, run, recoup, started, seed, experiments } = &record.event else {
             return Err(RecordError::NoStart);
         };
         if !(1..=FORMAT).contains(format) {
             return Err(RecordError::Format { found: *format, recoup: recoup.clone() });
         }
         self.format = *format;
+        self.planned.clone_from(experiments);
         self.run = Some(RunResult {
             format: FORMAT,
             run: run.clone(),
@@ -143,13 +177,25 @@ impl ResultCollector {
         Ok(())
     }
 
-    /// The result of the run. An experiment that is not finished is judged from its records so far.
+    /// The result of the run. An experiment that is not finished is judged from its records so far, and those that a
+    /// run did not reach are inconclusive.
     ///
     /// # Errors
     /// If there were no records.
     pub fn finish(self) -> Result<RunResult, RecordError> {
         let mut run = self.run.ok_or(RecordError::Empty)?;
         run.experiments.extend(self.live.map(cut));
+        let why = match (self.given_up, self.finished, run.incomplete) {
+            (Some(error), ..) => Some(error),
+            (None, false, _) => Some("the record ends before it began".to_owned()),
+            (None, true, true) => Some("the run was interrupted before it began".to_owned()),
+            // The tests of recoup 0.1 list all experiments, also those that their filter left out.
+            (None, true, false) => None,
+        };
+        if let Some(why) = why {
+            let missing = not_run(&self.planned, &run.experiments, &why, self.last);
+            run.experiments.extend(missing);
+        }
         run.simulated = run.clusters.iter().any(|cluster| cluster.provider.simulated());
         let only = run.simulated && run.clusters.iter().all(|cluster| cluster.provider.simulated());
         run.experiments.iter_mut().for_each(|experiment| experiment.simulated |= only);
@@ -164,6 +210,43 @@ fn cut(mut open: LiveJudge) -> ExperimentResult {
     let timeline = &mut open.timeline;
     timeline.aborted.get_or_insert_with(|| "the record ends before the experiment did".to_owned());
     open.result()
+}
+
+/// An inconclusive result for each planned trial that has none, in the planned order.
+fn not_run(planned: &[String], ran: &[ExperimentResult], why: &str, at: Offset) -> Vec<ExperimentResult> {
+    #[derive(Default)]
+    struct Trials {
+        planned: u32,
+        ran: u32,
+        /// The number of the one that is looked at.
+        current: u32,
+    }
+    let mut by_id: BTreeMap<&str, Trials> = BTreeMap::new();
+    planned.iter().for_each(|id| by_id.entry(id).or_default().planned += 1);
+    for result in ran {
+        let trials = by_id.entry(&result.id).or_default();
+        trials.ran = trials.ran.max(result.trial);
+    }
+    let missing = planned.iter().filter_map(|id| {
+        let trials = by_id.get_mut(id.as_str())?;
+        trials.current += 1;
+        let later = trials.planned - trials.current;
+        let others = match trials.current.saturating_sub(trials.ran) {
+            LISTED_TRIALS if later > 0 => format!(", like the {later} trials after it"),
+            1..=LISTED_TRIALS => String::new(),
+            _ => return None,
+        };
+        Some(ExperimentResult {
+            id: id.clone(),
+            trial: trials.current,
+            verdict: Verdict::Inconclusive,
+            reasons: vec![format!("not run{others}: {why}")],
+            started: at,
+            ended: at,
+            ..ExperimentResult::default()
+        })
+    });
+    missing.collect()
 }
 
 /// The number of an experiment's next trial, which the record of a skipped experiment does not have.

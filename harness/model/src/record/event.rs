@@ -226,7 +226,8 @@ pub enum Event {
     Note { message: String },
     /// An experiment ended and was judged. `recoup judge` computes the result again.
     ExperimentFinished { result: Box<ExperimentResult> },
-    /// An experiment was aborted by recoup. Its verdict is Inconclusive.
+    /// An experiment was aborted by recoup, or an observation fell short of what was asked for: it does not pass. Outside
+    /// of an experiment: an error kept this one from beginning, and all that the run does not carry out are inconclusive.
     ExperimentAborted { id: String, reason: String },
     /// The last line of a complete record.
     RunFinished { interrupted: bool },

@@ -1,5 +1,6 @@
 //! The record of a run: events, and compact forms of frequent data.
 
+pub mod credentials;
 pub mod event;
 pub mod exposition;
 pub mod histogram;

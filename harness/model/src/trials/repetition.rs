@@ -12,6 +12,9 @@ use crate::{
 /// Drift is flagged if its p-value is below this.
 const DRIFT: f64 = 0.01;
 
+/// How the reasons of a failed experiment begin that would have made it inconclusive, had no invariant been broken.
+pub(crate) const UNCLEAR: &str = "everything else is inconclusive: ";
+
 /// The results of one milestone with the numbers of their trials.
 pub(crate) type MilestoneTrials<'a> = Vec<(u32, &'a MilestoneResult)>;
 
@@ -53,7 +56,8 @@ pub fn trial_seed(seed: u64, id: &str, trial: u32) -> u64 {
 /// in doubt, or if other processes used the machine, which may have delayed the cluster.
 pub fn counts(experiment: &ExperimentResult) -> bool {
     match experiment.verdict {
-        Verdict::Pass | Verdict::Fail => true,
+        Verdict::Pass => true,
+        Verdict::Fail => !experiment.reasons.iter().any(|reason| reason.starts_with(UNCLEAR)),
         Verdict::Skipped => false,
         Verdict::Inconclusive => {
             let checked = experiment.assertions.iter().chain(&experiment.invariants);

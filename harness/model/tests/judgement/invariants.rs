@@ -8,6 +8,7 @@ use recoup_model::{
     record::event::{ComponentWrite, Event, WatchEvent},
     result::{AssertionResult, ExperimentResult, Verdict},
     time::Span,
+    trials::repetition::counts,
 };
 
 const STEP: &str =
@@ -155,14 +156,32 @@ fn a_write_replaced_by_an_unacknowledged_one_is_not_reported_as_present() {
 }
 
 #[test]
-fn without_evidence_a_lost_write_is_reported_but_does_not_decide() {
-    let lost = Scenario { effective: false, ..scenario().read_back(|_, n| n == 150) }.judged();
-    assert_eq!(lost.verdict, Verdict::Inconclusive);
-    assert!(
-        lost.reasons.iter().any(|reason| reason.starts_with("besides, acknowledged")),
-        "{:?}",
-        lost.reasons
-    );
+fn a_lost_write_fails_whatever_precondition_is_missing() {
+    let lost = || scenario().read_back(|_, n| n == 150);
+    let aborted = || Event::ExperimentAborted { id: "a/b".into(), reason: "a snapshot failed".into() };
+    for (scenario, missing) in [
+        (Scenario { effective: false, ..lost() }, "had no effect"),
+        (lost().down("workload/pod", 1.0, 30.0), "failed before the fault"),
+        (lost().and(62.0, aborted()), "a snapshot failed"),
+    ] {
+        let result = scenario.judged();
+        assert_eq!(result.verdict, Verdict::Fail, "{:?}", result.reasons);
+        assert!(result.reasons[0].starts_with("acknowledged writes: "), "{:?}", result.reasons);
+        assert!(result.reasons[1].contains(missing), "{:?}", result.reasons);
+        // Nothing else is held against the cluster, and its times are in no statistic.
+        assert!(result.assertions[0].verdict != Verdict::Fail && !counts(&result), "{:?}", result.assertions);
+    }
+    let kept = scenario().read_back(|_, _| false).and(62.0, aborted()).judged();
+    assert_eq!(kept.verdict, Verdict::Inconclusive);
+}
+
+/// A holder may write for a while after its thaw.
+#[test]
+fn a_late_write_does_not_fail_if_recoup_does_not_know_when_its_author_was_thawed() {
+    let late = || led(&[(5.0, "cp1"), (27.0, "cp2"), (THAWED + 17.0, "cp1")], 1000.0);
+    assert_eq!(late().down("workload/pod", 1.0, 9.0).judged().verdict, Verdict::Fail);
+    let unknown = Scenario { effective: false, ..late() }.judged();
+    assert!(unknown.verdict == Verdict::Inconclusive && !unknown.spoiled(), "{:?}", unknown.reasons);
 }
 
 /// Writes through the load balancer make revisions 1000, 1001, …; one every 100 ms.

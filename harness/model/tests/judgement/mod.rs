@@ -13,6 +13,7 @@ mod load;
 mod membership;
 mod mesh;
 mod metrics;
+mod not_run;
 mod operations;
 mod regressions;
 mod run;

@@ -1,0 +1,129 @@
+//! No program runs, and no real cluster is touched, unless the command line allows it.
+
+use std::{
+    fs,
+    path::Path,
+    process::Stdio,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::SeqCst},
+    },
+};
+
+use tempfile::TempDir;
+
+use super::{
+    accept::{FILE, OPERATION},
+    api_server, make_old, read, recoup, run_recoup, write_script,
+};
+
+/// A directory with a driver that notes its calls, a suite that names it, and an acceptance file with that suite.
+fn lab() -> TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    let driver = r#"echo "$*" >>calls; case "$1" in describe) echo fail-over ;; evidence) exit 1 ;; esac"#;
+    write_script(dir.path(), "the driver", driver);
+    write_script(dir.path(), "other", driver);
+    let suite = OPERATION.replace("name: fail-over", "name: fail-over, driver: ./the driver");
+    fs::write(dir.path().join("o.yaml"), suite).unwrap();
+    fs::write(dir.path().join("x.yaml"), FILE.replace("  questions:", "  include: [o.yaml]\n  questions:"))
+        .unwrap();
+    dir
+}
+
+fn calls(dir: &Path) -> String {
+    fs::read_to_string(dir.join("calls")).unwrap_or_default()
+}
+
+#[test]
+fn a_program_that_a_suite_names_is_refused_before_anything_runs() {
+    let lab = lab();
+    let dir = lab.path();
+    let questions = fs::read_to_string(dir.join("x.yaml")).unwrap();
+    fs::write(dir.join("y.yaml"), questions.replace("  questions:", "  driver: other\n  questions:"))
+        .unwrap();
+    for args in [
+        &["run", "o.yaml"][..],
+        &["run", "o.yaml", "--driver", "other"],
+        &["accept", "x.yaml", "--out", "bundle"],
+        // This allows only the driver of the acceptance file.
+        &["accept", "y.yaml", "--out", "bundle", "--allow-driver"],
+    ] {
+        let (code, _, err) = run_recoup(dir, &[args, &["--cluster", "sim"]].concat());
+        assert!(code == 2 && err.contains("add --driver='./the driver'"), "{args:?}: {code}: {err}");
+        assert!(calls(dir).is_empty() && !dir.join("recoup-runs").exists(), "{args:?}");
+    }
+    for args in [
+        &["run", "o.yaml", "--driver=./the driver"][..],
+        &["run", "o.yaml", "--allow-driver"],
+        &["accept", "x.yaml", "--out", "bundle", "--allow-driver", "--repeat", "1"],
+    ] {
+        let (code, _, err) = run_recoup(dir, &[args, &["--cluster", "sim"]].concat());
+        assert!(code != 2 && err.contains("other/operation"), "{args:?}: {code}: {err}");
+    }
+}
+
+/// Writes the undo log of a dead run, whose only entry asks this of the driver.
+fn sent_by_somebody(dir: &Path, command: &str) {
+    let run = dir.join("sent/dead");
+    fs::create_dir_all(&run).unwrap();
+    let undo = serde_json::json!({
+        "do": "operate", "driver": "./the driver", "name": "fail-over", "command": command, "within": "5s",
+    });
+    let entry = serde_json::json!({"armed": {
+        "id": 1, "provider": "existing", "cluster": "theirs", "node": "provider", "step": 1, "undo": undo,
+    }});
+    fs::write(run.join("ledger.jsonl"), format!("{entry}\n")).unwrap();
+    make_old(&run.join("ledger.jsonl"));
+}
+
+#[test]
+fn heal_runs_the_program_of_an_undo_log_only_by_the_command_that_it_prints() {
+    let lab = lab();
+    let dir = lab.path();
+    sent_by_somebody(dir, "undo");
+    let (code, out, err) = run_recoup(dir, &["heal", "--runs", "sent"]);
+    assert!(code == 8 && out.contains("does not allow the program"), "{code}: {out}{err}");
+    assert_eq!(run_recoup(dir, &["heal", "--runs", "sent", "--driver", "other"]).0, 8);
+    assert_eq!(calls(dir), "");
+    let again = shlex::split(err.split('`').nth(1).unwrap()).unwrap();
+    let again: Vec<&str> = again[1..].iter().map(String::as_str).collect();
+    let (code, out, err) = run_recoup(dir, &again);
+    assert_eq!((code, &*calls(dir)), (0, "evidence fail-over\nundo fail-over\n"), "{out}{err}");
+
+    sent_by_somebody(dir, "inject");
+    let (code, out, _) = run_recoup(dir, &again);
+    assert!(code == 8 && !calls(dir).contains("inject"), "{code}: {out}");
+}
+
+#[test]
+fn the_reaper_runs_a_driver_that_it_was_given() {
+    let lab = lab();
+    let dir = lab.path();
+    sent_by_somebody(dir, "undo");
+    let mut reaper = recoup(dir, &["reap", "sent/dead", "--driver", "gone", "--driver", "the driver"]);
+    let (code, _, err) = read(&reaper.stdin(Stdio::null()).output().unwrap());
+    assert!(code == 0 && calls(dir).contains("undo fail-over"), "{code}: {err}");
+}
+
+#[test]
+fn the_simulation_is_refused_together_with_a_real_cluster() {
+    let lab = lab();
+    let dir = lab.path();
+    let asked = Arc::new(AtomicBool::new(false));
+    let noted = Arc::clone(&asked);
+    let kubeconfig = api_server(move |_| {
+        noted.store(true, SeqCst);
+        ("403 Forbidden", "{}")
+    });
+    fs::write(dir.join("kubeconfig"), kubeconfig).unwrap();
+    let real = ["--disrupt", "theirs", "--kubeconfig", "kubeconfig"];
+    for command in [&["run", "slo"][..], &["accept", "managed", "--out", "bundle"]] {
+        let args = [command, &real].concat();
+        let by_option = recoup(dir, &args).args(["--cluster", "sim"]).output().unwrap();
+        let by_variable = recoup(dir, &args).env("RECOUP_CLUSTER", "sim").output().unwrap();
+        for (code, _, err) in [read(&by_option), read(&by_variable)] {
+            assert!(code == 2 && err.contains("asks for the simulation"), "{args:?}: {code}: {err}");
+        }
+    }
+    assert!(!asked.load(SeqCst) && !dir.join("bundle").exists() && !dir.join("recoup-runs").exists());
+}

@@ -1,0 +1,158 @@
+//! Exit code 0 means that everything asked for was measured and held.
+
+use std::{
+    fs,
+    io::{BufRead, BufReader},
+    path::Path,
+    process::Stdio,
+};
+
+use super::{
+    accept::{FILE, OPERATION},
+    answer, api_server, engine, only_run, read, recoup, run_recoup,
+};
+
+const PASSES: &str = "scheduler/lease-expiry/kill";
+/// The simulation has no disks.
+const SKIPPED: &str = "etcd/full-disk";
+
+/// The exit code, and everything that was printed.
+fn simulate(dir: &Path, args: &[&str]) -> (i32, String) {
+    let (code, stdout, stderr) = run_recoup(dir, &[args, &["--cluster", "sim", "--seed", "1"]].concat());
+    (code, stdout + &stderr)
+}
+
+#[test]
+fn a_run_does_not_pass_if_something_that_it_names_was_skipped() {
+    let lab = tempfile::tempdir().unwrap();
+    let dir = lab.path();
+    fs::write(dir.join("o.yaml"), OPERATION).unwrap();
+    for (named, says) in [
+        (&[SKIPPED][..], "0 passed"),
+        (&[SKIPPED, "--repeat", "2"], "0 passed"),
+        (&[PASSES, SKIPPED], "asked for, but skipped: etcd/full-disk\n"),
+        (&[PASSES, "ingress"], "asked for, but skipped: ingress\n"),
+        (&[PASSES, "o.yaml"], "asked for, but skipped: other/operation\n"),
+    ] {
+        let (code, said) = simulate(dir, &[&["run"], named].concat());
+        assert!(code == 3 && said.contains(says), "{named:?}: {code}: {said}");
+    }
+    // A group stands for those of its experiments that the cluster allows.
+    let (code, said) = simulate(dir, &["run", "kube-proxy"]);
+    assert!(code == 0 && !said.contains(" 0 skipped"), "{code}: {said}");
+}
+
+#[test]
+fn a_run_of_nothing_is_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::create_dir(dir.path().join("empty")).unwrap();
+    fs::write(dir.path().join("blank.yaml"), "# nothing\n").unwrap();
+    for named in [&["./empty"][..], &["blank.yaml"], &[""], &["--smoke", SKIPPED], &["--repeat", "0"]] {
+        let (code, said) = simulate(dir.path(), &[&["run"], named].concat());
+        assert_eq!(code, 2, "{named:?}: {said}");
+    }
+}
+
+#[test]
+fn a_run_whose_reports_cannot_be_written_exits_with_7() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut command =
+        recoup(dir.path(), &["run", PASSES, "--cluster", "sim", "--seed", "1", "--repeat", "5"]);
+    let mut child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(child.stderr.take().unwrap()).lines().map(Result::unwrap);
+    assert!(lines.any(|line| line.contains("seed 1")));
+    fs::create_dir(only_run(dir.path()).join("junit.xml")).unwrap();
+    let rest = lines.collect::<Vec<_>>().join("\n");
+    assert!(child.wait().unwrap().code() == Some(7) && rest.contains("junit.xml: "), "{rest}");
+}
+
+#[test]
+fn experiments_after_the_cut_of_a_record_are_inconclusive_in_every_report() {
+    let lab = tempfile::tempdir().unwrap();
+    let dir = lab.path();
+    let missing = "etcd/leader-loss/kill";
+    assert_eq!(simulate(dir, &["run", PASSES, missing]).0, 0);
+    let whole = zstd::decode_all(fs::File::open(only_run(dir).join("events.jsonl.zst")).unwrap()).unwrap();
+    let whole = String::from_utf8(whole).unwrap();
+    let finished = whole.find("\"experimentFinished\"").unwrap();
+    let cut = &whole[..=finished + whole[finished..].find('\n').unwrap()];
+    fs::create_dir(dir.join("cut")).unwrap();
+    fs::write(dir.join("cut/events.jsonl"), cut).unwrap();
+    for (args, expected) in
+        [(&["judge", "cut"][..], 3), (&["merge", "cut", "--out", "all"], 3), (&["report", "cut"], 0)]
+    {
+        let (code, stdout, _) = run_recoup(dir, args);
+        assert_eq!(code, expected, "{args:?}: {stdout}");
+        for says in [missing, "the record ends before it began", "1 passed, 0 failed, 1 inconclusive"] {
+            assert!(stdout.contains(says), "{args:?} does not say {says:?}: {stdout}");
+        }
+    }
+    let junit = fs::read_to_string(dir.join("all/junit.xml")).unwrap();
+    assert!(junit.contains("errors=\"1\"") && junit.contains(missing), "{junit}");
+}
+
+#[test]
+fn experiments_without_a_cluster_are_inconclusive_in_the_record() {
+    let lab = tempfile::tempdir().unwrap();
+    let dir = lab.path();
+    fs::write(dir.join("kubeconfig"), api_server(|_| ("403 Forbidden", "{}"))).unwrap();
+    let (code, _, err) =
+        run_recoup(dir, &["run", PASSES, SKIPPED, "--disrupt", "mistyped", "--kubeconfig", "kubeconfig"]);
+    assert_eq!(code, 4, "{err}");
+    let (code, stdout, _) = run_recoup(dir, &["judge", only_run(dir).to_str().unwrap()]);
+    assert!(
+        code == 3 && stdout.contains("2 inconclusive, 0 skipped") && stdout.contains("mistyped"),
+        "{stdout}"
+    );
+}
+
+#[test]
+fn an_acceptance_needs_a_yes_to_a_required_question() {
+    let lab = tempfile::tempdir().unwrap();
+    let dir = lab.path();
+    let product = FILE.split("  target:").next().unwrap();
+    let optional = format!("  - {{question: A, level: should, experiments: [{PASSES}]}}\n");
+    let untestable = format!("  - {{question: B, experiments: [{SKIPPED}]}}\n");
+    for (out, questions) in [("a", optional.clone() + &untestable), ("b", optional), ("c", untestable)] {
+        fs::write(dir.join("x.yaml"), format!("{product}  questions:\n{questions}")).unwrap();
+        let (code, said) = simulate(dir, &["accept", "x.yaml", "--out", out]);
+        assert!(code == 3 && said.contains("no required question was tested"), "{questions}{code}: {said}");
+    }
+}
+
+#[test]
+fn an_acceptance_does_not_fall_back_to_the_simulation() {
+    let dir = tempfile::tempdir().unwrap();
+    let (code, _, err) = run_recoup(dir.path(), &["accept", "managed", "--out", "bundle"]);
+    assert!(code == 4 && err.contains("docker") && !dir.path().join("recoup-runs").exists(), "{code}: {err}");
+}
+
+#[test]
+fn doctor_does_not_pass_without_having_checked_a_certificate() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("kubeconfig"), api_server(|_| ("403 Forbidden", "{}"))).unwrap();
+    let (code, stdout, _) = run_recoup(dir.path(), &["doctor", "--kubeconfig", "kubeconfig"]);
+    assert!(code == 4 && stdout.contains("nothing was checked"), "{code}: {stdout}");
+}
+
+#[test]
+fn a_cluster_that_does_not_exist_is_neither_deleted_nor_up() {
+    let dir = tempfile::tempdir().unwrap();
+    let docker = engine(dir.path(), |stream| drop(answer(stream)));
+    for args in [["cluster", "down", "mistyped"], ["cluster", "up", "single"]] {
+        let mut command = recoup(dir.path(), &args);
+        let (code, stdout, stderr) =
+            read(&command.env("DOCKER_HOST", &docker).env("PATH", "").output().unwrap());
+        assert_eq!((code, &*stdout), (4, ""), "{args:?}: {stderr}");
+    }
+}
+
+#[test]
+fn init_passes_only_if_it_wrote_both_files() {
+    let lab = tempfile::tempdir().unwrap();
+    let dir = lab.path();
+    fs::write(dir.join("schema.json"), "mine").unwrap();
+    assert_eq!(run_recoup(dir, &["init"]).0, 2);
+    assert_eq!(fs::read_to_string(dir.join("schema.json")).unwrap(), "mine");
+    assert_eq!(run_recoup(dir, &["init", "schema.json"]).0, 7);
+}

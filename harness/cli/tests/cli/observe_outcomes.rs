@@ -1,0 +1,162 @@
+//! `recoup observe` exits with 0 only if it measured what was asked for, and writes no secret.
+
+use std::{fs, io::BufReader, path::Path, process::Stdio, thread};
+
+use tempfile::TempDir;
+
+use super::{
+    api_server,
+    observe::{Api, read_until},
+    only_run, read, recoup, run_recoup, send, write_script,
+};
+
+const OBSERVE: [&str; 3] = ["observe", "--kubeconfig", "kubeconfig"];
+
+/// A directory with the kubeconfig of a healthy API server.
+fn lab() -> TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    Api::start(dir.path());
+    dir
+}
+
+/// The exit code, and everything that was printed.
+fn observe(dir: &Path, args: &[&str]) -> (i32, String) {
+    let (code, stdout, stderr) = run_recoup(dir, &[&OBSERVE, args].concat());
+    (code, stdout + &stderr)
+}
+
+/// The URL of an application that always answers with this status.
+fn application(status: &'static str) -> String {
+    let kubeconfig = api_server(move |_| (status, "{}"));
+    kubeconfig.split('\'').nth(1).unwrap().to_owned()
+}
+
+/// The exit code of `recoup judge` for the only run.
+fn judged(dir: &Path) -> i32 {
+    run_recoup(dir, &["judge", only_run(dir).to_str().unwrap()]).0
+}
+
+#[test]
+fn a_bare_budget_covers_the_urls() {
+    let (down, up) = (application("503 Service Unavailable"), application("200 OK"));
+    let (code, said) = observe(lab().path(), &["--for", "2s", "--url", &down, "--max-outage", "300ms"]);
+    assert!(code == 1 && said.contains("\nFAIL gap url/*: "), "{code}: {said}");
+    let (code, said) = observe(lab().path(), &["--for", "1s", "--url", &up, "--max-outage", "5s"]);
+    assert!(code == 0 && said.contains("\nPASS gap url/*: "), "{code}: {said}");
+}
+
+#[test]
+fn a_url_that_cannot_be_measured_is_refused() {
+    let (dir, missing, up) = (lab(), application("404 Not Found"), application("200 OK"));
+    let args = ["--for", "1s", "--url", &up, "--url", &missing, "--max-outage", "5s"];
+    let (code, said) = observe(dir.path(), &args);
+    assert!(code == 2 && said.contains("404") && said.contains("cannot be measured"), "{code}: {said}");
+    let (code, said) = observe(dir.path(), &["--for", "1s", "--url", "localhost:1"]);
+    assert!(code == 2 && said.contains("does not begin with http://"), "{code}: {said}");
+    assert!(!dir.path().join("recoup-runs").exists());
+}
+
+#[test]
+fn a_file_without_budgets_is_refused() {
+    let dir = lab();
+    for text in ["", "# - {of: api/read/lb/new, max: 5s}\n", "[]\n", "---\n", "null\n"] {
+        fs::write(dir.path().join("budgets.yaml"), text).unwrap();
+        let (code, said) = observe(dir.path(), &["--for", "1s", "--budgets", "budgets.yaml"]);
+        assert!(code == 2 && said.contains("budgets.yaml"), "{text:?}: {code}: {said}");
+    }
+}
+
+#[test]
+fn an_observation_without_a_request_does_not_pass() {
+    for budget in [&[][..], &["--max-outage", "5s"]] {
+        let (code, said) = observe(lab().path(), &[&["--for", "0s"], budget].concat());
+        assert!(code == 3 && said.contains("has a result"), "{code}: {said}");
+    }
+}
+
+#[test]
+fn an_observation_that_is_cut_short_does_not_pass() {
+    for (length, expected, verdict) in
+        [(&["--for", "1h"][..], 130, 3), (&["--", "true"], 130, 3), (&[], 0, 0)]
+    {
+        let dir = lab();
+        let mut command = recoup(dir.path(), &[&OBSERVE[..], &["--max-outage", "5s"], length].concat());
+        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        let mut stderr = BufReader::new(child.stderr.take().unwrap());
+        read_until(&mut stderr, "api/write/lb/reused answers in");
+        // Every stream has sent a request after one period.
+        thread::sleep(std::time::Duration::from_millis(500));
+        send("TERM", &child);
+        let (code, stdout, _) = read(&child.wait_with_output().unwrap());
+        assert_eq!((code, judged(dir.path())), (expected, verdict), "{length:?}: {stdout}");
+    }
+}
+
+#[test]
+fn a_command_that_cannot_be_started_is_refused() {
+    let dir = lab();
+    for (command, says) in [
+        ("no-such-program", "`no-such-program` does not exist"),
+        ("./kubeconfig", "is not executable"),
+        ("login --password=hunter2", "`login…` does not exist"),
+    ] {
+        let (code, said) = observe(dir.path(), &["--", command]);
+        assert!(code == 2 && said.contains(says) && !said.contains("hunter2"), "{code}: {said}");
+    }
+    assert!(!dir.path().join("recoup-runs").exists());
+}
+
+/// The cases mostly wait, so they run in parallel.
+#[test]
+fn a_failed_command_gives_its_exit_code_unless_a_budget_is_exceeded() {
+    let down = application("503 Service Unavailable");
+    let exceeded = ["--url", &down, "--max-outage", "1s"];
+    thread::scope(|scope| {
+        for (script, budgets, expected, verdict) in [
+            ("exit 0", &[][..], 0, 0),
+            ("exit 1", &[], 1, 3),
+            ("exit 42", &["--max-outage", "5s"], 42, 3),
+            ("kill -KILL $$", &[], 137, 3),
+            ("exit 42", &exceeded, 1, 1),
+            // Somebody else's directory takes the place of a report.
+            ("mkdir \"$(echo recoup-runs/*)/junit.xml\"", &[], 7, 0),
+        ] {
+            scope.spawn(move || {
+                let dir = lab();
+                write_script(dir.path(), "upgrade", script);
+                let (code, said) = observe(dir.path(), &[budgets, &["--", "./upgrade"]].concat());
+                assert_eq!((code, judged(dir.path())), (expected, verdict), "{script}: {said}");
+                assert_eq!(said.contains("\nINCONCLUSIVE: `./upgrade` failed: "), verdict != 0, "{said}");
+            });
+        }
+    });
+}
+
+#[test]
+fn secrets_in_arguments_and_urls_reach_no_file() {
+    let dir = lab();
+    write_script(
+        dir.path(),
+        "login",
+        r#"echo "at https://me:s3cret-5@db/?t=s3cret-6"; echo "got ${1#*=} $*"; exit 1"#,
+    );
+    // It never answers in time, and the message about that repeats the URL.
+    let slow = api_server(|_| {
+        thread::sleep(std::time::Duration::from_secs(1));
+        ("200 OK", "{}")
+    });
+    let url = slow.split('\'').nth(1).unwrap().replace("://", "://me:s3cret-3@") + "/?token=s3cret-4";
+    let options = ["--log", "observe.log", "--timeout", "500ms", "--url", &url];
+    let command = ["--", "./login", "--frob=s3cret-1", "s3cret-2"];
+    let (code, said) = observe(dir.path(), &[&options[..], &command].concat());
+    assert!(code == 1 && said.contains("its last line: got *** *** ***"), "{code}: {said}");
+    assert!(!said.contains("s3cret"), "{said}");
+    let files = fs::read_dir(only_run(dir.path())).unwrap().map(|file| file.unwrap().path());
+    let files: Vec<_> = files.chain([dir.path().join("observe.log")]).collect();
+    assert_eq!(files.len(), 6, "{files:?}");
+    for file in files {
+        let bytes = fs::read(&file).unwrap();
+        let text = String::from_utf8(zstd::decode_all(&*bytes).unwrap_or(bytes)).unwrap();
+        assert_eq!(text.lines().find(|line| line.contains("s3cret")), None, "{}", file.display());
+    }
+}

@@ -1,0 +1,83 @@
+//! Experiments that a run planned and did not reach.
+
+use super::common::record;
+use recoup_model::{
+    judge::run::run_result,
+    record::event::{Event, FORMAT},
+    result::{ExperimentResult, RunResult, Verdict},
+};
+
+fn run(format: u32, planned: &[&str], events: impl IntoIterator<Item = Event>) -> RunResult {
+    let (run, recoup, started) = ("r".into(), "0.1.0".into(), "2026-01-01T00:00:00Z".into());
+    let experiments = planned.iter().map(|id| (*id).to_owned()).collect();
+    let start = Event::RunStarted { format, run, recoup, started, seed: 7, experiments };
+    let records: Vec<_> = std::iter::once(start).chain(events).map(|event| record(1.0, event)).collect();
+    run_result(&records).expect("a record")
+}
+
+fn passed(id: &str, trial: u32) -> Event {
+    let result = ExperimentResult { id: id.into(), trial, verdict: Verdict::Pass, ..Default::default() };
+    Event::ExperimentFinished { result: Box::new(result) }
+}
+
+fn skipped(id: &str, reason: &str) -> Event {
+    Event::ExperimentSkipped { id: id.into(), hypothesis: String::new(), reason: reason.into() }
+}
+
+fn inconclusive(run: &RunResult) -> Vec<String> {
+    let all = run.experiments.iter().filter(|one| one.verdict == Verdict::Inconclusive);
+    all.map(|one| format!("{} {}: {}", one.id, one.trial, one.reasons.join("; "))).collect()
+}
+
+const END: Event = Event::RunFinished { interrupted: false };
+
+#[test]
+fn the_trials_after_a_cut_are_inconclusive_in_every_format() {
+    for format in [6, FORMAT] {
+        let cut = run(
+            format,
+            &["a", "b", "a", "b", "c"],
+            [passed("a", 1), skipped("b", "no disk"), passed("a", 2)],
+        );
+        let why = "not run: the record ends before it began";
+        assert_eq!(inconclusive(&cut), [format!("b 2: {why}"), format!("c 1: {why}")]);
+        assert_eq!(cut.verdict(), Verdict::Inconclusive);
+    }
+    assert_eq!(
+        run(FORMAT, &["a"], [passed("a", 1)]).verdict(),
+        Verdict::Pass,
+        "only its last line is missing"
+    );
+}
+
+#[test]
+fn an_interrupted_run_lists_a_limited_number_of_trials() {
+    let found = inconclusive(&run(
+        FORMAT,
+        &["a"; 10_000],
+        [passed("a", 1), Event::RunFinished { interrupted: true }],
+    ));
+    let last = "a 101: not run, like the 9899 trials after it: the run was interrupted before it began";
+    assert_eq!((found.len(), &*found[99]), (100, last));
+}
+
+#[test]
+fn a_run_that_an_error_ended_does_not_pass() {
+    let error = Event::ExperimentAborted { id: "b".into(), reason: "no Docker".into() };
+    let ended = run(FORMAT, &["a", "b", "c"], [passed("a", 1), error, END]);
+    assert_eq!(inconclusive(&ended), ["b 1: not run: no Docker", "c 1: not run: no Docker"]);
+    for (format, reason) in
+        [(6, "the cluster for b could not be had: x"), (8, "there is no usable cluster for b: x")]
+    {
+        let released = run(format, &["a", "b"], [passed("a", 1), skipped("b", reason), END]);
+        assert_eq!(released.verdict(), Verdict::Inconclusive, "{reason}");
+    }
+}
+
+#[test]
+fn what_was_left_out_on_purpose_is_not_missing() {
+    // The tests of released versions list the experiments that their filter left out.
+    assert_eq!(run(8, &["a", "b"], [passed("a", 1), END]).verdict(), Verdict::Pass);
+    let stopped = run(FORMAT, &["a", "b"], [passed("a", 1), skipped("b", "stopped by --fail-fast")]);
+    assert_eq!(inconclusive(&stopped), [""; 0]);
+}
