@@ -43,6 +43,11 @@ pub fn observe(args: &args::Observe) -> Result<Exit> {
         let help = format!("the period must be at least {SHORTEST_PERIOD}, and the timeout longer than 0 s");
         return Err(CliError::new(Exit::Usage, message, help).into());
     }
+    if let Some(length) = args.duration.filter(|length| *length < args.period) {
+        let message = format!("--for {} ends before every stream has sent a request", length.written());
+        let help = format!("observe for at least one --period, which is {}", args.period);
+        return Err(CliError::new(Exit::Usage, message, help).into());
+    }
     let mut budgets = args.max_outage.iter().map(|text| budget(text)).collect::<Result<Vec<_>>>()?;
     if let Some(file) = &args.budgets {
         budgets.extend(read_budgets(file)?);

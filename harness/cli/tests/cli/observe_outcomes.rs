@@ -67,10 +67,19 @@ fn a_file_without_budgets_is_refused() {
 }
 
 #[test]
-fn an_observation_without_a_request_does_not_pass() {
+fn an_observation_without_a_result_does_not_pass() {
+    let (code, said) = observe(lab().path(), &["--for", "0s"]);
+    assert!(code == 2 && said.contains("at least one --period"), "{code}: {said}");
+    // Requests with credentials that have expired say nothing about the cluster.
+    let kubeconfig = api_server(|request| match request.contains("/version") {
+        true => ("200 OK", r#"{"gitVersion": "v1.36.2"}"#),
+        false => ("401 Unauthorized", "{}"),
+    });
     for budget in [&[][..], &["--max-outage", "5s"]] {
-        let (code, said) = observe(lab().path(), &[&["--for", "0s"], budget].concat());
-        assert!(code == 3 && said.contains("has a result"), "{code}: {said}");
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("kubeconfig"), &kubeconfig).unwrap();
+        let (code, said) = observe(dir.path(), &[&["--for", "500ms"], budget].concat());
+        assert!(code == 3 && said.contains("\nINCONCLUSIVE: "), "{code}: {said}");
     }
 }
 
@@ -80,12 +89,11 @@ fn an_observation_that_is_cut_short_does_not_pass() {
         [(&["--for", "1h"][..], 130, 3), (&["--", "true"], 130, 3), (&[], 0, 0)]
     {
         let dir = lab();
-        let mut command = recoup(dir.path(), &[&OBSERVE[..], &["--max-outage", "5s"], length].concat());
+        let mut command =
+            recoup(dir.path(), &[&OBSERVE[..], &["--max-outage", "api/write/lb/reused=5s"], length].concat());
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         let mut stderr = BufReader::new(child.stderr.take().unwrap());
         read_until(&mut stderr, "api/write/lb/reused answers in");
-        // Every stream has sent a request after one period.
-        thread::sleep(std::time::Duration::from_millis(500));
         send("TERM", &child);
         let (code, stdout, _) = read(&child.wait_with_output().unwrap());
         assert_eq!((code, judged(dir.path())), (expected, verdict), "{length:?}: {stdout}");
