@@ -99,7 +99,14 @@ impl Live {
                         text.parse().with_context(|| format!("RECOUP_RETRIES: {text:?} is not a number"))?;
                     retries.saturating_add(1)
                 }
-                None => ATTEMPTS,
+                // The former variable counts the first attempt too.
+                None => match read("RECOUP_TRIES") {
+                    Some(text) => text
+                        .parse::<std::num::NonZeroU32>()
+                        .with_context(|| format!("RECOUP_TRIES: {text:?} is not a number above 0"))?
+                        .get(),
+                    None => ATTEMPTS,
+                },
             },
             reaper: Some(Arc::new(reaper)),
             cancel: CancellationToken::new(),

@@ -109,7 +109,7 @@ jobs:
           assert JUnitXml.fromfile(file).tests > 0
           END
           # Simulated runs normally have no failures: this one has all verdicts.
-          sed -n '/^<?xml/,$p' harness/report/tests/snapshots/text__junit_of_a_mixed_run.snap > "$RUNNER_TEMP/mixed.xml"
+          sed -n '/^<?xml/,$p' harness/report/tests/snapshots/report__text__junit_of_a_mixed_run.snap > "$RUNNER_TEMP/mixed.xml"
           for file in recoup-runs/*/junit.xml "$RUNNER_TEMP/mixed.xml"; do
             python3 "$RUNNER_TEMP/check.py" "$RUNNER_TEMP/junit-10.xsd" "$file"
             junit2html "$file" "$RUNNER_TEMP/junit.html"

@@ -133,7 +133,7 @@ impl Provider for SimProvider {
             }
             progress(format!("SIMULATED cluster {name} does not become healthy, and is replaced"));
         }
-        progress(format!("creating SIMULATED cluster {name} (seed {seed})"));
+        progress(format!("creating simulated cluster {name} (seed {seed})"));
         wanted.creation.begins(name).await?;
         let mut state = self.state();
         state.made += 1;

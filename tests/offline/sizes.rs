@@ -12,7 +12,7 @@ fn a_run_writes_little_for_each_experiment() {
     let (record, number) = (areas.iter().map(|area| first_run(area).1).sum::<u64>(), run.experiments.len());
     let files = [
         ("record", usize::try_from(record).unwrap(), 300_000),
-        ("results.json", json(&run).unwrap().len(), 50_000),
+        ("results.json", json(&run).unwrap().len(), 150_000),
         ("summary.md", summary(&run).len(), 1_000),
     ];
     for (name, size, limit) in files {

@@ -8,7 +8,7 @@ use clap_complete::Shell;
 use recoup_clusters::{ClusterRequest, PROFILES, existing::KubeconfigOptions, select::ClusterOption};
 use recoup_model::time::Span;
 
-use crate::exit;
+use crate::{exit, former::TRIES};
 
 /// Test how a Kubernetes control plane survives failures.
 ///
@@ -32,6 +32,9 @@ pub struct Cli {
     /// Write a log to this file: the duration of every experiment, step and action on a node, and messages of libraries.
     #[arg(long, value_name = "FILE", global = true)]
     pub log: Option<PathBuf>,
+    /// Print details: every step of an experiment, how predicted times add up, slower probes and metrics.
+    #[arg(short, long, global = true)]
+    pub verbose: bool,
 }
 
 /// The subcommands; one file each.
@@ -213,6 +216,9 @@ pub struct RunOptions {
     /// the fault, or the fault had no effect. Failures are never retried [default: 1, or 0 if --repeat is more than 1].
     #[arg(long, value_name = "N", env = "RECOUP_RETRIES", value_parser = clap::value_parser!(u32).range(0..100))]
     pub retries: Option<u32>,
+    /// The former spelling of --retries, which counts the first attempt too.
+    #[arg(long, hide = true, overrides_with = "retries", value_parser = clap::value_parser!(u32).range(TRIES))]
+    pub tries: Option<u32>,
     /// Delete the clusters that this run creates when it ends, even if it is killed.
     #[arg(long)]
     pub delete: bool,
@@ -328,6 +334,9 @@ pub struct List {
     /// The output format.
     #[arg(short, long, value_name = "FORMAT", default_value = "text")]
     pub output: Format,
+    /// The former spelling of --output json.
+    #[arg(long, hide = true, conflicts_with = "output")]
+    pub json: bool,
 }
 
 #[derive(Debug, Args)]
@@ -406,9 +415,9 @@ impl KnownByKubeconfig {
 
 #[derive(Debug, Args)]
 pub struct Judge {
-    /// The run's directory, or its name in the --runs directory.
+    /// The run's directory, or its name in the --runs directory [default: the latest run there].
     #[arg(value_name = "RUN")]
-    pub run: PathBuf,
+    pub run: Option<PathBuf>,
     #[command(flatten)]
     pub runs: Runs,
     /// Replace the run's reports by new ones. The record is not changed.
@@ -418,14 +427,18 @@ pub struct Judge {
 
 #[derive(Debug, Args)]
 pub struct Report {
-    /// The run's directory, or its name in the --runs directory.
+    /// The run's directory, or its name in the --runs directory [default: the latest run there].
     #[arg(value_name = "RUN")]
-    pub run: PathBuf,
+    pub run: Option<PathBuf>,
     #[command(flatten)]
     pub runs: Runs,
-    /// The output format.
-    #[arg(short, long, value_name = "FORMAT", default_value = "text")]
-    pub output: ReportFormat,
+    /// The output format: `text`; `html`, a self-contained page with timelines; `junit`, for test dashboards; `json`, for
+    /// other programs; or `markdown`, for a pull request. Anything else is a file, as with --out [default: text].
+    #[arg(short, long, value_name = "FORMAT")]
+    pub output: Option<PathBuf>,
+    /// The former spelling of --output; with it, --output is always a file.
+    #[arg(long, hide = true)]
+    pub format: Option<ReportFormat>,
     /// Write to this file instead of stdout.
     #[arg(long, value_name = "FILE")]
     pub out: Option<PathBuf>,
@@ -454,9 +467,10 @@ pub struct Compare {
     #[command(flatten)]
     pub runs: Runs,
     /// The output format.
-    #[arg(short, long, value_name = "FORMAT", default_value = "text")]
+    #[arg(short, long, alias = "format", value_name = "FORMAT", default_value = "text")]
     pub output: ComparisonFormat,
-    /// Exit with 1 if AFTER is significantly slower anywhere, or fails more often.
+    /// Exit with 1 if AFTER is significantly slower anywhere, or fails more often; with 3 if the runs could not have shown
+    /// that, for example because they have too few trials.
     #[arg(long)]
     pub fail_on_slower: bool,
 }
@@ -469,22 +483,21 @@ pub enum Format {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum ComparisonFormat {
+    #[value(alias = "terminal")]
     Text,
     Json,
+    #[value(alias = "summary")]
     Markdown,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum ReportFormat {
-    /// Plain text.
+    #[value(alias = "terminal")]
     Text,
-    /// A self-contained page with timelines.
     Html,
-    /// JUnit XML, for test dashboards.
     Junit,
-    /// JSON, for other programs.
     Json,
-    /// A summary, for a pull request.
+    #[value(alias = "summary")]
     Markdown,
 }
 

@@ -7,6 +7,7 @@ use std::{
 
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use recoup_model::figure;
+use recoup_report::printable;
 
 /// What the bars show.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -53,7 +54,7 @@ impl Bars {
         let Some((number, total, id)) = &status.experiment else { return };
         self.run.set_length(*total as u64);
         self.run.set_position(number.saturating_sub(1) as u64);
-        self.run.set_message(id.clone());
+        self.run.set_message(printable(id));
         let mut text = String::new();
         if let Some((phase, length)) = &status.phase {
             text += &format!("{phase} {}", figure::duration(Duration::from_secs(length.as_secs())));
@@ -61,7 +62,7 @@ impl Bars {
         for (name, length) in &status.outages {
             text += &format!(" | no answer: {name} {}", figure::duration(*length));
         }
-        self.phase.set_message(text);
+        self.phase.set_message(printable(&text));
         self.phase.tick();
     }
 }

@@ -9,7 +9,10 @@ use recoup_clusters::{
 use recoup_engine::{heal, runtime};
 use recoup_model::{cluster::topology::ProviderKind, remedy::Remedy};
 
-use crate::{args, output::print};
+use crate::{
+    args,
+    output::{print, tell},
+};
 
 pub fn cluster(args: &args::Cluster) -> Result<()> {
     runtime::real_time()?.block_on(async {
@@ -19,7 +22,7 @@ pub fn cluster(args: &args::Cluster) -> Result<()> {
             args::Cluster::List => list(&*provider).await?,
             args::Cluster::Down { name } => {
                 let _lock = lock(&*provider, name).await?;
-                provider.delete(name, &|message| eprintln!("{message}")).await?;
+                provider.delete(name, &|message| tell(&message)).await?;
                 format!("{name} is deleted\n")
             }
         };
@@ -31,7 +34,7 @@ async fn up(provider: &dyn Provider, wanted: &ClusterRequest) -> Result<String> 
     provider.usable(wanted).await?;
     let name = &wanted.name;
     let _lock = lock(provider, name).await?;
-    let (cluster, created) = provider.obtain(wanted, &|message| eprintln!("{message}")).await?;
+    let (cluster, created) = provider.obtain(wanted, &|message| tell(&message)).await?;
     let how = if created { "was created" } else { "exists already" };
     let (version, down) = (&cluster.fingerprint().kubernetes, Remedy::cluster_down(name));
     Ok(format!("{name} {how} and is healthy: Kubernetes {version}; delete it with: {down}\n"))
@@ -42,7 +45,7 @@ async fn list(provider: &dyn Provider) -> Result<String> {
     clusters.sort_by(|a, b| a.name.cmp(&b.name));
     if clusters.is_empty() {
         let up = Remedy::ClusterUp { profile: "ha".to_owned(), name: None };
-        eprintln!("there is no kind cluster; `{up}` creates one");
+        tell(&format!("there is no kind cluster; `{up}` creates one"));
     }
     let lines = clusters.into_iter().map(|cluster| {
         let profile = cluster.profile.map(|profile| format!("profile {profile}"));

@@ -12,7 +12,10 @@ use std::{
 use anyhow::{Context, Result};
 use recoup_clusters::kind::docker_host;
 
-use crate::exit::{CliError, Exit};
+use crate::{
+    exit::{CliError, Exit},
+    output::tell,
+};
 
 const SOCKET: &str = "/var/run/docker.sock";
 const DOCKERFILE: &str = "scripts/container/Dockerfile";
@@ -68,7 +71,7 @@ fn build(image: &str) -> Result<bool> {
     if !Path::new(DOCKERFILE).exists() {
         return Ok(false);
     }
-    eprintln!("building the image {image}, which takes some minutes");
+    tell(&format!("building the image {image}, which takes some minutes"));
     let mut docker = Command::new("docker");
     docker.args(["build", "--tag", image, "--file", DOCKERFILE, "."]);
     // stdout is for the result of the run.

@@ -56,7 +56,9 @@ pub fn milestone(milestone: &Milestone) -> String {
         (Some(least), None | Some(Within::Unlimited)) => format!("no sooner than {least} {since}"),
         (Some(least), Some(Within::Span(within))) => format!("{least} to {within} {since}"),
     };
-    format!("{}: {}: {budget}", milestone.name, when(&milestone.when))
+    let when =
+        if crate::output::is_verbose() { format!("{}: ", when(&milestone.when)) } else { String::new() };
+    format!("{}: {when}{budget}", milestone.name)
 }
 
 fn after_fault(after: Span) -> String {

@@ -1,18 +1,18 @@
 //! `recoup judge`: computes the results of a recorded run again.
 
 use anyhow::Result;
-use recoup_report::{terminal, write_all};
+use recoup_report::write_all;
 
 use crate::{
     args,
     exit::Exit,
-    output::{find_run, print, read},
+    output::{find_run_or_latest, print, read, results_text, tell},
 };
 
 pub fn judge(args: &args::Judge) -> Result<Exit> {
-    let run = find_run(&args.runs.dir, &args.run)?;
+    let run = find_run_or_latest(&args.runs.dir, args.run.as_deref())?;
     let reading = read(&run, true)?;
-    let mut text = terminal(&reading.judged);
+    let mut text = results_text(&reading.judged);
     let differences = reading.differences();
     for (id, old, new) in &differences {
         text += &format!("{id}: recorded as {old}, judged now as {new}\n");
@@ -27,7 +27,7 @@ pub fn judge(args: &args::Judge) -> Result<Exit> {
     if args.write {
         let dir = if run.is_dir() { &run } else { run.parent().unwrap_or(&run) };
         for path in write_all(dir, &reading.judged)? {
-            eprintln!("written: {}", path.display());
+            tell(&format!("written: {}", path.display()));
         }
     }
     Ok(Exit::of_verdict(reading.judged.verdict()))

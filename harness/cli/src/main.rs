@@ -1,14 +1,18 @@
 //! The `recoup` command.
+// All output goes through `output` or `terminal`, which filter it.
+#![warn(clippy::print_stdout, clippy::print_stderr)]
 
 mod accept;
 mod args;
 mod bars;
+mod claims;
 mod cluster;
 mod compare;
 mod container;
 mod describe;
 mod doctor;
 mod exit;
+mod former;
 mod heal;
 mod image;
 mod init;
@@ -19,6 +23,7 @@ mod metrics;
 mod narrator;
 mod observe;
 mod output;
+mod overview;
 mod permissions;
 mod plan;
 mod preview;
@@ -37,7 +42,6 @@ mod verify;
 use std::{
     backtrace::{Backtrace, BacktraceStatus},
     fs::File,
-    io::IsTerminal,
     path::Path,
     process::ExitCode,
 };
@@ -61,16 +65,23 @@ fn main() -> ExitCode {
     if std::env::var("CARGO_PKG_NAME").is_ok_and(|name| name == env!("CARGO_PKG_NAME")) {
         remedy::call_as("cargo recoup");
     }
-    let cli = match Cli::try_parse() {
+    let mut cli = match Cli::try_parse() {
         Ok(cli) => cli,
-        Err(error) => {
+        // The message repeats arguments.
+        Err(error) if error.use_stderr() => {
+            output::tell(error.render().to_string().trim_end());
+            return Exit::Usage.into();
+        }
+        Err(help) => {
             // A failure to print does not change the exit code.
-            error.print().ok();
-            return if error.use_stderr() { Exit::Usage.into() } else { Exit::Passed.into() };
+            help.print().ok();
+            return Exit::Passed.into();
         }
     };
+    output::set_verbose(cli.verbose);
     let run = || {
         let _log = init_diagnostics(cli.log.as_deref())?;
+        former::translate(&mut cli.command)?;
         run_command(cli.command)
     };
     let exit = run().unwrap_or_else(|error| {
@@ -114,13 +125,10 @@ fn run_command(command: Command) -> Result<Exit> {
 fn init_diagnostics(log: Option<&Path>) -> Result<Option<WorkerGuard>> {
     let wanted = std::env::var("RECOUP_LOG").ok().and_then(|wanted| wanted.parse().ok());
     let filter = wanted.unwrap_or_else(|| Targets::new().with_default(LevelFilter::ERROR));
-    let colour = std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
-    let lines = tracing_subscriber::fmt::layer()
-        .with_ansi(colour && std::io::stderr().is_terminal())
-        .with_writer(Diagnostics::default);
+    let lines = tracing_subscriber::fmt::layer().with_ansi(false).with_writer(Diagnostics::default);
     let log = log.map(|path| {
         let file = File::create(path).with_context(|| format!("the log {}", path.display()))?;
-        anyhow::Ok(tracing_appender::non_blocking(file))
+        anyhow::Ok(tracing_appender::non_blocking(output::Filtered(file)))
     });
     let (log, guard) = log.transpose()?.unzip();
     let log = log.map(|log| {

@@ -76,7 +76,7 @@ impl Narrator {
             }
             Event::ClusterProgress { message } | Event::Note { message } => message.clone(),
             Event::ClusterReady { fingerprint, created, .. } => {
-                let simulated = if fingerprint.provider.simulated() { "SIMULATED " } else { "" };
+                let simulated = if fingerprint.provider.simulated() { "simulated " } else { "" };
                 let how = if *created { "new" } else { "existing" };
                 let (name, kubernetes) = (&fingerprint.cluster, &fingerprint.kubernetes);
                 let nodes = count(fingerprint.nodes.len(), "node");
@@ -154,6 +154,11 @@ impl Narrator {
         self.plan.as_ref().is_some_and(|plan| plan.steps.is_empty())
     }
 
+    /// The current experiment with its place in the run, as in `[2/3] etcd/quorum-loss`.
+    pub fn title(&self, id: &str, trial: u32) -> String {
+        format!("[{}/{}] {id}{}", self.number, self.total, self.trial(id, trial))
+    }
+
     /// As in `, trial 3 of 20`, if there are several.
     fn trial(&self, id: &str, trial: u32) -> String {
         match self.trials.get(id) {
@@ -163,16 +168,13 @@ impl Narrator {
     }
 
     fn begin_experiment(&mut self, plan: &Plan) -> Vec<String> {
-        let trial = self.trial(&plan.id, plan.trial);
-        let (id, total) = (&plan.id, self.total);
-        let line = if plan.earlier.is_empty() {
-            self.number += 1;
-            format!("[{}/{total}] {id}{trial}: {}", self.number, join_lines(&plan.hypothesis))
-        } else {
-            let number = plan.earlier.len() + 1;
-            format!("[{}/{total}] {id}{trial}: attempt {number}, after an inconclusive one", self.number)
+        self.number += usize::from(plan.earlier.is_empty());
+        let title = self.title(&plan.id, plan.trial);
+        let line = match plan.earlier.len() {
+            0 => format!("{title}: {}", join_lines(&plan.hypothesis)),
+            earlier => format!("{title}: attempt {}, after an inconclusive one", earlier + 1),
         };
-        let number = self.number;
+        let (total, number) = (self.total, self.number);
         let trials = std::mem::take(&mut self.trials);
         *self = Narrator {
             total,

@@ -23,11 +23,11 @@ use recoup_model::{
     figure::count,
     plan::{
         Plan,
-        predict::{DEFAULT_MINOR, predict, unpredicted},
+        predict::{DEFAULT_MINOR, Prediction, predict, unpredicted},
         requirements::requirements,
     },
     remedy::Remedy,
-    suite::{Flags, Routing},
+    suite::{Flags, Milestone, Routing, Within},
     time::Span,
 };
 
@@ -35,7 +35,7 @@ use crate::{
     args,
     describe::{self, join_lines},
     exit::{CliError, Exit},
-    output::print,
+    output::{is_verbose, print, tell},
     select::select,
 };
 
@@ -76,17 +76,24 @@ pub fn plan(args: &args::Plan) -> Result<()> {
         let plans: Vec<Plan> = predicted.map(|(plan, ..)| plan).collect();
         return print(&format!("{:#}\n", serde_json::to_value(plans)?));
     }
-    let mut described = Vec::new();
+    let (mut described, mut blocks) = (Vec::new(), Vec::new());
     for (plan, settings, cluster) in predicted {
-        text += &describe_plan(&plan, &settings, cluster)?;
+        blocks.push(describe_plan(&plan, &settings, cluster)?);
         described.push(plan);
     }
+    let is_variant = |one: &Block, next: &Block| {
+        !is_verbose() && one.experiment() == next.experiment() && one.rows.first() == next.rows.first()
+    };
+    text.extend(blocks.chunk_by(is_variant).map(lay_out));
     let (experiments, durations) = (count(plans.len(), "experiment"), describe::durations(&described));
     let end = if is_named { "Settings were read, nothing was changed" } else { "No cluster was used" };
     if args.disrupt.is_some() {
         text += "With --node-agent, a run can also carry out experiments that need access to the nodes.\n";
     }
     text += &format!("{experiments}, {durations} without setup and health checks. {end}.\n");
+    if !is_verbose() && described.iter().any(|plan| !plan.predictions.is_empty()) {
+        text += "--verbose shows which budgets are predicted, and how they add up.\n";
+    }
     print(&text)
 }
 
@@ -133,7 +140,7 @@ async fn read_by_kubeconfig(args: &args::Plan, context: &str, profile: &str) -> 
     // Without node agents, because they would have to be deployed first.
     let provider = ExistingProvider::new(kubeconfig, args.workload_image.clone(), false);
     let wanted = args.creation.wanted(profile)?;
-    let (cluster, _) = provider.obtain(&wanted, &|message| eprintln!("{message}")).await?;
+    let (cluster, _) = provider.obtain(&wanted, &|message| tell(&message)).await?;
     let origin = format!("read from context {context}, Kubernetes {}", cluster.fingerprint().kubernetes);
     Ok(Source { origin, settings: cluster.configuration().clone(), cluster: Some(cluster) })
 }
@@ -167,7 +174,7 @@ pub async fn read_cluster(
         wanted.creation =
             ClusterCreation::new("plan", |name| async { Err(ClusterError::NoSuchCluster(name)) });
     }
-    let (cluster, _) = provider.obtain(&wanted, &|message| eprintln!("{message}")).await?;
+    let (cluster, _) = provider.obtain(&wanted, &|message| tell(&message)).await?;
     let found = cluster.fingerprint();
     let sort = if kind.simulated() { "SIMULATED" } else { "kind" };
     let origin = format!("read from {sort} cluster {}, Kubernetes {}", found.cluster, found.kubernetes);
@@ -226,10 +233,50 @@ fn with_flags(settings: &Configuration, flags: &Flags) -> Configuration {
     config
 }
 
-fn describe_plan(plan: &Plan, settings: &Configuration, cluster: Option<&dyn Cluster>) -> Result<String> {
+/// A heading, and its text.
+type Row = (String, String);
+
+/// The description of an experiment.
+struct Block {
+    id: String,
+    /// The hypothesis comes first.
+    rows: Vec<Row>,
+}
+
+impl Block {
+    /// The id without the variant.
+    fn experiment(&self) -> &str {
+        self.id.rsplit_once('/').map_or(&self.id, |(experiment, _)| experiment)
+    }
+}
+
+/// The variants of an experiment. What is the same in all of them is said once, except for their steps.
+fn lay_out(variants: &[Block]) -> String {
+    let section = |title: &str, rows: Vec<&Row>| {
+        let rows = rows.iter().map(|(head, body)| format!("  {head:<11} {}\n", body.replace('\n', " ")));
+        format!("{title}\n{}", rows.collect::<String>())
+    };
+    let [first, _, ..] = variants else {
+        return variants.iter().map(|one| section(&one.id, one.rows.iter().collect()) + "\n").collect();
+    };
+    let is_common =
+        |row: &&Row| !row.0.starts_with("step") && variants.iter().all(|one| one.rows.contains(row));
+    let title = format!("{}, in each of these {} variants", first.experiment(), variants.len());
+    let own =
+        variants.iter().map(|one| section(&one.id, one.rows.iter().filter(|row| !is_common(row)).collect()));
+    section(&title, first.rows.iter().filter(is_common).collect()) + &own.collect::<String>() + "\n"
+}
+
+/// A milestone with its predicted interval as its budget.
+fn with_budget(milestone: &Milestone, Prediction { low, high, .. }: &Prediction) -> Milestone {
+    let at_least = milestone.at_least.max(Some(*low).filter(|low| !low.0.is_zero()));
+    Milestone { at_least, within: Some(Within::Span(*high)), ..milestone.clone() }
+}
+
+fn describe_plan(plan: &Plan, settings: &Configuration, cluster: Option<&dyn Cluster>) -> Result<Block> {
     let profile = Profile::load(&plan.profile)?;
-    let mut text = format!("{}\n", plan.id);
-    let mut line = |head: &str, body: String| text += &format!("  {head:<11} {body}\n");
+    let (verbose, mut rows) = (is_verbose(), Vec::new());
+    let mut line = |head: &str, body: String| rows.push((head.to_owned(), body));
     line("hypothesis", join_lines(&plan.hypothesis));
     let count_nodes = |role, name| {
         let number =
@@ -262,17 +309,21 @@ fn describe_plan(plan: &Plan, settings: &Configuration, cluster: Option<&dyn Clu
     line("workload", count(plan.workload.replicas as usize, "pod") + &tolerations + routing);
     let (least, most) = describe::duration(plan);
     line("duration", format!("{} to {}", describe::about(least), describe::about(most)));
-    line("baseline", format!("{} of undisturbed probing", plan.baseline));
+    if verbose {
+        line("baseline", format!("{} of undisturbed probing", plan.baseline));
+    }
     for (number, step) in (1..).zip(&plan.steps) {
         line(&format!("step {number}"), describe::step(step));
     }
     if plan.until_reached {
-        line("", "it ends once its milestones were reached, but lasts for at least half as long".to_owned());
+        line("steps", "end once the milestones were reached, but last for at least half as long".to_owned());
     }
-    line(
-        "recovery",
-        format!("good for {} counts as stable; observed for up to {}", plan.stable, plan.observed()),
-    );
+    if verbose {
+        line(
+            "recovery",
+            format!("good for {} counts as stable; observed for up to {}", plan.stable, plan.observed()),
+        );
+    }
     for (pod, args) in &plan.flags {
         line("settings", format!("{} during the experiment", describe_flags(*pod, args)));
     }
@@ -280,17 +331,22 @@ fn describe_plan(plan: &Plan, settings: &Configuration, cluster: Option<&dyn Clu
         line("settings", format!("kube-proxy in {mode} mode during the experiment"));
     }
     let unpredicted = unpredicted(plan, settings);
-    for milestone in &plan.milestones {
+    let shown = |milestone: &Milestone| match plan.predictions.get(&milestone.name) {
+        Some(prediction) if !verbose && milestone.within == Some(Within::Predicted) => {
+            with_budget(milestone, prediction)
+        }
+        _ => milestone.clone(),
+    };
+    for milestone in &plan.milestones.iter().map(shown).collect::<Vec<_>>() {
         line("milestone", describe::milestone(milestone));
-        if let Some(prediction) = plan.predictions.get(&milestone.name) {
+        if let Some(prediction) = plan.predictions.get(&milestone.name).filter(|_| verbose) {
             line("", format!("  predicted {prediction}"));
             prediction.arithmetic.iter().for_each(|addend| line("", format!("    {addend}")));
         }
         for (_, why) in unpredicted.iter().filter(|(name, _)| *name == milestone.name) {
-            line("", format!("  no interval is predicted: {why}"));
+            line("warning", format!("{}: no interval is predicted: {why}", milestone.name));
         }
     }
     plan.assertions.iter().for_each(|assertion| line("assertion", describe::assertion(assertion)));
-    text.push('\n');
-    Ok(text)
+    Ok(Block { id: plan.id.clone(), rows })
 }

@@ -32,7 +32,7 @@ fn simulate(plan: &Plan) -> Result<String> {
     ensure!(verdict != Verdict::Inconclusive, summary);
     Ok(format!(
         "while kind creates the cluster, the first experiment on a simulated one (this proves nothing about \
-         Kubernetes):\nSIMULATED {id}: {verdict}. {summary}"
+         Kubernetes):\nsimulated {id}: {verdict}. {summary}"
     ))
 }
 
@@ -49,7 +49,7 @@ mod tests {
         let plan = plans.iter().find(|plan| plan.id == "etcd/leader-loss/kill").unwrap();
         let provider = SimProvider::default();
         let text = preview(&provider, "recoup-ha", plan.clone()).await.unwrap();
-        assert!(text.contains("\nSIMULATED etcd/leader-loss/kill: PASS. No writes for "), "{text}");
+        assert!(text.contains("\nsimulated etcd/leader-loss/kill: PASS. No writes for "), "{text}");
         provider.obtain(&ClusterRequest::new("ha", None).unwrap(), &|_| ()).await.unwrap();
         assert_eq!(preview(&provider, "recoup-ha", plan.clone()).await, None);
     }

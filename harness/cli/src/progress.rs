@@ -1,28 +1,36 @@
-//! Live progress on stderr: a line for each change of state, with progress bars if it is a terminal. No colours.
+//! Live progress on stderr, with progress bars if it is a terminal. No colours.
 
 use std::{
+    io::{self, IsTerminal},
     sync::{Arc, Mutex, PoisonError},
     time::{Duration, Instant},
 };
 
 use recoup_engine::Listener;
 
-use crate::{narrator::Narrator, terminal::terminal};
+use crate::{
+    describe::join_lines, narrator::Narrator, output::is_verbose, overview::Overview, terminal::terminal,
+};
 
 /// The shortest time between two updates of the bars.
 const DRAW_PERIOD: Duration = Duration::from_millis(100);
 
-/// Prints the progress that a session records. Never blocks on the terminal.
+/// Prints the progress that a session records: a line for each experiment, or with `--verbose` for each change of state.
+/// Never blocks on the terminal.
 pub fn listener() -> Listener {
-    let state = Mutex::new((Narrator::default(), Instant::now()));
+    let overview = (!is_verbose()).then(|| Overview::new(io::stderr().is_terminal()));
+    let state = Mutex::new((Narrator::default(), overview, Instant::now()));
     Arc::new(move |record| {
         // Held while lines are queued, so that those of two records keep their order.
         let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
-        let (narrator, drawn) = &mut *state;
-        for line in narrator.describe(record) {
-            // Text from a cluster must not send control characters to the terminal.
-            let line: String = line.chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
-            terminal().say(&format!("{:>9}  {line}", record.at.to_string()));
+        let (narrator, overview, drawn) = &mut *state;
+        let mut lines = narrator.describe(record);
+        if let Some(overview) = overview {
+            lines = overview.select(&record.event, narrator, lines);
+        }
+        for line in lines {
+            let indent = &line[..line.len() - line.trim_start_matches(' ').len()];
+            terminal().say(&format!("{:>9}  {indent}{}", record.at.to_string(), join_lines(&line)));
         }
         if drawn.elapsed() >= DRAW_PERIOD {
             *drawn = Instant::now();

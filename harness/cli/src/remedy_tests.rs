@@ -141,7 +141,7 @@ fn every_variable_in_a_message_is_read_by_something() {
         }
     }
     // Read by the tests of single crates, which are left out here.
-    read.insert("RECOUP_TEST_CLUSTER".to_owned());
+    read.extend(["RECOUP_TEST_CLUSTER", "RECOUP_RELEASE_SAMPLES"].map(str::to_owned));
     let unread: Vec<_> = named.difference(&read).collect();
     assert!(unread.is_empty(), "nothing reads {unread:?}");
 }

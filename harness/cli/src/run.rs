@@ -119,10 +119,6 @@ pub fn run_plans(
         }
         run_session(args, &plans, settings, provider, &signals).await
     });
-    // Repeated, because some people read only the end.
-    if let Some(warning) = warning.filter(|_| selected.fell_back) {
-        terminal().say(&warning);
-    }
     runtime.shutdown_timeout(THREADS_LIMIT);
     terminal().finish();
     ended
@@ -226,7 +222,7 @@ async fn run_session(
     }
     terminal().finish();
     // Last, because the reader of stdout may be slow.
-    let text = results.as_ref().map(recoup_report::terminal).unwrap_or_default();
+    let text = results.as_ref().map(crate::output::results_text).unwrap_or_default();
     print_until(text, signals.next()).await?;
     left?;
     // Return this error first: if the record could not be written, neither could the reports.

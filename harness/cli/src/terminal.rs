@@ -13,6 +13,7 @@ use std::{
 };
 
 use recoup_model::figure::count;
+use recoup_report::printable;
 
 use crate::bars::{Bars, Status};
 
@@ -73,13 +74,13 @@ impl Terminal {
         self.sent.load(Relaxed).saturating_sub(self.done.load(Relaxed))
     }
 
-    /// Writes a line. Never blocks.
+    /// Writes a line, as [`printable`] text. Never blocks.
     pub fn say(&self, text: &str) {
         if self.waiting() >= LINES {
             self.left_out.fetch_add(1, Relaxed);
         } else {
             self.count_left_out();
-            self.send(Job::Line(text.to_owned()));
+            self.send(Job::Line(printable(text)));
         }
     }
 

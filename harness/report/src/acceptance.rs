@@ -12,6 +12,7 @@ use crate::{
     figures::{self, INCOMPLETE, SIMULATED},
     repetition::worst,
     summary::{escape, head},
+    terminal::clean,
 };
 
 /// `README.md` of an acceptance bundle.
@@ -61,7 +62,7 @@ pub fn answers_terminal(file: &AcceptanceFile, run: &RunResult) -> String {
     let mut text = String::new();
     for one in &answers {
         let needs = needs(one).map(|needs| format!(" {needs}")).unwrap_or_default();
-        text += &format!("{:<12}  {}{needs}\n", one.answer.to_string(), question(one));
+        text += &format!("{:<12}  {}\n", one.answer.to_string(), clean(&(question(one) + &needs)));
     }
     let simulated = if figures::simulated(run) { format!("{SIMULATED}\n") } else { String::new() };
     format!("{text}{}\n{simulated}", conclusion(&answers))

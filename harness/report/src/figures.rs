@@ -164,27 +164,54 @@ fn stays_with_one_server(experiment: &ExperimentResult, stream: &StreamResult, w
         && others.any(|other| outages_since(other, fault).all(is_short))
 }
 
-/// The longest outage since the fault that users of the cluster noticed, as a clause.
+/// True if every request of this outage was answered, but late.
+fn is_slow(outage: &Outage) -> bool {
+    matches!(&*outage.reasons, [(reason, _)] if reason == "slow")
+}
+
+/// The longest outage since the fault that users of the cluster noticed, as a clause. Failed requests come before slow
+/// ones, which are named too if they lasted much longer.
 fn user_outage(experiment: &ExperimentResult, views: &[(&str, &str)]) -> Option<String> {
     let fault = fault_time(experiment);
-    views.iter().find_map(|(prefix, what)| {
-        let streams = experiment.streams.iter().filter(|stream| stream.name.starts_with(prefix));
-        let outages =
-            streams.flat_map(|stream| outages_since(stream, fault).map(move |outage| (stream, outage)));
-        let (stream, worst) = outages.max_by_key(|(_, outage)| outage.length(experiment.ended))?;
-        let is_slow = matches!(&*worst.reasons, [(reason, _)] if reason == "slow");
-        let slow = || what.replacen("no ", "slow ", 1).replace("failed", "were slow");
-        let mut what = if is_slow { slow() } else { (*what).to_owned() };
-        if stays_with_one_server(experiment, stream, worst) {
-            what.push_str(" on a kept connection");
+    let length = |outage: &Outage| outage.length(experiment.ended);
+    let longest = |slow: bool| {
+        views.iter().find_map(|(prefix, what)| {
+            let streams = experiment.streams.iter().filter(|stream| stream.name.starts_with(prefix));
+            let outages =
+                streams.flat_map(|stream| outages_since(stream, fault).map(move |outage| (stream, outage)));
+            let (stream, worst) = outages
+                .filter(|(_, outage)| is_slow(outage) == slow)
+                .max_by_key(|(_, outage)| length(outage))?;
+            Some((length(worst), describe_outage(experiment, stream, worst, what)))
+        })
+    };
+    match (longest(false), longest(true)) {
+        (Some((failed, first)), Some((slow, second))) if slow > 2 * failed => {
+            Some(format!("{first}; {second}"))
         }
-        let ended = if worst.to.is_some() { "" } else { ", until observation ended" };
-        // Many short outages are worse than the longest of them.
-        let failed: u64 = outages_since(stream, fault).map(|outage| outage.failed).sum();
-        let all =
-            if failed > 2 * worst.failed { format!(" ({failed} failed in all)") } else { String::new() };
-        Some(format!("{what} for {}{ended}{all}", duration(worst.length(experiment.ended))))
-    })
+        (failed, slow) => failed.or(slow).map(|(_, clause)| clause),
+    }
+}
+
+fn describe_outage(
+    experiment: &ExperimentResult,
+    stream: &StreamResult,
+    worst: &Outage,
+    what: &str,
+) -> String {
+    let (mut what, counted) = match is_slow(worst) {
+        true => (what.replacen("no ", "slow ", 1).replace("failed", "were slow"), "were slow"),
+        false => (what.to_owned(), "failed"),
+    };
+    if stays_with_one_server(experiment, stream, worst) {
+        what.push_str(" on a kept connection");
+    }
+    let ended = if worst.to.is_some() { "" } else { ", until observation ended" };
+    // Many short outages are worse than the longest of them.
+    let outages = outages_since(stream, fault_time(experiment));
+    let number: u64 = outages.filter(|one| is_slow(one) || !is_slow(worst)).map(|outage| outage.failed).sum();
+    let all = if number > 2 * worst.failed { format!(" ({number} {counted} in all)") } else { String::new() };
+    format!("{what} for {}{ended}{all}", duration(worst.length(experiment.ended)))
 }
 
 /// The outages of the API and of the workload, as clauses. If there were none, the second one says so.
@@ -301,6 +328,10 @@ pub(crate) fn without_time<'a>(detail: &'a str, measure: Option<&Measure>) -> &'
 
 /// Milestones, assertions and invariants that did not pass and are not part of the reasons, one line each.
 pub(crate) fn violations(experiment: &ExperimentResult) -> Vec<String> {
+    // Its reasons say why nothing could be measured.
+    if experiment.never_began() {
+        return Vec::new();
+    }
     let named = |name: &str| experiment.reasons.iter().any(|reason| reason.starts_with(name));
     let known = |detail: &str| !detail.is_empty() && experiment.reasons.iter().any(|r| r.contains(detail));
     // A milestone without a budget matters only in an inconclusive experiment.
@@ -315,6 +346,20 @@ pub(crate) fn violations(experiment: &ExperimentResult) -> Vec<String> {
     let violations =
         milestones.chain(others).filter(|(name, verdict, _)| *verdict != Verdict::Pass && !named(name));
     violations.map(|(name, verdict, detail)| format!("{} {name}: {detail}", sign(verdict))).collect()
+}
+
+/// The milestones that were to be judged and have no budget, each with its time and the recorded reason.
+pub(crate) fn warnings(experiment: &ExperimentResult) -> Vec<String> {
+    let unjudged = |one: &&MilestoneResult| {
+        one.milestone.within == Some(Within::Predicted) && one.budget().is_none() && !experiment.never_began()
+    };
+    let warn = |one: &MilestoneResult| {
+        let name = format!("{}: ", one.milestone.name);
+        let why = experiment.notes.iter().find_map(|note| note.strip_prefix(&name));
+        let why = why.map(|why| format!(": {why}")).unwrap_or_default();
+        format!("warning: {name}{}, and it has no budget{why}", time(&one.measure))
+    };
+    experiment.milestones.iter().filter(unjudged).map(warn).collect()
 }
 
 pub(crate) fn counts(run: &RunResult) -> String {

@@ -1,29 +1,87 @@
 //! `results.json` and its schema.
 
-use recoup_model::result::{RunResult, StreamResult};
+use recoup_model::result::{ExperimentResult, RunResult, former_keys};
+use serde::Serialize;
+use serde_json::{Map, Value, json};
 
 use crate::ReportError;
 
+#[derive(Serialize)]
+struct Run {
+    #[serde(flatten)]
+    rest: Map<String, Value>,
+    experiments: Vec<Experiment>,
+}
+
+/// The keys of a map are sorted; these two come first for those who read the file.
+#[derive(Serialize)]
+struct Experiment {
+    id: Value,
+    verdict: Value,
+    #[serde(flatten)]
+    rest: Map<String, Value>,
+}
+
 /// `results.json`, for other programs. [`schema`] describes it.
 ///
-/// Details that do not affect the verdict are only in the record: outages and response times of other streams, metrics that did
-/// not increase, and the seconds of a load. An observation without a fault keeps all outages, because they are its result.
+/// Renamed keys are there in both spellings. Metrics that did not increase are only in the record.
 pub fn json(run: &RunResult) -> Result<String, ReportError> {
-    let mut run = run.clone();
-    for experiment in &mut run.experiments {
-        let (decisive, observes) = (&experiment.decisive, experiment.faults.is_empty());
-        let details = |stream: &&mut StreamResult| observes || decisive.contains(&stream.name);
-        for stream in experiment.streams.iter_mut().filter(|stream| !details(stream)) {
-            stream.outages.clear();
-            stream.windows.clear();
+    let experiments = run.experiments.iter().map(experiment).collect::<Result<_, _>>()?;
+    let mut rest = object(serde_json::to_value(RunResult { experiments: Vec::new(), ..run.clone() })?);
+    rest.remove("experiments");
+    Ok(serde_json::to_string(&Run { rest, experiments })? + "\n")
+}
+
+fn experiment(result: &ExperimentResult) -> Result<Experiment, ReportError> {
+    let mut result = result.clone();
+    result.metrics.retain(|metric| metric.moved);
+    let mut value = serde_json::to_value(&result)?;
+    former_keys::add(&mut value);
+    for (stream, written) in result.streams.iter().zip(objects(&mut value, "streams")) {
+        written.entry("outages").or_insert(json!([]));
+        // They are the largest part of the file, and `parts` has them already.
+        if !result.faults.is_empty() && !result.decisive.contains(&stream.name) {
+            written.remove("windows");
         }
-        experiment.metrics.retain(|metric| metric.moved);
-        experiment.loads.iter_mut().for_each(|load| load.seconds.clear());
     }
-    Ok(serde_json::to_string(&run)? + "\n")
+    for load in objects(&mut value, "loads") {
+        load.entry("seconds").or_insert(json!([]));
+    }
+    let mut rest = object(value);
+    let mut take = |key| rest.remove(key).unwrap_or_default();
+    Ok(Experiment { id: take("id"), verdict: take("verdict"), rest })
+}
+
+fn object(value: Value) -> Map<String, Value> {
+    match value {
+        Value::Object(object) => object,
+        _ => Map::new(),
+    }
+}
+
+/// The objects in the list under a key.
+fn objects<'a>(
+    value: &'a mut Value,
+    key: &str,
+) -> impl Iterator<Item = &'a mut Map<String, Value>> + use<'a> {
+    value.get_mut(key).and_then(Value::as_array_mut).into_iter().flatten().filter_map(Value::as_object_mut)
 }
 
 /// The JSON schema of `results.json`, which is committed as `results.schema.json` in this crate.
 pub fn schema() -> Result<String, ReportError> {
-    Ok(serde_json::to_string_pretty(&schemars::schema_for!(RunResult))? + "\n")
+    let mut schema = schemars::schema_for!(RunResult);
+    for (name, keys) in [
+        ("ExperimentResult", former_keys::OF_EXPERIMENT),
+        ("MachineUse", former_keys::OF_MACHINE),
+        ("StreamResult", former_keys::OF_STREAM),
+    ] {
+        let place = format!("/$defs/{name}/properties");
+        let Some(properties) = schema.pointer_mut(&place) else { continue };
+        for (current, former) in keys {
+            let description = format!("The former spelling of `{current}`.");
+            properties[*former] =
+                json!({ "$ref": format!("#{place}/{current}"), "description": description });
+        }
+    }
+    Ok(serde_json::to_string_pretty(&schema)? + "\n")
 }

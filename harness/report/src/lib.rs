@@ -4,6 +4,7 @@
 //! runs say SIMULATED.
 
 mod acceptance;
+mod brief;
 mod comparison;
 mod distributions;
 mod figures;
@@ -16,12 +17,14 @@ mod metrics;
 mod observation;
 mod percentile;
 mod predicted;
+mod printable;
 mod repetition;
 mod summary;
 mod terminal;
 mod tradeoff;
 
 pub use acceptance::{answers_terminal, readme};
+pub use brief::brief;
 pub use comparison::{comparison_json, comparison_markdown, comparison_terminal};
 pub use figures::summarize;
 pub use files::{FILES, ReportError, write_all};
@@ -29,5 +32,6 @@ pub use html::{html, html_with_answers};
 pub use json::{json, schema};
 pub use junit::junit;
 pub use observation::observation;
+pub use printable::printable;
 pub use summary::summary;
 pub use terminal::terminal;

@@ -18,7 +18,7 @@ pub(crate) fn sums(prediction: &Prediction) -> impl Iterator<Item = (String, Vec
 /// The bounds of milestones outside their predicted interval, one line each.
 pub(crate) fn missed(experiment: &ExperimentResult) -> Vec<String> {
     let mut lines = Vec::new();
-    for one in &experiment.milestones {
+    for one in experiment.milestones.iter().filter(|_| !experiment.never_began()) {
         if one.milestone.within == Some(Within::Predicted) && one.verdict != Verdict::Pass {
             let sums = one.prediction.iter().flat_map(sums);
             let name = &one.milestone.name;

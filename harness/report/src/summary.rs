@@ -249,6 +249,7 @@ fn details(experiment: &ExperimentResult, name: &str) -> String {
     let mut lines: Vec<String> =
         experiment.reasons.iter().map(|reason| format!("**{}**", escape(reason))).collect();
     lines.extend(figures::violations(experiment).iter().map(|line| escape(line)));
+    lines.extend(figures::warnings(experiment).iter().map(|line| escape(line)));
     lines.extend(predicted::missed(experiment).iter().map(|line| escape(line)));
     for fault in &experiment.faults {
         let evidence = fault.evidence.iter().map(|(check, effective, seen)| {
@@ -295,6 +296,7 @@ pub(crate) fn escape(text: &str) -> String {
                 out.push('\\');
                 out.push(letter);
             }
+            other if crate::printable::is_obeyed(other) => out.push(' '),
             other => out.push(other),
         }
     }

@@ -1,4 +1,4 @@
-//! The plain-text summary at the end of a run.
+//! A run as plain text, with all details.
 
 use recoup_model::result::{ExperimentResult, LoadResult, LoadStage, Repetition, RunResult, Verdict};
 
@@ -14,7 +14,7 @@ use crate::{
 const WIDTH: usize = 80;
 
 /// The indent below the name of an experiment.
-const INDENT: &str = "              ";
+pub(crate) const INDENT: &str = "              ";
 
 /// A plain-text summary for stdout, without colours or control characters: a block per experiment.
 pub fn terminal(run: &RunResult) -> String {
@@ -32,7 +32,7 @@ pub fn terminal(run: &RunResult) -> String {
     if !run.repetitions.is_empty() {
         out += &format!("{}\n", wrap(&repetition::note(&run.repetitions), ""));
     }
-    out += &compared(run);
+    out += &compared(run, true);
     out.extend(run.clusters.iter().map(|cluster| wrap(&figures::describe_cluster(cluster), "")));
     out.extend(figures::overhead(run).map(|overhead| wrap(&figures::sentence(&overhead), "")));
     if run.incomplete {
@@ -63,6 +63,7 @@ fn block(experiment: &ExperimentResult, trial: &str) -> String {
     figures::violations(experiment).iter().for_each(|text| line(text));
     let others = figures::bystanders(experiment).chain(figures::earlier_attempts(experiment));
     others.for_each(|text| line(&format!("- {text}")));
+    figures::warnings(experiment).iter().for_each(|text| line(text));
     predicted::missed(experiment).iter().for_each(|text| line(text));
     for one in load::measured(experiment) {
         // The summary of a conclusive experiment already includes the capacity.
@@ -89,24 +90,31 @@ fn repeated(run: &RunResult, group: &Group, found: &Repetition) -> String {
     let verdict = group.worst.verdict.to_string();
     let (id, mark) = (clean(&found.id), mark(found.simulated));
     let mut out = format!("{verdict:<12}  {id}{mark}, {}\n", repetition::trials(found));
-    for milestone in found.times() {
-        let percentiles = [50, 90, 99].map(|p| format!("p{p} {}", repetition::percentile(milestone, p)));
-        let drift = repetition::drift(milestone.drift.as_ref(), milestone.n);
-        let (name, n) = (&milestone.name, repetition::counted(milestone));
-        out += &wrap(&format!("{name}, trials: {n}; {}; drift: {drift}", percentiles.join("; ")), INDENT);
-    }
-    let notes = [repetition::elsewhere(found), repetition::left_out(found)];
-    out.extend(notes.iter().flatten().map(|line| wrap(line, INDENT)));
+    out.extend(figures_of_trials(found).iter().map(|text| wrap(text, INDENT)));
     let open = group.reported().filter(|(_, trial)| trial.verdict != Verdict::Pass);
     out.extend(open.map(|(_, trial)| block(trial, &repetition::trial_number(run, trial))));
     out
 }
 
-/// Variants of an experiment with different flags, one line each.
-fn compared(run: &RunResult) -> String {
+/// The percentiles of each milestone and outage, and the trials that are not part of them.
+pub(crate) fn figures_of_trials(found: &Repetition) -> Vec<String> {
+    let mut texts = Vec::new();
+    for milestone in found.times() {
+        let percentiles = [50, 90, 99].map(|p| format!("p{p} {}", repetition::percentile(milestone, p)));
+        let drift = repetition::drift(milestone.drift.as_ref(), milestone.n);
+        let (name, n) = (&milestone.name, repetition::counted(milestone));
+        texts.push(format!("{name}, trials: {n}; {}; drift: {drift}", percentiles.join("; ")));
+    }
+    texts.extend([repetition::elsewhere(found), repetition::left_out(found)].into_iter().flatten());
+    texts
+}
+
+/// Variants of an experiment with different flags, one line each. With `marked`, simulated ones say so.
+pub(crate) fn compared(run: &RunResult, marked: bool) -> String {
     let mut out = String::new();
     for one in &tradeoffs(run) {
-        let (id, milestone, mark) = (clean(one.experiment), clean(one.milestone), mark(one.simulated));
+        let (id, milestone, mark) =
+            (clean(one.experiment), clean(one.milestone), mark(marked && one.simulated));
         out += &format!("{id}{mark}: {milestone} and Lease writes by flags\n");
         for point in &one.points {
             let p50 = repetition::percentile(&point.recovery, 50);
@@ -118,17 +126,22 @@ fn compared(run: &RunResult) -> String {
     out
 }
 
-/// Removes control characters, which text from a cluster may contain.
+/// Makes one line of a text, without control characters.
 pub(crate) fn clean(text: &str) -> String {
     text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect()
 }
 
 /// Breaks a text into lines of at most [`WIDTH`] columns, with an indent.
 pub(crate) fn wrap(text: &str, indent: &str) -> String {
+    wrap_at(text, indent, WIDTH)
+}
+
+/// Breaks a text into lines of at most `width` columns, with an indent.
+pub(crate) fn wrap_at(text: &str, indent: &str, width: usize) -> String {
     let (mut out, mut line) = (String::new(), String::new());
     for word in clean(text).split_whitespace() {
         let columns = indent.len() + line.chars().count() + 1 + word.chars().count();
-        if !line.is_empty() && columns > WIDTH {
+        if !line.is_empty() && columns > width {
             out += &format!("{indent}{line}\n");
             line.clear();
         }

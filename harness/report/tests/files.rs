@@ -46,18 +46,17 @@ fn an_error_names_the_directory() {
 }
 
 #[test]
-fn results_contain_everything_but_outages_that_do_not_affect_the_verdict() {
+fn results_contain_the_outages_of_all_streams_and_both_spellings_of_keys() {
     let mut run = fixtures::mixed();
-    let decisive = "api/write/lb/reused";
-    run.experiments[0].decisive = vec![decisive.into()];
-    let read: RunResult = serde_json::from_str(&json(&run).expect("a report")).expect("it is JSON");
-    for experiment in &mut run.experiments {
-        let decides = experiment.decisive.len() == 1;
-        let others = experiment.streams.iter_mut().filter(|one| !decides || one.name != decisive);
-        others.for_each(|stream| stream.outages.clear());
-    }
-    assert_eq!(read, run);
-    assert!(read.experiments[0].streams.iter().any(|stream| !stream.outages.is_empty()));
+    run.experiments[0].decisive = vec!["api/write/lb/reused".into()];
+    let text = json(&run).expect("a report");
+    assert_eq!(serde_json::from_str::<RunResult>(&text).expect("it is JSON"), run);
+    let mut value: serde_json::Value = serde_json::from_str(&text).expect("it is JSON");
+    let first = &mut value["experiments"][0];
+    assert!(first["faults"].is_array() && first["bands"] == first["faults"], "{first}");
+    assert!(first["streams"].as_array().expect("a list").iter().all(|one| one["outages"].is_array()));
+    first["intervals"] = serde_json::json!([]);
+    assert!(serde_json::from_value::<RunResult>(value).is_err(), "the two spellings contradict each other");
 }
 
 /// The outages of `recoup observe` used to be only in its record.

@@ -1,5 +1,6 @@
 //! Tests of the reports.
 
+mod brief;
 mod degraded;
 mod files;
 mod fixtures;

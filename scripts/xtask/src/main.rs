@@ -7,6 +7,7 @@ mod files;
 mod reference;
 mod tables;
 mod versions;
+mod workflows;
 
 use std::{
     fs,
@@ -64,10 +65,11 @@ fn run(task: &Task) -> Result<()> {
         Task::Check => {
             let mut problems = dependencies::check(&root)?;
             problems.extend(files::check(&root)?);
+            problems.extend(workflows::check(&root)?);
             // Report all problems, one per line.
             problems.iter().for_each(|problem| eprintln!("{problem}"));
             ensure!(problems.is_empty(), "{} problem(s)", problems.len());
-            println!("dependencies, file sizes, words and links are in order");
+            println!("dependencies, file sizes, words, links and the paths in workflows are in order");
             Ok(())
         }
         Task::Docs { check } => docs::run(&root, *check),

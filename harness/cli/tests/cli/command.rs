@@ -232,7 +232,7 @@ fn a_plan_names_the_source_of_the_settings_behind_its_predictions() {
     let here = dir.path();
     let before = listing(here);
     let plan = |args: &[&str]| {
-        let (code, stdout, stderr) = run_recoup(here, &[&["plan"], args].concat());
+        let (code, stdout, stderr) = run_recoup(here, &[&["plan", "--verbose"], args].concat());
         assert_eq!(code, 0, "{stdout}{stderr}");
         stdout
     };
@@ -360,7 +360,7 @@ fn an_exceeded_budget_exits_with_1_and_fail_fast_skips_the_rest() {
 /// A simulated run of one short experiment, and its directory.
 fn ran(dir: &Path) -> std::path::PathBuf {
     fs::write(dir.join("mine.yaml"), SUITE).unwrap();
-    let (code, stdout, stderr) = run_recoup(dir, &["run", "mine.yaml", "--seed", "7"]);
+    let (code, stdout, stderr) = run_recoup(dir, &["run", "mine.yaml", "--seed", "7", "--verbose"]);
     assert_eq!(code, 0, "{stdout}{stderr}");
     // Without Docker, `auto` falls back to the simulation and says why.
     assert!(stderr.starts_with("SIMULATED, because kind is not usable here (docker"), "{stderr}");

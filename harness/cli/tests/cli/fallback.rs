@@ -94,23 +94,13 @@ fn a_refused_docker_connection_is_reported_with_the_reason() {
 }
 
 #[test]
-fn a_fallback_prints_simulated_first_last_and_for_every_experiment() {
+fn a_fallback_prints_simulated_first_and_last() {
     let dir = tempfile::tempdir().unwrap();
     let (code, stdout, stderr) = run_recoup(dir.path(), &["run", "--seed", "7"]);
     assert_eq!(code, 0, "{stdout}{stderr}");
     assert!(stderr.contains(": 3 experiments, seed 7") && stderr.contains("; --all runs all "), "{stderr}");
     let notice = "SIMULATED, because kind is not usable here (docker does not answer";
-    for line in [stderr.lines().next(), stderr.lines().last()] {
-        assert!(line.unwrap().starts_with(notice), "{stderr}");
-    }
-    for line in [stdout.lines().next(), stdout.lines().last()] {
-        assert!(line.unwrap().starts_with("SIMULATED"), "{stdout}");
-    }
-    for id in [QUICK, "etcd/leader-loss/kill", "kubelet/crash-patterns/one"] {
-        let of = |text: &str, line: String| {
-            assert!(text.lines().any(|have| have.ends_with(&line)), "{line:?}:\n{text}")
-        };
-        of(&stderr, format!("{id}: PASS (SIMULATED)"));
-        of(&stdout, format!("PASS          {id} (SIMULATED)"));
-    }
+    assert!(stderr.starts_with(notice), "{stderr}");
+    assert!(stdout.lines().last().unwrap().starts_with("SIMULATED PASS: 3 passed"), "{stdout}");
+    assert_eq!(format!("{stderr}{stdout}").matches("SIMULATED").count(), 2, "{stderr}{stdout}");
 }

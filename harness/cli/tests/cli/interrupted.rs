@@ -13,7 +13,8 @@ use super::{make_old, only_run, read, recoup, run_recoup, send};
 
 /// Starts a simulated run of several experiments, and returns once its first fault is in place.
 fn in_mid_fault(dir: &Path) -> (Child, BufReader<std::process::ChildStderr>) {
-    let args = ["run", "--cluster", "sim", "--seed", "1", "controller-manager/lease-expiry/stop", "etcd"];
+    let args =
+        ["run", "-v", "--cluster", "sim", "--seed", "1", "controller-manager/lease-expiry/stop", "etcd"];
     let mut command = recoup(dir, &args);
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let mut stderr = BufReader::new(child.stderr.take().unwrap());
@@ -120,7 +121,7 @@ fn a_dismissed_reaper_does_nothing() {
 fn run_within(dir: &Path, blocks: Option<usize>) -> Output {
     let limit = blocks.map_or("unlimited".to_owned(), |blocks| blocks.to_string());
     let script = format!("trap '' XFSZ; ulimit -f {limit}; exec \"$0\" \"$@\"");
-    let run = recoup(dir, &["run", "--cluster", "sim", "--seed", "1", "etcd/quorum-loss"]);
+    let run = recoup(dir, &["run", "-v", "--cluster", "sim", "--seed", "1", "etcd/quorum-loss"]);
     let mut command = Command::new("sh");
     command.args(["-c", &script]).arg(run.get_program()).args(run.get_args()).current_dir(dir).env_clear();
     command.envs(run.get_envs().filter_map(|(name, value)| Some((name, value?)))).output().unwrap()

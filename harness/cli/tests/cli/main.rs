@@ -3,11 +3,15 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod accept;
+mod bundles;
 mod command;
 mod fallback;
 mod interrupted;
 mod observe;
+mod records;
+mod releases;
 mod repeated;
+mod screen;
 #[cfg(target_os = "linux")]
 mod unread;
 

@@ -31,10 +31,10 @@ fn trials_run_in_rounds_and_are_reported_together(
     (name, stdout, stderr): &(String, String, String),
 ) {
     for (number, (id, trial)) in (1..7).flat_map(|trial| TWO.map(|id| (id, trial))).enumerate() {
-        let line = format!("[{}/12] {id}, trial {trial} of 6: ", number + 1);
+        let line = format!("[{}/12] {id}, trial {trial} of 6\n", number + 1);
         assert!(stderr.contains(&line), "{line:?} is missing:\n{stderr}");
     }
-    assert!(stdout.contains(&format!("{} (SIMULATED), 6 trials: 6 passed", TWO[0])), "{stdout}");
+    assert!(stdout.contains(&format!("{}, 6 trials: 6 passed", TWO[0])), "{stdout}");
     let results = results(dir, name);
     let trials: Vec<u64> =
         results["experiments"].as_array().unwrap().iter().map(|e| e["trial"].as_u64().unwrap()).collect();

@@ -132,6 +132,14 @@ impl ExperimentResult {
         self.verdict == Verdict::Inconclusive && self.findings.is_empty()
     }
 
+    /// True if it ended without a verdict before anything was injected or judged: skipped, or its set-up failed.
+    pub fn never_began(&self) -> bool {
+        let is_open = |verdict: Verdict| matches!(verdict, Verdict::Skipped | Verdict::Inconclusive);
+        // An observation has no faults, and is judged by its assertions.
+        let observed = self.milestones.is_empty() && self.assertions.iter().any(|one| one.measure.is_some());
+        is_open(self.verdict) && self.faults.is_empty() && !observed
+    }
+
     /// Every condition that decides: its verdict, its cause, and its result as a reason.
     pub(crate) fn conditions(&self) -> impl Iterator<Item = (Verdict, Option<Cause>, String)> {
         let milestones = self.milestones.iter().filter(|one| one.milestone.decides());

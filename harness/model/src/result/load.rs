@@ -51,7 +51,7 @@ pub struct LoadResult {
     pub to: Offset,
     /// One stage per rate; a single one without a ramp.
     pub stages: Vec<LoadStage>,
-    /// The results by second; not in `results.json`.
+    /// The results by second.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub seconds: Vec<LoadSecond>,
     /// The highest sustained rate; none together with another fault, which may have been the cause.

@@ -2,6 +2,7 @@
 
 mod conditions;
 mod experiment;
+pub mod former_keys;
 mod load;
 mod machine;
 mod metric;

@@ -28,6 +28,7 @@ pub struct RunResult {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub certificates: Vec<Certificate>,
     /// The experiments, in order.
+    #[serde(deserialize_with = "super::former_keys::read")]
     pub experiments: Vec<ExperimentResult>,
     /// Statistics of experiments with more than one trial.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -49,10 +50,13 @@ pub struct Overhead {
 }
 
 impl RunResult {
-    /// The worst verdict; Skipped if no experiment ran.
+    /// The worst verdict; Skipped if no experiment ran. An incomplete run does not pass.
     pub fn verdict(&self) -> Verdict {
         let ran = self.experiments.iter().map(|e| e.verdict).filter(|v| *v != Verdict::Skipped);
-        ran.max().unwrap_or(Verdict::Skipped)
+        match ran.max().unwrap_or(Verdict::Skipped) {
+            Verdict::Pass if self.incomplete => Verdict::Inconclusive,
+            worst => worst,
+        }
     }
 
     /// Adds certificates, in place of those that were read earlier on the same nodes.

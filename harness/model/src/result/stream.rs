@@ -116,10 +116,11 @@ pub struct StreamResult {
     pub p50: Option<Span>,
     /// The 99th percentile of the response time in the baseline.
     pub p99: Option<Span>,
-    /// All outages in order. `results.json` has only those of decisive streams.
+    /// All outages in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub outages: Vec<Outage>,
-    /// The response times before, during and after the fault. `results.json` has only those of decisive streams.
+    /// The response times before, during and after the fault. `results.json` has only those of decisive streams
+    /// under this key, and all under `parts`.
     #[serde(default, alias = "parts", skip_serializing_if = "Vec::is_empty")]
     pub windows: Vec<WindowResult>,
 }

@@ -1,0 +1,144 @@
+//! What the files of a bundle claim, apart from the wording and layout of the version of recoup that wrote them.
+
+use std::{collections::BTreeSet, path::Path};
+
+use recoup_engine::reader::Reading;
+use recoup_model::{
+    acceptance::Answer,
+    result::{ExperimentResult, RunResult},
+};
+
+/// How a file relates to the record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Agreement {
+    /// All its verdicts and figures follow from the record.
+    Agrees,
+    /// It has some that this version does not derive, which the other one may have.
+    Unknown,
+    /// No version derives this from the record.
+    Contradicts,
+}
+
+/// Compares claimed results with those in the record, and with those that it gives now. Also returns the results from
+/// which the other files must follow.
+pub fn results(claimed: &RunResult, reading: &Reading) -> (Agreement, RunResult) {
+    let compared = [&reading.judged, &reading.recorded].map(|known| (compare_run(claimed, known), known));
+    let [judged, recorded] = compared;
+    let (agreement, known) = if recorded.0 < judged.0 { recorded } else { judged };
+    (agreement, known.clone())
+}
+
+fn compare_run(claimed: &RunResult, known: &RunResult) -> Agreement {
+    // Statistics are computed when a record is read, and so by this version.
+    let head = |run: &RunResult| RunResult {
+        format: 0,
+        experiments: Vec::new(),
+        repetitions: Vec::new(),
+        overhead: None,
+        ..run.clone()
+    };
+    if head(claimed) != head(known) || claimed.experiments.len() != known.experiments.len() {
+        return Agreement::Contradicts;
+    }
+    let computed = claimed.repetitions == known.repetitions && claimed.overhead == known.overhead;
+    let experiments = claimed.experiments.iter().zip(&known.experiments);
+    let experiments = experiments.map(|(claimed, known)| compare_experiment(claimed, known));
+    experiments.fold(if computed { Agreement::Agrees } else { Agreement::Unknown }, Agreement::max)
+}
+
+fn compare_experiment(claimed: &ExperimentResult, known: &ExperimentResult) -> Agreement {
+    // Versions differ in the details that they leave to the record.
+    let mut known = known.clone();
+    known.metrics.retain(|metric| metric.moved || claimed.metrics.contains(metric));
+    for (claimed, known) in claimed.streams.iter().zip(&mut known.streams) {
+        let is_detail = !known.outages.is_empty() && claimed.outages.is_empty() && claimed.windows.is_empty();
+        known.outages.retain(|_| !is_detail);
+        known.windows.retain(|_| !claimed.windows.is_empty());
+    }
+    for (claimed, known) in claimed.loads.iter().zip(&mut known.loads) {
+        known.seconds.retain(|_| !claimed.seconds.is_empty());
+    }
+    let measured = |one: &ExperimentResult| {
+        let milestones = one.milestones.iter().map(|one| (one.verdict, Some(one.measure)));
+        let checks = one.assertions.iter().chain(&one.invariants).map(|one| (one.verdict, one.measure));
+        let mut streams: Vec<_> =
+            one.streams.iter().map(|one| (one.attempts, one.failed, one.lost)).collect();
+        streams.sort_unstable();
+        (one.id.clone(), one.trial, one.verdict, milestones.chain(checks).collect::<Vec<_>>(), streams)
+    };
+    match (*claimed == known, measured(claimed) == measured(&known)) {
+        (true, _) => Agreement::Agrees,
+        // Texts and their order may differ, because names were replaced after the results were recorded.
+        (false, true) => Agreement::Unknown,
+        (false, false) => Agreement::Contradicts,
+    }
+}
+
+/// Compares a file of another version with what this version derives.
+pub fn file(name: &str, claimed: &str, derived: &str) -> Agreement {
+    let (contradicts, texts) = match Path::new(name).extension().and_then(|extension| extension.to_str()) {
+        Some("md") => (
+            answers(claimed, "| ", " |") != answers(derived, "| ", " |"),
+            [claimed, derived].map(str::to_owned),
+        ),
+        Some("html") => {
+            let answers = |page| answers(page, "<td>", "</td>");
+            (answers(claimed) != answers(derived), [claimed, derived].map(visible))
+        }
+        Some("xml") => {
+            let problems = |xml: &str| ["<failure", "<error"].map(|element| xml.matches(element).count());
+            (problems(claimed) != problems(derived), [claimed, derived].map(str::to_owned))
+        }
+        Some("json") => {
+            let parse =
+                |text| serde_json::from_str::<Vec<recoup_model::cluster::topology::Fingerprint>>(text).ok();
+            return if parse(claimed).is_some_and(|claimed| Some(claimed) == parse(derived)) {
+                Agreement::Agrees
+            } else {
+                Agreement::Contradicts
+            };
+        }
+        // It repeats fields of the acceptance file, and has no wording of its own.
+        _ => return Agreement::Contradicts,
+    };
+    let [claimed, derived] = texts.each_ref().map(|text| facts(text));
+    let alarms =
+        |facts: &[&str]| ALARMS.into_iter().filter(|alarm| facts.contains(alarm)).collect::<BTreeSet<_>>();
+    // A later version may say more, but what the earlier one said stands in it in the same order.
+    let mut rest = derived.iter();
+    let is_derived = claimed.iter().all(|fact| rest.any(|known| known == fact));
+    if contradicts || alarms(&claimed) != alarms(&derived) {
+        Agreement::Contradicts
+    } else if is_derived {
+        Agreement::Agrees
+    } else {
+        Agreement::Unknown
+    }
+}
+
+/// Words that somebody may want to remove.
+const ALARMS: [&str; 3] = ["FAIL", "INCONCLUSIVE", "SIMULATED"];
+
+/// The numbers and verdicts in a text, in order.
+fn facts(text: &str) -> Vec<&str> {
+    let words = text.split(|c: char| !c.is_alphanumeric() && c != '.').map(|word| word.trim_matches('.'));
+    let is_verdict = |word: &str| ALARMS.contains(&word) || ["PASS", "SKIPPED"].contains(&word);
+    words.filter(|word| word.starts_with(|c: char| c.is_ascii_digit()) || is_verdict(word)).collect()
+}
+
+/// The answers in the cells of a table, in order.
+fn answers(text: &str, open: &str, close: &str) -> Vec<Answer> {
+    let all = [Answer::Yes, Answer::No, Answer::Unclear, Answer::NotTestable];
+    let cells = all.map(|answer| (format!("{answer}{close}"), answer));
+    let answer =
+        |rest: &str| cells.iter().find(|(cell, _)| rest.starts_with(cell)).map(|(_, answer)| *answer);
+    text.match_indices(open).filter_map(|(at, _)| answer(&text[at + open.len()..])).collect()
+}
+
+/// The text of a page, without its markup, styles and scripts.
+fn visible(page: &str) -> String {
+    let elements = page.split('<').filter(|rest| !rest.starts_with("style") && !rest.starts_with("script"));
+    // In a script, `<` may be an operator: only a tag begins with a letter or a slash.
+    let elements = elements.filter(|rest| rest.starts_with(|c: char| c.is_ascii_alphabetic() || c == '/'));
+    elements.filter_map(|rest| Some(rest.split_once('>')?.1)).collect::<Vec<_>>().join(" ")
+}

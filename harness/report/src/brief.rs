@@ -1,0 +1,164 @@
+//! The short text at the end of a run: what happened, and the cause of whatever did not pass.
+
+use recoup_model::{
+    figure::count,
+    result::{ExperimentResult, RunResult, Verdict},
+    trials::repetition::group,
+};
+
+use crate::{
+    figures::{self, INCOMPLETE},
+    repetition::{self, Group},
+    terminal::{INDENT, clean, compared, figures_of_trials, wrap_at},
+};
+
+/// Maximum length of a line.
+const WIDTH: usize = 120;
+/// The lines below the name of an experiment that is inconclusive or skipped. With its progress, it takes six.
+const OPEN_LINES: usize = 3;
+/// The lines below the name of an experiment that failed.
+const FAILED_LINES: usize = 12;
+/// Shorter texts are alike by chance.
+const SHORTEST_CAUSE: usize = 20;
+
+/// A summary for stdout in which a passed experiment takes two lines and an inconclusive one four, and in which a cause
+/// that many have in common stands once. Warnings are never left out. [`terminal`](crate::terminal()) has all details.
+pub fn brief(run: &RunResult) -> String {
+    let mut blocks = Blocks { run, causes: Vec::new(), out: String::new() };
+    let groups = Group::all(run);
+    // Experiments that never began for the same reasons are one entry, in the place of the first.
+    let entries = groups.iter().map(|one| {
+        let worst = one.worst;
+        let alike = |(_, trial): &(usize, &ExperimentResult)| trial.never_began();
+        let key =
+            if one.trials.iter().all(alike) { Ok((worst.verdict, &worst.reasons)) } else { Err(&worst.id) };
+        (key, one)
+    });
+    for (key, alike) in group(entries) {
+        match key {
+            Ok(_) => blocks.never_began(&alike.iter().map(|one| one.worst).collect::<Vec<_>>()),
+            Err(_) => alike.iter().for_each(|one| blocks.trials(one)),
+        }
+    }
+    let mut out = blocks.out;
+    if !run.experiments.is_empty() {
+        out.push('\n');
+    }
+    if !run.repetitions.is_empty() {
+        out += &wrap_at(&repetition::note(&run.repetitions), "", WIDTH);
+    }
+    out += &compared(run, false);
+    for cluster in &run.clusters {
+        let (name, origin, version) = (&cluster.cluster, cluster.origin(), &cluster.kubernetes);
+        out += &wrap_at(&format!("{name} ({origin}): Kubernetes {version}; {}", cluster.size()), "", WIDTH);
+    }
+    if run.incomplete {
+        out += &format!("{INCOMPLETE}\n");
+    }
+    let result = format!("{}: {}", run.verdict(), figures::counts(run));
+    if figures::simulated(run) {
+        format!("{out}SIMULATED {result}. This proves nothing about a real cluster.\n")
+    } else {
+        format!("{out}{result}\n")
+    }
+}
+
+struct Blocks<'a> {
+    run: &'a RunResult,
+    /// The reasons that were printed for experiments that never began, each with its experiment.
+    causes: Vec<(&'a str, &'a str)>,
+    out: String,
+}
+
+impl<'a> Blocks<'a> {
+    fn heading(&mut self, experiment: &ExperimentResult, name: &str) {
+        // The last line marks a run that is simulated as a whole.
+        let mixed = self.run.clusters.iter().any(|cluster| !cluster.provider.simulated());
+        let mark = figures::mark(experiment.simulated && mixed);
+        self.out += &format!("{:<12}  {}{mark}\n", experiment.verdict.to_string(), clean(name));
+    }
+
+    /// Adds texts below a heading, as far as they fit into a number of lines.
+    fn body(&mut self, texts: impl IntoIterator<Item = String>, most: usize) {
+        let wrapped: String = texts.into_iter().map(|text| wrap_at(&text, INDENT, WIDTH)).collect();
+        let lines: Vec<&str> = wrapped.lines().collect();
+        self.out += &lines[..most.min(lines.len())].join("\n");
+        self.out += if lines.len() > most { " … (--verbose has the rest)\n" } else { "\n" };
+    }
+
+    fn never_began(&mut self, alike: &[&'a ExperimentResult]) {
+        let [first, others @ ..] = alike else { return };
+        let names: Vec<&str> = alike.iter().take(3).map(|one| one.id.as_str()).collect();
+        let more = Some(alike.len() - names.len()).filter(|more| *more > 0);
+        let more = more.map(|more| format!(" and {more} more")).unwrap_or_default();
+        let all =
+            if others.is_empty() { String::new() } else { format!("{}: ", count(alike.len(), "experiment")) };
+        self.heading(first, &format!("{all}{}{more}", names.join(", ")));
+        let reason = first.reasons.first().map_or("", String::as_str);
+        let known = self.causes.iter().find_map(|(id, cause)| Some((id, before_cause(reason, cause)?)));
+        let summary = match known {
+            Some((id, rest)) => figures::sentence(&format!("{rest}the same cause as for {id}")),
+            None => figures::summarize(first),
+        };
+        self.causes.push((&first.id, reason));
+        let further = first.reasons.iter().skip(1).map(|reason| format!("- {reason}"));
+        self.body(std::iter::once(summary).chain(further), OPEN_LINES);
+    }
+
+    fn trials(&mut self, one: &Group<'a>) {
+        let Some(found) = one.repetition else {
+            return one.trials.iter().for_each(|(_, trial)| self.experiment(trial, ""));
+        };
+        self.heading(one.worst, &format!("{}, {}", found.id, repetition::trials(found)));
+        self.out.extend(figures_of_trials(found).iter().map(|text| wrap_at(text, INDENT, WIDTH)));
+        if one.worst.verdict == Verdict::Pass {
+            self.warnings(one.worst);
+        }
+        for (_, trial) in one.reported().filter(|(_, trial)| trial.verdict != Verdict::Pass) {
+            self.experiment(trial, &repetition::trial_number(self.run, trial));
+        }
+    }
+
+    fn experiment(&mut self, experiment: &ExperimentResult, trial: &str) {
+        self.heading(experiment, &format!("{}{trial}", experiment.id));
+        let summary = figures::summarize(experiment);
+        let earlier = figures::earlier_attempts(experiment).map(|text| format!("- {text}"));
+        if experiment.verdict == Verdict::Pass {
+            self.out += &format!("{INDENT}{}\n", first_clauses(&clean(&summary)));
+            earlier.for_each(|text| self.body([text], 1));
+        } else {
+            let failed = experiment.verdict == Verdict::Fail;
+            // The summary of the others is their first reason.
+            let reasons = experiment.reasons.iter().skip(usize::from(!failed));
+            let reasons = reasons.map(|reason| format!("- {reason}"));
+            let texts = std::iter::once(summary).chain(reasons).chain(earlier);
+            self.body(texts, if failed { FAILED_LINES } else { OPEN_LINES });
+        }
+        self.warnings(experiment);
+    }
+
+    fn warnings(&mut self, experiment: &ExperimentResult) {
+        self.out.extend(figures::warnings(experiment).iter().map(|text| wrap_at(text, INDENT, WIDTH)));
+    }
+}
+
+/// The beginning of a reason whose other clauses are the end of an earlier one.
+fn before_cause<'a>(reason: &'a str, earlier: &str) -> Option<&'a str> {
+    let mut starts = std::iter::once(0).chain(reason.match_indices(": ").map(|(at, _)| at + 2));
+    let is_known = |at: &usize| reason.len() - at >= SHORTEST_CAUSE && earlier.ends_with(&reason[*at..]);
+    starts.find(is_known).map(|at| &reason[..at])
+}
+
+/// The clauses of a summary that fit into a line, and at least the first.
+fn first_clauses(summary: &str) -> String {
+    let fits = |text: &str| INDENT.len() + text.chars().count() < WIDTH;
+    if fits(summary) {
+        return summary.to_owned();
+    }
+    let is_outside = |at: &usize| summary[..*at].matches('(').count() <= summary[..*at].matches(')').count();
+    let ends: Vec<usize> = summary.match_indices("; ").map(|(at, _)| at).filter(is_outside).collect();
+    match ends.iter().rfind(|at| fits(&summary[..**at])).or(ends.first()) {
+        Some(at) => format!("{}.", &summary[..*at]),
+        None => summary.to_owned(),
+    }
+}

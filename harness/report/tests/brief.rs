@@ -1,0 +1,101 @@
+//! The short text at the end of a run.
+
+use recoup_model::result::{ExperimentResult, Verdict};
+use recoup_report::{brief, summarize, summary, terminal};
+
+use crate::{fixtures, runs};
+
+/// The lines about experiments.
+fn blocks(experiments: Vec<ExperimentResult>) -> String {
+    let text = brief(&fixtures::run(experiments));
+    text.split("\n\n").next().unwrap_or_default().to_owned()
+}
+
+#[test]
+fn a_run_with_every_verdict() {
+    insta::assert_snapshot!(brief(&fixtures::mixed()));
+}
+
+/// The progress takes one more line for a passed experiment, and two for an inconclusive one.
+#[test]
+fn a_passed_experiment_takes_two_lines_and_an_inconclusive_one_four() {
+    let recorded: Vec<_> = runs::all_judged().into_values().filter(|one| one.earlier.is_empty()).collect();
+    assert!(recorded.len() > 30);
+    for one in recorded {
+        let lines = |one: ExperimentResult| {
+            let text = blocks(vec![one]);
+            (text.split("warning: ").next().unwrap_or_default().trim_end().lines().count(), text)
+        };
+        let (passed, text) = lines(ExperimentResult { verdict: Verdict::Pass, ..one.clone() });
+        assert_eq!(passed, 2, "{text}");
+        let reasons = vec!["a long reason ".repeat(30); 5];
+        let (open, text) = lines(ExperimentResult { verdict: Verdict::Inconclusive, reasons, ..one });
+        assert!(open == 4 && text.contains("(--verbose has the rest)"), "{text}");
+    }
+}
+
+#[test]
+fn a_failed_set_up_names_its_cause_once_and_no_arithmetic() {
+    const CAUSE: &str = "pod web-1 cannot start: the plugin ptp is missing";
+    let mut first = runs::judged(&runs::files()["etcd-leader-loss-kill"]);
+    first.milestones.iter_mut().for_each(|one| one.verdict = Verdict::Inconclusive);
+    (first.verdict, first.reasons) = (Verdict::Inconclusive, vec![format!("recoup stopped it: {CAUSE}")]);
+    let has_arithmetic = |text: &str| text.contains("predicted at most");
+    assert!(has_arithmetic(&terminal(&fixtures::run(vec![first.clone()]))), "after a fault, it is a detail");
+    first.faults.clear();
+    let not_run = |number: u32| ExperimentResult {
+        reasons: vec![format!("not run: {CAUSE}")],
+        ..fixtures::bare(&format!("mine/{number}"), "", Verdict::Inconclusive, 0.0, 0.0)
+    };
+    let run = fixtures::run([first].into_iter().chain((1..=5).map(not_run)).collect());
+    assert!(!has_arithmetic(&terminal(&run)) && !has_arithmetic(&summary(&run)));
+    assert_eq!(
+        blocks(run.experiments),
+        format!(
+            "INCONCLUSIVE  etcd/leader-loss/kill\n              Recoup stopped it: {CAUSE}.\n\
+             INCONCLUSIVE  5 experiments: mine/1, mine/2, mine/3 and 2 more\n              \
+             Not run: the same cause as for etcd/leader-loss/kill."
+        )
+    );
+}
+
+#[test]
+fn a_milestone_whose_budget_could_not_be_predicted_is_shown_with_a_warning() {
+    let mut one = runs::judged(&runs::files()["etcd-leader-loss-kill"]);
+    let leader = one.milestones.iter_mut().find(|one| one.milestone.name == "new leader").expect("it exists");
+    leader.prediction = None;
+    one.notes.push("new leader: no interval is predicted: a flag is unknown".into());
+    let text = blocks(vec![one]).split_whitespace().collect::<Vec<_>>().join(" ");
+    let (_, warning) = text.split_once("warning: new leader: ").expect("a warning");
+    assert!(
+        warning.contains(" s, and it has no budget: no interval is predicted: a flag is unknown"),
+        "{text}"
+    );
+}
+
+#[test]
+fn a_headline_never_calls_failed_requests_slow() {
+    let headline = |outages: Vec<_>| {
+        let mut one = fixtures::bare("a/b", "", Verdict::Pass, 0.0, 60.0);
+        one.streams = vec![fixtures::stream("api/write/lb/new", outages)];
+        summarize(&one)
+    };
+    let out = |from: f64, length: f64, why| fixtures::outage(from, Some(from + length), 1, &[(why, 1)]);
+    let failed = || vec![out(10.0, 1.0, "timeout"), out(12.0, 1.0, "timeout")];
+    assert!(
+        headline([failed(), vec![out(20.0, 1.5, "slow")]].concat())
+            .starts_with("No writes for 1 s (3 failed in all).")
+    );
+    let both = headline([failed(), vec![out(20.0, 9.0, "slow")]].concat());
+    assert_eq!(both, "No writes for 1 s (3 failed in all); slow writes for 9 s.");
+    let slow = headline([10.0, 20.0, 30.0].map(|from| out(from, 1.0, "slow")).into());
+    assert_eq!(slow, "Slow writes for 1 s (3 were slow in all).");
+}
+
+#[test]
+fn simulated_experiments_are_marked_only_among_real_ones() {
+    assert_eq!(brief(&fixtures::simulated()).matches("SIMULATED").count(), 1);
+    let mut run = fixtures::mixed();
+    run.experiments[4].simulated = true;
+    assert!(brief(&run).contains("kubelet/down (SIMULATED)\n"));
+}
