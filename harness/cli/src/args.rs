@@ -217,7 +217,7 @@ pub struct RunOptions {
     #[arg(long, value_name = "N", env = "RECOUP_RETRIES", value_parser = clap::value_parser!(u32).range(0..100))]
     pub retries: Option<u32>,
     /// The former spelling of --retries, which counts the first attempt too.
-    #[arg(long, hide = true, overrides_with = "retries", value_parser = clap::value_parser!(u32).range(TRIES))]
+    #[arg(long, hide = true, value_parser = clap::value_parser!(u32).range(TRIES))]
     pub tries: Option<u32>,
     /// Delete the clusters that this run creates when it ends, even if it is killed.
     #[arg(long)]

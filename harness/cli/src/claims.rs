@@ -101,6 +101,7 @@ pub fn file(name: &str, claimed: &str, derived: &str) -> Agreement {
         // It repeats fields of the acceptance file, and has no wording of its own.
         _ => return Agreement::Contradicts,
     };
+    let same_subjects = subjects(claimed) == subjects(derived);
     let [claimed, derived] = texts.each_ref().map(|text| facts(text));
     let alarms =
         |facts: &[&str]| ALARMS.into_iter().filter(|alarm| facts.contains(alarm)).collect::<BTreeSet<_>>();
@@ -109,7 +110,7 @@ pub fn file(name: &str, claimed: &str, derived: &str) -> Agreement {
     let is_derived = claimed.iter().all(|fact| rest.any(|known| known == fact));
     if contradicts || alarms(&claimed) != alarms(&derived) {
         Agreement::Contradicts
-    } else if is_derived {
+    } else if is_derived && same_subjects {
         Agreement::Agrees
     } else {
         Agreement::Unknown
@@ -124,6 +125,14 @@ fn facts(text: &str) -> Vec<&str> {
     let words = text.split(|c: char| !c.is_alphanumeric() && c != '.').map(|word| word.trim_matches('.'));
     let is_verdict = |word: &str| ALARMS.contains(&word) || ["PASS", "SKIPPED"].contains(&word);
     words.filter(|word| word.starts_with(|c: char| c.is_ascii_digit()) || is_verdict(word)).collect()
+}
+
+/// What a Markdown text is about: its title, and the first cell of each row.
+fn subjects(text: &str) -> Vec<&str> {
+    text.lines()
+        .filter(|line| line.starts_with("# ") || line.starts_with("| "))
+        .filter_map(|line| line.split(" | ").next())
+        .collect()
 }
 
 /// The answers in the cells of a table, in order.

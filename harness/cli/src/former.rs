@@ -24,6 +24,11 @@ pub fn translate(command: &mut Command) -> Result<(), CliError> {
 
 /// An option counts before a variable, and the current variable before the former one.
 fn run_options(options: &mut RunOptions) -> Result<(), CliError> {
+    let of_variable = env::var("RECOUP_RETRIES").ok().and_then(|text| text.parse().ok());
+    if options.tries.is_some() && options.retries.is_some() && options.retries != of_variable {
+        let message = "--tries and --retries set the same thing";
+        return Err(CliError::new(Exit::Usage, message, "leave out --tries, which is the former spelling"));
+    }
     let variable = env::var_os("RECOUP_TRIES").filter(|text| !text.is_empty());
     if let Some(text) = variable.filter(|_| options.tries.or(options.retries).is_none()) {
         let tries = text.to_str().and_then(|text| text.parse::<u32>().ok());

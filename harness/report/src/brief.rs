@@ -36,7 +36,7 @@ pub fn brief(run: &RunResult) -> String {
     });
     for (key, alike) in group(entries) {
         match key {
-            Ok(_) => blocks.never_began(&alike.iter().map(|one| one.worst).collect::<Vec<_>>()),
+            Ok(_) => blocks.never_began(alike[0].worst, &names(&alike)),
             Err(_) => alike.iter().for_each(|one| blocks.trials(one)),
         }
     }
@@ -86,14 +86,9 @@ impl<'a> Blocks<'a> {
         self.out += if lines.len() > most { " … (--verbose has the rest)\n" } else { "\n" };
     }
 
-    fn never_began(&mut self, alike: &[&'a ExperimentResult]) {
-        let [first, others @ ..] = alike else { return };
-        let names: Vec<&str> = alike.iter().take(3).map(|one| one.id.as_str()).collect();
-        let more = Some(alike.len() - names.len()).filter(|more| *more > 0);
-        let more = more.map(|more| format!(" and {more} more")).unwrap_or_default();
-        let all =
-            if others.is_empty() { String::new() } else { format!("{}: ", count(alike.len(), "experiment")) };
-        self.heading(first, &format!("{all}{}{more}", names.join(", ")));
+    /// One entry for all that never began for the reasons of `first`.
+    fn never_began(&mut self, first: &'a ExperimentResult, names: &str) {
+        self.heading(first, names);
         let reason = first.reasons.first().map_or("", String::as_str);
         let known = self.causes.iter().find_map(|(id, cause)| Some((id, before_cause(reason, cause)?)));
         let summary = match known {
@@ -114,8 +109,18 @@ impl<'a> Blocks<'a> {
         if one.worst.verdict == Verdict::Pass {
             self.warnings(one.worst);
         }
-        for (_, trial) in one.reported().filter(|(_, trial)| trial.verdict != Verdict::Pass) {
-            self.experiment(trial, &repetition::trial_number(self.run, trial));
+        let open = one.reported().map(|(_, trial)| trial).filter(|trial| trial.verdict != Verdict::Pass);
+        let key = |trial: &'a ExperimentResult| {
+            if trial.never_began() { Ok(&trial.reasons) } else { Err(trial.trial) }
+        };
+        for (key, alike) in group(open.map(|trial| (key(trial), trial))) {
+            let (first, number) = (alike[0], repetition::trial_number(self.run, alike[0]));
+            match key {
+                Ok(_) => {
+                    self.never_began(first, &format!("{}{number}{}", first.id, and_more(alike.len() - 1)))
+                }
+                Err(_) => self.experiment(first, &number),
+            }
         }
     }
 
@@ -140,6 +145,17 @@ impl<'a> Blocks<'a> {
     fn warnings(&mut self, experiment: &ExperimentResult) {
         self.out.extend(figures::warnings(experiment).iter().map(|text| wrap_at(text, INDENT, WIDTH)));
     }
+}
+
+/// The first names of some experiments, after their number if there are several.
+fn names(alike: &[&Group]) -> String {
+    let names: Vec<&str> = alike.iter().take(3).map(|one| one.worst.id.as_str()).collect();
+    let all = if alike.len() > 1 { format!("{}: ", count(alike.len(), "experiment")) } else { String::new() };
+    format!("{all}{}{}", names.join(", "), and_more(alike.len() - names.len()))
+}
+
+fn and_more(number: usize) -> String {
+    if number > 0 { format!(" and {number} more") } else { String::new() }
 }
 
 /// The beginning of a reason whose other clauses are the end of an earlier one.

@@ -60,6 +60,19 @@ fn a_failed_set_up_names_its_cause_once_and_no_arithmetic() {
 }
 
 #[test]
+fn trials_that_were_not_run_are_one_entry() {
+    let not_run = |trial: u32| ExperimentResult {
+        trial,
+        reasons: vec!["not run: the run was interrupted".into()],
+        ..fixtures::bare("etcd/leader-loss/kill", "", Verdict::Inconclusive, 0.0, 0.0)
+    };
+    let mut run = fixtures::run([fixtures::leader_loss()].into_iter().chain((2..=9).map(not_run)).collect());
+    run.repetitions = recoup_model::trials::repetition::repetitions(&run.experiments);
+    let text = brief(&run);
+    assert!(text.contains("trial 2 of 9 and 7 more\n") && text.matches("interrupted").count() == 1, "{text}");
+}
+
+#[test]
 fn a_milestone_whose_budget_could_not_be_predicted_is_shown_with_a_warning() {
     let mut one = runs::judged(&runs::files()["etcd-leader-loss-kill"]);
     let leader = one.milestones.iter_mut().find(|one| one.milestone.name == "new leader").expect("it exists");

@@ -69,9 +69,14 @@ fn a_changed_bundle_of_another_version_fails_despite_new_checksums() {
             "{name}, {to}: {code} {text}"
         );
     }
-    // The other version may have printed another figure.
-    for name in ["README.md", "report.html"] {
-        let (code, text) = edited(name, "1.33 s", "0.33 s");
+    // The other version may have printed these differently.
+    for (name, from, to) in [
+        ("README.md", "1.33 s", "0.33 s"),
+        ("report.html", "1.33 s", "0.33 s"),
+        ("README.md", "# Example Ltd", "# Other Ltd"),
+        ("README.md", "Do writes continue", "Does everything continue"),
+    ] {
+        let (code, text) = edited(name, from, to);
         assert!(code == 3 && text.starts_with(name) && text.contains("use recoup 0.1.0"), "{text}");
     }
 }

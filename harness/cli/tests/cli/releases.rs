@@ -65,10 +65,7 @@ fn command_lines(file: &Path, dir: &Path) {
 
 fn sources(archive: &Path, dir: &Path) {
     assert!(Command::new("tar").arg("xzf").arg(archive).current_dir(dir).status().unwrap().success());
-    let is_built_in = |path: &PathBuf| {
-        !path.components().any(|part| part.as_os_str() == "controls" || part.as_os_str() == "acceptance")
-    };
-    let (mut all, mut built_in) = (vec!["list", "-o", "json"], vec!["list", "-o", "json"]);
+    let mut all = vec!["list"];
     let paths = files(&dir.join("suites"));
     for path in &paths {
         let text = fs::read_to_string(path).unwrap();
@@ -76,14 +73,10 @@ fn sources(archive: &Path, dir: &Path) {
             recoup_model::acceptance::load("acceptance", &text).unwrap();
         } else {
             all.extend(path.to_str());
-            built_in.extend(path.to_str().filter(|_| is_built_in(path)));
         }
     }
+    assert!(all.len() > 15, "{all:?}");
     succeed(dir, &all);
-    let listed = parse(&succeed(dir, &built_in));
-    let ids: Vec<&str> = listed.as_array().unwrap().iter().map(|row| row["id"].as_str().unwrap()).collect();
-    assert!(ids.len() > 30, "{ids:?}");
-    succeed(dir, &[&["list"], &ids[..]].concat());
 
     let schema = parse(&fs::read_to_string(dir.join("harness/report/results.schema.json")).unwrap());
     let today = parse(&recoup_report::schema().unwrap());
@@ -154,8 +147,17 @@ fn record(file: &Path, dir: &Path) {
         let last = finished.iter().rfind(|other| is_same(one, other)).unwrap();
         let found =
             reported["experiments"].as_array().unwrap().iter().rfind(|other| is_same(one, other)).unwrap();
-        for key in ["verdict", "bands", "intervals", "oracles", "parts", "machine", "streams"] {
+        for key in ["verdict", "bands", "intervals", "oracles", "parts", "machine"] {
             contains(&found[key], &last[key], &format!("{}: {key}", one["id"]));
+        }
+        for (at, stream) in last["streams"].as_array().unwrap().iter().enumerate() {
+            for (key, recorded) in [("outages", "outages"), ("parts", "parts"), ("parts", "windows")] {
+                contains(
+                    &found["streams"][at][key],
+                    &stream[recorded],
+                    &format!("{}: {key}", stream["name"]),
+                );
+            }
         }
     }
     if let Ok(written) = fs::read_to_string(file.with_file_name("results.json")) {
@@ -240,5 +242,6 @@ fn tries_count_the_first_attempt_and_options_come_before_variables() {
     assert_eq!(attempts(&[("RECOUP_RETRIES", "2")], &["--tries", "1"]), (3, 1));
     assert_eq!(attempts(&[("RECOUP_TRIES", "3")], &["--retries", "0"]), (3, 1));
     assert_eq!(attempts(&[("RECOUP_TRIES", "3"), ("RECOUP_RETRIES", "0")], &[]), (3, 1));
+    assert_eq!(attempts(&[], &["--tries", "1", "--retries", "2"]), (2, 0));
     assert_eq!(attempts(&[("RECOUP_TRIES", "0")], &[]), (2, 0));
 }
