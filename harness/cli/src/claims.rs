@@ -22,8 +22,15 @@ pub enum Agreement {
 /// Compares claimed results with those in the record, and with those that it gives now. Also returns the results from
 /// which the other files must follow.
 pub fn results(claimed: &RunResult, reading: &Reading) -> (Agreement, RunResult) {
-    let compared = [&reading.judged, &reading.recorded].map(|known| (compare_run(claimed, known), known));
-    let [judged, recorded] = compared;
+    // A fraction that is read from JSON may differ in its last bit from the one that was written.
+    let as_read = |run: &RunResult| {
+        let read = serde_json::to_vec(run).and_then(|text| serde_json::from_slice::<RunResult>(&text));
+        read.unwrap_or_else(|_| run.clone())
+    };
+    let recorded =
+        RunResult { repetitions: as_read(&reading.recorded).repetitions, ..reading.recorded.clone() };
+    let judged = (compare_run(claimed, &as_read(&reading.judged)), &reading.judged);
+    let recorded = (compare_run(claimed, &recorded), &reading.recorded);
     let (agreement, known) = if recorded.0 < judged.0 { recorded } else { judged };
     (agreement, known.clone())
 }
