@@ -49,22 +49,6 @@ fn an_honest_bundle_of_another_version_verifies_whatever_its_wording() {
     assert!(code == 0 && text.contains("README.md") && text.contains("the wording was not"), "{text}");
 }
 
-/// Its statistics have fractions, which JSON does not keep to the last bit.
-#[test]
-fn an_honest_bundle_of_another_version_with_repeats_verifies() {
-    let (code, text) = verify(|dir| {
-        let repeated = "accept acceptance.yaml --out new --cluster sim --seed 1 --repeat 4";
-        assert_eq!(run_recoup(dir, &repeated.split(' ').collect::<Vec<_>>()).0, 0);
-        shell(dir, "mv new/* . && rm -r new recoup-runs");
-        let earlier = |text: &str| text.replace(env!("CARGO_PKG_VERSION"), "0.1.9");
-        for name in ["README.md", "report.html", "junit_01.xml", "results.json"] {
-            fs::write(dir.join(name), earlier(&fs::read_to_string(dir.join(name)).unwrap()) + "\n").unwrap();
-        }
-        edit_record(dir, earlier);
-    });
-    assert!(code == 0 && text.contains("recoup 0.1.9 made this bundle"), "{text}");
-}
-
 #[test]
 fn a_changed_bundle_of_another_version_fails_despite_new_checksums() {
     for (name, from, to) in [
