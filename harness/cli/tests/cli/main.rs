@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod accept;
+mod bundles;
 mod command;
 mod consent;
 mod exit_zero;
@@ -10,7 +11,10 @@ mod fallback;
 mod interrupted;
 mod observe;
 mod observe_outcomes;
+mod records;
+mod releases;
 mod repeated;
+mod screen;
 mod unfit;
 #[cfg(target_os = "linux")]
 mod unread;
