@@ -114,7 +114,9 @@ impl ExistingCluster {
     async fn url(&self, name: &str, limit: Duration) -> Result<Observed, Failure> {
         let (client, url) =
             self.urls.get(name).ok_or_else(|| observer(format!("there is no URL with the name {name}")))?;
-        let answer = client.get(url.clone()).timeout(limit).send().await.map_err(from_transport)?;
+        // The URL may contain a secret.
+        let failed = |error: reqwest::Error| from_transport(error.without_url());
+        let answer = client.get(url.clone()).timeout(limit).send().await.map_err(failed)?;
         let status = answer.status();
         let target = answer.headers().get(reqwest::header::LOCATION).and_then(|to| to.to_str().ok());
         let target = target.and_then(|to| reqwest::Url::parse(to).ok());
@@ -124,7 +126,7 @@ impl ExistingCluster {
             let why = "it only redirects to HTTPS: give the URL with https://";
             return Err(Failure::new(FailureClass::Rejected, why));
         }
-        let body = answer.bytes().await.map_err(from_transport)?;
+        let body = answer.bytes().await.map_err(failed)?;
         // Many applications redirect to a login page.
         let is_answered = status.is_success() || status.is_redirection();
         if is_answered { Ok(Observed::Answered) } else { Err(from_status(status.as_u16(), &body)) }

@@ -2,7 +2,7 @@
 //! name but without the label belongs to somebody else and is refused.
 
 use hyper::Method;
-use k8s_openapi::api::core::v1::Namespace;
+use k8s_openapi::api::core::v1::{Namespace, Pod};
 use recoup_model::cluster::observation::{Conn, Failure};
 use serde_json::json;
 use tokio::time::Instant;
@@ -11,8 +11,8 @@ use super::{
     api::{REQUEST_TIMEOUT, Server},
     failure::status,
     http::Call,
-    manifests::{MANAGED_BY, Manifest},
-    objects::{deleting, label, name},
+    manifests::{MANAGED_BY, Manifest, pods_in},
+    objects::{deleting, idle, label, name},
     waiting::Waiting,
 };
 use crate::ClusterError;
@@ -50,17 +50,35 @@ async fn find(lb: &Server, name: &str) -> Result<Found, Failure> {
     }
 }
 
-/// Says what keeps a terminating namespace. If an aggregated API is down, the namespace controller empties a namespace and
-/// then keeps it forever, in case it has objects of that API. One of recoup's has none, so its finalizer is removed.
-async fn help_to_go(lb: &Server, mut namespace: Namespace) -> Result<String, Failure> {
+/// Says what keeps a terminating namespace, and helps one of recoup's past a broken cluster.
+async fn help_to_go(lb: &Server, namespace: Namespace) -> Result<String, Failure> {
     let conditions = namespace.status.iter().flat_map(|status| status.conditions.iter().flatten());
     let raised: Vec<_> = conditions.filter(|condition| condition.status == "True").collect();
     let why: Vec<&str> = raised.iter().filter_map(|condition| condition.message.as_deref()).collect();
     let why = if why.is_empty() { "it is still being removed".to_owned() } else { why.join("; ") };
-    let is_empty = matches!(raised[..], [only] if only.type_ == "NamespaceDeletionDiscoveryFailure");
-    if !is_empty || label(&namespace.metadata, MANAGED_BY.0) != Some(MANAGED_BY.1) {
-        return Ok(why);
+    match raised[..] {
+        _ if label(&namespace.metadata, MANAGED_BY.0) != Some(MANAGED_BY.1) => {}
+        [] => {}
+        [only] if only.type_ == "NamespaceDeletionDiscoveryFailure" => finalize(lb, namespace, &why).await?,
+        _ => remove_idle_pods(lb, name(&namespace.metadata)).await,
     }
+    Ok(why)
+}
+
+/// Removes the pods in which nothing runs. A kubelet keeps them for as long as it cannot take down their network.
+async fn remove_idle_pods(lb: &Server, namespace: &str) {
+    let path = pods_in(namespace);
+    for pod in lb.list::<Pod>(&path, REQUEST_TIMEOUT).await.unwrap_or_default() {
+        if deleting(&pod.metadata) && idle(&pod) {
+            // The namespace's conditions say so if it stays.
+            lb.delete_pod(&path, name(&pod.metadata), 0, REQUEST_TIMEOUT).await.ok();
+        }
+    }
+}
+
+/// If an aggregated API is down, the namespace controller empties a namespace and then keeps it, in case it has objects
+/// of that API. One of recoup's has none, so the controller's finalizer is removed.
+async fn finalize(lb: &Server, mut namespace: Namespace, why: &str) -> Result<(), Failure> {
     let name = name(&namespace.metadata).to_owned();
     let finalizers = namespace.spec.iter_mut().filter_map(|spec| spec.finalizers.as_mut());
     finalizers.for_each(|finalizers| finalizers.retain(|finalizer| finalizer != "kubernetes"));
@@ -78,7 +96,7 @@ async fn help_to_go(lb: &Server, mut namespace: Namespace) -> Result<String, Fai
         }
         Err(failure) => tracing::debug!(%failure, name, "the namespace was not finalized"),
     }
-    Ok(why)
+    Ok(())
 }
 
 /// Waits until the namespace either does not exist or is a usable one of recoup's. True if it exists.
@@ -142,7 +160,10 @@ mod tests {
     };
 
     use serde_json::Value;
-    use wiremock::{Mock, MockServer, Request, ResponseTemplate, matchers::method};
+    use wiremock::{
+        Mock, MockServer, Request, ResponseTemplate,
+        matchers::{self, method},
+    };
 
     use super::*;
     use crate::kubernetes::example::server;
@@ -249,5 +270,28 @@ mod tests {
         let mock = shows(vec![kept(&[content], "recoup")]).await;
         let error = remove(&server(&mock.uri()), "recoup", Instant::now()).await.unwrap_err().to_string();
         assert!(error.ends_with("NamespaceContentRemaining says so"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn pods_that_never_started_do_not_keep_the_namespace() {
+        let mut kept = terminating();
+        kept["status"]["conditions"] = json!([{ "type": "NamespaceContentRemaining", "status": "True" }]);
+        let mock = shows(vec![kept, Value::Null]).await;
+        let pod = |name: &str, state: &str| {
+            let metadata = json!({ "name": name, "deletionTimestamp": "2025-01-01T00:00:00Z" });
+            json!({ "metadata": metadata, "status": { "containerStatuses": [{ "state": { state: {} } }] } })
+        };
+        let pods = json!({ "items": [pod("stuck", "waiting"), pod("serving", "running")] });
+        let listed = Mock::given(matchers::path(pods_in("recoup")));
+        listed
+            .respond_with(ResponseTemplate::new(200).set_body_json(pods))
+            .with_priority(1)
+            .mount(&mock)
+            .await;
+        remove(&server(&mock.uri()), "recoup", soon()).await.unwrap();
+        let requests = mock.received_requests().await.unwrap();
+        let deleted =
+            requests.iter().filter(|request| request.method == "DELETE").map(|request| request.url.path());
+        assert_eq!(deleted.collect::<Vec<_>>(), ["/api/v1/namespaces/recoup/pods/stuck"]);
     }
 }

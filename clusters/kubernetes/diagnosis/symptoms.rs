@@ -155,8 +155,11 @@ impl Objects {
         let warnings = self.warnings(uid);
         let last = warnings.last()?;
         let reason = last.reason.as_deref().unwrap_or_default();
-        let same = warnings.iter().filter(|event| event.reason == last.reason);
-        let failures = same.map(|event| i64::from(event.count.unwrap_or(1))).sum();
+        // Another event that repeats shows a new attempt, too: a kubelet that cannot remove a broken sandbox says only that
+        // the sandbox has changed. One that does not repeat is progress.
+        let attempts =
+            |event: &Event| i64::from(event.count.unwrap_or(1)) - i64::from(event.reason != last.reason);
+        let failures = self.events_of(uid).map(attempts).sum();
         let why = one_line(&format!("{reason}: {}", last.message.as_deref().unwrap_or_default()));
         Some(symptom(reason, &format!("on {node} does not become ready"), why, RETRIED, Some(failures)))
     }

@@ -53,6 +53,21 @@ fn a_warning_is_final_when_the_kubelet_has_tried_again_in_vain() {
 }
 
 #[test]
+fn a_warning_is_final_when_the_kubelet_repeats_itself_without_it() {
+    let followed_by = |reason: &'static str, count: fn(u64) -> u64| {
+        diagnose(|second| {
+            let mut objects = sandbox_failures(1);
+            let later = from_value(event("w", "Normal", reason, "", count(second))).ok();
+            objects.events.extend(later.filter(|_| count(second) > 0));
+            objects
+        })
+    };
+    let (second, cause) = followed_by("SandboxChanged", |second| 1 + second / 12).unwrap();
+    assert!(second == 12 && cause.why.starts_with("FailedCreatePodSandBox"), "{second}: {cause:?}");
+    assert_eq!(followed_by("Pulling", |second| u64::from(second >= 12)), None);
+}
+
+#[test]
 fn warnings_that_stop_are_not_final_however_long_the_pod_takes() {
     assert_eq!(diagnose(|second| sandbox_failures(second.min(3) + 1)), None);
 }
