@@ -1,4 +1,5 @@
-//! Quantities with a unit, as suites write them: shares, rates, sizes, factors. A number without a unit is refused.
+//! Quantities with a unit, as suites write them: shares, rates, sizes, factors. A number without a unit is refused, except
+//! where Kubernetes takes one.
 
 use std::{fmt, str::FromStr};
 
@@ -6,9 +7,10 @@ use std::{fmt, str::FromStr};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
 
-/// A quantity kept as a whole number of its smallest unit and written with one of its units.
+/// A quantity kept as a whole number of its smallest unit and written with one of its units. The function at the end
+/// reads other spellings.
 macro_rules! quantity {
-    ($(#[$doc:meta])* $name:ident($number:ty), $what:literal, $example:literal, $pattern:literal, [$($suffix:literal = $size:literal),+]) => {
+    ($(#[$doc:meta])* $name:ident($number:ty), $what:literal, $example:literal, $pattern:literal, [$($suffix:literal = $size:literal),+] $(, $other:ident)?) => {
         $(#[$doc])*
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub struct $name(pub $number);
@@ -18,7 +20,12 @@ macro_rules! quantity {
 
             fn from_str(text: &str) -> Result<$name, String> {
                 let units: &[(&str, u64)] = &[$(($suffix, $size)),+];
-                let read = read(text.trim(), units).and_then(|number| <$number>::try_from(number).ok());
+                let read = read(text.trim(), units);
+                $(let read = match read {
+                    None => $other(text.trim())?,
+                    read => read,
+                };)?
+                let read = read.and_then(|number| <$number>::try_from(number).ok());
                 read.map($name).ok_or_else(|| {
                     format!(concat!("{:?} is not ", $what, ": write a number with its unit, as in ", $example), text)
                 })
@@ -66,13 +73,13 @@ quantity!(
 );
 quantity!(
     /// Bits per second, decimal: `10Mbit`.
-    Bitrate(u64), "a bandwidth", "512Kbit, 10Mbit or 1Gbit", r"^[0-9]+(\.[0-9]+)?([KMG]bit)$",
-    ["Kbit" = 1_000, "Mbit" = 1_000_000, "Gbit" = 1_000_000_000]
+    Bitrate(u64), "a bandwidth", "512Kbit, 10Mbit or 1Gbit", r"^[0-9]+(\.[0-9]+)? ?([kKmMgGtT]i?[bB]it(/s)?|bit(/s)?|[kKMGT]i?)$",
+    ["Kbit" = 1_000, "Mbit" = 1_000_000, "Gbit" = 1_000_000_000], as_for_tc
 );
 quantity!(
     /// Bytes, as Kubernetes writes them: `64Mi`.
-    Bytes(u64), "a size", "512B, 4Ki, 64Mi or 1Gi", r"^[0-9]+(\.[0-9]+)?(B|[KMG]i)$",
-    ["B" = 1, "Ki" = 1_024, "Mi" = 1_048_576, "Gi" = 1_073_741_824]
+    Bytes(u64), "a size", "512B, 4Ki, 64Mi or 1Gi", r"^[0-9]+(\.[0-9]+)? ?([kKMGT]i?)?B?$",
+    ["B" = 1, "Ki" = 1_024, "Mi" = 1_048_576, "Gi" = 1_073_741_824], as_for_kubernetes
 );
 quantity!(
     /// Thousandths per second: `200/s`.
@@ -80,18 +87,69 @@ quantity!(
 );
 quantity!(
     /// Thousandths of a core, as Kubernetes writes them: `50m`.
-    Millicores(u32), "a share of a core", "50m, which is a twentieth of a core", r"^[0-9]+m$", ["m" = 1]
+    Millicores(u32), "a share of a core", "50m, which is a twentieth of a core", r"^([0-9]+m|[0-9]+(\.[0-9]+)?)$", ["m" = 1], as_cores
 );
 quantity!(
     /// Hundredths of a ratio: `3x`, `1.5x`.
     Factor(u32), "a ratio", "3x or 1.5x", r"^[0-9]+(\.[0-9]+)?x$", ["x" = 100]
 );
 
-/// Reads a number with a unit. A number that the smallest unit cannot express is refused, not rounded.
+/// The factor of a prefix, as in `k`, `M` or `Gi`. A small `m` is a thousandth for Kubernetes, and so no prefix here.
+fn prefix(prefix: &str) -> Option<u64> {
+    let (letter, base) = prefix.strip_suffix('i').map_or((prefix, 1_000_u64), |letter| (letter, 1_024));
+    match letter {
+        "" if prefix.is_empty() => Some(1),
+        "k" | "K" => Some(base),
+        "M" => Some(base.pow(2)),
+        "G" => Some(base.pow(3)),
+        "T" => Some(base.pow(4)),
+        _ => None,
+    }
+}
+
+/// Bits per second as tc(8) takes them, in any case (`1mbit`), or the bandwidth annotations of pods (`10M`).
+fn as_for_tc(text: &str) -> Result<Option<u64>, String> {
+    let (number, unit) = split(text);
+    let lower = unit.to_ascii_lowercase();
+    if lower.ends_with("bps") {
+        return Err(format!(
+            "{text:?} means bytes for tc, and bits for most others: write bits, as in 10Mbit"
+        ));
+    }
+    let size = match lower.strip_suffix("/s").unwrap_or(&lower).strip_suffix("bit") {
+        Some(letters) => prefix(&letters.to_ascii_uppercase().replace('I', "i")),
+        None => prefix(unit).filter(|_| !unit.is_empty()),
+    };
+    Ok(size.and_then(|size| times(number, size)))
+}
+
+/// Bytes as Kubernetes takes them (`1024`, `1k`, `1Ti`), or with a `B` (`1MB`, `1MiB`).
+fn as_for_kubernetes(text: &str) -> Result<Option<u64>, String> {
+    let (number, unit) = split(text);
+    Ok(prefix(unit.strip_suffix('B').unwrap_or(unit)).and_then(|size| times(number, size)))
+}
+
+/// Thousandths of a number of cores: `0.5`.
+fn as_cores(text: &str) -> Result<Option<u64>, String> {
+    let (number, unit) = split(text);
+    Ok(times(number, 1_000).filter(|_| unit.is_empty()))
+}
+
+/// The number and the unit of a text.
+fn split(text: &str) -> (&str, &str) {
+    let (number, unit) =
+        text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len()));
+    (number, unit.trim_start())
+}
+
+/// Reads a number with a unit.
 pub(crate) fn read(text: &str, units: &[(&str, u64)]) -> Option<u64> {
-    let end = text.find(|c: char| !c.is_ascii_digit() && c != '.')?;
-    let (number, unit) = text.split_at(end);
-    let size = units.iter().find(|(suffix, _)| *suffix == unit)?.1;
+    let (number, unit) = split(text);
+    times(number, units.iter().find(|(suffix, _)| *suffix == unit)?.1)
+}
+
+/// A number of units of that size. One that the smallest unit cannot express is refused, not rounded.
+fn times(number: &str, size: u64) -> Option<u64> {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     if number.ends_with('.') || fraction.len() > 9 {
         return None;
@@ -140,10 +198,27 @@ mod tests {
 
     #[test]
     fn a_quantity_without_a_unit_or_with_excess_precision_is_refused() {
-        for wrong in ["", "5", "%", "-1%", "1.%", "0.00001%", "1 %", "99999999999999999999%", "1.5"] {
+        for wrong in ["", "5", "%", "-1%", "1.%", "0.00001%", "99999999999999999999%", "1.5"] {
             assert!(wrong.parse::<Percent>().is_err(), "{wrong:?} was taken");
         }
         assert!("1.5m".parse::<Millicores>().is_err());
-        assert!("10mbit".parse::<Bitrate>().is_err(), "m is a thousandth");
+        assert!("10m".parse::<Bitrate>().is_err() && "10m".parse::<Bytes>().is_err(), "m is a thousandth");
+        assert!("10".parse::<Bitrate>().is_err());
+        assert!("10Mbps".parse::<Bitrate>().unwrap_err().contains("bytes for tc"));
+    }
+
+    #[test]
+    fn the_spellings_of_tc_and_kubernetes_are_read() {
+        for text in ["1mbit", "1MBit", "1000kbit", "1000000bit", "1M", "1000k", "1 Mbit/s", "0.001gbit"] {
+            assert_eq!(text.parse(), Ok(Bitrate(1_000_000)), "{text}");
+        }
+        assert_eq!(["1mibit", "1Mi"].map(str::parse), [Ok(Bitrate(1 << 20)), Ok(Bitrate(1 << 20))]);
+        for (text, bytes) in
+            [("1024", 1024), ("2k", 2000), ("1M", 1_000_000), ("1MB", 1_000_000), ("1 MiB", 1 << 20)]
+        {
+            assert_eq!(text.parse(), Ok(Bytes(bytes)), "{text}");
+        }
+        assert_eq!(["0.05", "2"].map(str::parse), [Ok(Millicores(50)), Ok(Millicores(2000))]);
+        assert_eq!("1 %".parse(), Ok(Percent(10_000)));
     }
 }

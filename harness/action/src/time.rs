@@ -23,7 +23,7 @@ impl Offset {
 
     /// The offset `span` after this one.
     pub fn plus(self, span: Duration) -> Offset {
-        Offset(self.0 + u64::try_from(span.as_micros()).unwrap_or(u64::MAX / 2))
+        Offset(self.0.saturating_add(u64::try_from(span.as_micros()).unwrap_or(u64::MAX / 2)))
     }
 
     /// The offset `span` before this one, or the run's start.
@@ -83,14 +83,22 @@ impl FromStr for Span {
 }
 
 /// Units of durations, in nanoseconds.
-const UNITS: [(&str, u64); 7] = [
+const UNITS: [(&str, u64); 13] = [
+    ("d", 86_400_000_000_000),
     ("h", 3_600_000_000_000),
     ("min", 60_000_000_000),
     ("m", 60_000_000_000),
     ("s", 1_000_000_000),
     ("ms", 1_000_000),
     ("us", 1_000),
-    ("µs", 1_000),
+    // With the micro sign and with the Greek letter, as Go takes it.
+    ("\u{b5}s", 1_000),
+    ("\u{3bc}s", 1_000),
+    // As tc(8) takes them.
+    ("sec", 1_000_000_000),
+    ("secs", 1_000_000_000),
+    ("msec", 1_000_000),
+    ("usec", 1_000),
 ];
 
 /// Reads numbers with units, larger units first: `1m30s`, `1.5 s`.
@@ -104,7 +112,8 @@ fn read(text: &str) -> Option<Duration> {
         let part = quantity::read(&format!("{}{unit}", number.trim_end()), &UNITS)?;
         (rest, nanos, last) = (behind.trim_start(), nanos.checked_add(part)?, size);
     }
-    Some(Duration::from_nanos(nanos))
+    // Records have microseconds, so anything finer would be judged as another time.
+    nanos.is_multiple_of(1_000).then(|| Duration::from_nanos(nanos))
 }
 
 /// See [`figure::duration`].
@@ -151,7 +160,11 @@ mod tests {
         assert_eq!("100ms".parse::<Span>(), Ok(Span::millis(100)));
         assert_eq!("1h0m0.5s".parse::<Span>(), Ok(Span(Duration::from_millis(3_600_500))));
         assert_eq!("2 min 30 s".parse::<Span>(), Ok(Span::seconds(150)), "as it is shown to people");
-        let wrong = "30,, ,-5s,soon,10 parsecs,5s 1m,1s1s,1.s,.5s,1.2.3s,9999999999h";
+        assert_eq!(
+            ["100msec", "2sec", "1d"].map(str::parse),
+            [100, 2_000, 86_400_000].map(|ms| Ok(Span::millis(ms)))
+        );
+        let wrong = "30,, ,-5s,soon,10 parsecs,5s 1m,1s1s,1.s,.5s,1.2.3s,9999999999h,0.0000001s";
         for wrong in wrong.split(',') {
             assert!(wrong.parse::<Span>().is_err(), "{wrong:?} was taken");
         }

@@ -6,7 +6,7 @@ use recoup_model::{
     faults::Step,
     figure,
     plan::Plan,
-    suite::{Assertion, MeshChange, Milestone, Side, Since, When, Window, Within},
+    suite::{Assertion, MeshChange, Milestone, Side, When, Window, Within},
     time::Span,
 };
 
@@ -40,12 +40,9 @@ fn when(when: &When) -> String {
     }
 }
 
-/// A milestone with its budget.
-pub fn milestone(milestone: &Milestone) -> String {
-    let since = match milestone.since {
-        Since::Fault => "after the fault",
-        Since::Undo => "after the rollback",
-    };
+/// A milestone of the plan, with its budget.
+pub fn milestone(plan: &Plan, milestone: &Milestone) -> String {
+    let since = format!("after {}", plan.counts_from(milestone));
     let budget = match (milestone.at_least, milestone.within) {
         (None, None | Some(Within::Unlimited)) => format!("measured {since}, no budget"),
         (None, Some(Within::Predicted)) => format!("within the predicted interval {since}"),

@@ -173,6 +173,7 @@ fn find_help(cause: &(dyn Error + 'static)) -> Option<String> {
         }
         ReadError::Empty(_) => "the run was killed before its first event",
         ReadError::File(..) => "give a run's directory, as in recoup-runs/20260131T120000Z-42, or its name",
+        ReadError::LongLine(..) | ReadError::Large(..) => "docs/reference.md lists the limits",
         ReadError::Inconsistent(..) => "the beginning of the record is missing, or it was edited by hand",
     };
     Some(help.to_owned())

@@ -32,6 +32,7 @@ mod run;
 mod select;
 mod shell;
 mod terminal;
+mod user_file;
 mod verify;
 
 use std::{

@@ -281,7 +281,7 @@ fn describe_plan(plan: &Plan, settings: &Configuration, cluster: Option<&dyn Clu
     }
     let unpredicted = unpredicted(plan, settings);
     for milestone in &plan.milestones {
-        line("milestone", describe::milestone(milestone));
+        line("milestone", describe::milestone(plan, milestone));
         if let Some(prediction) = plan.predictions.get(&milestone.name) {
             line("", format!("  predicted {prediction}"));
             prediction.arithmetic.iter().for_each(|addend| line("", format!("    {addend}")));

@@ -3,12 +3,14 @@
 
 use std::{
     fs::File,
-    io::{self, BufRead, BufReader},
+    io::{self, BufRead, BufReader, Read},
     path::{Path, PathBuf},
 };
 
 use recoup_model::{
+    figure,
     judge::run::{RecordError, ResultCollector},
+    limits,
     record::event::{Event, FORMAT, Record},
     result::{RunResult, Verdict},
 };
@@ -44,6 +46,12 @@ pub enum ReadError {
         /// What is wrong with it.
         source: serde_json::Error,
     },
+    /// The line with this number is longer than [`limits::RECORD_LINE_BYTES`].
+    #[error("{0}:{1}: the line is longer than the limit of {limit}", limit = figure::bytes(limits::RECORD_LINE_BYTES))]
+    LongLine(PathBuf, usize),
+    /// It has more than this number of bytes after decompression.
+    #[error("{0}: the record is larger than the limit of {limit}", limit = figure::bytes(*.1))]
+    Large(PathBuf, u64),
     /// Its lines contradict each other.
     #[error("{0}: {1}")]
     Inconsistent(PathBuf, #[source] RecordError),
@@ -56,6 +64,9 @@ pub struct Records {
     lines: Lines,
     /// The number of lines read so far.
     line: usize,
+    /// The number of bytes read so far, and their limit.
+    bytes: u64,
+    most_bytes: u64,
     skip_samples: bool,
     /// The last line is incomplete, because the run was killed.
     cut: bool,
@@ -89,13 +100,24 @@ impl Records {
         });
         let file = file.map_err(|error| ReadError::File(path.clone(), error))?;
         let lines = Lines::default();
-        Ok(Records { path, file, lines, line: 0, skip_samples: false, cut: false, over: false })
+        let most_bytes = limits::RECORD_BYTES;
+        Ok(Records {
+            path,
+            file,
+            lines,
+            line: 0,
+            bytes: 0,
+            most_bytes,
+            skip_samples: false,
+            cut: false,
+            over: false,
+        })
     }
 
     /// Reads the next line; empty at the end.
     fn read_line(&mut self) -> Result<Vec<u8>, ReadError> {
         let mut bytes = Vec::new();
-        match self.file.read_until(b'\n', &mut bytes) {
+        match self.file.by_ref().take(limits::RECORD_LINE_BYTES + 1).read_until(b'\n', &mut bytes) {
             Ok(_) => {}
             // A killed run has not completed its last zstd frame. Everything before its end was read.
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {}
@@ -108,6 +130,13 @@ impl Records {
             }
         }
         self.line += usize::from(!bytes.is_empty());
+        self.bytes += bytes.len() as u64;
+        if bytes.len() as u64 > limits::RECORD_LINE_BYTES {
+            return Err(ReadError::LongLine(self.path.clone(), self.line));
+        }
+        if self.bytes > self.most_bytes {
+            return Err(ReadError::Large(self.path.clone(), self.most_bytes));
+        }
         Ok(bytes)
     }
 
@@ -204,9 +233,10 @@ pub fn read_run(run: &Path, again: bool) -> Result<Reading, ReadError> {
     read(Records::open(run)?, again)
 }
 
-/// Reads the results of a run that has ended. They are in its record, so samples are skipped.
+/// Reads the results of a run that has ended. They are in its record, so samples are skipped, and this process
+/// wrote it, so it may have any size.
 pub(crate) fn read_results(run: &Path) -> Result<RunResult, ReadError> {
-    let records = Records { skip_samples: true, ..Records::open(run)? };
+    let records = Records { skip_samples: true, most_bytes: u64::MAX, ..Records::open(run)? };
     read(records, false).map(|reading| reading.recorded)
 }
 
@@ -248,4 +278,21 @@ fn read(mut records: Records, again: bool) -> Result<Reading, ReadError> {
 /// An experiment's id, with the number of its trial if it is not the first.
 fn name_trial(id: &str, trial: u32) -> String {
     if trial == 1 { id.to_owned() } else { format!("{id}, trial {trial}") }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_record_of_short_lines_is_read_up_to_the_limit_of_its_size() {
+        let dir = tempfile::tempdir().unwrap();
+        let start = r#"{"at":0,"event":"runStarted","format":8,"run":"r","recoup":"1","started":"t","seed":1,"experiments":[]}"#;
+        std::fs::write(dir.path().join(OLD_EVENTS), format!("{start}\n{}", "[0,1,1,1,1]\n".repeat(100)))
+            .unwrap();
+        assert!(read_run(dir.path(), true).is_ok());
+        let records = Records { most_bytes: 1 << 10, ..Records::open(dir.path()).unwrap() };
+        let error = read(records, true).unwrap_err().to_string();
+        assert!(error.ends_with("the record is larger than the limit of 1 KiB"), "{error}");
+    }
 }

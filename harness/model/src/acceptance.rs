@@ -5,10 +5,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     defaults::number,
+    limits,
     result::{ExperimentResult, Verdict},
     suite::{
         Metadata,
-        yaml::{self, Findings, Places, SuiteError},
+        yaml::{self, Findings, SuiteError},
     },
 };
 
@@ -99,12 +100,13 @@ pub struct Question {
 /// # Errors
 /// All problems with their places.
 pub fn load(file: &str, text: &str) -> Result<AcceptanceFile, SuiteError> {
-    let read: AcceptanceFile = yaml::parse(file, text)?;
-    let places = Places::new(file, text);
-    let mut found = Findings::new(&places);
+    let document = yaml::only_document(file, text)?;
+    document.expect_kind("Acceptance")?;
+    let read: AcceptanceFile = document.read()?;
+    let mut found = Findings::new(&document);
     found.check_header(&read.api_version, &read.kind, "Acceptance");
-    let repeats = 1..=10_000;
-    found.refuse(!repeats.contains(&read.spec.repeats), "spec.repeats", "must be from 1 to 10,000");
+    let message = format!("must be from 1 to {}", limits::REPEATS);
+    found.refuse(!(1..=limits::REPEATS).contains(&read.spec.repeats), "spec.repeats", message);
     found.refuse(read.spec.questions.is_empty(), "spec.questions", "at least one question is needed");
     for (n, question) in read.spec.questions.iter().enumerate() {
         let at = format!("spec.questions[{n}].experiments");

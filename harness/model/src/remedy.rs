@@ -49,6 +49,8 @@ pub enum Remedy {
     Run(RunOn),
     /// Runs the experiments of a suite file.
     RunFile(PathBuf),
+    /// Answers the questions of an acceptance file.
+    Accept(PathBuf),
     /// Checks the acceptance bundle in the current directory.
     Verify,
 }
@@ -110,6 +112,7 @@ impl Remedy {
             Remedy::Run(RunOn::Kubernetes(version)) => list(&["run", "--kubernetes", version]),
             Remedy::Run(RunOn::InContainer) => list(&["run", "--in-container"]),
             Remedy::RunFile(file) => list(&["run", &file.to_string_lossy()]),
+            Remedy::Accept(file) => list(&["accept", &file.to_string_lossy(), "--out", "bundle"]),
             Remedy::Verify => list(&["verify", "."]),
         }
     }
@@ -138,6 +141,7 @@ impl Remedy {
             Remedy::Run(RunOn::Kubernetes("1.36".to_owned())),
             Remedy::Run(RunOn::InContainer),
             Remedy::RunFile(PathBuf::from("my suites/it's.yaml")),
+            Remedy::Accept(PathBuf::from("my questions.yaml")),
             Remedy::Verify,
         ]
     }
@@ -187,13 +191,14 @@ mod tests {
             Remedy::Permissions => 16,
             Remedy::ImageSave => 17,
             Remedy::RunFile(_) => 18,
+            Remedy::Accept(_) => 19,
         }
     }
 
     #[test]
     fn there_is_an_example_of_every_remedy() {
         let kinds: BTreeSet<usize> = Remedy::examples().iter().map(kind).collect();
-        assert_eq!(kinds, (0..=18).collect());
+        assert_eq!(kinds, (0..=19).collect());
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use recoup_model::{plan::from_suite::load, suite::yaml};
 
 /// A correct file, in which each case changes something.
-const SOUND: &str = "\
+pub const SOUND: &str = "\
 apiVersion: recoup/v1
 kind: Experiment
 metadata: {name: etcd/example}
@@ -21,7 +21,7 @@ spec:
 ";
 
 /// The problems of the correct file after some replacements.
-fn problems(changes: &[(&str, &str)]) -> String {
+pub fn problems(changes: &[(&str, &str)]) -> String {
     let mut text = SOUND.to_owned();
     for (from, to) in changes {
         assert!(text.contains(from), "{from:?} is not in the file");
@@ -42,7 +42,7 @@ const CASES: &[(&str, &[(&str, &str)])] = &[
         "load_of_many_steps",
         &[(
             "- signal: {process: etcd, on: raftLeader, signal: KILL}",
-            "- load: {mix: {get: 1}, ramp: {from: 3/s, to: 9/s, steps: 4000000000}, for: 10s}",
+            "- load: {mix: {get: 1}, ramp: {from: 3/s, to: 9/s, steps: 40000}, for: 10s}",
         )],
     ),
     (
@@ -79,7 +79,7 @@ const CASES: &[(&str, &[(&str, &str)])] = &[
     ("missing_field", &[("  profile: ha\n", "")]),
     ("missing_inside", &[("when: newLeader, ", ""), ("process: etcd, ", ""), ("{name: etcd/example}", "{}")]),
     ("twice", &[("  profile: ha\n", "  profile: ha\n  profile: single\n")]),
-    ("other_version", &[("recoup/v1", "recoup/v7"), ("kind: Experiment", "kind: Pod")]),
+    ("other_version", &[("recoup/v1", "recoup/v7"), ("kind: Experiment", "kind: experiment")]),
     ("unknown_profile", &[("profile: ha", "profile: hha")]),
     ("bad_names", &[("etcd/example", "Example"), ("name: kill", "name: Kill_it")]),
     ("stop_without_for", &[("signal: KILL", "signal: STOP")]),
@@ -135,7 +135,6 @@ fn an_error_in_the_syntax_says_what_to_change() {
         ("Writes continue.", "@all", "in quotes"),
         ("profile: ha", "profile: *ha", "in quotes"),
         ("  profile:", "  probes: {api: {enabled: maybe}}\n  profile:", "true or false"),
-        ("KILL}\n", "KILL}\n---\nkind: Experiment\n", "a second document begins here"),
     ] {
         let found = problems(&[(from, to)]);
         assert!(found.contains(says), "{to:?} does not say {says:?}:\n{found}");
@@ -174,6 +173,9 @@ fn other_files_have_the_same_messages() {
     let error = yaml::parse::<Small>("versions.yaml", "\nversion: [a]\n").expect_err("an unknown field");
     assert!(error.to_string().starts_with("versions.yaml:2:1: "), "{error}");
     assert!(error.to_string().contains("did you mean `versions`?"), "{error}");
+    assert!(yaml::parse::<Small>("versions.yaml", "---\n---\nversions: []\n---\n").is_ok());
+    let error = yaml::parse::<Small>("versions.yaml", "versions: []\n---\nversions: []").expect_err("two");
+    assert!(error.to_string().starts_with("versions.yaml:3:1: a second document begins here"), "{error}");
 }
 
 #[test]

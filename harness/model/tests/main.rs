@@ -2,10 +2,13 @@
 
 mod bad_suites;
 mod judgement;
+mod limits;
 mod outages;
 mod predictions;
 mod record;
 mod recorded;
 mod runs;
+mod saved_files;
 mod schema;
+mod since_step;
 mod statistics;

@@ -6,8 +6,11 @@ use anyhow::{Context as _, Result, bail};
 use recoup_model::{
     cluster::metrics::{CATALOGUE, Kind, Metric},
     faults::{Step, Target},
+    limits,
     probes::{ProbeSpecs, RateSpec},
-    suite::{Assertion, ContainerRestarts, Expected, ExperimentSpec, Milestone, Variant, When, WorkloadSpec},
+    suite::{
+        Assertion, ContainerRestarts, Expected, ExperimentSpec, Milestone, Since, Variant, When, WorkloadSpec,
+    },
 };
 use schemars::{JsonSchema, schema_for};
 use serde_json::Value;
@@ -40,6 +43,7 @@ pub fn page(exit_rs: &str) -> Result<String> {
     part("Probes", "The fields of `probes`.", key, fields::<ProbeSpecs>()?);
     part("Rates", "The fields of each probe.", key, fields::<RateSpec>()?);
     part("Milestones", "The fields of each of `milestones`.", key, fields::<Milestone>()?);
+    part("Starts", "The values of a milestone's `since`.", key, words::<Since>()?);
     part("Moments", "The values of a milestone's `when`.", key, words::<When>()?);
     part("Assertions", "Each of `assertions` is one of these.", key, words::<Assertion>()?);
     let changes = "Each of `expects` is one of these changes, of something that no fault hits itself.";
@@ -48,6 +52,9 @@ pub fn page(exit_rs: &str) -> Result<String> {
     let read = "The metrics for `metricMoves`. Every report lists those that changed. The names are those of \
                 etcd 3.4 to 3.6 and Kubernetes 1.20 to 1.36.";
     part("Metrics", read, ["metric", "what it measures"], metrics());
+    let beyond = "Beyond one of these, a file is refused with exit code 2, and a record with 6.";
+    let limits = limits::all().into_iter().map(|(what, limit)| (what.to_owned(), limit));
+    part("Limits", beyond, ["what", "limit"], limits.collect());
     part("Exit codes", "Of every subcommand.", ["code", "meaning"], exit_codes(exit_rs)?);
     Ok(text)
 }

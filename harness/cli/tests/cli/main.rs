@@ -5,9 +5,11 @@
 mod accept;
 mod command;
 mod fallback;
+mod files;
 mod interrupted;
 mod observe;
 mod repeated;
+mod several_faults;
 #[cfg(target_os = "linux")]
 mod unread;
 

@@ -15,38 +15,52 @@ use crate::{
     time::{Offset, Span},
 };
 
-/// When a milestone happened after the first fault's injection.
+/// When a milestone happened after the injection of the first fault, or of the step that it counts from.
 ///
 /// # Errors
 /// Why the record does not show it.
 pub(crate) fn find(timeline: &Timeline, milestone: &Milestone) -> Result<MilestoneOutcome, String> {
     let fault = timeline.fault().ok_or("no fault was injected")?;
     let since = milestone.since;
+    let fault = match since {
+        Since::Step(step) => timeline.injection_of(step).ok_or(format!("step {step} injected nothing"))?,
+        Since::Fault | Since::Undo => fault,
+    };
+    let step = first_step(since);
+    let targets = &timeline.targets_from(step);
     match &milestone.when {
-        When::Fails(pattern) => fails(timeline, pattern, fault),
+        When::Fails(pattern) => fails(timeline, pattern, step, fault),
         When::Succeeds(pattern) => {
             slowest(timeline, pattern, since, fault, |_, outages| outages.first().and_then(end))
         }
         When::Stable(pattern) => slowest(timeline, pattern, since, fault, |series, outages| {
             stable(series, outages, timeline.plan.stable.0)
         }),
-        When::LastWrongAnswer(pattern) => last_wrong_answer(timeline, pattern, fault),
+        When::LastWrongAnswer(pattern) => last_wrong_answer(timeline, pattern, step, fault),
         When::NewHolder(lease) => states::new_holder(timeline, lease, fault),
         When::NewLeader => states::new_leader(timeline, fault),
         When::NoLeader => states::no_leader(timeline, fault),
-        When::CaughtUp => states::caught_up(timeline, fault),
-        When::NotReady => Ok(states::nodes(timeline, fault, |node| node.ready != "True")),
-        When::Tainted => Ok(states::nodes(timeline, fault, |node| {
+        When::CaughtUp => states::caught_up(timeline, fault, targets),
+        When::NotReady => Ok(states::nodes(timeline, fault, targets, |node| node.ready != "True")),
+        When::Tainted => Ok(states::nodes(timeline, fault, targets, |node| {
             node.taints.iter().any(|taint| {
                 taint == "node.kubernetes.io/not-ready:NoExecute"
                     || taint == "node.kubernetes.io/unreachable:NoExecute"
             })
         })),
-        When::Ready => Ok(states::ready_again(timeline, fault)),
-        When::Evicted => states::evicted(timeline, fault),
-        When::Replaced => states::replaced(timeline, fault),
-        When::StaleGone => stale_gone(timeline, fault),
-        When::Deleted => deleted(timeline),
+        When::Ready => Ok(states::ready_again(timeline, fault, targets)),
+        When::Evicted => states::evicted(timeline, fault, targets),
+        When::Replaced => states::replaced(timeline, fault, step),
+        When::StaleGone => stale_gone(timeline, step, fault),
+        When::Deleted => deleted(timeline, step),
+    }
+}
+
+/// The number of the first step whose nodes and pods a milestone is about.
+fn first_step(since: Since) -> u32 {
+    match since {
+        Since::Step(step) => step,
+        Since::Fault | Since::Undo => 1,
     }
 }
 
@@ -65,15 +79,20 @@ fn relevant_outages(timeline: &Timeline, series: &Series, since: Since, fault: B
     let rollback = timeline.undo().filter(|_| timeline.faults().all(|(_, step, _)| step.hold().is_some()));
     if let Some(rollback) = rollback {
         match since {
-            Since::Fault => all.retain(|outage| outage.start_low < rollback.low),
+            Since::Fault | Since::Step(_) => all.retain(|outage| outage.start_low < rollback.low),
             Since::Undo => all.retain(|outage| outage.lasts_until(rollback.low)),
         }
     }
     all
 }
 
-fn fails(timeline: &Timeline, pattern: &Pattern, fault: BoundedTime) -> Result<MilestoneOutcome, String> {
-    let matching = timeline.require(pattern)?;
+fn fails(
+    timeline: &Timeline,
+    pattern: &Pattern,
+    step: u32,
+    fault: BoundedTime,
+) -> Result<MilestoneOutcome, String> {
+    let matching = timeline.require_from(pattern, step)?;
     let failures = matching.iter().filter_map(|series| {
         let failed = series.attempts.iter().filter(|attempt| attempt.bad()).map(Attempt::known_at);
         let at = failed.filter(|at| *at >= fault.low).min()?;
@@ -98,7 +117,7 @@ fn slowest(
     fault: BoundedTime,
     recovery: impl Fn(&Series, &[Outage]) -> Option<BoundedTime>,
 ) -> Result<MilestoneOutcome, String> {
-    let matching = timeline.require(pattern)?;
+    let matching = timeline.require_from(pattern, first_step(since))?;
     let mut latest: Option<BoundedTime> = None;
     for series in &matching {
         let outages = relevant_outages(timeline, series, since, fault);
@@ -120,7 +139,7 @@ fn slowest(
         return Ok(MilestoneOutcome::Never);
     }
     let from = match since {
-        Since::Fault => fault,
+        Since::Fault | Since::Step(_) => fault,
         Since::Undo => timeline.undo().unwrap_or(fault),
     };
     Ok(not_seen(timeline, &matching, from))
@@ -134,7 +153,7 @@ pub(crate) fn describe_later_outage(
     reached: Offset,
 ) -> Option<String> {
     let When::Stable(pattern) = &milestone.when else { return None };
-    let later = timeline.matching(pattern).into_iter().flat_map(|series| {
+    let later = timeline.matching_from(pattern, first_step(milestone.since)).into_iter().flat_map(|series| {
         let later = outages(&series.attempts).into_iter().filter(move |outage| outage.from > reached);
         later.map(|outage| (outage.length(timeline.ended()), outage.from, &series.stream.name))
     });
@@ -164,9 +183,10 @@ fn stable(series: &Series, outages: &[Outage], window: Duration) -> Option<Bound
 fn last_wrong_answer(
     timeline: &Timeline,
     pattern: &Pattern,
+    step: u32,
     fault: BoundedTime,
 ) -> Result<MilestoneOutcome, String> {
-    let matching = timeline.require(pattern)?;
+    let matching = timeline.require_from(pattern, step)?;
     let attempts = || matching.iter().flat_map(|series| &series.attempts);
     let wrong = |attempt: &&Attempt| {
         attempt.outcome == Outcome::Bad(FailureClass::Misrouted) && attempt.sent >= fault.low
@@ -182,9 +202,9 @@ fn last_wrong_answer(
 }
 
 /// When the pods on the target nodes had answered there for the last time.
-fn stale_gone(timeline: &Timeline, fault: BoundedTime) -> Result<MilestoneOutcome, String> {
+fn stale_gone(timeline: &Timeline, step: u32, fault: BoundedTime) -> Result<MilestoneOutcome, String> {
     let mut latest: Option<BoundedTime> = None;
-    for series in timeline.require(&Pattern("workload/pod/@target".into()))? {
+    for series in timeline.require_from(&Pattern("workload/pod/@target".into()), step)? {
         let last = outages(&series.attempts).pop();
         let Some(last) = last.filter(|o| o.to.is_none() && o.start_high >= fault.low) else {
             return Ok(MilestoneOutcome::Never);
@@ -200,9 +220,9 @@ fn stale_gone(timeline: &Timeline, fault: BoundedTime) -> Result<MilestoneOutcom
     Ok(latest.map_or(MilestoneOutcome::Never, MilestoneOutcome::At))
 }
 
-fn deleted(timeline: &Timeline) -> Result<MilestoneOutcome, String> {
+fn deleted(timeline: &Timeline, step: u32) -> Result<MilestoneOutcome, String> {
     let attempts: Vec<&(Offset, Offset, bool)> =
-        timeline.steps.values().flat_map(|trace| &trace.deletions).collect();
+        timeline.steps.range(step..).flat_map(|(_, trace)| &trace.deletions).collect();
     if attempts.is_empty() {
         return Err("no deletion was requested".into());
     }

@@ -171,8 +171,11 @@ pub(crate) fn no_leader(timeline: &Timeline, fault: BoundedTime) -> Result<Miles
 }
 
 /// When the failed target members were back and had applied the entries that the others had applied.
-pub(crate) fn caught_up(timeline: &Timeline, fault: BoundedTime) -> Result<MilestoneOutcome, String> {
-    let targets = timeline.targets();
+pub(crate) fn caught_up(
+    timeline: &Timeline,
+    fault: BoundedTime,
+    targets: &[String],
+) -> Result<MilestoneOutcome, String> {
     let applied = |answer: &Observed| match answer {
         Observed::Member { applied, .. } => Some(*applied),
         _ => None,
@@ -255,22 +258,21 @@ fn first<T>(answers: &[Answer<T>], after: Offset, holds: impl Fn(&T) -> bool) ->
 pub(crate) fn nodes(
     timeline: &Timeline,
     fault: BoundedTime,
+    targets: &[String],
     holds: impl Fn(&NodeState) -> bool,
 ) -> MilestoneOutcome {
-    let targets = timeline.targets();
     first(&node_lists(timeline), fault.low, |nodes| {
         nodes.iter().any(|node| targets.contains(&node.name) && holds(node))
     })
 }
 
-pub(crate) fn ready_again(timeline: &Timeline, fault: BoundedTime) -> MilestoneOutcome {
+pub(crate) fn ready_again(timeline: &Timeline, fault: BoundedTime, targets: &[String]) -> MilestoneOutcome {
     let lists = node_lists(timeline);
-    let MilestoneOutcome::At(lost) = nodes(timeline, fault, |node| node.ready != "True") else {
+    let MilestoneOutcome::At(lost) = nodes(timeline, fault, targets, |node| node.ready != "True") else {
         let gaps =
             lists.windows(2).filter(|pair| pair[1].1 > fault.low).map(|pair| pair[1].1.since(pair[0].0));
         return MilestoneOutcome::NotSeen(gaps.max().unwrap_or_default());
     };
-    let targets = timeline.targets();
     first(&lists, lost.at, |nodes| {
         nodes.iter().all(|node| !targets.contains(&node.name) || node.ready == "True")
     })
@@ -283,8 +285,11 @@ pub(crate) fn pods_before(timeline: &Timeline, fault: BoundedTime) -> Result<&[P
     last.ok_or_else(|| "no pod of the workload was seen before the fault".to_owned())
 }
 
-pub(crate) fn evicted(timeline: &Timeline, fault: BoundedTime) -> Result<MilestoneOutcome, String> {
-    let targets = timeline.targets();
+pub(crate) fn evicted(
+    timeline: &Timeline,
+    fault: BoundedTime,
+    targets: &[String],
+) -> Result<MilestoneOutcome, String> {
     let there = pods_before(timeline, fault)?.iter();
     let there = there.filter(|pod| pod.node.as_ref().is_some_and(|node| targets.contains(node)));
     let there: Vec<&str> = there.map(|pod| pod.name.as_str()).collect();
@@ -296,9 +301,15 @@ pub(crate) fn evicted(timeline: &Timeline, fault: BoundedTime) -> Result<Milesto
     }))
 }
 
-pub(crate) fn replaced(timeline: &Timeline, fault: BoundedTime) -> Result<MilestoneOutcome, String> {
+/// When the pods were replaced that the step `from` or a later one has taken away.
+pub(crate) fn replaced(
+    timeline: &Timeline,
+    fault: BoundedTime,
+    from: u32,
+) -> Result<MilestoneOutcome, String> {
     // The step itself waits for the replacement of killed pods, which need not be the workload's.
-    let killed = timeline.faults().find(|(_, step, _)| step.has(|effect| *effect == Effect::PodsEnd));
+    let killed =
+        timeline.faults().find(|(n, step, _)| *n >= from && step.has(|effect| *effect == Effect::PodsEnd));
     if let Some((.., trace)) = killed {
         let replaced = trace.and_then(|trace| trace.replaced);
         return Ok(replaced.map_or(MilestoneOutcome::Never, MilestoneOutcome::At));

@@ -360,8 +360,13 @@ impl Timeline {
 
     /// The nodes that faults were injected into.
     pub(crate) fn targets(&self) -> Vec<String> {
-        let mut all: Vec<String> =
-            self.faults().filter_map(|(_, _, trace)| trace).flat_map(|trace| trace.targets.clone()).collect();
+        self.targets_from(1)
+    }
+
+    /// The nodes that faults were injected into by that step and later ones.
+    pub(crate) fn targets_from(&self, step: u32) -> Vec<String> {
+        let traces = self.faults().filter(|(n, ..)| *n >= step).filter_map(|(_, _, trace)| trace);
+        let mut all: Vec<String> = traces.flat_map(|trace| trace.targets.clone()).collect();
         all.sort();
         all.dedup();
         all
@@ -369,8 +374,14 @@ impl Timeline {
 
     /// The series whose streams match the pattern.
     pub(crate) fn matching(&self, pattern: &Pattern) -> Vec<&Series> {
-        let targets = self.targets();
-        self.series.iter().filter(|series| pattern.fits(&series.stream.name, &targets, &self.nodes)).collect()
+        self.matching_from(pattern, 1)
+    }
+
+    /// The series that match if `@target` is a node that this step or a later one hits. `@others` are hit by no step.
+    pub(crate) fn matching_from(&self, pattern: &Pattern, step: u32) -> Vec<&Series> {
+        let (hit, targets, mut others) = (self.targets(), self.targets_from(step), self.nodes.clone());
+        others.retain(|node| !hit.contains(node));
+        self.series.iter().filter(|series| pattern.fits(&series.stream.name, &targets, &others)).collect()
     }
 
     /// Like [`Timeline::matching`], but requires at least one series.
@@ -378,7 +389,12 @@ impl Timeline {
     /// # Errors
     /// If no series matches.
     pub(crate) fn require(&self, pattern: &Pattern) -> Result<Vec<&Series>, String> {
-        let matching = self.matching(pattern);
+        self.require_from(pattern, 1)
+    }
+
+    /// Like [`Timeline::require`], with the targets of [`Timeline::matching_from`].
+    pub(crate) fn require_from(&self, pattern: &Pattern, step: u32) -> Result<Vec<&Series>, String> {
+        let matching = self.matching_from(pattern, step);
         let missing = || format!("no stream fits {:?} on this cluster", pattern.0);
         if matching.is_empty() { Err(missing()) } else { Ok(matching) }
     }
@@ -395,6 +411,12 @@ impl Timeline {
     pub(crate) fn fault(&self) -> Option<BoundedTime> {
         let injected = self.decisive().filter_map(|(_, trace)| trace).flat_map(|trace| &trace.injected);
         let first = injected.min_by_key(|injection| injection.began)?;
+        Some(BoundedTime { low: first.began, at: first.ended })
+    }
+
+    /// The first injection of the step with that number.
+    pub(crate) fn injection_of(&self, step: u32) -> Option<BoundedTime> {
+        let first = self.steps.get(&step)?.injected.iter().min_by_key(|injection| injection.began)?;
         Some(BoundedTime { low: first.began, at: first.ended })
     }
 

@@ -1,12 +1,13 @@
 use std::time::Duration;
 
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, de::Error};
 
 use super::{AT_ONCE, Effect, EvidenceCheck, Fault, Injection, Site, Target, capability_of};
 use crate::{
     action::{ActionReport, Capability, NodeAction, Process, ProcessId, Signal},
     defaults::{is_one, number},
+    similar::choices,
     time::Span,
 };
 
@@ -21,7 +22,8 @@ pub struct SignalFault {
     pub process: Process,
     /// The node.
     pub on: Target,
-    /// KILL, TERM or STOP.
+    /// KILL, TERM or STOP, or as kill(1) takes them: `SIGKILL`, `kill`, `9`.
+    #[serde(deserialize_with = "as_for_kill")]
     pub signal: Signal,
     /// Only with STOP: duration of the fault.
     #[serde(default, rename = "for", skip_serializing_if = "Option::is_none")]
@@ -32,6 +34,22 @@ pub struct SignalFault {
     /// Pause between the return of the process and the next signal (default none).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub every: Option<Span>,
+}
+
+/// Reads a signal's name in any case, with or without `SIG`, or its number on Linux.
+fn as_for_kill<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Signal, D::Error> {
+    let written = String::deserialize(deserializer)?;
+    let upper = written.strip_prefix('-').unwrap_or(&written).to_ascii_uppercase();
+    match upper.strip_prefix("SIG").unwrap_or(&upper) {
+        "KILL" | "9" => Ok(Signal::Kill),
+        "TERM" | "15" => Ok(Signal::Term),
+        "STOP" | "19" => Ok(Signal::Stop),
+        "CONT" | "18" => Ok(Signal::Cont),
+        name => Err(D::Error::custom(format!(
+            "unknown value `{written}`; {}",
+            choices(name, &["KILL", "TERM", "STOP"])
+        ))),
+    }
 }
 
 impl SignalFault {
@@ -73,7 +91,7 @@ impl Fault for SignalFault {
     }
 
     fn delays_next(&self) -> Span {
-        Span(self.every.unwrap_or_default().0 * self.times.saturating_sub(1))
+        Span(self.every.unwrap_or_default().0.saturating_mul(self.times.saturating_sub(1)))
     }
 
     fn effects(&self) -> Vec<Effect> {

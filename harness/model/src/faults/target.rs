@@ -79,7 +79,7 @@ impl fmt::Display for Target {
 
 /// The number of nodes that a step hits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(untagged)]
+#[serde(untagged, expecting = "expected a whole number, or `majority`")]
 pub enum Count {
     /// So many.
     Number(u32),

@@ -17,6 +17,7 @@ pub(crate) fn judge_milestone(timeline: &Timeline, milestone: &Milestone) -> Mil
     let (start, missing) = match milestone.since {
         Since::Fault => (timeline.fault(), "no fault was injected"),
         Since::Undo => (timeline.undo(), "not every fault was undone"),
+        Since::Step(step) => (timeline.injection_of(step), "the step that it counts from injected nothing"),
     };
     let prediction = timeline.plan.predictions.get(&milestone.name).cloned();
     let Some(start) = start else {

@@ -10,10 +10,10 @@ use crate::{
     },
     faults::{Effect, LoadStep, Step, Target, counts},
     probes::Stream,
+    similar::choices,
     suite::{
-        Assertion, ExperimentSpec, Flags, HoldsUpTo, Mesh, MeshChange, Milestone, Pattern, Variant, When,
-        Window, Within, variant_key,
-        yaml::{Findings, choices},
+        Assertion, ExperimentSpec, Flags, HoldsUpTo, Mesh, MeshChange, Milestone, Pattern, Since, Variant,
+        When, Window, Within, variant_key, yaml::Findings,
     },
     time::Span,
 };
@@ -134,6 +134,14 @@ fn milestone(one: &Milestone, spec: &ExperimentSpec, variant: &Variant, at: &str
     if let (Some(least), Some(Within::Span(within))) = (one.at_least, one.within) {
         let message = format!("{least} is longer than `within`, {within}");
         found.refuse(least > within, format!("{at}.atLeast"), message);
+    }
+    if let Since::Step(number) = one.since {
+        let step = (number as usize).checked_sub(1).and_then(|index| variant.steps.get(index));
+        let name = &variant.name;
+        let message = format!("step {number} of the variant {name:?} is no fault (steps are counted from 1)");
+        found.refuse(!step.is_some_and(Step::is_fault), format!("{at}.since.step"), message);
+        let message = "cannot be used with `untilReached`, which may undo the faults before this step";
+        found.refuse(spec.until_reached, format!("{at}.since.step"), message);
     }
     let at = format!("{at}.when");
     let deletes = variant.steps.iter().any(|step| matches!(step, Step::DeletePods(_)));

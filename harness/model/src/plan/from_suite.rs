@@ -2,32 +2,80 @@
 
 use std::collections::BTreeMap;
 
-use super::{Plan, check, predict};
+use super::{Plan, bounds, check, predict};
 use crate::{
     cluster::{configuration::Configuration, topology::PROFILES},
-    faults::Step,
+    faults::{Step, Target},
+    limits,
     probes::ProbeSpecs,
+    similar::choices,
     suite::{
-        self, Assertion, Expected, ExperimentFile, Flags, Metadata, Milestone, Variant, Within, WorkloadSpec,
-        yaml::{self, Findings, Places, Problem, SuiteError},
+        self, Assertion, Expected, ExperimentFile, Flags, Metadata, Milestone, Since, Variant, When, Within,
+        WorkloadSpec,
+        yaml::{self, Document, Findings, Problem, SuiteError},
     },
     time::Span,
 };
 
-/// Reads a suite file, or finds all of its problems.
+/// Reads a suite file, which may have several experiments as documents, or finds all of its problems.
 pub fn load(file: &str, text: &str) -> Result<Vec<Plan>, SuiteError> {
-    let places = Places::new(file, text);
-    let read: ExperimentFile = match yaml::parse(file, text) {
-        Ok(read) => read,
-        Err(SuiteError(mut problems)) => {
-            problems.extend(check_parts(&places));
-            return SuiteError::check(problems).map(|()| Vec::new());
+    let (mut plans, mut problems) = (Vec::<Plan>::new(), Vec::new());
+    let mut room = limits::EXPERIMENTS;
+    for mut document in yaml::documents(file, text)? {
+        let Some(left) = room.checked_sub(document.items("spec.variants")) else {
+            let message = format!("the file has more than the limit of {} variants", limits::EXPERIMENTS);
+            return Err(document.problem("spec.variants", message).into());
+        };
+        room = left;
+        match read(&mut document).and_then(|read| plans_of(&read, &document)) {
+            Ok(more) => {
+                let twice = more.iter().find(|new| plans.iter().any(|old| old.id == new.id));
+                let message =
+                    |twice: &Plan| format!("an earlier document has the experiment {} too", twice.id);
+                problems.extend(twice.map(|twice| document.problem("metadata.name", message(twice))));
+                plans.extend(more);
+            }
+            Err(SuiteError(more)) => problems.extend(more),
         }
-    };
-    let mut found = Findings::new(&places);
-    check_spec(&read, &mut found);
+        if problems.len() > limits::PROBLEMS {
+            break;
+        }
+    }
+    SuiteError::check(problems)?;
+    Ok(plans)
+}
+
+/// Reads an experiment, or finds all fields that cannot be read.
+fn read(document: &mut Document<'_>) -> Result<ExperimentFile, SuiteError> {
+    document.expect_kind("Experiment")?;
+    document.allow_bare_words(&["steps", "assertions", "expects"])?;
+    document.read().map_err(|first| {
+        if document.cause().is_some() {
+            return first.into();
+        }
+        let mut problems = document.words_without_value::<When>("when");
+        problems.extend(document.words_without_value::<Target>("on"));
+        problems.extend(document.words_without_value::<Since>("since"));
+        if problems.is_empty() {
+            problems.push(first);
+            check_parts(document, &mut problems);
+        }
+        SuiteError(problems)
+    })
+}
+
+/// Checks an experiment and returns the plans of its variants.
+fn plans_of(read: &ExperimentFile, document: &Document<'_>) -> Result<Vec<Plan>, SuiteError> {
+    let mut found = Findings::new(document);
+    bounds::check(read, &mut found);
+    SuiteError::check(found.into_problems())?;
+    let mut found = Findings::new(document);
+    check_spec(read, &mut found);
     let spec = &read.spec;
     for (v, variant) in spec.variants.iter().enumerate() {
+        if found.is_full() {
+            break;
+        }
         let at = format!("spec.variants[{v}]");
         check::name(&variant.name, &format!("{at}.name"), &mut found);
         let twice = spec.variants[..v].iter().any(|earlier| earlier.name == variant.name);
@@ -35,32 +83,39 @@ pub fn load(file: &str, text: &str) -> Result<Vec<Plan>, SuiteError> {
         check::flags(&variant.flags, &format!("{at}.flags"), &mut found);
         check::variant(spec, variant, &at, &mut found);
         suite::check(&spec.expects, &variant.expects, &format!("{at}.expects"), &mut found);
-        check_predicted(&read, variant, &at, &mut found);
+        check_predicted(read, variant, &at, &mut found);
     }
     SuiteError::check(found.into_problems())?;
-    Ok(spec.variants.iter().map(|variant| plan(&read, variant)).collect())
+    Ok(spec.variants.iter().map(|variant| plan(read, variant)).collect())
 }
 
 /// Reads each part by itself, because the library stops at the first error.
-fn check_parts(places: &Places<'_>) -> Vec<Problem> {
-    fn list<T: serde::de::DeserializeOwned>(places: &Places<'_>, path: &str, problems: &mut Vec<Problem>) {
-        problems.extend((0..places.items(path)).filter_map(|n| places.check::<T>(&format!("{path}[{n}]"))));
+fn check_parts(document: &Document<'_>, problems: &mut Vec<Problem>) {
+    fn list<T: serde::de::DeserializeOwned>(
+        document: &Document<'_>,
+        path: &str,
+        problems: &mut Vec<Problem>,
+    ) {
+        let found = (0..document.items(path)).filter_map(|n| document.check::<T>(&format!("{path}[{n}]")));
+        // The first problem is found twice.
+        problems.extend(found.take((limits::PROBLEMS + 2).saturating_sub(problems.len())));
     }
-    let mut problems = Vec::new();
-    problems.extend(places.check::<Metadata>("metadata"));
-    problems.extend(places.check::<ProbeSpecs>("spec.probes"));
+    problems.extend(document.check::<Metadata>("metadata"));
+    problems.extend(document.check::<ProbeSpecs>("spec.probes"));
     for span in ["spec.baseline", "spec.stable", "spec.observe"] {
-        problems.extend(places.check::<Span>(span));
+        problems.extend(document.check::<Span>(span));
     }
-    let variants = (0..places.items("spec.variants")).map(|v| format!("spec.variants[{v}]"));
+    let variants = (0..document.items("spec.variants")).map(|v| format!("spec.variants[{v}]"));
     for at in variants.chain(["spec".to_owned()]) {
-        problems.extend(places.check::<WorkloadSpec>(&format!("{at}.workload")));
-        list::<Step>(places, &format!("{at}.steps"), &mut problems);
-        list::<Milestone>(places, &format!("{at}.milestones"), &mut problems);
-        list::<Assertion>(places, &format!("{at}.assertions"), &mut problems);
-        list::<Expected>(places, &format!("{at}.expects"), &mut problems);
+        if problems.len() > limits::PROBLEMS + 1 {
+            return;
+        }
+        problems.extend(document.check::<WorkloadSpec>(&format!("{at}.workload")));
+        list::<Step>(document, &format!("{at}.steps"), problems);
+        list::<Milestone>(document, &format!("{at}.milestones"), problems);
+        list::<Assertion>(document, &format!("{at}.assertions"), problems);
+        list::<Expected>(document, &format!("{at}.expects"), problems);
     }
-    problems
 }
 
 /// Checks everything above the variants.
@@ -76,7 +131,7 @@ fn check_spec(read: &ExperimentFile, found: &mut Findings<'_>) {
     let spec = &read.spec;
     let empty = spec.hypothesis.trim().is_empty();
     found.refuse(empty, "spec.hypothesis", "is empty: describe the expected behaviour");
-    let message = format!("unknown profile {:?}; {}", spec.profile, yaml::choices(&spec.profile, PROFILES));
+    let message = format!("unknown profile {:?}; {}", spec.profile, choices(&spec.profile, PROFILES));
     found.refuse(!PROFILES.contains(&spec.profile.as_str()), "spec.profile", message);
     found.refuse(spec.workload.replicas == 0, "spec.workload.replicas", "must be at least 1");
     for (field, span) in [("stable", spec.stable), ("observe", spec.observe)] {
@@ -99,8 +154,11 @@ fn check_predicted(read: &ExperimentFile, variant: &Variant, at: &str, found: &m
     for (at, milestone) in common.chain(own) {
         let missing = milestone.within == Some(Within::Predicted) && !predict::has_formula(&plan, milestone);
         let name = &variant.name;
-        let message =
-            format!("no formula for this milestone in the variant {name:?}: write a duration, or none");
+        let later =
+            if plan.counts_from_later_step(milestone) { ", as it counts from a later fault" } else { "" };
+        let message = format!(
+            "no formula for this milestone in the variant {name:?}{later}: write a duration, or none"
+        );
         found.refuse(missing, format!("{at}.within"), message);
     }
 }

@@ -1,10 +1,12 @@
 //! Plans: validated experiments, resolved against a cluster. They are part of the record, so that it can be judged by itself.
 
+mod bounds;
 pub mod builtin;
 pub mod check;
 pub mod from_suite;
 pub mod load_schedule;
 pub mod majority;
+mod milestones;
 pub mod predict;
 pub mod requirements;
 

@@ -24,6 +24,8 @@ pub struct Requirements {
     pub minor: u32,
     /// Whether it needs recoup's own pods.
     pub workload: bool,
+    /// What it acts on that only a real cluster has, if anything.
+    pub real: Option<&'static str>,
 }
 
 impl Requirements {
@@ -69,6 +71,11 @@ pub fn requirements(plan: &Plan) -> Requirements {
         }
         if matches!(fault.on(), Some(Target::RaftLeader | Target::RaftFollower)) {
             needs.capabilities.push(Capability::EtcdAccess);
+        }
+        match step {
+            Step::Operation(_) => needs.real = Some("a provider to operate"),
+            Step::KillPods(KillPods { of: Some(_), .. }) => needs.real = Some("pods other than recoup's own"),
+            _ => {}
         }
         needs.workload |= matches!(
             step,

@@ -43,8 +43,7 @@ impl Pattern {
     }
 }
 
-/// An event whose time is measured: from the injection of the first fault or, with `since: undo`, from the rollback of the last
-/// fault.
+/// An event whose time is measured: from the injection of the first fault, or from what `since` names.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Milestone {
@@ -52,7 +51,7 @@ pub struct Milestone {
     pub name: String,
     /// The event.
     pub when: When,
-    /// The start of the measurement.
+    /// The start of the measurement: `fault` (default), `undo` or `{step: N}`.
     #[serde(default)]
     pub since: Since,
     /// The budget: a later event fails the experiment. The default is `predicted` if there is a formula for this milestone,
@@ -154,6 +153,20 @@ pub enum Since {
     Fault,
     /// The rollback of the last fault, or its injection if it needs no rollback.
     Undo,
+    /// The injection of that step of the variant, counted from 1, as in `{step: 3}`. The milestone's target nodes are those
+    /// that this step and later ones hit.
+    Step(u32),
+}
+
+/// `the fault`, `the rollback`, `step 3`
+impl fmt::Display for Since {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Since::Fault => f.write_str("the fault"),
+            Since::Undo => f.write_str("the rollback"),
+            Since::Step(number) => write!(f, "step {number}"),
+        }
+    }
 }
 
 /// The event of a milestone.
@@ -241,10 +254,20 @@ pub enum Assertion {
     NoRetries(Nothing),
 }
 
-/// No settings: `{}`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+/// No settings: `{}`, or the word by itself, as in `- noLostWrites`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Nothing {}
+
+impl<'de> Deserialize<'de> for Nothing {
+    /// Also takes no value, as in `- noLostWrites:`.
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Nothing, D::Error> {
+        #[derive(Deserialize)]
+        #[serde(deny_unknown_fields)]
+        struct NoFields {}
+        Option::<NoFields>::deserialize(deserializer).map(|_| Nothing {})
+    }
+}
 
 /// The settings of `mesh`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -3,10 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{
-    Side, variant_key,
-    yaml::{Findings, choices},
-};
+use super::{Side, variant_key, yaml::Findings};
+use crate::similar::choices;
 
 /// An expected change of a bystander: something that no fault hits, but that depends on what is hit. The value says where:
 /// `target` (on a node that a fault hits), `others` (on another node) or `any`.

@@ -55,6 +55,12 @@ pub struct ExperimentFile {
 pub struct Metadata {
     /// `area/experiment`, as in the file's path.
     pub name: String,
+    /// Labels, for other tools; recoup ignores them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
+    /// Annotations, for other tools; recoup ignores them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub annotations: BTreeMap<String, String>,
 }
 
 /// An experiment.

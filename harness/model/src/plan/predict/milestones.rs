@@ -71,6 +71,9 @@ fn predict_one(plan: &Plan, milestone: &Milestone, config: &Configuration) -> Re
     type Area = fn(&PredictionContext<'_>) -> Result<Sum, Missing>;
     const AREAS: [Area; 7] =
         [election::sum, raft::sum, api::sum, node::sum, restart::sum, data_plane::sum, noticed];
+    if plan.counts_from_later_step(milestone) {
+        return Err(Missing::Formula);
+    }
     let context = PredictionContext { plan, milestone, config };
     let mut missing = Missing::Formula;
     for area in AREAS {

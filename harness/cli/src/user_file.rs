@@ -1,0 +1,40 @@
+//! Reads a file that a user names: a suite, an acceptance file or budgets.
+
+use std::{
+    fs::{self, File},
+    io::Read,
+    path::Path,
+};
+
+use anyhow::{Context, Result};
+use recoup_model::{
+    limits,
+    suite::yaml::{Problem, SuiteError, decode},
+};
+
+/// The text of a regular file or a pipe, in any of YAML's encodings. No more than the limit of its size is read.
+///
+/// # Errors
+/// The system's error if it cannot be read, and a [`SuiteError`] if it is something else, too large, or no text.
+pub fn read(path: &Path) -> Result<String> {
+    let name = path.display().to_string();
+    let kind = fs::metadata(path).with_context(|| name.clone())?.file_type();
+    if !kind.is_file() && !is_pipe(kind) {
+        let what = if kind.is_dir() { "a directory" } else { "a device" };
+        return Err(SuiteError::from(Problem::of_file(&name, format!("this is {what}, not a file"))).into());
+    }
+    let mut bytes = Vec::new();
+    let read = File::open(path).and_then(|file| file.take(limits::FILE_BYTES + 1).read_to_end(&mut bytes));
+    read.with_context(|| name.clone())?;
+    Ok(decode(&name, &bytes)?)
+}
+
+#[cfg(unix)]
+fn is_pipe(kind: fs::FileType) -> bool {
+    std::os::unix::fs::FileTypeExt::is_fifo(&kind)
+}
+
+#[cfg(not(unix))]
+fn is_pipe(_: fs::FileType) -> bool {
+    false
+}

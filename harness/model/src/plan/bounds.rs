@@ -1,0 +1,90 @@
+//! Holds the durations, counts, rates and lists of a suite to their [limits](crate::limits).
+//!
+//! It goes by the form of each value, so that the fields of a new step are covered without a line here.
+
+use std::time::Duration;
+
+use serde_json::Value;
+
+use crate::{
+    figure, limits,
+    quantity::{Bytes, Frequency},
+    suite::{ExperimentFile, yaml::Findings},
+    time::Span,
+};
+
+/// Fields with texts that may look like a duration or a rate.
+const NAMES: [&str; 9] =
+    ["name", "hypothesis", "flags", "labels", "annotations", "namespace", "node", "between", "cpu"];
+/// Fields with a number of things that recoup creates or does.
+const COUNTS: [&str; 6] = ["count", "times", "parts", "endpoints", "connections", "steps"];
+
+/// Finds everything that is beyond a limit. Other checks compute with these values, so this one comes first.
+pub(super) fn check(read: &ExperimentFile, found: &mut Findings<'_>) {
+    value(&serde_json::to_value(&read.spec).unwrap_or_default(), "spec", "spec", found);
+    for (probe, given) in read.spec.probes.all() {
+        let short = given.period.is_some_and(|period| !period.0.is_zero() && period < limits::PERIOD);
+        let message = format!("is below the limit of {}", limits::PERIOD);
+        found.refuse(short, format!("spec.probes.{}.period", probe.key), message);
+    }
+    for (v, variant) in read.spec.variants.iter().enumerate() {
+        let pauses = variant.steps.iter().map(|step| step.fault().delays_next().0);
+        let long = pauses.fold(Duration::ZERO, Duration::saturating_add) > limits::DURATION.0;
+        let message =
+            format!("their pauses add up to more than the limit of {}", limits::days(limits::DURATION));
+        found.refuse(long, format!("spec.variants[{v}].steps"), message);
+    }
+}
+
+/// Checks the value of the field `key`, which is at the path `at`.
+fn value(given: &Value, key: &str, at: &str, found: &mut Findings<'_>) {
+    let exceeded = match given {
+        Value::Object(fields) => {
+            for (name, field) in fields {
+                value(field, if NAMES.contains(&key) { key } else { name }, &format!("{at}.{name}"), found);
+            }
+            None
+        }
+        Value::Array(entries) => {
+            for (n, entry) in entries.iter().enumerate() {
+                value(entry, key, &format!("{at}[{n}]"), found);
+            }
+            let most = match key {
+                "variants" => limits::EXPERIMENTS,
+                "steps" => limits::STEPS,
+                _ => limits::ENTRIES,
+            };
+            (entries.len() > most).then(|| format!("{most} entries"))
+        }
+        Value::Number(number) => {
+            let most = if key == "replicas" {
+                Some(limits::REPLICAS)
+            } else {
+                COUNTS.contains(&key).then_some(limits::COUNT)
+            };
+            most.filter(|most| number.as_u64().is_some_and(|number| number > *most))
+                .map(|most| most.to_string())
+        }
+        Value::String(text) => quantity(text, key),
+        Value::Null | Value::Bool(_) => None,
+    };
+    if let Some(limit) = exceeded {
+        found.add(at, format!("is above the limit of {limit}"));
+    }
+}
+
+/// The limit that the text of that field exceeds.
+fn quantity(text: &str, key: &str) -> Option<String> {
+    if text.len() as u64 > limits::TEXT_BYTES {
+        Some(figure::bytes(limits::TEXT_BYTES))
+    } else if NAMES.contains(&key) || !text.starts_with(|c: char| c.is_ascii_digit()) {
+        None
+    } else if text.parse::<Span>().is_ok_and(|span| span > limits::DURATION) {
+        Some(limits::days(limits::DURATION))
+    } else if text.parse::<Frequency>().is_ok_and(|rate| rate > limits::RATE) {
+        Some(limits::RATE.to_string())
+    } else {
+        let large = key == "size" && text.parse::<Bytes>().is_ok_and(|size| size > limits::OBJECT);
+        large.then(|| limits::OBJECT.to_string())
+    }
+}

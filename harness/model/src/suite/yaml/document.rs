@@ -1,0 +1,271 @@
+//! The documents of a file, which know the place of each of their fields.
+
+use std::{collections::BTreeMap, fmt::Display, ops::Range};
+
+use serde::de::DeserializeOwned;
+use serde_yaml::Error;
+
+use super::{
+    Problem, SuiteError,
+    scan::{Node, Place, Shape, Weight, scan},
+    text, wording,
+};
+use crate::{limits, remedy::Remedy, similar::similar};
+
+/// What makes a field without settings of a word.
+const NO_SETTINGS: &str = ": {}";
+/// Characters at each end of a message that are kept. It may quote a value of any length.
+const MESSAGE_END: usize = 300;
+
+/// Reads one YAML document, up to the first problem. Empty documents around it are ignored.
+pub fn parse<T: DeserializeOwned>(file: &str, text: &str) -> Result<T, SuiteError> {
+    Ok(only_document(file, text)?.read()?)
+}
+
+/// The document of a file that must not have several.
+pub(crate) fn only_document<'a>(file: &'a str, text: &str) -> Result<Document<'a>, SuiteError> {
+    let mut all = documents(file, text)?;
+    match all.get(1) {
+        Some(second) => {
+            Err(second.problem("", "a second document begins here; write it to a file of its own").into())
+        }
+        None => Ok(all.swap_remove(0)),
+    }
+}
+
+/// The documents of a file that are not empty, or one empty document if there are none.
+///
+/// # Errors
+/// The first error in the syntax of each document, or an exceeded limit.
+pub(crate) fn documents<'a>(file: &'a str, text: &str) -> Result<Vec<Document<'a>>, SuiteError> {
+    let texts = text::split(text);
+    if texts.len() > limits::EXPERIMENTS {
+        let message =
+            format!("the file has more than the limit of {} documents: split it", limits::EXPERIMENTS);
+        return Err(Problem::of_file(file, message).into());
+    }
+    let (mut all, mut problems, mut weight) = (Vec::new(), Vec::new(), Weight::default());
+    for (lines_before, written) in texts {
+        let mut document =
+            Document { file, lines_before, text: written.clone(), written, ..Document::default() };
+        match document.scan(&mut weight) {
+            Ok(()) if document.nodes.first().is_none_or(|root| root.shape == Shape::Empty) => {}
+            Ok(()) => all.push(document),
+            Err(problem) => problems.push(document.cause().unwrap_or(problem)),
+        }
+        if weight.is_excessive() {
+            break;
+        }
+    }
+    SuiteError::check(problems)?;
+    if all.is_empty() {
+        all.push(Document { file, ..Document::default() });
+    }
+    Ok(all)
+}
+
+/// A document with a correct syntax.
+#[derive(Default)]
+pub(crate) struct Document<'a> {
+    file: &'a str,
+    lines_before: usize,
+    /// Its text as it is in the file, and as it is read. Both have the same lines.
+    written: String,
+    text: String,
+    /// Where [`NO_SETTINGS`] was inserted, in the order of the text.
+    inserted: Vec<Place>,
+    nodes: Vec<Node>,
+    /// The first node of each path.
+    by_path: BTreeMap<String, usize>,
+}
+
+impl Document<'_> {
+    /// Finds the fields of `text`.
+    fn scan(&mut self, weight: &mut Weight) -> Result<(), Problem> {
+        let placed = |this: &Self, (at, message)| this.placed(at, String::new(), message);
+        let mut found = scan(&self.text, weight).map_err(|error| placed(self, error))?;
+        if !found.requoted.is_empty() {
+            self.text = replaced(&self.text, &found.requoted);
+            found = scan(&self.text, &mut Weight::default()).map_err(|error| placed(self, error))?;
+        }
+        self.nodes = found.nodes;
+        self.by_path = self.nodes.iter().enumerate().rev().map(|(n, node)| (node.path.clone(), n)).collect();
+        Ok(())
+    }
+
+    /// Reads a word in one of these lists as a field without settings: `- noLostWrites` as `- noLostWrites: {}`.
+    pub(crate) fn allow_bare_words(&mut self, lists: &[&str]) -> Result<(), Problem> {
+        let is_bare = |node: &&Node| {
+            let list =
+                node.path.strip_suffix(']').and_then(|path| path.rsplit('.').next()?.split('[').next());
+            let is_word = |word: &str| !word.is_empty() && word.chars().all(|c| c.is_ascii_alphabetic());
+            list.is_some_and(|list| lists.contains(&list))
+                && matches!(&node.shape, Shape::Single(word) if is_word(word))
+                && self
+                    .text
+                    .get(node.bytes.clone())
+                    .is_some_and(|word| is_word(word.trim_matches(['"', '\''])))
+        };
+        let bare: Vec<&Node> = self.nodes.iter().filter(is_bare).collect();
+        if bare.is_empty() {
+            return Ok(());
+        }
+        let edits: Vec<_> =
+            bare.iter().map(|node| (node.bytes.end..node.bytes.end, NO_SETTINGS.into())).collect();
+        self.inserted = bare.iter().map(|node| node.end).collect();
+        self.text = replaced(&self.text, &edits);
+        self.scan(&mut Weight::default())
+    }
+
+    fn node(&self, path: &str) -> Option<&Node> {
+        self.nodes.get(*self.by_path.get(path)?)
+    }
+
+    /// Refuses a document of another kind, whose fields would all be unknown. A mistyped kind is reported with the other
+    /// problems.
+    pub(crate) fn expect_kind(&self, expected: &str) -> Result<(), Problem> {
+        let Some(Shape::Single(kind)) = self.node("kind").map(|node| &node.shape) else { return Ok(()) };
+        let is_name = kind.chars().all(|c| c.is_ascii_alphanumeric()) && !kind.is_empty();
+        if !is_name || !similar(kind, [expected]).is_empty() {
+            return Ok(());
+        }
+        let article = if kind.starts_with(['A', 'E', 'I', 'O', 'U']) { "an" } else { "a" };
+        let cure = match kind.as_str() {
+            "Acceptance" => format!(": `{}` takes it", Remedy::Accept(self.file.into())),
+            "Experiment" => format!(": `{}` takes it", Remedy::RunFile(self.file.into())),
+            _ => String::new(),
+        };
+        Err(self.problem("kind", format!("this is {article} {kind}, not an {expected}{cure}")))
+    }
+
+    /// Reads the document, up to the first problem.
+    pub(crate) fn read<T: DeserializeOwned>(&self) -> Result<T, Problem> {
+        deserialize(&self.text).map_err(|error| match self.cause() {
+            Some(cause) => cause,
+            None if self.nodes.is_empty() => Problem::of_file(self.file, "the file is empty"),
+            None => self.explain(&error, place(&error)),
+        })
+    }
+
+    /// A character that only looks like YAML's syntax. It explains every other problem of a document that cannot be read.
+    pub(crate) fn cause(&self) -> Option<Problem> {
+        (1..).zip(self.written.lines()).find_map(|(line, source)| {
+            let (column, what) = text::look_alike_in_syntax(source)?;
+            let (line, source) = (line + self.lines_before, source.to_owned());
+            Some(Problem { line, column, source, ..Problem::of_file(self.file, format!("this is {what}")) })
+        })
+    }
+
+    /// Reads one field by itself and returns its problem, if the document has the field.
+    pub(crate) fn check<T: DeserializeOwned>(&self, path: &str) -> Option<Problem> {
+        let node = self.node(path).filter(|node| !matches!(node.shape, Shape::Empty | Shape::Other))?;
+        let value = self.text.get(node.bytes.clone())?;
+        let before = node.value_at.1.saturating_sub(1);
+        // The first of several lines needs its indentation.
+        let indent = if value.contains('\n') && !value.starts_with(['{', '[']) { before } else { 0 };
+        let error = deserialize::<T>(&format!("{}{value}", " ".repeat(indent))).err()?;
+        let (line, column) = place(&error);
+        let at = match line {
+            0 | 1 => (node.value_at.0, column + before - indent),
+            _ => (node.value_at.0 + line - 1, column),
+        };
+        // The syntax is correct in its context, where aliases are known.
+        let needs_context = matches!(error, Error::UnknownAnchor { .. } | Error::ExternalMessage { .. });
+        (!needs_context).then(|| self.explain(&error, at))
+    }
+
+    /// The problems of all fields of this name that have a word of `T` without the value that belongs to it. The library
+    /// would take the next field's name for the value.
+    pub(crate) fn words_without_value<T: DeserializeOwned>(&self, key: &str) -> Vec<Problem> {
+        let named = self.nodes.iter().filter(|node| node.path.rsplit('.').next() == Some(key));
+        let lacking = named.filter_map(|node| {
+            let Shape::Single(word) = &node.shape else { return None };
+            let is_word = word.chars().all(|c| c.is_ascii_alphabetic());
+            let takes_one = || deserialize::<T>(&format!("{{{word}: 1}}")).is_ok();
+            let message = || format!("`{word}` needs a value, as in `{key}: {{{word}: …}}`");
+            (is_word && takes_one()).then(|| self.placed(node.value_at, node.path.clone(), message()))
+        });
+        lacking.take(limits::PROBLEMS + 1).collect()
+    }
+
+    /// The length of the list at that path.
+    pub(crate) fn items(&self, path: &str) -> usize {
+        (0..).take_while(|n| self.node(&format!("{path}[{n}]")).is_some()).count()
+    }
+
+    /// A problem with the field of that path, placed at the nearest enclosing field in the file.
+    pub(crate) fn problem(&self, path: &str, message: impl Display) -> Problem {
+        let enclosing = path.rmatch_indices(['.', '[']).map(|(cut, _)| &path[..cut]);
+        let found = std::iter::once(path).chain(enclosing).find_map(|known| self.node(known));
+        self.placed(found.map_or((0, 0), |node| node.at), path.to_owned(), message.to_string())
+    }
+
+    /// A problem at a place of `text`, as it is in the file.
+    fn placed(&self, (line, mut column): Place, field: String, mut message: String) -> Problem {
+        for (_, inserted) in self.inserted.iter().filter(|(other, _)| *other == line) {
+            column -= column.saturating_sub(*inserted).min(NO_SETTINGS.len());
+        }
+        if message.chars().count() > 3 * MESSAGE_END {
+            let all: Vec<char> = message.chars().collect();
+            message =
+                all[..MESSAGE_END].iter().chain(&['…']).chain(&all[all.len() - MESSAGE_END..]).collect();
+        }
+        let source = line.checked_sub(1).and_then(|n| self.written.lines().nth(n)).unwrap_or_default();
+        // Messages quote the offending value, some with escapes; that of a syntax error has none.
+        let is_involved = |c: &char| {
+            let is_quoted = message.contains(*c) || message.contains(&c.escape_debug().to_string());
+            !c.is_ascii() && (field.is_empty() || is_quoted)
+        };
+        let nearby = source.chars().skip(column.saturating_sub(MESSAGE_END)).take(2 * MESSAGE_END);
+        if let Some(what) = nearby.filter(is_involved).find_map(text::look_alike) {
+            message += &format!("{} This line has {what}", if message.ends_with('?') { "" } else { "." });
+        }
+        let line = if line == 0 { 0 } else { line + self.lines_before };
+        Problem { file: self.file.to_owned(), line, column, field, message, source: source.to_owned() }
+    }
+
+    /// Turns the library's error at that place into a problem.
+    fn explain(&self, error: &Error, at: Place) -> Problem {
+        let is_inside =
+            |node: &&Node| node.at == at || node.value_at == at || (node.at <= at && at < node.end);
+        let inside = self.nodes.iter().rev().find(is_inside);
+        let field = inside.map(|node| node.path.clone()).unwrap_or_default();
+        let message = wording::value(error, inside);
+        if let (Error::SerdeMissingField { .. }, Some(node)) = (error, inside)
+            && node.value_at != at
+        {
+            // The library points to the last existing field; the problem belongs to the enclosing one.
+            return self.problem(&field[..field.rfind(['.', '[']).unwrap_or(0)], message);
+        }
+        let empty = inside.filter(|node| node.shape == Shape::Empty);
+        self.placed(empty.map_or(at, |node| node.at), field, message)
+    }
+}
+
+fn deserialize<T: DeserializeOwned>(text: &str) -> Result<T, Error> {
+    // The scan has applied recoup's own limits; the library's must not be lower.
+    let budget = serde_yaml::budget! {
+        max_depth: limits::NESTING,
+        max_aliases: limits::VALUES,
+        max_anchors: limits::VALUES,
+        max_merge_keys: limits::VALUES,
+        enforce_alias_anchor_ratio: false,
+    };
+    let options = serde_yaml::options! { with_snippet: false, emit_comments: false, budget: budget };
+    serde_yaml::from_str_with_options(text, options)
+}
+
+fn place(error: &Error) -> Place {
+    let number = |n: u64| usize::try_from(n).unwrap_or(0);
+    error.location().map_or((0, 0), |location| (number(location.line()), number(location.column())))
+}
+
+/// The text with these parts replaced, which are in its order.
+fn replaced(text: &str, edits: &[(Range<usize>, String)]) -> String {
+    let (mut new, mut done) = (String::new(), 0);
+    for (part, replacement) in edits {
+        new.extend([&text[done..part.start], replacement]);
+        done = part.end;
+    }
+    new + &text[done..]
+}

@@ -1,0 +1,51 @@
+//! Collects the problems of a document that was read.
+
+use std::{collections::BTreeSet, fmt::Display};
+
+use super::{Document, Problem};
+use crate::{limits, suite::API_VERSION};
+
+/// The problems of a document so far.
+pub(crate) struct Findings<'a> {
+    document: &'a Document<'a>,
+    /// Common settings are checked once per variant, and reported once.
+    known: BTreeSet<(String, String)>,
+    problems: Vec<Problem>,
+}
+
+impl<'a> Findings<'a> {
+    pub(crate) fn new(document: &'a Document<'a>) -> Findings<'a> {
+        Findings { document, known: BTreeSet::new(), problems: Vec::new() }
+    }
+
+    pub(crate) fn add(&mut self, path: impl AsRef<str>, message: impl Display) {
+        let path = path.as_ref();
+        if !self.is_full() && self.known.insert((path.to_owned(), message.to_string())) {
+            self.problems.push(self.document.problem(path, message));
+        }
+    }
+
+    /// Adds a problem if the condition is true.
+    pub(crate) fn refuse(&mut self, condition: bool, path: impl AsRef<str>, message: impl Display) {
+        if condition {
+            self.add(path, message);
+        }
+    }
+
+    /// True if it has more problems than are listed.
+    pub(crate) fn is_full(&self) -> bool {
+        self.problems.len() > limits::PROBLEMS
+    }
+
+    /// Checks the version and the kind of a file.
+    pub(crate) fn check_header(&mut self, version: &str, kind: &str, expected: &str) {
+        let message = format!("unknown version {version:?}; expected {API_VERSION:?}");
+        self.refuse(version != API_VERSION, "apiVersion", message);
+        let message = format!("unknown kind {kind:?}; expected {expected}");
+        self.refuse(kind != expected, "kind", message);
+    }
+
+    pub(crate) fn into_problems(self) -> Vec<Problem> {
+        self.problems
+    }
+}

@@ -1,0 +1,16 @@
+//! Reads YAML, and JSON, which is YAML too. No other module uses the YAML library.
+//!
+//! Every problem has its file, line, column and field, and says what is expected.
+
+mod document;
+mod findings;
+mod problem;
+mod scan;
+mod text;
+mod wording;
+
+pub use document::parse;
+pub(crate) use document::{Document, documents, only_document};
+pub(crate) use findings::Findings;
+pub use problem::{Problem, SuiteError};
+pub use text::decode;

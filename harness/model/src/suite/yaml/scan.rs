@@ -1,0 +1,163 @@
+//! One pass over a document, before it is read: checks its syntax and its limits, and finds the place of each field.
+
+use std::{collections::BTreeMap, ops::Range};
+
+use serde_yaml::granit_parser::{Event, Options, Parser, ScalarStyle};
+
+use super::{text::straightened, wording};
+use crate::{figure, limits};
+
+/// Line and column, from 1.
+pub(super) type Place = (usize, usize);
+
+/// Fields below a longer path get that path: every one of them holds a copy.
+const LONGEST_PATH: usize = 300;
+
+/// A value, with its key if it has one.
+pub(super) struct Node {
+    pub path: String,
+    /// The place of the entry: of its key, or of a list item's value.
+    pub at: Place,
+    /// The place of the value, and its bytes.
+    pub value_at: Place,
+    pub bytes: Range<usize>,
+    /// The place of the entry's end.
+    pub end: Place,
+    pub shape: Shape,
+}
+
+/// What a value is.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Shape {
+    /// Nothing, `~` or `null`.
+    Empty,
+    /// A word, a number or a text.
+    Single(String),
+    List,
+    Fields,
+    /// An alias, or a single value with a tag.
+    Other,
+}
+
+/// How much there is when aliases are written out.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Weight {
+    values: usize,
+    bytes: u64,
+}
+
+impl Weight {
+    /// True if it is beyond a limit.
+    pub fn is_excessive(self) -> bool {
+        excess(self, 0).is_some()
+    }
+}
+
+/// The result of the pass.
+#[derive(Default)]
+pub(super) struct Scan {
+    /// All values, in the order of the text.
+    pub nodes: Vec<Node>,
+    /// Keys and values in typographic quotes, and their text in straight ones.
+    pub requoted: Vec<(Range<usize>, String)>,
+}
+
+/// A mapping or list that is being read.
+struct Open {
+    node: usize,
+    anchor: usize,
+    /// The weight of everything before it.
+    before: Weight,
+    count: usize,
+    key: Option<(String, Place)>,
+}
+
+/// Scans a document and adds to `weight`, which all documents of a file share.
+pub(super) fn scan(text: &str, weight: &mut Weight) -> Result<Scan, (Place, String)> {
+    let (mut found, mut open) = (Scan::default(), Vec::<Open>::new());
+    let mut anchors: BTreeMap<usize, Weight> = BTreeMap::new();
+    let mut options = Options::default();
+    options.set_emit_comments(false);
+    for event in Parser::new_from_str_with_options(text, options) {
+        let (event, span) = event.map_err(|error| {
+            ((error.marker().line(), error.marker().col() + 1), wording::syntax(&error.info()))
+        })?;
+        let (start, end) = ((span.start.line(), span.start.col() + 1), (span.end.line(), span.end.col() + 1));
+        let bytes = span.start.byte_offset().unwrap_or(0)..span.end.byte_offset().unwrap_or(0);
+        let one = Weight { values: 1, bytes: 0 };
+        let (shape, anchor, own) = match &event {
+            Event::SequenceStart(_, anchor, _) => (Shape::List, *anchor, one),
+            Event::MappingStart(_, anchor, _) => (Shape::Fields, *anchor, one),
+            Event::Scalar(value, style, anchor, tag) => {
+                let (plain, own) =
+                    (*style == ScalarStyle::Plain, Weight { bytes: value.len() as u64, ..one });
+                let straight = text.get(bytes.clone()).filter(|_| plain).and_then(straightened);
+                found.requoted.extend(straight.map(|straight| (bytes.clone(), straight)));
+                anchors.insert(*anchor, own);
+                let shape = match value.as_ref() {
+                    _ if tag.is_some() => Shape::Other,
+                    "" | "~" | "null" if plain => Shape::Empty,
+                    value => Shape::Single(value.to_owned()),
+                };
+                (shape, *anchor, own)
+            }
+            Event::Alias(anchor) => match anchors.get(anchor) {
+                Some(own) => (Shape::Other, 0, *own),
+                None => return Err((start, "this alias is part of what it stands for".to_owned())),
+            },
+            Event::SequenceEnd | Event::MappingEnd => {
+                if let Some(Open { node, anchor, before, .. }) = open.pop() {
+                    (found.nodes[node].end, found.nodes[node].bytes.end) = (end, bytes.end);
+                    let (values, bytes) = (weight.values - before.values, weight.bytes - before.bytes);
+                    anchors.insert(anchor, Weight { values, bytes });
+                }
+                continue;
+            }
+            _ => continue,
+        };
+        let before = *weight;
+        *weight = Weight { values: before.values + own.values, bytes: before.bytes + own.bytes };
+        let opens = matches!(shape, Shape::List | Shape::Fields);
+        if let Some(excess) = excess(*weight, open.len() + usize::from(opens)) {
+            return Err((start, excess));
+        }
+        let (mut path, mut at) = (String::new(), start);
+        if let Some(parent) = open.last_mut() {
+            let Node { path: above, shape: holder, .. } = &found.nodes[parent.node];
+            if *holder == Shape::List {
+                path = format!("{above}[{}]", parent.count);
+                parent.count += 1;
+            } else if let Some((key, key_at)) = parent.key.take() {
+                path = if above.is_empty() { key } else { format!("{above}.{key}") };
+                at = key_at;
+            } else if opens {
+                return Err((start, wording::KEY.to_owned()));
+            } else {
+                parent.key = Some((if let Shape::Single(key) = shape { key } else { "?".to_owned() }, start));
+                continue;
+            }
+            if path.len() > LONGEST_PATH {
+                path = above.clone();
+            }
+        }
+        if opens {
+            open.push(Open { node: found.nodes.len(), anchor, before, count: 0, key: None });
+        }
+        found.nodes.push(Node { path, at, value_at: start, bytes, end, shape });
+    }
+    Ok(found)
+}
+
+/// The limit that is exceeded, if any.
+fn excess(weight: Weight, depth: usize) -> Option<String> {
+    let limit = if depth > limits::NESTING {
+        return Some(wording::too_deep());
+    } else if weight.values > limits::VALUES {
+        format!("{} values", limits::VALUES)
+    } else if weight.bytes > limits::EXPANDED_BYTES {
+        figure::bytes(limits::EXPANDED_BYTES)
+    } else {
+        return None;
+    };
+    Some(format!("with its aliases written out, the file has more than the limit of {limit}: split it"))
+}

@@ -1,0 +1,132 @@
+//! From a file's bytes to the texts of its documents: encodings, line ends, and what copying from elsewhere leaves.
+
+use super::{Problem, SuiteError};
+use crate::{figure, limits};
+
+const BYTE_ORDER_MARK: char = '\u{feff}';
+
+/// The text of a file in one of YAML's encodings: UTF-8, UTF-16 or UTF-32, with or without a byte-order mark.
+///
+/// # Errors
+/// If it has more than [`limits::FILE_BYTES`], or another encoding.
+pub fn decode(file: &str, bytes: &[u8]) -> Result<String, SuiteError> {
+    if bytes.len() as u64 > limits::FILE_BYTES {
+        let limit = figure::bytes(limits::FILE_BYTES);
+        let message = format!("the file is larger than the limit of {limit}: split it, or name another one");
+        return Err(Problem::of_file(file, message).into());
+    }
+    // Without a mark, the first character is taken to be ASCII (YAML 1.2, section 5.2).
+    let text = match bytes {
+        [0, 0, 0xfe, 0xff, ..] | [0, 0, 0, _, ..] => utf32(bytes, u32::from_be_bytes),
+        [0xff, 0xfe, 0, 0, ..] | [_, 0, 0, 0, ..] => utf32(bytes, u32::from_le_bytes),
+        [0xfe, 0xff, ..] | [0, _, ..] => utf16(bytes, u16::from_be_bytes),
+        [0xff, 0xfe, ..] | [_, 0, ..] => utf16(bytes, u16::from_le_bytes),
+        _ => Some(str::from_utf8(bytes).map_err(|error| not_utf8(file, bytes, error.valid_up_to()))?.into()),
+    };
+    match text.filter(|text| !text.contains('\0')) {
+        Some(text) => Ok(text.trim_start_matches(BYTE_ORDER_MARK).to_owned()),
+        None => Err(Problem::of_file(file, "this is not UTF-8 text, nor UTF-16: save it as UTF-8").into()),
+    }
+}
+
+fn utf16(bytes: &[u8], number: fn([u8; 2]) -> u16) -> Option<String> {
+    let (units, []) = bytes.as_chunks() else { return None };
+    char::decode_utf16(units.iter().copied().map(number)).map(Result::ok).collect()
+}
+
+fn utf32(bytes: &[u8], number: fn([u8; 4]) -> u32) -> Option<String> {
+    let (units, []) = bytes.as_chunks() else { return None };
+    units.iter().copied().map(number).map(char::from_u32).collect()
+}
+
+/// The place of the first byte that is not UTF-8. Which character a code page means by it can only be guessed.
+fn not_utf8(file: &str, bytes: &[u8], valid: usize) -> Problem {
+    let before = String::from_utf8_lossy(&bytes[..valid]);
+    let message = format!("this is not UTF-8 text (byte 0x{:02X}): save the file as UTF-8", bytes[valid]);
+    let (line, column) =
+        (before.split('\n').count(), before.chars().rev().take_while(|c| *c != '\n').count());
+    Problem { line, column: column + 1, ..Problem::of_file(file, message) }
+}
+
+/// The text of each document that is not empty, with the number of lines before it.
+///
+/// `---` at the start of a line separates documents whatever is around it, so that an error in one hides nothing in the
+/// next.
+pub(super) fn split(text: &str) -> Vec<(usize, String)> {
+    let text = text.replace("\r\n", "\n").replace('\r', "\n");
+    // Files that were joined have a mark each, and web pages end lines with no-break spaces.
+    let lines = text.split_inclusive('\n').map(|line| {
+        let (line, end) = line.strip_suffix('\n').map_or((line, ""), |line| (line, "\n"));
+        let (line, trimmed) = (line.trim_start_matches(BYTE_ORDER_MARK), line.trim_end_matches(is_space));
+        let is_odd = line.chars().rev().take_while(|c| is_space(*c)).any(is_odd_space);
+        (if is_odd { trimmed.trim_start_matches(BYTE_ORDER_MARK) } else { line }, end)
+    });
+    let (mut all, mut current, mut before, mut has_content) = (Vec::new(), String::new(), 0, false);
+    for (number, (line, end)) in lines.enumerate() {
+        let after = |marker| {
+            line.strip_prefix(marker).filter(|rest| rest.is_empty() || rest.starts_with([' ', '\t']))
+        };
+        // Markdown's code fence, which YAML allows nowhere else.
+        let ends = after("...").is_some_and(is_blank) || line.starts_with("```");
+        if ends || after("---").is_some() {
+            let done = std::mem::take(&mut current);
+            all.extend(has_content.then_some((before, done)));
+            (before, has_content) = (number + usize::from(ends), false);
+        }
+        if !ends {
+            has_content |= !line.starts_with("%YAML") && !is_blank(after("---").unwrap_or(line));
+            current.extend([line, end]);
+        }
+    }
+    all.extend(has_content.then_some((before, current)));
+    all
+}
+
+fn is_blank(line: &str) -> bool {
+    line.trim_start_matches([' ', '\t']).chars().next().is_none_or(|first| first == '#')
+}
+
+fn is_space(c: char) -> bool {
+    c == ' ' || c == '\t' || is_odd_space(c)
+}
+
+/// True for spaces, visible or not, that YAML takes for letters.
+fn is_odd_space(c: char) -> bool {
+    (!c.is_ascii() && c.is_whitespace()) || matches!(c, '\u{200b}' | '\u{2060}' | BYTE_ORDER_MARK)
+}
+
+/// Describes a character that word processors, web pages and input methods put in place of one of ASCII.
+pub(super) fn look_alike(c: char) -> Option<String> {
+    let (name, cure) = match c {
+        '\u{a0}' | '\u{202f}' => ("a no-break space", "type a plain space"),
+        '\u{200b}' | '\u{2060}' | BYTE_ORDER_MARK => ("an invisible character", "delete it"),
+        _ if is_odd_space(c) => ("a special space", "type a plain space"),
+        '‘' | '’' | '‚' | '“' | '”' | '„' => ("a typographic quote", "type a straight one"),
+        '\u{2010}'..='\u{2015}' | '\u{2212}' => ("a typographic dash", "type `-`"),
+        '\u{ff01}'..='\u{ff5e}' => ("a full-width character", "type the plain one"),
+        _ => return None,
+    };
+    Some(format!("{name} (U+{:04X}): {cure}", u32::from(c)))
+}
+
+/// The column of a look-alike where YAML needs a space, a dash or a colon: in the indentation, or after the first key.
+pub(super) fn look_alike_in_syntax(line: &str) -> Option<(usize, String)> {
+    let (at, c) = line.char_indices().find(|(_, c)| !c.is_ascii())?;
+    let before = line[..at].trim_start_matches([' ', '-']);
+    let is_key = |word: &str| !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric());
+    let misplaced = match c {
+        '：' => is_key(before),
+        '\u{2010}'..='\u{2015}' => before.is_empty(),
+        _ => {
+            is_odd_space(c) && (before.is_empty() || before.trim_end().strip_suffix(':').is_some_and(is_key))
+        }
+    };
+    look_alike(c).filter(|_| misplaced).map(|what| (at + 1, what))
+}
+
+/// The text in straight quotes, if it is in typographic ones.
+pub(super) fn straightened(value: &str) -> Option<String> {
+    const QUOTES: [char; 6] = ['‘', '’', '‚', '“', '”', '„'];
+    let inner = value.strip_prefix(QUOTES)?.strip_suffix(QUOTES)?;
+    (!inner.contains(QUOTES) && !inner.contains(['"', '\\', '\n'])).then(|| format!("\"{inner}\""))
+}

@@ -1,0 +1,138 @@
+//! A record is judged or refused, whatever is in it.
+
+use std::{borrow::Cow, collections::BTreeMap, env, fs, path::Path};
+
+use recoup_engine::{
+    EVENTS,
+    reader::{ReadError, read_run},
+};
+use recoup_model::{record::event::Record, result::Verdict, time::Span};
+use recoup_tests::offline::{Lab, plan};
+use serde_json::Value;
+
+use crate::{driver::check, mutation::Dice};
+
+/// Experiments with different steps, milestones and assertions.
+const EXPERIMENTS: [&str; 8] = [
+    "etcd/leader-loss/kill",
+    "controller-manager/lease-expiry/stop",
+    "kubelet/crash-patterns/one",
+    "kubelet/down",
+    "kube-proxy/balance/even",
+    "workload/kill/one",
+    "node/zone-partition/short",
+    "scheduler/under-load",
+];
+
+/// The lines of a good record, and their indices by event: otherwise nearly every change would hit a sample.
+struct Original {
+    lines: Vec<String>,
+    by_event: Vec<Vec<usize>>,
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_mutated_record_is_judged_or_refused() {
+    let mut originals = Vec::new();
+    for id in EXPERIMENTS {
+        originals.push(original(&simulated(id).await));
+    }
+    for entry in env::var_os("RECOUP_FUZZ_RECORDS").into_iter().flat_map(|dir| fs::read_dir(dir).unwrap()) {
+        originals.push(original(&fs::read(entry.unwrap().path()).unwrap()));
+    }
+    let lab = Lab::new().unwrap();
+    check("records", 100, |dice| input(dice, &originals), |bytes| holds(bytes, lab.runs()));
+}
+
+/// The compressed record of an experiment.
+async fn simulated(id: &str) -> Vec<u8> {
+    let (lab, mut plan) = (Lab::new().unwrap(), plan(id).unwrap());
+    // Fewer samples make more inputs per second.
+    let probes = &mut plan.probes;
+    for probe in [&mut probes.api, &mut probes.etcd, &mut probes.workload, &mut probes.health] {
+        probe.period = Some(Span::millis(500));
+    }
+    let ran = lab.run(&[plan], 1).await.unwrap();
+    assert!(!ran.run.experiments[0].faults.is_empty() || id.contains("balance"), "{id} did not get far");
+    fs::read(ran.dir.join(EVENTS)).unwrap()
+}
+
+fn original(compressed: &[u8]) -> Original {
+    let text = zstd::decode_all(compressed).unwrap();
+    let lines: Vec<String> = str::from_utf8(&text).unwrap().lines().map(str::to_owned).collect();
+    let mut by_event: BTreeMap<String, Vec<usize>> = BTreeMap::new();
+    for (n, line) in lines.iter().enumerate() {
+        let value: Value = serde_json::from_str(line).unwrap();
+        let answer =
+            value[5]["told"].as_object().or(value["told"].as_object()).and_then(|told| told.keys().next());
+        by_event.entry(format!("{} {answer:?}", value["event"])).or_default().push(n);
+    }
+    let mut by_event: Vec<Vec<usize>> = by_event.into_values().collect();
+    // The plan is as varied as all other events together.
+    let started = lines.iter().position(|line| line.contains("\"experimentStarted\"")).unwrap();
+    by_event.extend(vec![vec![started]; by_event.len() / 2]);
+    Original { lines, by_event }
+}
+
+fn input(dice: &mut Dice, originals: &[Original]) -> Vec<u8> {
+    let (original, other) = (dice.pick(originals), dice.pick(originals));
+    let line_of = |dice: &mut Dice, record: &Original| {
+        let event = dice.pick(&record.by_event);
+        *dice.pick(event)
+    };
+    let mut lines: Vec<Cow<'_, str>> = original.lines.iter().map(Cow::from).collect();
+    // A line that cannot be read hides what the other changes would do.
+    let readable = dice.below(5) > 0;
+    for _ in 0..=dice.below(16) {
+        let (at, donor) = (line_of(dice, original).min(lines.len() - 1), &other.lines[line_of(dice, other)]);
+        if dice.below(8) == 0 {
+            dice.change_list(&mut lines, at, &[donor.into()]);
+        } else {
+            let mut value: Value = serde_json::from_str(&lines[at]).unwrap();
+            let alike = other
+                .lines
+                .iter()
+                .find(|line| value["event"].as_str().is_some_and(|event| line.contains(event)));
+            dice.change_value(&mut value, &serde_json::from_str(alike.unwrap_or(donor)).unwrap());
+            let line = value.to_string();
+            if !readable || line.starts_with('[') || Record::from_json(line.as_bytes()).is_ok() {
+                lines[at] = line.into();
+            }
+        }
+    }
+    let mut bytes = (lines.join("\n") + "\n").into_bytes();
+    if dice.below(10) == 0 {
+        bytes = zstd::encode_all(bytes.as_slice(), 1).unwrap();
+    }
+    if dice.below(10) == 0 {
+        dice.change_bytes(&mut bytes);
+    }
+    bytes
+}
+
+fn holds(bytes: &[u8], dir: &Path) -> bool {
+    let path = dir.join(if bytes.starts_with(b"{") { "events.jsonl" } else { EVENTS });
+    fs::write(&path, bytes).unwrap();
+    match read_run(&path, true) {
+        Ok(reading) => {
+            for result in &reading.judged.experiments {
+                let is_explained = result.verdict == Verdict::Pass || !result.reasons.is_empty();
+                assert!(is_explained, "{} without a reason", result.verdict);
+                let broken = result
+                    .invariants
+                    .iter()
+                    .chain(&result.assertions)
+                    .any(|one| one.verdict == Verdict::Fail);
+                assert!(!broken || result.verdict != Verdict::Pass, "a pass although a condition failed");
+            }
+            serde_json::to_vec(&reading.judged).unwrap();
+            true
+        }
+        Err(error) => {
+            assert!(
+                !matches!(error, ReadError::File(..)),
+                "damage is taken for an error of the disk: {error}"
+            );
+            false
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! A suite file gives plans that can be predicted and recorded, or problems in plain words at places that exist.
+
+use recoup_model::{
+    cluster::configuration::Configuration,
+    faults::Step,
+    limits,
+    plan::{
+        Plan,
+        builtin::SUITES,
+        from_suite::load,
+        predict::{DEFAULT_MINOR, predict},
+        requirements::requirements,
+    },
+    suite::{
+        ExperimentFile,
+        yaml::{self, SuiteError},
+    },
+};
+use serde_json::Value;
+
+use crate::{driver::check, mutation::Dice};
+
+/// Words of the parser and of Rust.
+const JARGON: [&str; 12] = [
+    "Option<",
+    "deserializ",
+    "scalar",
+    "mapping",
+    "sequence",
+    "while parsing",
+    "while scanning",
+    "enum",
+    "struct ",
+    "u32",
+    "budget breached",
+    "end of input",
+];
+
+#[test]
+fn a_mutated_suite_loads_within_its_limits_or_is_refused_in_plain_words() {
+    let value = |(name, text): &(&str, &str)| {
+        serde_json::to_value(yaml::parse::<ExperimentFile>(name, text).unwrap()).unwrap()
+    };
+    let values: Vec<Value> = SUITES.iter().map(value).collect();
+    check("suites", 1500, |dice| input(dice, &values), holds);
+}
+
+fn input(dice: &mut Dice, values: &[Value]) -> Vec<u8> {
+    let changes = 1 + dice.below(3);
+    let mut bytes = if dice.below(2) == 0 {
+        let mut value = dice.pick(values).clone();
+        for _ in 0..changes {
+            let other = dice.pick(values);
+            dice.change_value(&mut value, other);
+        }
+        serde_json::to_vec_pretty(&value).unwrap()
+    } else {
+        let mut lines: Vec<&str> = dice.pick(SUITES).1.split_inclusive('\n').collect();
+        for _ in 0..dice.below(3) {
+            let (at, others) = (dice.below(lines.len()), dice.pick(SUITES).1.split_inclusive('\n'));
+            dice.change_list(&mut lines, at, &others.collect::<Vec<_>>());
+        }
+        let mut bytes = lines.concat().into_bytes();
+        (1..changes).for_each(|_| dice.change_bytes(&mut bytes));
+        bytes
+    };
+    if dice.below(20) == 0 {
+        bytes = String::from_utf8_lossy(&bytes).encode_utf16().flat_map(u16::to_le_bytes).collect();
+        (1..changes).for_each(|_| dice.change_bytes(&mut bytes));
+    }
+    bytes
+}
+
+fn holds(bytes: &[u8]) -> bool {
+    match yaml::decode("s.yaml", bytes).and_then(|text| load("s.yaml", &text)) {
+        Ok(plans) => {
+            assert!(!plans.is_empty(), "accepted without an experiment");
+            plans.iter().for_each(is_usable);
+            true
+        }
+        Err(error) => {
+            is_plain(&error, bytes);
+            false
+        }
+    }
+}
+
+fn is_usable(plan: &Plan) {
+    let longest = plan.steps.iter().filter_map(Step::hold).chain([plan.baseline, plan.observe]).max();
+    assert!(longest <= Some(limits::DURATION) && u64::from(plan.workload.replicas) <= limits::REPLICAS);
+    let plan = plan.for_control_planes(3);
+    requirements(&plan);
+    for prediction in predict(&plan, &Configuration::documented(DEFAULT_MINOR, 3)).values() {
+        assert!(prediction.low <= prediction.high, "{prediction:?}");
+    }
+    assert!(plan.steps.iter().all(|step| !step.fault().describe("a node").is_empty()));
+    let recorded = serde_json::to_string(&plan).unwrap();
+    assert_eq!(serde_json::from_str::<Plan>(&recorded).unwrap(), plan, "it is judged as another plan");
+}
+
+fn is_plain(error: &SuiteError, bytes: &[u8]) {
+    assert!(!error.0.is_empty() && !error.to_string().is_empty());
+    let (text, lines) = (String::from_utf8_lossy(bytes), bytes.split(|byte| b"\n\r".contains(byte)).count());
+    for problem in &error.0 {
+        assert!(problem.line <= lines + 1, "{problem}");
+        let jargon = JARGON.iter().find(|word| problem.message.contains(**word) && !text.contains(**word));
+        assert_eq!(jargon, None, "{problem}");
+    }
+}
