@@ -8,7 +8,7 @@ use recoup_engine::{
 };
 use recoup_model::{record::event::Record, result::Verdict, time::Span};
 use recoup_tests::offline::{Lab, plan};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::{driver::check, mutation::Dice};
 
@@ -41,6 +41,38 @@ async fn a_mutated_record_is_judged_or_refused() {
     }
     let lab = Lab::new().unwrap();
     check("records", 100, |dice| input(dice, &originals), |bytes| holds(bytes, lab.runs()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn impossible_counters_and_times_are_judged_or_refused() {
+    let lab = Lab::new().unwrap();
+    let lines = original(&simulated("scheduler/under-load").await).lines;
+    let changed = |change: &dyn Fn(usize, &mut Value)| {
+        let lines = lines.iter().enumerate().map(|(n, line)| {
+            let mut value: Value = serde_json::from_str(line).unwrap();
+            change(n, &mut value);
+            format!("{value}\n")
+        });
+        holds(lines.collect::<String>().as_bytes(), lab.runs())
+    };
+    let of_load = |value: &Value| value["event"] == "loadSlice";
+    assert!(!changed(&|_, value| if of_load(value) {
+        value["due"] = u64::MAX.into()
+    }));
+    let beyond_all_buckets = json!({"get": {"answered": 1, "throttled": 0, "times": [[u16::MAX, 1]]}});
+    assert!(changed(&|_, value| if of_load(value) {
+        value["verbs"] = beyond_all_buckets.clone()
+    }));
+    assert!(changed(&|n, value| if of_load(value) {
+        let ms = (n as u64) << 48;
+        *value = json!({"at": value["at"], "event": "processors", "count": 64, "busyMs": ms, "idleMs": ms,
+            "stolenMs": ms, "clusterMs": ms, "harnessMs": ms});
+    }));
+    // Samples that end before they were sent.
+    assert!(changed(&|n, value| if value.is_array() && n % 7 == 0 {
+        *value =
+            json!([value[0], value[1], 0, -5_000_000, 0, {"failure": {"class": "refused", "message": "x"}}]);
+    }));
 }
 
 /// The compressed record of an experiment.

@@ -45,6 +45,13 @@ fn a_mutated_suite_loads_within_its_limits_or_is_refused_in_plain_words() {
     check("suites", 1500, |dice| input(dice, &values), holds);
 }
 
+#[test]
+fn no_signal_at_all_is_refused_before_its_pauses_are_predicted() {
+    let (_, text) = SUITES.iter().find(|(name, _)| *name == "kubelet/crash-patterns").unwrap();
+    let text = text.replace("times: 5}", "times: 0}").replace("since: undo", "since: fault");
+    assert!(load("s.yaml", &text).unwrap_err().to_string().contains("times: must be at least 1"));
+}
+
 fn input(dice: &mut Dice, values: &[Value]) -> Vec<u8> {
     let changes = 1 + dice.below(3);
     let mut bytes = if dice.below(2) == 0 {

@@ -159,6 +159,13 @@ impl Records {
             self.check_format(&bytes, complete)?;
         }
         match self.lines.read(&bytes) {
+            Ok(Record { event: Event::LoadSlice(slice), .. })
+                if slice.largest_count() > limits::RECORD_REQUESTS =>
+            {
+                let message =
+                    format!("more than the limit of {} requests in a second", limits::RECORD_REQUESTS);
+                Err(self.damaged(serde_json::Error::custom(message)))
+            }
             Ok(record) => Ok(Some(record)),
             Err(_) if !complete => {
                 self.cut = true;

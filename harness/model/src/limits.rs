@@ -40,6 +40,8 @@ pub const REPEATS: u32 = 10_000;
 pub const RECORD_LINE_BYTES: u64 = 64 << 20;
 /// Bytes of a record after decompression. A run of all built-in experiments writes less than 100 MiB.
 pub const RECORD_BYTES: u64 = 16 << 30;
+/// Requests of a load in one second of a record. Their sums must not overflow.
+pub const RECORD_REQUESTS: u64 = 1_000_000_000;
 /// Problems that are listed for one file.
 pub const PROBLEMS: usize = 100;
 
@@ -63,6 +65,7 @@ pub fn all() -> Vec<(&'static str, String)> {
         ("`repeats` of an acceptance file", REPEATS.to_string()),
         ("a line of a record", figure::bytes(RECORD_LINE_BYTES)),
         ("a record after decompression; found out when that much was read", figure::bytes(RECORD_BYTES)),
+        ("requests of a load in one second of a record", RECORD_REQUESTS.to_string()),
         ("problems that are listed for one file", PROBLEMS.to_string()),
     ]
 }

@@ -120,7 +120,8 @@ fn outage(before: &[&Attempt], bad: &[&Attempt], after: &[&Attempt], usual: Dura
         let met = |attempt: &&Attempt| {
             if hung(attempt) { attempt.done.min(attempt.sent.plus(usual)) } else { attempt.done }
         };
-        middle(good.done, bad.iter().map(met).min().unwrap_or(first)).clamp(start_low, start_high)
+        middle(good.done, bad.iter().map(met).min().unwrap_or(first))
+            .clamp(start_low.min(start_high), start_high)
     });
     let likely_end =
         to.and_then(|to| Some(likely_end(bad, first_good, to, usual)?.clamp(end_low.min(to), to)));

@@ -28,7 +28,7 @@ fn bucket(micros: u64) -> u16 {
 fn largest(bucket: u16) -> u64 {
     let shift = (u32::from(bucket) >> PRECISION).saturating_sub(1);
     let first = u64::from(bucket) - (u64::from(shift) << PRECISION);
-    (((u128::from(first) + 1) << shift) - 1).try_into().unwrap_or(u64::MAX)
+    (((u128::from(first) + 1) << shift.min(u64::BITS)) - 1).try_into().unwrap_or(u64::MAX)
 }
 
 impl Histogram {
@@ -51,7 +51,7 @@ impl Histogram {
 
     /// The number of times.
     pub fn count(&self) -> u64 {
-        self.0.iter().map(|(_, count)| count).sum()
+        self.0.iter().map(|(_, count)| *count).fold(0, u64::saturating_add)
     }
 
     /// The number of longer times, to the precision of the buckets.

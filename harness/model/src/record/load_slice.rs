@@ -38,6 +38,18 @@ pub struct Slice {
     pub verbs: BTreeMap<LoadVerb, VerbSlice>,
 }
 
+impl Slice {
+    /// The largest of its numbers of requests.
+    pub fn largest_count(&self) -> u64 {
+        let verbs = self.verbs.values().flat_map(|verb| {
+            [verb.answered, verb.throttled, verb.times.count()]
+                .into_iter()
+                .chain(verb.failed.values().copied())
+        });
+        verbs.chain([self.due, self.sent, self.late]).max().unwrap_or_default()
+    }
+}
+
 /// The requests of one kind in a [`Slice`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

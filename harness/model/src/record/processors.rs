@@ -44,35 +44,39 @@ impl Processors {
     pub(crate) fn plus(&self, other: &Processors) -> Processors {
         Processors {
             count: self.count.max(other.count),
-            busy_ms: self.busy_ms + other.busy_ms,
-            idle_ms: self.idle_ms + other.idle_ms,
-            stolen_ms: self.stolen_ms + other.stolen_ms,
-            cluster_ms: self.cluster_ms + other.cluster_ms,
-            harness_ms: self.harness_ms + other.harness_ms,
+            busy_ms: self.busy_ms.saturating_add(other.busy_ms),
+            idle_ms: self.idle_ms.saturating_add(other.idle_ms),
+            stolen_ms: self.stolen_ms.saturating_add(other.stolen_ms),
+            cluster_ms: self.cluster_ms.saturating_add(other.cluster_ms),
+            harness_ms: self.harness_ms.saturating_add(other.harness_ms),
             runtime_ms: match (self.runtime_ms, other.runtime_ms) {
                 (None, None) => None,
-                (one, another) => Some(one.unwrap_or_default() + another.unwrap_or_default()),
+                (one, another) => Some(one.unwrap_or_default().saturating_add(another.unwrap_or_default())),
             },
         }
     }
 
     pub(crate) fn all_ms(&self) -> u64 {
-        self.busy_ms + self.idle_ms + self.stolen_ms
+        self.busy_ms.saturating_add(self.idle_ms).saturating_add(self.stolen_ms)
     }
 
     /// The time of all other processes and machines. The container runtime is not one of them, because the cluster needs it.
     pub(crate) fn others_ms(&self) -> u64 {
-        let known = self.cluster_ms + self.harness_ms + self.runtime_ms.unwrap_or_default();
-        self.busy_ms.saturating_sub(known) + self.stolen_ms
+        let known = self
+            .cluster_ms
+            .saturating_add(self.harness_ms)
+            .saturating_add(self.runtime_ms.unwrap_or_default());
+        self.busy_ms.saturating_sub(known).saturating_add(self.stolen_ms)
     }
 
     pub(crate) fn permille(&self, ms: u64) -> u32 {
-        u32::try_from((ms * 1000).checked_div(self.all_ms()).unwrap_or_default()).unwrap_or(u32::MAX)
+        u32::try_from(ms.saturating_mul(1000).checked_div(self.all_ms()).unwrap_or_default())
+            .unwrap_or(u32::MAX)
     }
 
     /// True if others used more than [`OTHERS`] of the machine, and less than one processor was idle on average.
     pub(crate) fn contended(&self) -> bool {
-        let full = self.idle_ms * u64::from(self.count) < self.all_ms();
+        let full = self.idle_ms.saturating_mul(self.count.into()) < self.all_ms();
         full && self.permille(self.others_ms()) > OTHERS
     }
 

@@ -81,9 +81,11 @@ fn kubelet(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
                 .high(KUBELET_START.value * times, &each(KUBELET_START.what), KUBELET_START.source);
             match times {
                 1 => sum,
-                _ => {
-                    sum.high(impact.every * (times - 1), "pauses between the signals", "`every` of the step")
-                }
+                _ => sum.high(
+                    impact.every * times.saturating_sub(1),
+                    "pauses between the signals",
+                    "`every` of the step",
+                ),
             }
         }
         How::Stop(hold) => context.undone(hold).allow(&RESUME),
