@@ -183,7 +183,7 @@ mod tests {
                 .steps
                 .iter()
                 .map(step)
-                .chain(plan.milestones.iter().map(milestone))
+                .chain(plan.milestones.iter().map(|one| milestone(&plan, one)))
                 .chain(plan.assertions.iter().map(assertion));
             for line in lines {
                 assert!(
