@@ -338,7 +338,7 @@ fn describe_plan(plan: &Plan, settings: &Configuration, cluster: Option<&dyn Clu
         _ => milestone.clone(),
     };
     for milestone in &plan.milestones.iter().map(shown).collect::<Vec<_>>() {
-        line("milestone", describe::milestone(milestone));
+        line("milestone", describe::milestone(plan, milestone));
         if let Some(prediction) = plan.predictions.get(&milestone.name).filter(|_| verbose) {
             line("", format!("  predicted {prediction}"));
             prediction.arithmetic.iter().for_each(|addend| line("", format!("    {addend}")));

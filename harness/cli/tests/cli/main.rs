@@ -8,6 +8,7 @@ mod command;
 mod consent;
 mod exit_zero;
 mod fallback;
+mod files;
 mod interrupted;
 mod observe;
 mod observe_outcomes;
@@ -15,6 +16,7 @@ mod records;
 mod releases;
 mod repeated;
 mod screen;
+mod several_faults;
 mod unfit;
 #[cfg(target_os = "linux")]
 mod unread;
