@@ -11,10 +11,11 @@ use anyhow::{Context, Result};
 use recoup_clusters::{kind::hash, select::ClusterOption};
 use recoup_engine::{EVENTS, reader::read_run};
 use recoup_model::{
-    acceptance::{self, AcceptanceFile, Answer, Answered, Level, Product, selects},
+    acceptance::{self, AcceptanceFile, Answered, Product, selects},
     plan::{Plan, builtin::builtin, from_suite},
     remedy::Remedy,
     result::{RunResult, Verdict},
+    suite::yaml::SuiteError,
 };
 use recoup_report::{answers_terminal, html_with_answers, json, junit, readme};
 
@@ -26,6 +27,7 @@ use crate::{
     run::{check_cluster, run_plans},
     select::load_files,
     terminal::terminal,
+    user_file,
 };
 
 /// The built-in acceptance files, by name, and the suites that they include.
@@ -85,8 +87,7 @@ pub fn accept(args: &args::Accept) -> Result<Exit> {
 /// Passes only by the answer to a required question: no other answer could have failed the acceptance.
 fn exit_of(answers: &[Answered<'_>]) -> Result<Exit> {
     let verdict = acceptance::verdict(answers);
-    let is_accepted = |one: &Answered<'_>| one.question.level == Level::Must && one.answer == Answer::Yes;
-    if verdict > Verdict::Skipped || answers.iter().any(is_accepted) {
+    if verdict != Verdict::Skipped {
         return Ok(Exit::of_verdict(verdict));
     }
     let help = "provide what the questions that are NOT TESTABLE need, or give a question the level `must`";
@@ -131,9 +132,12 @@ fn read_file(name: &str) -> Result<(String, Option<PathBuf>)> {
     if let Some((_, text)) = OWN.iter().find(|(own, _)| *own == name && !own.ends_with(".yaml")) {
         return Ok(((*text).to_owned(), None));
     }
-    let text = fs::read_to_string(name).map_err(|error| {
+    let text = user_file::read(Path::new(name)).map_err(|error| {
+        if error.is::<SuiteError>() {
+            return error;
+        }
         let help = "give an acceptance file, or one of recoup's own: managed or self-managed";
-        CliError::new(Exit::Usage, format!("{name}: {error}"), help)
+        CliError::new(Exit::Usage, format!("{error:#}"), help).into()
     })?;
     Ok((text, Some(Path::new(name).parent().unwrap_or(Path::new("")).to_owned())))
 }

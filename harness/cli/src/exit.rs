@@ -144,6 +144,11 @@ impl CliError {
     }
 }
 
+/// Marks an error that has been printed already.
+#[derive(Debug, thiserror::Error)]
+#[error("see above")]
+pub struct Printed;
+
 /// The error with all its causes, and what to do about it on a second line.
 pub fn explain(error: &anyhow::Error) -> String {
     let help = error.chain().find_map(|cause| find_help(unwrap(cause)));

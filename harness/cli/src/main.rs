@@ -88,7 +88,9 @@ fn main() -> ExitCode {
         run_command(cli.command)
     };
     let exit = run().unwrap_or_else(|error| {
-        terminal().say(&exit::explain(&error));
+        if !error.is::<exit::Printed>() {
+            terminal().say(&exit::explain(&error));
+        }
         Exit::of_error(&error)
     });
     terminal().finish();

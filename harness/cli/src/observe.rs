@@ -1,6 +1,6 @@
 //! `recoup observe`: measures the availability of an existing cluster without injecting faults.
 
-use std::{fs, path::Path, sync::Arc, time::Duration};
+use std::{path::Path, sync::Arc, time::Duration};
 
 use anyhow::{Context, Result};
 use recoup_clusters::existing::{self, ExistingCluster, KubeconfigOptions, ObservationOptions};
@@ -26,6 +26,7 @@ use crate::{
     output::print,
     progress,
     terminal::terminal,
+    user_file,
 };
 
 /// The experiment's name in record and reports.
@@ -225,7 +226,7 @@ fn budget(text: &str) -> Result<Budget> {
 /// Reads budgets from a file. They have the same fields as `gap` in suites.
 fn read_budgets(file: &Path) -> Result<impl Iterator<Item = Budget> + use<>> {
     let name = file.display().to_string();
-    let text = fs::read_to_string(file).with_context(|| name.clone())?;
+    let text = user_file::read(file)?;
     let budgets: Option<Vec<Gap>> = yaml::parse(&name, &text)?;
     let budgets = budgets.filter(|budgets| !budgets.is_empty()).ok_or_else(|| {
         let help = "write a list of entries like `- {of: api/write/lb/new, max: 5s}`, or leave out --budgets";
@@ -257,6 +258,8 @@ const SHORTEST_PERIOD: Span = Span::millis(10);
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]

@@ -35,8 +35,8 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     args, consent,
     describe::durations,
-    exit::{CliError, Exit},
-    output::print_until,
+    exit::{CliError, Exit, Printed, explain},
+    output::{print_until, results_text},
     plan::{predict_from_defaults, refuse_real_options},
     preview::preview,
     progress, reap,
@@ -231,7 +231,14 @@ async fn run_session(
     let mut session = Session::start(settings, provider, plans, progress::listener())?;
     let dir = session.dir().to_owned();
     signals.watch_undos(session.undoing());
-    let ran = run_all(args, plans, &mut session).await;
+    let ran = run_all(args, plans, &mut session).await.map_err(anyhow::Error::from);
+    // At once, because cleaning up a broken cluster takes its time.
+    let cause =
+        ran.as_ref().err().filter(|error| matches!(error.downcast_ref(), Some(EngineError::Cluster(_))));
+    if let Some(cause) = cause {
+        terminal().say(&explain(cause));
+    }
+    let cause = cause.map(ToString::to_string);
     let (finished, teardown) = session.finish().await;
     // Report everything that was recorded, even if finishing the run failed.
     let results = match &finished {
@@ -251,14 +258,24 @@ async fn run_session(
     }
     terminal().finish();
     // Last, because the reader of stdout may be slow.
-    let text = results.as_ref().map(crate::output::results_text).unwrap_or_default();
+    let text =
+        results.map(|results| results_text(&without_cause(results, cause.as_deref()))).unwrap_or_default();
     print_until(text, signals.next()).await?;
     left?;
     // Return this error first: if the record could not be written, neither could the reports.
     let results = finished?;
     written?;
-    ran?;
+    ran.map_err(|error| if cause.is_some() { error.context(Printed) } else { error })?;
     Ok((dir, results))
+}
+
+/// The results for the terminal, which has shown the cause that ended the run.
+fn without_cause(mut results: RunResult, cause: Option<&str>) -> RunResult {
+    if let Some(cause) = cause.and_then(|cause| cause.lines().next()) {
+        let reasons = results.experiments.iter_mut().flat_map(|experiment| &mut experiment.reasons);
+        reasons.for_each(|reason| *reason = reason.replace(cause, "see the error above"));
+    }
+    results
 }
 
 async fn run_all(args: &args::RunOptions, plans: &[Plan], session: &mut Session) -> Result<(), EngineError> {

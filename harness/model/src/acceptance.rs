@@ -184,13 +184,13 @@ impl AcceptanceSpec {
     }
 }
 
-/// Fail if a `must` question was answered with no, Inconclusive if one is unclear.
+/// Fail if a `must` question was answered with no, Inconclusive if one is unclear, Skipped if none was tested.
 pub fn verdict(answers: &[Answered<'_>]) -> Verdict {
     let any = |wanted| answers.iter().any(|one| one.question.level == Level::Must && one.answer == wanted);
     match () {
         () if any(Answer::No) => Verdict::Fail,
         () if any(Answer::Unclear) => Verdict::Inconclusive,
-        () if answers.iter().any(|one| one.answer == Answer::Yes) => Verdict::Pass,
+        () if any(Answer::Yes) => Verdict::Pass,
         () => Verdict::Skipped,
     }
 }
