@@ -27,6 +27,9 @@ pub fn cluster_lacks(plan: &Plan, cluster: &dyn Cluster) -> Vec<String> {
         lacks
             .push("it needs recoup's own pods, and no image is given for them (--workload-image)".to_owned());
     }
+    if let Some(what) = needs.real.filter(|_| cluster.fingerprint().provider.simulated()) {
+        lacks.push(format!("it needs a real cluster: the simulation does not have {what}"));
+    }
     let missing = needs.capabilities.iter().filter(|needed| !cluster.capabilities().contains(needed));
     lacks.extend(missing.map(|needed| match cluster.fingerprint().provider {
         ProviderKind::Sim => format!("it needs {needed}, which the simulation does not have"),

@@ -90,18 +90,16 @@ pub(crate) fn tightest_budget<'a>(
 fn describe_milestone(milestone: &MilestoneResult) -> String {
     let name = &milestone.milestone.name;
     let since = milestone.milestone.since;
-    let event = if since == Since::Fault { "the fault" } else { "the rollback" };
     let result = match &milestone.measure {
         Measure::Measured { value, .. } if since == Since::Fault && !value.0.is_zero() => {
             format!("{name} after {value}")
         }
-        Measure::Measured { value, .. } => format!("{name} {} after {event}", figure::delay(value.0)),
+        Measure::Measured { value, .. } => format!("{name} {} after {since}", figure::delay(value.0)),
         Measure::NotSeen { .. } => format!("{name}: no failure"),
-        Measure::Censored { more_than } => format!("{name}: not reached within {more_than} after {event}"),
+        Measure::Censored { more_than } => format!("{name}: not reached within {more_than} after {since}"),
         Measure::Unknown => format!("{name} could not be measured"),
     };
-    let budget = budget(milestone).map(|budget| format!(" ({budget})"));
-    result + &budget.unwrap_or_default()
+    format!("{result} ({})", budget(milestone).unwrap_or_else(|| "no budget".to_owned()))
 }
 
 /// The milestones with a result for the summary, the most important first.
@@ -114,9 +112,11 @@ fn key_milestones(experiment: &ExperimentResult) -> Vec<&MilestoneResult> {
         When::Tainted | When::Evicted | When::Deleted | When::Succeeds(_) | When::NoLeader => 4,
         When::Fails(_) => 5,
     };
+    let none_decides = experiment.milestones.iter().all(|one| !one.milestone.decides());
     let is_key = |one: &&MilestoneResult| {
         one.verdict == Verdict::Fail
             || (budget(one).is_some() && matches!(one.measure, Measure::Measured { .. }))
+            || (none_decides && experiment.assertions.is_empty())
     };
     let mut key: Vec<&MilestoneResult> = experiment.milestones.iter().filter(is_key).collect();
     key.sort_by_key(rank);

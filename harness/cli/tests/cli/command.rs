@@ -339,8 +339,8 @@ fn an_exceeded_budget_exits_with_1_and_fail_fast_skips_the_rest() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("strict.yaml"), SUITE.replace("within: 40s", "within: 1s")).unwrap();
     let args = ["run", "--cluster", "sim", "--seed", "7", "--runs", "others", "strict.yaml"];
-    let (code, stdout, stderr) =
-        run_recoup(dir.path(), &[&args[..], &["./strict.yaml", "--fail-fast"]].concat());
+    fs::copy(dir.path().join("strict.yaml"), dir.path().join("copy.yaml")).unwrap();
+    let (code, stdout, stderr) = run_recoup(dir.path(), &[&args[..], &["copy.yaml", "--fail-fast"]].concat());
     assert_eq!(code, 2, "the same experiment twice: {stdout}{stderr}");
     fs::write(dir.path().join("second.yaml"), SUITE.replace("mine/first", "mine/second")).unwrap();
     let (code, stdout, stderr) =

@@ -36,7 +36,11 @@ pub(super) fn waterfall(experiment: &ExperimentResult, scale: &Scale) -> Markup 
 fn milestone(one: &MilestoneResult, scale: &Scale, top: f64) -> Markup {
     let (bar_top, height, middle) = (top + 7.0, 16.0, top + 15.0);
     let start = scale.x(one.from);
-    let since = if one.milestone.since == Since::Undo { " (after rollback)" } else { "" };
+    let since = match one.milestone.since {
+        Since::Fault => String::new(),
+        Since::Undo => " (after rollback)".to_owned(),
+        step @ Since::Step(_) => format!(" (after {step})"),
+    };
     let name = format!("{}{since}", one.milestone.name);
     let limit = figures::budget(one);
     let verdict = if limit.is_some() { figures::sign(one.verdict) } else { "" };
