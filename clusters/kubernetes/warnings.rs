@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::{api::core::v1::Pod, kube_aggregator::pkg::apis::apiregistration::v1::APIService};
 use recoup_model::cluster::observation::Failure;
 
-use super::{api::REQUEST_TIMEOUT, cluster::KubernetesCluster, manifests::NAMESPACE};
+use super::{api::REQUEST_TIMEOUT, cluster::KubernetesCluster, manifests::NAMESPACE, objects::name};
 use crate::cluster::LOAD_NAMESPACE;
 
 /// Namespaces that belong to Kubernetes, kind or recoup.
@@ -21,8 +21,21 @@ impl KubernetesCluster {
     pub async fn warnings(&self) -> Vec<String> {
         let pods = self.api.lb.list::<Pod>("/api/v1/pods?resourceVersion=0", REQUEST_TIMEOUT).await;
         let namespaces = pods.map(|pods| pods.into_iter().filter_map(|pod| pod.metadata.namespace).collect());
-        describe(&self.fingerprint.cluster, self.fingerprint.nodes.len(), namespaces)
+        let mut warnings = describe(&self.fingerprint.cluster, self.fingerprint.nodes.len(), namespaces);
+        let apis = self.api.lb.list("/apis/apiregistration.k8s.io/v1/apiservices", REQUEST_TIMEOUT).await;
+        warnings.extend(apis.unwrap_or_default().iter().filter_map(describe_unavailable));
+        warnings
     }
+}
+
+/// An aggregated API that is down keeps every deleted namespace from going.
+fn describe_unavailable(api: &APIService) -> Option<String> {
+    let mut conditions = api.status.as_ref()?.conditions.iter().flatten();
+    let why = conditions.find(|one| one.type_ == "Available" && one.status == "False")?.message.as_ref()?;
+    Some(format!(
+        "WARNING: the APIService {} is unavailable ({why}), so Kubernetes removes no namespace; recoup finalizes its own",
+        name(&api.metadata)
+    ))
 }
 
 /// `namespaces` are those in which pods run.
@@ -63,5 +76,17 @@ mod tests {
         let [pods, nodes] = &said(10, &["kube-system", "shop", "team"])[..] else { panic!("two warnings") };
         assert!(pods.starts_with("WARNING") && pods.ends_with("in the namespaces shop, team"), "{pods}");
         assert!(nodes.starts_with("WARNING") && nodes.contains("10 nodes"), "{nodes}");
+    }
+
+    #[test]
+    fn an_aggregated_api_that_is_down_is_named_with_its_reason() {
+        let said = |status: &str| {
+            let available =
+                serde_json::json!({ "type": "Available", "status": status, "message": "no endpoints" });
+            let api = serde_json::json!({ "metadata": { "name": "v1.x" }, "status": { "conditions": [available] } });
+            describe_unavailable(&serde_json::from_value(api).unwrap())
+        };
+        assert!(said("False").unwrap().contains("the APIService v1.x is unavailable (no endpoints)"));
+        assert_eq!(said("True"), None);
     }
 }

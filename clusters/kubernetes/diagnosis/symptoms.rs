@@ -1,7 +1,8 @@
 //! What the objects of a namespace say about pods that do not start.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::time::Duration;
 
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::{
     apps::v1::{DaemonSet, Deployment},
     core::v1::{Event, Node, Pod},
@@ -20,6 +21,8 @@ const REFUSED: Duration = Duration::from_secs(5);
 const RETRIED: Duration = Duration::from_secs(7);
 /// An autoscaler looks for pending pods every 10 s.
 const UNSCHEDULED: Duration = Duration::from_secs(12);
+/// A new or restarted node has its pod network within this time.
+const NODE_START: SignedDuration = SignedDuration::from_mins(5);
 /// The `waiting` reasons of a container whose image cannot be pulled.
 const WITHOUT_IMAGE: [&str; 4] =
     ["ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName"];
@@ -53,7 +56,7 @@ pub struct Objects {
     pub pods: Vec<Pod>,
     pub events: Vec<Event>,
     /// Nodes that are not ready. Their pods recover together with them.
-    pub unready: BTreeSet<String>,
+    pub unready: Vec<Node>,
 }
 
 impl Objects {
@@ -67,23 +70,24 @@ impl Objects {
             lb.list(core("events"), REQUEST_TIMEOUT),
             lb.list::<Node>("/api/v1/nodes?resourceVersion=0", REQUEST_TIMEOUT),
         );
-        let nodes = nodes.iter().flatten().map(node_state);
-        let unready = nodes.filter(|node| node.ready != "True" && is_used(&node.name));
+        let mut unready = nodes.unwrap_or_default();
+        unready.retain(|node| node_state(node).ready != "True" && is_used(name(&node.metadata)));
         Objects {
             deployments: deployments.unwrap_or_default(),
             daemon_sets: daemon_sets.unwrap_or_default(),
             pods: pods.unwrap_or_default(),
             events: events.unwrap_or_default(),
-            unready: unready.map(|node| node.name).collect(),
+            unready,
         }
     }
 
-    /// All symptoms, those of controllers first.
+    /// All symptoms, those of nodes and controllers first.
     pub fn symptoms(&self) -> Vec<Symptom> {
         let deployments = self.deployments.iter().filter_map(|one| self.of_deployment(one));
         let daemon_sets = self.daemon_sets.iter().filter_map(|one| self.of_daemon_set(one));
         let pods = self.pods.iter().filter(|pod| !deleting(&pod.metadata) && !pod_state(pod).ready);
-        deployments.chain(daemon_sets).chain(pods.filter_map(|pod| self.of_pod(pod))).collect()
+        let nodes = self.unready.iter().filter_map(of_node);
+        nodes.chain(deployments).chain(daemon_sets).chain(pods.filter_map(|pod| self.of_pod(pod))).collect()
     }
 
     /// The pods of a Deployment or DaemonSet.
@@ -143,7 +147,7 @@ impl Objects {
             let why = unschedulable(pod).filter(|_| self.unready.is_empty() && !is_awaited)?;
             return Some(symptom("unscheduled", "cannot be scheduled", one_line(why), UNSCHEDULED, None));
         };
-        if self.unready.contains(node) {
+        if self.unready.iter().any(|unready| name(&unready.metadata) == node) {
             return None;
         }
         if let Some(why) = missing_image(pod) {
@@ -175,6 +179,24 @@ impl Objects {
         warnings.sort_by_key(|event| event.last_timestamp.clone());
         warnings
     }
+}
+
+/// A node that is not ready. That is final if its own kubelet says so, and has said so for minutes.
+fn of_node(node: &Node) -> Option<Symptom> {
+    let ready = node.status.as_ref()?.conditions.iter().flatten().find(|one| one.type_ == "Ready")?;
+    let since = ready.last_transition_time.as_ref()?.0;
+    let is_stuck = ready.status == "False" && Timestamp::now().duration_since(since) > NODE_START;
+    let what = format!("node {} is not ready", name(&node.metadata));
+    Some(Symptom {
+        key: what.clone(),
+        app: String::new(),
+        what,
+        why: one_line(ready.message.as_deref().unwrap_or_default()),
+        is_refusal: false,
+        // A kubelet reports every 10 s, also after `heal` has mended its node.
+        patience: if is_stuck { UNSCHEDULED } else { Duration::MAX },
+        failures: None,
+    })
 }
 
 /// Why the pod's image cannot be pulled, and the way out.

@@ -1,5 +1,6 @@
 use std::time::Duration;
 
+use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, from_value, json};
 use tokio::time::Instant;
 
@@ -73,9 +74,18 @@ fn warnings_that_stop_are_not_final_however_long_the_pod_takes() {
 }
 
 #[test]
-fn pods_on_a_node_that_is_not_ready_are_waited_for() {
-    let recovering = |second| Objects { unready: ["n1".to_owned()].into(), ..sandbox_failures(second) };
-    assert_eq!(diagnose(recovering), None);
+fn a_node_that_is_not_ready_is_waited_for_unless_its_kubelet_has_said_so_for_minutes() {
+    let on_node = |status: &str, minutes: i64| {
+        let since = (Timestamp::now() - SignedDuration::from_mins(minutes)).strftime("%FT%TZ").to_string();
+        let ready =
+            json!({ "type": "Ready", "status": status, "lastTransitionTime": since, "message": "no CNI" });
+        let node = json!([{ "metadata": { "name": "n1" }, "status": { "conditions": [ready] } }]);
+        let objects =
+            |second| Objects { unready: from_value(node.clone()).unwrap(), ..sandbox_failures(second) };
+        diagnose(objects).map(|(second, cause)| (second, sentence(cause)))
+    };
+    assert_eq!((on_node("False", 1), on_node("Unknown", 10)), (None, None));
+    assert_eq!(on_node("False", 10), Some((12, "node n1 is not ready: no CNI".to_owned())));
 }
 
 fn refused(message: &str, pods: Value) -> Objects {

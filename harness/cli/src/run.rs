@@ -26,6 +26,7 @@ use recoup_model::{
     faults::Step,
     figure::count,
     plan::Plan,
+    record::credentials::hide_in_urls,
     remedy::{Remedy, RunOn},
     result::{RunResult, Verdict},
 };
@@ -236,9 +237,10 @@ async fn run_session(
     let cause =
         ran.as_ref().err().filter(|error| matches!(error.downcast_ref(), Some(EngineError::Cluster(_))));
     if let Some(cause) = cause {
-        terminal().say(&explain(cause));
+        terminal().say(&hide_in_urls(&explain(cause)));
     }
-    let cause = cause.map(ToString::to_string);
+    // As the record has it.
+    let cause = cause.map(|cause| hide_in_urls(&cause.to_string()).to_string());
     let (finished, teardown) = session.finish().await;
     // Report everything that was recorded, even if finishing the run failed.
     let results = match &finished {

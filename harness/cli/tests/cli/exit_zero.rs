@@ -95,15 +95,14 @@ fn experiments_after_the_cut_of_a_record_are_inconclusive_in_every_report() {
 fn experiments_without_a_cluster_are_inconclusive_in_the_record() {
     let lab = tempfile::tempdir().unwrap();
     let dir = lab.path();
-    fs::write(dir.join("kubeconfig"), api_server(|_| ("403 Forbidden", "{}"))).unwrap();
-    let (code, _, err) =
-        run_recoup(dir, &["run", PASSES, SKIPPED, "--disrupt", "mistyped", "--kubeconfig", "kubeconfig"]);
+    fs::write(dir.join("kubeconfig"), api_server(|_| ("403 Forbidden", "https://a/?b=c says: not you")))
+        .unwrap();
+    let (code, out, err) =
+        run_recoup(dir, &["run", PASSES, SKIPPED, "--disrupt", "theirs", "--kubeconfig", "kubeconfig"]);
     assert_eq!(code, 4, "{err}");
+    assert_eq!(format!("{out}{err}").matches("not you").count(), 1, "the cause stands once: {out}{err}");
     let (code, stdout, _) = run_recoup(dir, &["judge", only_run(dir).to_str().unwrap()]);
-    assert!(
-        code == 3 && stdout.contains("2 inconclusive, 0 skipped") && stdout.contains("mistyped"),
-        "{stdout}"
-    );
+    assert!(code == 3 && stdout.contains("2 inconclusive, 0 skipped") && stdout.contains("403"), "{stdout}");
 }
 
 #[test]

@@ -45,8 +45,8 @@ fn the_trials_after_a_cut_are_inconclusive_in_every_format() {
     }
     assert_eq!(
         run(FORMAT, &["a"], [passed("a", 1)]).verdict(),
-        Verdict::Pass,
-        "only its last line is missing"
+        Verdict::Inconclusive,
+        "without its last line, it is unknown whether the run undid its faults"
     );
 }
 
