@@ -340,16 +340,6 @@ pub enum ClusterError {
 }
 
 impl ClusterError {
-    /// The error of something that only some experiments need: it does not block the others.
-    pub(crate) fn for_this_experiment(self) -> ClusterError {
-        match self {
-            ClusterError::Blocked { what, why } => {
-                ClusterError::Kubernetes { doing: what, source: why.into() }
-            }
-            other => other,
-        }
-    }
-
     /// Adds text to the end of the message.
     pub(crate) fn with_notes(mut self, notes: &str) -> ClusterError {
         match &mut self {

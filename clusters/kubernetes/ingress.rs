@@ -87,11 +87,9 @@ impl KubernetesCluster {
         {
             hosts.copy_image(&node.name, proxy).await?;
             let pod = manifests::ingress_controller(image, proxy, &node.name, mode);
-            pod.apply(&self.api.lb, deadline).await.map_err(ClusterError::for_this_experiment)?;
+            pod.apply(&self.api.lb, deadline).await?;
         }
-        let applied =
-            manifest(NAMESPACE, WORKLOAD, controller.class(), HOST).apply(&self.api.lb, deadline).await;
-        applied.map_err(ClusterError::for_this_experiment)?;
+        manifest(NAMESPACE, WORKLOAD, controller.class(), HOST).apply(&self.api.lb, deadline).await?;
         let address = wait_for("the workload to answer through its Ingress", deadline, || async {
             let mut last = "the ingress controller has no address".to_owned();
             let addresses = match controller {

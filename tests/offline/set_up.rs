@@ -115,3 +115,14 @@ async fn a_set_up_that_times_out_is_waited_for_twice() {
     assert_eq!((errors.len(), fixtures), (2, 2));
     assert!(errors[0].starts_with("2 experiments in a row could not be set up: waited 9"), "{errors:?}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_refused_node_port_does_not_end_the_run() {
+    let refused = || ClusterError::Blocked { what: "no node port".into(), why: "quota".into() };
+    let (lab, unfit) = lab(Unfit { refuses: Some(refused), ..Unfit::default() });
+    let ran = lab.run(&vec![plan("kube-proxy/balance/external").unwrap(); 3], 1).await.unwrap();
+    assert!(
+        ran.experiments.iter().all(|one| one.as_ref().is_ok_and(|one| one.verdict == Verdict::Inconclusive))
+    );
+    assert_eq!(unfit.fixtures.load(Relaxed), 3);
+}

@@ -11,7 +11,7 @@ use crate::{
     kubernetes::{
         api::{REQUEST_TIMEOUT, Server},
         etcd::Member,
-        manifests::{INGRESS, PROBER, WORKLOAD},
+        manifests::{PROBER, WORKLOAD},
         objects::pod_state,
     },
 };
@@ -28,14 +28,16 @@ pub struct Cause {
     pub what: String,
     /// The cluster's own words.
     pub why: String,
-    /// An experiment with fewer pods, or without an Ingress, may still run.
+    /// An experiment with fewer pods may still run.
     pub is_partial: bool,
 }
 
 impl From<Cause> for ClusterError {
     fn from(Cause { what, why, is_partial, .. }: Cause) -> ClusterError {
-        let blocked = ClusterError::Blocked { what, why };
-        if is_partial { blocked.for_this_experiment() } else { blocked }
+        match is_partial {
+            true => ClusterError::Kubernetes { doing: what, source: why.into() },
+            false => ClusterError::Blocked { what, why },
+        }
     }
 }
 
@@ -126,8 +128,7 @@ impl History {
         }
         let Symptom { app, what, why, is_refusal, .. } =
             finals.into_iter().min_by_key(|one| one.app == PROBER)?;
-        let is_partial =
-            app == INGRESS || app == WORKLOAD && objects.pods_of(&app).any(|pod| pod_state(pod).serves());
+        let is_partial = app == WORKLOAD && objects.pods_of(&app).any(|pod| pod_state(pod).serves());
         Some(Cause { refused: is_refusal.then_some(app), what, why, is_partial })
     }
 

@@ -38,6 +38,7 @@ use crate::{
     flags,
     leftovers::{self, Snapshots, take_snapshots},
     overhead, probes,
+    set_up_failures::is_plain,
     signals::unless_cancelled,
     steps,
     watchers::Watchers,
@@ -81,10 +82,7 @@ pub async fn run(context: &Context, plan: &Plan) -> Result<ExperimentResult, Eng
             }
         };
     let ready = match ready {
-        // Unless the experiment's own settings may be the cause.
-        Err(ExperimentError::Cluster(error @ ClusterError::Blocked { .. }))
-            if plan.flags.is_empty() && plan.kube_proxy_mode.is_none() =>
-        {
+        Err(ExperimentError::Cluster(error @ ClusterError::Blocked { .. })) if is_plain(plan) => {
             return Err(error.into());
         }
         ready => ready,

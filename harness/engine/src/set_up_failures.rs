@@ -4,12 +4,20 @@ use recoup_clusters::ClusterError;
 use recoup_model::{
     plan::Plan,
     record::event::{Event, Record, Stage},
+    suite::Routing,
 };
 
 use crate::EngineError;
 
 /// Between two experiments, recoup connects again, and replaces a cluster of its own whose nodes are not ready.
 const IN_A_ROW: u32 = 2;
+
+/// Whether an experiment needs only what all need. One with an Ingress, a node port or other settings may fail to be set up
+/// for reasons of its own, which must not end the run.
+pub(crate) fn is_plain(plan: &Plan) -> bool {
+    let is_exposed = plan.workload.ingress.is_some() || plan.workload.routing == Routing::External;
+    !is_exposed && plan.flags.is_empty() && plan.kube_proxy_mode.is_none()
+}
 
 /// The failures to set up experiments on one cluster.
 #[derive(Default)]
@@ -32,7 +40,7 @@ impl SetUpFailures {
         }
     }
 
-    /// Takes in the records of an experiment. One with an Ingress or other settings may fail for reasons of its own.
+    /// Takes in the records of an experiment.
     pub(crate) fn note_experiment(&mut self, plan: &Plan, records: &[Record]) {
         let is_healthy = |record: &Record| matches!(&record.event, Event::Health { stage: Stage::Before, problems } if problems.is_empty());
         if records.iter().any(is_healthy) {
@@ -44,9 +52,7 @@ impl SetUpFailures {
             Event::ExperimentAborted { reason, .. } => Some(reason.clone()),
             _ => None,
         });
-        let is_plain =
-            plan.workload.ingress.is_none() && plan.flags.is_empty() && plan.kube_proxy_mode.is_none();
-        let Some(why) = why.filter(|_| is_plain) else { return };
+        let Some(why) = why.filter(|_| is_plain(plan)) else { return };
         self.in_a_row += 1;
         if self.in_a_row >= IN_A_ROW {
             self.blocked = Some((format!("{IN_A_ROW} experiments in a row could not be set up"), why));
