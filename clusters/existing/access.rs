@@ -194,10 +194,7 @@ impl Observed {
         }
         match self.cluster.api.lb.list::<ApiNode>("/api/v1/nodes?resourceVersion=0", FIRST).await {
             Ok(nodes) => {
-                let has_address = |wanted: &str| {
-                    nodes.iter().any(|one| name(&one.metadata) == wanted && node(one).is_some())
-                };
-                self.cluster.left_out = LeftOut::find(&nodes, has_address, Timestamp::now());
+                self.cluster.left_out = LeftOut::find(&nodes, |one| node(one).is_some(), Timestamp::now());
                 let fingerprint = &mut self.cluster.fingerprint;
                 let first = nodes.iter().find(|node| !self.cluster.left_out.has(name(&node.metadata)));
                 let info = first.and_then(|node| node.status.as_ref()?.node_info.as_ref());

@@ -180,10 +180,10 @@ pub async fn connect(
     let mut listed: Vec<KubernetesNode> =
         lb.list("/api/v1/nodes", REQUEST_TIMEOUT).await.map_err(while_doing("list its nodes"))?;
     let mut containers = docker.containers(cluster).await?;
-    let has_container = |name: &str| nodes(&containers).any(|node| node.name == name);
+    let has_container =
+        |listed: &KubernetesNode| nodes(&containers).any(|node| node.name == name(&listed.metadata));
     // A container whose node is unwell is a problem of the cluster's health.
-    let foreign: Vec<_> =
-        listed.iter().filter(|node| !has_container(name(&node.metadata))).cloned().collect();
+    let foreign: Vec<_> = listed.iter().filter(|node| !has_container(node)).cloned().collect();
     let left_out = LeftOut::find(&foreign, has_container, jiff::Timestamp::now());
     left_out.remove_from(&mut listed);
     choose_addresses(cluster, &mut containers, &listed)?;

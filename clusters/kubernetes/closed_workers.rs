@@ -1,9 +1,14 @@
 //! Finds the workers that take no further pod of the workload, by asking the scheduler for one on each. So every reason
 //! counts: taints, a full node, a quota, a selector that admission adds.
 
+use std::collections::BTreeSet;
+
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Pod;
-use recoup_model::cluster::{observation::Conn, topology::NodeRole};
+use recoup_model::cluster::{
+    observation::{Conn, NodeState},
+    topology::NodeRole,
+};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
@@ -25,11 +30,11 @@ impl KubernetesCluster {
     /// See [`crate::Cluster::closed_workers`].
     pub async fn find_closed_workers(&self) -> Vec<(String, String)> {
         let nodes = self.list_nodes(&self.api.lb, REQUEST_TIMEOUT).await.unwrap_or_default();
-        let is_cordoned = |name: &&String| {
-            nodes.iter().map(node_state).any(|node| node.name == **name && node.is_cordoned())
-        };
+        let cordoned = nodes.iter().map(node_state).filter(NodeState::is_cordoned);
+        let cordoned: BTreeSet<String> = cordoned.map(|node| node.name).collect();
         let workers = self.fingerprint.with_role(NodeRole::Worker).map(|node| &node.name);
-        let (cordoned, others): (Vec<&String>, Vec<&String>) = workers.partition(is_cordoned);
+        let (cordoned, others): (Vec<&String>, Vec<&String>) =
+            workers.partition(|name| cordoned.contains(*name));
         let trials = others.into_iter().take(TRIED).map(|node| async move {
             Some((node.clone(), try_pod(&self.api.lb, &pod_for(self.schedule_pod(), node)).await?))
         });

@@ -5,7 +5,7 @@ use k8s_openapi::api::core::v1::Node;
 use recoup_model::cluster::topology::NodeRole;
 use serde_json::{Value, json};
 
-use super::objects::{label, name, role};
+use super::objects::{label, name, ready_condition, role};
 
 /// Labels of nodes that run no Linux pods of a DaemonSet, each with its value and the reason.
 const LABELS: [(&str, &str, &str); 3] = [
@@ -31,7 +31,7 @@ enum Reason {
 
 impl LeftOut {
     /// Finds them among the nodes of the API. `has_machine` is false if the provider knows that a node has none.
-    pub fn find(nodes: &[Node], has_machine: impl Fn(&str) -> bool, now: Timestamp) -> LeftOut {
+    pub fn find(nodes: &[Node], has_machine: impl Fn(&Node) -> bool, now: Timestamp) -> LeftOut {
         let own = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
         // If no node has this architecture, the image was built elsewhere.
         let has_own = nodes.iter().any(|node| architecture(node) == Some(own));
@@ -39,7 +39,7 @@ impl LeftOut {
             let other = architecture(node).filter(|found| has_own && *found != own);
             by_label(node)
                 .map(Reason::Label)
-                .or_else(|| (!has_machine(name(&node.metadata))).then_some(Reason::NoMachine))
+                .or_else(|| (!has_machine(node)).then_some(Reason::NoMachine))
                 .or_else(|| without_kubelet(node, now))
                 .or_else(|| other.map(|other| Reason::Architecture(other.to_owned())))
         };
@@ -121,7 +121,7 @@ fn without_kubelet(node: &Node, now: Timestamp) -> Option<Reason> {
     if status.node_info.as_ref().is_some_and(|info| info.kubelet_version.is_empty()) {
         return Some(Reason::NoMachine);
     }
-    let ready = status.conditions.iter().flatten().find(|condition| condition.type_ == "Ready")?;
+    let ready = ready_condition(node)?;
     let is_silent =
         ready.status == "Unknown" && now.duration_since(ready.last_transition_time.as_ref()?.0) > SILENT;
     (is_silent && role(node) == NodeRole::Worker).then_some(Reason::Silent)
@@ -144,7 +144,11 @@ mod tests {
     }
 
     fn find(nodes: &[Node]) -> LeftOut {
-        LeftOut::find(nodes, |name| name != "removed", "2026-01-01T12:00:00Z".parse().unwrap())
+        LeftOut::find(
+            nodes,
+            |node| name(&node.metadata) != "removed",
+            "2026-01-01T12:00:00Z".parse().unwrap(),
+        )
     }
 
     #[test]

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use k8s_openapi::{
     api::{
         apps::v1::{DaemonSet, Deployment},
-        core::v1::{ContainerStatus, Node, Pod},
+        core::v1::{ContainerStatus, Node, NodeCondition, Pod},
     },
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
 };
@@ -86,13 +86,15 @@ pub fn role(node: &Node) -> NodeRole {
     if has("control-plane") || has("master") { NodeRole::ControlPlane } else { NodeRole::Worker }
 }
 
+pub fn ready_condition(node: &Node) -> Option<&NodeCondition> {
+    node.status.as_ref()?.conditions.iter().flatten().find(|condition| condition.type_ == "Ready")
+}
+
 pub fn node_state(node: &Node) -> NodeState {
     let taints = node.spec.iter().flat_map(|spec| spec.taints.iter().flatten());
     let mut taints: Vec<String> = taints.map(|taint| format!("{}:{}", taint.key, taint.effect)).collect();
     taints.sort();
-    let mut conditions = node.status.iter().flat_map(|status| status.conditions.iter().flatten());
-    let ready = conditions.find(|condition| condition.type_ == "Ready");
-    let ready = ready.map_or("Unknown", |condition| condition.status.as_str()).to_owned();
+    let ready = ready_condition(node).map_or("Unknown", |condition| condition.status.as_str()).to_owned();
     let info = node.status.as_ref().and_then(|status| status.node_info.as_ref());
     let version = info.map(|info| info.kubelet_version.clone()).unwrap_or_default();
     NodeState { name: name(&node.metadata).to_owned(), ready, taints, version }

@@ -12,7 +12,9 @@ use recoup_model::remedy::Remedy;
 use crate::kubernetes::{
     api::{REQUEST_TIMEOUT, Server},
     manifests::{NAMESPACE, core},
-    objects::{containers, deleting, label, name, node_of, node_state, pod_state, unschedulable},
+    objects::{
+        containers, deleting, label, name, node_of, node_state, pod_state, ready_condition, unschedulable,
+    },
 };
 
 /// A controller retries within milliseconds, so a refusal that lasts this long is no accident.
@@ -183,7 +185,7 @@ impl Objects {
 
 /// A node that is not ready. That is final if its own kubelet says so, and has said so for minutes.
 fn of_node(node: &Node) -> Option<Symptom> {
-    let ready = node.status.as_ref()?.conditions.iter().flatten().find(|one| one.type_ == "Ready")?;
+    let ready = ready_condition(node)?;
     let since = ready.last_transition_time.as_ref()?.0;
     let is_stuck = ready.status == "False" && Timestamp::now().duration_since(since) > NODE_START;
     let what = format!("node {} is not ready", name(&node.metadata));

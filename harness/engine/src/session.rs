@@ -329,6 +329,9 @@ impl Session {
         }
         if lacks.is_empty() {
             let result = self.experiment(plan).await?;
+            if result.verdict != Verdict::Skipped {
+                return Ok(Ok(result));
+            }
             let unmet = self.recorder.experiment().into_iter().find_map(|record| match record.event {
                 Event::RequirementUnmet { reason } => Some(reason),
                 _ => None,
