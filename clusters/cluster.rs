@@ -308,7 +308,7 @@ pub enum ClusterError {
         cluster: String,
         /// The holder, since when it holds the lock, and where it runs.
         by: String,
-        /// The holder is only rolling back what a killed run left.
+        /// The holder is only undoing what a killed run left.
         briefly: bool,
     },
     #[error("cluster {name:?} exists, but {what}: {remedy}")]

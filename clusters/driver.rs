@@ -117,7 +117,7 @@ pub fn is_program(file: &Path) -> bool {
 pub async fn act(node: &str, action: &NodeAction) -> Option<Result<ActionReport, ClusterError>> {
     match action {
         NodeAction::Operate(operation) => Some(operate(operation).await),
-        // The provider records no pending rollbacks: only this machine can end its operations.
+        // The provider records no pending undos: only this machine can end its operations.
         NodeAction::DeadlineSet { .. } | NodeAction::DeadlineClear { .. } if node == NodeAction::PROVIDER => {
             Some(Ok(ActionReport::default()))
         }
@@ -141,7 +141,7 @@ async fn operate(operation: &ProviderOperation) -> Result<ActionReport, ClusterE
         DriverCommand::Inject => succeed(driver, &["inject", name], within.0).await.map(|_| true)?,
         DriverCommand::Evidence => run(driver, &evidence, ANSWER_LIMIT).await?.status.success(),
         DriverCommand::Undo => {
-            // The operation is rolled back even if the driver cannot say whether it is in effect.
+            // The operation is undone even if the driver cannot say whether it is in effect.
             let answer = run(driver, &evidence, ANSWER_LIMIT).await;
             let in_effect = answer.is_ok_and(|ended| ended.status.success());
             succeed(driver, &["undo", name], within.0).await?;

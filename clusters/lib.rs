@@ -17,6 +17,6 @@ pub use cluster::{
     LoadTarget, Observer, ReadBack, ServiceTarget, WatchCallback,
 };
 pub use kubernetes::noting_resends;
-pub use ownership::{ClusterLock, Holder, Note, PendingRollback};
+pub use ownership::{ClusterLock, Holder, Note, NotedUndo};
 pub use profile::{LeaderElection, PROFILES, Profile, ProfileNode};
 pub use provider::{ClusterCreation, ClusterRequest, Discarded, ListedCluster, Nodes, Progress, Provider};

@@ -1,4 +1,4 @@
-//! Who uses a cluster, and its pending rollbacks. Both are noted on the cluster itself: the directory of a run may be
+//! Who uses a cluster, and its pending undos. Both are noted on the cluster itself: the directory of a run may be
 //! deleted, and another run may come from another folder, another user or another container.
 
 use std::{fmt, path::Path};
@@ -127,9 +127,9 @@ pub trait ClusterLock: Send + Sync {
     async fn clean_up(&self) {}
 }
 
-/// A pending rollback, as it is noted on a node.
+/// A pending undo, as it is noted on a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PendingRollback {
+pub struct NotedUndo {
     /// The node.
     pub node: String,
     /// The note's name (see `NodeAction::DeadlineSet`).
@@ -138,14 +138,14 @@ pub struct PendingRollback {
     pub note: Option<Note>,
 }
 
-impl PendingRollback {
+impl NotedUndo {
     /// Reads a note from a node; none for the name of a half-written one.
-    pub(crate) fn read(node: &str, name: &str, text: &[u8]) -> Option<PendingRollback> {
+    pub(crate) fn read(node: &str, name: &str, text: &[u8]) -> Option<NotedUndo> {
         let id = name.strip_suffix(".json")?.to_owned();
-        Some(PendingRollback { node: node.to_owned(), id, note: serde_json::from_slice(text).ok() })
+        Some(NotedUndo { node: node.to_owned(), id, note: serde_json::from_slice(text).ok() })
     }
 
-    /// The number of its ledger entry: later ones are rolled back first.
+    /// The number of its undo log entry: later ones are undone first.
     pub fn number(&self) -> u64 {
         self.id.rsplit('-').next().and_then(|number| number.parse().ok()).unwrap_or_default()
     }
@@ -192,7 +192,7 @@ mod tests {
 
     #[test]
     fn a_note_is_ordered_by_the_number_of_its_entry() {
-        let rollback = PendingRollback { node: "n".into(), id: "20260131T120000Z-42-10".into(), note: None };
-        assert_eq!((rollback.number(), rollback.run()), (10, "20260131T120000Z-42"));
+        let undo = NotedUndo { node: "n".into(), id: "20260131T120000Z-42-10".into(), note: None };
+        assert_eq!((undo.number(), undo.run()), (10, "20260131T120000Z-42"));
     }
 }

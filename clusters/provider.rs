@@ -14,7 +14,7 @@ use recoup_model::{
 
 use crate::{
     Cluster, ClusterError, Profile,
-    ownership::{ClusterLock, Holder, PendingRollback},
+    ownership::{ClusterLock, Holder, NotedUndo},
 };
 
 /// Receives a progress message for the user at each step.
@@ -181,22 +181,30 @@ pub trait Provider: Send + Sync {
         Ok(true)
     }
 
-    /// Takes the cluster's own lock, whose holder may inject faults and roll back those of others. It is free again as
+    /// Takes the cluster's own lock, whose holder may inject faults and undo those of others. It is free again as
     /// soon as it is dropped or its process dies.
     ///
     /// # Errors
     /// [`ClusterError::InUse`] with who holds it; [`ClusterError::NoSuchCluster`].
     async fn lock(&self, cluster: &str, holder: &Holder) -> Result<Arc<dyn ClusterLock>, ClusterError>;
 
-    /// The pending rollbacks that are noted on the nodes of a cluster, by whatever run. They can be read from paused
+    /// The pending undos that are noted on the nodes of a cluster, by whatever run. They can be read from paused
     /// and stopped nodes, too.
-    async fn pending_rollbacks(&self, cluster: &str) -> Result<Vec<PendingRollback>, ClusterError>;
+    async fn noted_undos(&self, cluster: &str) -> Result<Vec<NotedUndo>, ClusterError>;
 
     /// Removes the objects that a killed run left in the API of a cluster that recoup did not create, and returns what
     /// could not be removed. None if no run has left any, which is known without the API.
     async fn remove_leftover_objects(&self, cluster: &str) -> Result<Option<Vec<String>>, ClusterError>;
 
-    /// The nodes of a cluster, to roll back what is left on them without the Kubernetes API.
+    /// The settings of a `kube::Client` for a cluster's API.
+    async fn client_config(&self, cluster: &str) -> Result<kube::Config, ClusterError> {
+        Err(ClusterError::Missing {
+            missing: format!("a Kubernetes API of {cluster}, which is simulated"),
+            remedy: "use a real cluster".to_owned(),
+        })
+    }
+
+    /// The nodes of a cluster, to undo what is left on them without the Kubernetes API.
     async fn nodes(&self, cluster: &str) -> Result<Arc<dyn Nodes>, ClusterError>;
 }
 

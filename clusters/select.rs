@@ -13,7 +13,7 @@ use crate::{
 pub fn provider(kind: ProviderKind) -> Arc<dyn Provider> {
     match kind {
         ProviderKind::Kind => Arc::new(KindProvider),
-        // Without a kubeconfig: that is enough to roll back provider operations.
+        // Without a kubeconfig: that is enough to undo provider operations.
         ProviderKind::Existing => Arc::new(ExistingProvider::default()),
         ProviderKind::Sim => Arc::new(SimProvider::default()),
     }

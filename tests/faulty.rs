@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use async_trait::async_trait;
 use recoup_clusters::{
     Attempt, AuditedWrite, Cluster, ClusterError, ClusterLock, ClusterRequest, Discarded, Fixture, Holder,
-    ListedCluster, LoadSettings, LoadTarget, Nodes, Observer, PendingRollback, Progress, Provider, ReadBack,
+    ListedCluster, LoadSettings, LoadTarget, Nodes, NotedUndo, Observer, Progress, Provider, ReadBack,
     WatchCallback, sim::SimProvider,
 };
 use recoup_model::{
@@ -245,8 +245,8 @@ impl Provider for FaultyProvider {
         self.inner.lock(cluster, holder).await.map(|lock| self.interceptor.locked(lock))
     }
 
-    async fn pending_rollbacks(&self, cluster: &str) -> Result<Vec<PendingRollback>, ClusterError> {
-        self.inner.pending_rollbacks(cluster).await
+    async fn noted_undos(&self, cluster: &str) -> Result<Vec<NotedUndo>, ClusterError> {
+        self.inner.noted_undos(cluster).await
     }
 
     async fn list(&self) -> Result<Vec<ListedCluster>, ClusterError> {

@@ -15,7 +15,7 @@ use recoup_clusters::{
     select::{ClusterOption, SelectedProvider, provider, select_provider},
 };
 use recoup_engine::{
-    ATTEMPTS, EngineError, Session, Settings,
+    EngineError, Session, Settings, TRIES,
     reader::read_run,
     reaper, runtime,
     signals::{self, Signals},
@@ -103,19 +103,19 @@ impl Live {
             image: None,
             version: read("RECOUP_KUBERNETES"),
             delete: !keep,
-            attempts: match read("RECOUP_RETRIES") {
+            tries: match read("RECOUP_RETRIES") {
                 Some(text) => {
                     let retries: u32 =
                         text.parse().with_context(|| format!("RECOUP_RETRIES: {text:?} is not a number"))?;
                     retries.saturating_add(1)
                 }
-                // The former variable counts the first attempt too.
+                // The former variable counts the first try too.
                 None => match read("RECOUP_TRIES") {
                     Some(text) => text
                         .parse::<std::num::NonZeroU32>()
                         .with_context(|| format!("RECOUP_TRIES: {text:?} is not a number above 0"))?
                         .get(),
-                    None => ATTEMPTS,
+                    None => TRIES,
                 },
             },
             reaper: Some(Arc::new(reaper)),
@@ -263,7 +263,7 @@ fn reaper(run: &Path) -> Command {
 /// Watches the run if this process was started as a reaper; otherwise returns `None`. Call it first in `main`.
 ///
 /// # Errors
-/// If the run's ledger cannot be read, or something could not be undone.
+/// If the run's undo log cannot be read, or something could not be undone.
 pub fn reap() -> Option<Result<()>> {
     let dir = PathBuf::from(env::var_os(REAP)?);
     let watched = || {
@@ -291,7 +291,7 @@ pub fn explain(result: &ExperimentResult, dir: &Path) -> String {
         text += "SIMULATED: this says nothing about any real cluster\n";
     }
     for (number, earlier) in (1..).zip(&result.earlier) {
-        text += &format!("attempt {number} was inconclusive: {}\n", earlier.reasons.join("; "));
+        text += &format!("try {number} was inconclusive: {}\n", earlier.reasons.join("; "));
         text.extend(earlier.seen.iter().map(|seen| format!("  observed in that attempt: {seen}\n")));
     }
     for reason in &result.reasons {

@@ -67,8 +67,8 @@ pub struct Lab {
     pub sim: Arc<SimProvider>,
     /// If set, sessions use this provider instead of `sim`.
     pub provider: Option<Arc<dyn Provider>>,
-    /// The maximum number of attempts for an inconclusive experiment.
-    pub attempts: u32,
+    /// The maximum number of tries for an inconclusive experiment.
+    pub tries: u32,
     /// Its sessions treat clusters as if recoup had not created them.
     pub adopt: bool,
     /// Cancels its runs.
@@ -96,7 +96,7 @@ impl Lab {
             runs: folder()?,
             sim: Arc::new(SimProvider::default()),
             provider: None,
-            attempts: 1,
+            tries: 1,
             adopt: false,
             cancel: CancellationToken::new(),
             records: Arc::default(),
@@ -176,7 +176,7 @@ impl Lab {
             runs: self.runs().to_owned(),
             seed,
             adopt: self.adopt,
-            attempts: self.attempts,
+            tries: self.tries,
             cancel: self.cancel.clone(),
             ..Settings::default()
         };

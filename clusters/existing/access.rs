@@ -34,12 +34,16 @@ use super::{
 use crate::{
     Attempt, ClusterError, Observer,
     kubernetes::{
-        api::{Api, Server},
-        certificates::{REACHABLE, describe, read_port, read_ports},
-        http::{AGENT, authority, host_and_port},
-        left_out::LeftOut,
-        objects::{ZONE, internal_addresses, label, name, role},
-        waiting::PERIOD,
+        client::{
+            api::{Api, Server},
+            http::{AGENT, authority, host_and_port},
+        },
+        objects::{
+            states::{ZONE, internal_addresses, label, name, role},
+            waiting::PERIOD,
+        },
+        settings::certificates::{REACHABLE, describe, read_port, read_ports},
+        workload::left_out::LeftOut,
     },
 };
 

@@ -13,27 +13,30 @@ use recoup_model::{
         topology::{Node, NodeRole},
     },
 };
-use recoup_node::{AGENT_PORT, Answer, CommandOutput, PENDING_ROLLBACKS, to_hex};
+use recoup_node::{AGENT_PORT, Answer, CommandOutput, NOTED_UNDOS, to_hex};
 use ring::hmac;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
 use crate::{
-    ClusterError, Nodes, PendingRollback,
+    ClusterError, Nodes, NotedUndo,
     kind::{agent_path, hash},
     kubernetes::{
-        api::{REQUEST_TIMEOUT, Server},
-        diagnosis::Diagnosis,
+        client::{
+            api::{REQUEST_TIMEOUT, Server},
+            failure::{status, while_doing},
+            http::{Http1Client, parse},
+            tls::trust,
+        },
         etcd::Member,
-        failure::{status, while_doing},
         host::{API_SERVER_MANIFEST, Hosts},
-        http::{Http1Client, parse},
-        left_out::LeftOut,
-        manifests::{self, Image},
-        merge_settings::{NodeSettings, merge},
-        node_prober::new_secret,
-        tls::trust,
-        waiting::wait_for,
+        objects::{diagnosis::Diagnosis, waiting::wait_for},
+        observe::node_prober::new_secret,
+        settings::merge::{NodeSettings, merge},
+        workload::{
+            left_out::LeftOut,
+            manifests::{self, Image},
+        },
     },
 };
 
@@ -41,7 +44,7 @@ const COMMAND_LIMIT: Duration = Duration::from_secs(60);
 /// Long enough for a node to pull the image.
 const START_LIMIT: Duration = Duration::from_secs(90);
 
-/// Prints the name and, in the next line, the content of each note about a pending rollback.
+/// Prints the name and, in the next line, the content of each note about a pending undo.
 const NOTES: &str = r#"for note in "$1"/*.json; do
     [ ! -s "$note" ] || { echo "${note##*/}" && cat "$note" && echo; }
 done"#;
@@ -144,10 +147,10 @@ impl AgentHosts {
         parse(text.as_bytes()).map_err(while_doing(format!("read what the agent on {node} says")))
     }
 
-    /// The pending rollbacks recorded on the nodes. Fails if a node cannot be asked.
-    pub async fn pending_rollbacks(&self) -> Result<Vec<PendingRollback>, ClusterError> {
+    /// The pending undos recorded on the nodes. Fails if a node cannot be asked.
+    pub async fn noted_undos(&self) -> Result<Vec<NotedUndo>, ClusterError> {
         let read = self.nodes.iter().map(|node| async move {
-            let text = self.run(&node.name, &["sh", "-c", NOTES, "notes", PENDING_ROLLBACKS]).await?;
+            let text = self.run(&node.name, &["sh", "-c", NOTES, "notes", NOTED_UNDOS]).await?;
             Ok::<_, ClusterError>(parse_notes(&node.name, &text))
         });
         Ok(try_join_all(read).await?.concat())
@@ -189,10 +192,10 @@ impl AgentHosts {
 }
 
 /// Parses the output of [`NOTES`] from a node.
-fn parse_notes(node: &str, text: &str) -> Vec<PendingRollback> {
+fn parse_notes(node: &str, text: &str) -> Vec<NotedUndo> {
     let lines: Vec<&str> = text.lines().filter(|line| !line.is_empty()).collect();
     let notes = lines.chunks_exact(2);
-    notes.filter_map(|note| PendingRollback::read(node, note[0], note[1].as_bytes())).collect()
+    notes.filter_map(|note| NotedUndo::read(node, note[0], note[1].as_bytes())).collect()
 }
 
 /// The key of the agents on the cluster, if there are any.
@@ -261,8 +264,8 @@ mod tests {
             std::fs::write(dir.path().join(name), serde_json::to_vec(&note).unwrap()).unwrap();
         }
         let found = printed();
-        assert_eq!(found.iter().map(|rollback| &*rollback.id).collect::<Vec<_>>(), ["run-1", "run-2"]);
-        assert!(found.iter().all(|rollback| rollback.node == "n" && rollback.note.as_ref() == Some(&note)));
+        assert_eq!(found.iter().map(|undo| &*undo.id).collect::<Vec<_>>(), ["run-1", "run-2"]);
+        assert!(found.iter().all(|undo| undo.node == "n" && undo.note.as_ref() == Some(&note)));
     }
 
     #[tokio::test]

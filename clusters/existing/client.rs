@@ -40,7 +40,7 @@ use super::{
 };
 use crate::{
     ClusterError,
-    kubernetes::{
+    kubernetes::client::{
         api::Requests,
         failure::{from_chain, observer},
         h2_connection::{PING_AFTER, PING_TIMEOUT},

@@ -22,14 +22,14 @@ use super::{watch::KeptWatch, workload::OwnWorkload};
 use crate::{
     Attempt, Observer,
     kubernetes::{
-        api::Api,
-        failure::{from_status, from_transport, observer, timed_out},
-        http::{APPLY, Call, METADATA_LIST, METADATA_ONLY, parse},
-        left_out::LeftOut,
-        manifests::pods_in,
-        objects::{node_state, running_containers},
-        observe::read_lease,
-        writes::Versioned,
+        client::{
+            api::Api,
+            failure::{from_status, from_transport, observer, timed_out},
+            http::{APPLY, Call, METADATA_LIST, METADATA_ONLY, parse},
+        },
+        objects::states::{node_state, running_containers},
+        observe::{attempt::read_lease, writes::Versioned},
+        workload::{left_out::LeftOut, manifests::pods_in},
     },
 };
 

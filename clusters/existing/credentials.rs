@@ -16,7 +16,7 @@ use recoup_model::{cluster::observation::Failure, time::Span};
 use tokio::{sync::watch, time::timeout};
 use tower::{Layer, ServiceExt, service_fn, util::BoxCloneSyncService};
 
-use crate::kubernetes::failure::observer;
+use crate::kubernetes::client::failure::observer;
 
 /// Time limit of a credential plugin.
 pub(super) const PLUGIN_LIMIT: Duration = Duration::from_secs(30);

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::credentials::AnyError;
-use crate::kubernetes::tls::identity;
+use crate::kubernetes::client::tls::identity;
 
 /// kube's settings, except that the kubeconfig's own client certificate is loaded by [`identity`]. May run the user's
 /// credential plugin, whose certificate has precedence.
@@ -67,7 +67,7 @@ mod tests {
 
     #[test]
     fn a_client_certificate_of_version_1_is_used_if_the_key_is_its_own() {
-        crate::kubernetes::tls::trust(Vec::new()).unwrap();
+        crate::kubernetes::client::tls::trust(Vec::new()).unwrap();
         let own = KeyPair::generate().unwrap();
         let with = |key: &KeyPair| {
             let mut config = Config::new("https://127.0.0.1".parse().unwrap());

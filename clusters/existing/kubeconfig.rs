@@ -13,7 +13,7 @@ use recoup_model::cluster::observation::{Failure, FailureClass};
 
 use crate::{
     ClusterError,
-    kubernetes::{certificates::first_expiry, http::authority},
+    kubernetes::{client::http::authority, settings::certificates::first_expiry},
 };
 
 /// Where a pod has the files of its service account.

@@ -25,11 +25,13 @@ use tokio::{
 use crate::{
     ClusterError, ClusterLock, Holder, kind,
     kubernetes::{
-        api::{REQUEST_TIMEOUT, Server},
-        failure::{status, while_doing},
-        http::{Call, MERGE, parse},
-        manifests::NAMESPACE,
-        namespace,
+        client::{
+            api::{REQUEST_TIMEOUT, Server},
+            failure::{status, while_doing},
+            http::{Call, MERGE, parse},
+        },
+        objects::namespace,
+        workload::manifests::NAMESPACE,
     },
 };
 

@@ -20,21 +20,26 @@ use tokio::sync::{Mutex, OnceCell};
 
 use super::{access, agent::AgentHosts, cluster::ExistingCluster, kubeconfig::KubeconfigOptions, lock};
 use crate::{
-    Cluster, ClusterError, ClusterLock, ClusterRequest, Discarded, Holder, ListedCluster, Nodes,
-    PendingRollback, Progress, Provider, driver,
+    Cluster, ClusterError, ClusterLock, ClusterRequest, Discarded, Holder, ListedCluster, Nodes, NotedUndo,
+    Progress, Provider, driver,
     kubernetes::{
-        api::{REQUEST_TIMEOUT, Server},
-        certificates,
-        cluster::KubernetesCluster,
-        diagnosis::check_alarms,
-        failure::while_doing,
+        client::{
+            api::{REQUEST_TIMEOUT, Server},
+            failure::while_doing,
+        },
         host::Hosts,
-        ingress_class,
-        manifests::{Image, NAMESPACE, lease_path},
-        metrics::Meters,
-        node_prober::NodeProber,
-        objects::{parse_minor, restrict_dual_stack},
-        routes::has_kube_proxy,
+        objects::{
+            diagnosis::check_alarms,
+            states::{parse_minor, restrict_dual_stack},
+        },
+        observe::{metrics::Meters, node_prober::NodeProber},
+        settings::certificates,
+        state::KubernetesCluster,
+        workload::{
+            ingress_class,
+            manifests::{Image, NAMESPACE, lease_path},
+            routes::has_kube_proxy,
+        },
     },
 };
 
@@ -50,7 +55,7 @@ pub struct ExistingProvider {
     node_agent: bool,
     /// Set once the agents are started.
     agents: Arc<Mutex<Option<Arc<AgentHosts>>>>,
-    /// The agents for rollbacks, or why there are none; set by the first lookup.
+    /// The agents for undos, or why there are none; set by the first lookup.
     left: Arc<OnceCell<Result<Option<Arc<AgentHosts>>, NoAgents>>>,
 }
 
@@ -109,7 +114,7 @@ impl ExistingProvider {
         if started.is_some() {
             return Ok(started);
         }
-        // Cached: every rollback needs the agents, and a lookup may take minutes.
+        // Cached: every undo needs the agents, and a lookup may take minutes.
         let found = self.left.get_or_init(|| self.find_agents(cluster)).await.clone();
         found.map_err(|(why, remedy)| ClusterError::Missing {
             missing: format!("access to the nodes of {cluster} ({why})"),
@@ -130,7 +135,7 @@ impl ExistingProvider {
         {
             nodes.extend(left.answering().await);
         }
-        // Without this check, every rollback would count as done because its node seems not to exist.
+        // Without this check, every undo would count as done because its node seems not to exist.
         if nodes.is_empty() {
             let remedy =
                 "try again when the API answers; the kubeconfig's user must be allowed to list nodes";
@@ -290,15 +295,15 @@ impl Provider for ExistingProvider {
         lock::take(api.lb, cluster, &fingerprint.nodes, holder).await
     }
 
-    /// Pending rollbacks exist only on nodes that have had an agent.
-    async fn pending_rollbacks(&self, cluster: &str) -> Result<Vec<PendingRollback>, ClusterError> {
+    /// Pending undos exist only on nodes that have had an agent.
+    async fn noted_undos(&self, cluster: &str) -> Result<Vec<NotedUndo>, ClusterError> {
         // Nodes may have joined or left since this process has started its agents.
         let are_started = self.agents.lock().await.is_some();
         if are_started {
             self.agents(&self.reach(cluster).await?.cluster).await?;
         }
         match self.agents_for_undos(cluster).await? {
-            Some(agents) => agents.pending_rollbacks().await.map_err(|error| ClusterError::Missing {
+            Some(agents) => agents.noted_undos().await.map_err(|error| ClusterError::Missing {
                 missing: format!("an answer of recoup's agents on {cluster} ({error})"),
                 remedy: AGENTS_AGAIN.to_owned(),
             }),
@@ -317,12 +322,17 @@ impl Provider for ExistingProvider {
         Ok(Some(cluster.delete_own_objects().await))
     }
 
+    async fn client_config(&self, cluster: &str) -> Result<kube::Config, ClusterError> {
+        self.check_name(cluster)?;
+        Ok(self.kubeconfig.read().await?.config)
+    }
+
     async fn nodes(&self, cluster: &str) -> Result<Arc<dyn Nodes>, ClusterError> {
         Ok(Arc::new(ReachableNodes { provider: self.clone(), cluster: cluster.to_owned() }))
     }
 }
 
-/// Access to the nodes for rollbacks. Without agents, only provider operations can be rolled back; nodes roll back
+/// Access to the nodes for undos. Without agents, only provider operations can be undone; nodes undo
 /// their own faults at their deadlines.
 struct ReachableNodes {
     provider: ExistingProvider,
@@ -410,7 +420,7 @@ mod tests {
         let replaced = Node { name: "replaced".to_owned(), role: NodeRole::Worker, zone: None, address };
         let agents = AgentHosts::new("key", vec![replaced], 33).unwrap();
         provider.agents = Arc::new(Mutex::new(Some(Arc::new(agents))));
-        assert_eq!(provider.pending_rollbacks("it").await.unwrap(), []);
+        assert_eq!(provider.noted_undos("it").await.unwrap(), []);
         let now = provider.agents.lock().await.clone().unwrap();
         assert_eq!(now.nodes[0].name, "new");
     }

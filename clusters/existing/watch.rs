@@ -15,10 +15,12 @@ use tokio::{
 use tokio_util::io::StreamReader;
 
 use crate::kubernetes::{
-    api::{REQUEST_TIMEOUT, Requests},
-    failure::{from_transport, timed_out},
-    http::{Call, parse, successful},
-    writes::Versioned,
+    client::{
+        api::{REQUEST_TIMEOUT, Requests},
+        failure::{from_transport, timed_out},
+        http::{Call, parse, successful},
+    },
+    observe::writes::Versioned,
 };
 
 /// Between the end of a watch and the next one.

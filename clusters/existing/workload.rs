@@ -12,12 +12,14 @@ use recoup_model::cluster::observation::{Failure, NodeState, Observation, Observ
 use crate::{
     Attempt, ClusterLock,
     kubernetes::{
-        api::{REQUEST_TIMEOUT, Server},
-        cluster::KubernetesCluster,
-        failure::observer,
-        manifests::{PROBER, core},
-        objects::pod_state,
-        observe::served,
+        client::{
+            api::{REQUEST_TIMEOUT, Server},
+            failure::observer,
+        },
+        objects::states::pod_state,
+        observe::attempt::served,
+        state::KubernetesCluster,
+        workload::manifests::{PROBER, core},
     },
 };
 

@@ -131,7 +131,7 @@ mod tests {
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0, "half an agent is left");
         let old = copy("recoup-node-1", PROGRAM);
         let program = copy("recoup-node-2", PROGRAM);
-        assert!(!old.exists(), "an older version stays only if a rollback is pending");
+        assert!(!old.exists(), "an older version stays only if an undo is pending");
         fs::create_dir(dir.path().join("owed")).unwrap();
         fs::write(dir.path().join("owed/run-1.json"), "{}").unwrap();
         copy("recoup-node-3", PROGRAM);

@@ -25,7 +25,7 @@ use super::{
 };
 use crate::{
     AuditedWrite, ClusterError,
-    kubernetes::{failure::observer, host::API_SERVER_MANIFEST},
+    kubernetes::{client::failure::observer, host::API_SERVER_MANIFEST},
 };
 
 const POLICY: &str = include_str!("audit-policy.yaml");

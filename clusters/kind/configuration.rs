@@ -21,10 +21,12 @@ use super::{
     docker::{Docker, EXEC_LIMIT},
 };
 use crate::kubernetes::{
-    api::{REQUEST_TIMEOUT, Server},
-    merge_settings::{NodeSettings, merge},
-    objects::parse_minor,
-    settings::parse_duration,
+    client::api::{REQUEST_TIMEOUT, Server},
+    objects::states::parse_minor,
+    settings::{
+        merge::{NodeSettings, merge},
+        node::parse_duration,
+    },
 };
 
 const PROXY: &str = "/api/v1/namespaces/kube-system/configmaps/kube-proxy";

@@ -12,6 +12,7 @@ use k8s_openapi::{
     api::core::v1::{Namespace, Node as KubernetesNode},
     apimachinery::pkg::version::Info,
 };
+use kube::config::{KubeConfigOptions, Kubeconfig, KubeconfigError};
 use recoup_model::{
     action::{ActionReport, Capability, NodeAction},
     cluster::{
@@ -39,20 +40,18 @@ use super::{
 use crate::{
     AuditedWrite, ClusterError, Nodes,
     kubernetes::{
-        api::{API_PORT, Api, REQUEST_TIMEOUT, Server},
-        certificates,
-        cluster::KubernetesCluster,
+        client::{
+            api::{API_PORT, Api, REQUEST_TIMEOUT, Server},
+            failure::while_doing,
+            tls::read_kubeconfig,
+        },
         etcd::Member,
-        failure::while_doing,
         host::Hosts,
-        ingress_class,
-        left_out::LeftOut,
-        manifests::Image,
-        metrics::Meters,
-        node_prober::NodeProber,
-        objects::{ZONE, internal_addresses, label, name, restrict_dual_stack},
-        routes::has_kube_proxy,
-        tls::read_kubeconfig,
+        objects::states::{ZONE, internal_addresses, label, name, restrict_dual_stack},
+        observe::{metrics::Meters, node_prober::NodeProber},
+        settings::certificates,
+        state::KubernetesCluster,
+        workload::{ingress_class, left_out::LeftOut, manifests::Image, routes::has_kube_proxy},
     },
 };
 
@@ -163,6 +162,17 @@ pub async fn open_api(docker: &Docker, cluster: &str) -> Result<(Server, ClientC
     let in_network = network::join(docker).await?;
     let (url, tls) = read_kubeconfig(&Kind::default().kubeconfig(cluster, in_network).await?)?;
     Ok((Server::new(Endpoint::Lb, &url, &tls)?, tls))
+}
+
+/// The same as the settings of a `kube::Client`.
+pub async fn client_config(docker: &Docker, cluster: &str) -> Result<kube::Config, ClusterError> {
+    let text = Kind::default().kubeconfig(cluster, network::join(docker).await?).await?;
+    let unreadable = |error: KubeconfigError| ClusterError::Kubeconfig {
+        why: format!("kind's kubeconfig of {cluster} cannot be read: {error}"),
+        source: Some(error.into()),
+    };
+    let kubeconfig = Kubeconfig::from_yaml(&text).map_err(unreadable)?;
+    kube::Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await.map_err(unreadable)
 }
 
 /// Connects to a healthy cluster, to each of its API servers and etcd members. `profile`, `image` and

@@ -17,7 +17,7 @@ use super::agent;
 use crate::ClusterError;
 
 /// FILE TOKEN DUE NODE AGENT ACTION VERB: unpauses or starts a node at the time DUE, unless its file is gone or belongs
-/// to a later deadline by then, and has the node remove its note of the pending rollback.
+/// to a later deadline by then, and has the node remove its note of the pending undo.
 const WAKE: &str = r#"
 trap '' HUP INT
 while [ "$(date +%s)" -lt "$3" ]; do

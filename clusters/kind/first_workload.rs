@@ -19,9 +19,9 @@ use super::{
 use crate::{
     ClusterError, Nodes,
     kubernetes::{
-        api::{REQUEST_TIMEOUT, Server},
-        manifests::{self, Image, Manifest, NAMESPACE, PROBER, apps},
-        namespace,
+        client::api::{REQUEST_TIMEOUT, Server},
+        objects::namespace,
+        workload::manifests::{self, Image, Manifest, NAMESPACE, PROBER, apps},
     },
 };
 

@@ -13,7 +13,7 @@ use super::{
     command::parse_release,
     docker::{Docker, failed},
 };
-use crate::{ClusterError, ClusterRequest, kubernetes::objects::parse_minor};
+use crate::{ClusterError, ClusterRequest, kubernetes::objects::states::parse_minor};
 
 const VERSIONS: &str = include_str!("../versions.yaml");
 

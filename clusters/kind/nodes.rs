@@ -91,7 +91,7 @@ impl KindNodes {
     }
 
     /// Sets a deadline for a node that will be paused or off by then: `docker VERB` on this machine wakes it, and the
-    /// node only notes the pending rollback.
+    /// node only notes the pending undo.
     async fn set_host_deadline(
         &self,
         node: &str,

@@ -1,4 +1,4 @@
-//! What the nodes record about their cluster: whether recoup created it, and which rollbacks are pending.
+//! What the nodes record about their cluster: whether recoup created it, and which undos are pending.
 //!
 //! These are files in the nodes, because kind cannot label containers. They are read by copying them out, which works
 //! on paused and stopped nodes.
@@ -6,14 +6,14 @@
 use std::{collections::BTreeMap, net::IpAddr};
 
 use futures::future::try_join_all;
-use recoup_node::{OWNED, PENDING_ROLLBACKS};
+use recoup_node::{NOTED_UNDOS, OWNED};
 use serde::{Deserialize, Serialize};
 
 use super::{
     containers::{Container, control_planes, nodes, token},
     docker::{Docker, failed},
 };
-use crate::{ClusterError, PendingRollback, kubernetes::certificates::first_address};
+use crate::{ClusterError, NotedUndo, kubernetes::settings::certificates::first_address};
 
 /// The certificate that kubeadm creates for a control plane's etcd member.
 const PEER_CERTIFICATE: &str = "/etc/kubernetes/pki/etcd/peer.crt";
@@ -113,14 +113,13 @@ fn complete_owner(found: Option<ClusterOwner>, containers: &[Container]) -> Opti
     (!owner.complete).then_some(ClusterOwner { complete: true, ..owner })
 }
 
-/// The pending rollbacks of all nodes.
-pub async fn pending_rollbacks(docker: &Docker, cluster: &str) -> Result<Vec<PendingRollback>, ClusterError> {
+/// The pending undos of all nodes.
+pub async fn noted_undos(docker: &Docker, cluster: &str) -> Result<Vec<NotedUndo>, ClusterError> {
     let containers = docker.containers(cluster).await?;
     let read = nodes(&containers).map(|node| async move {
-        let files = docker.copy_files(&node.name, PENDING_ROLLBACKS).await?;
-        let notes =
-            files.into_iter().filter_map(|(name, text)| PendingRollback::read(&node.name, &name, &text));
-        Ok::<_, ClusterError>(notes.collect::<Vec<PendingRollback>>())
+        let files = docker.copy_files(&node.name, NOTED_UNDOS).await?;
+        let notes = files.into_iter().filter_map(|(name, text)| NotedUndo::read(&node.name, &name, &text));
+        Ok::<_, ClusterError>(notes.collect::<Vec<NotedUndo>>())
     });
     let found = try_join_all(read).await?;
     if found.is_empty() {
@@ -171,11 +170,11 @@ mod tests {
     #[test]
     fn notes_are_read_except_half_written_ones_and_those_of_other_versions_are_named() {
         let written = serde_json::to_vec(&Note::new(2, &NodeAction::Unpause)).unwrap();
-        let rollback = PendingRollback::read("n", "run-7.json", &written).unwrap();
-        assert_eq!((rollback.id.as_str(), rollback.number()), ("run-7", 7));
-        assert_eq!(rollback.note.map(|note| (note.step, note.undo)), Some((2, NodeAction::Unpause)));
+        let undo = NotedUndo::read("n", "run-7.json", &written).unwrap();
+        assert_eq!((undo.id.as_str(), undo.number()), ("run-7", 7));
+        assert_eq!(undo.note.map(|note| (note.step, note.undo)), Some((2, NodeAction::Unpause)));
         let later = br#"{"recoup": "9.0", "step": 1, "undo": {"do": "unknown"}}"#;
-        assert_eq!(PendingRollback::read("n", "run-8.json", later).unwrap().note, None);
-        assert_eq!(PendingRollback::read("n", "run-9.json.new", &written), None);
+        assert_eq!(NotedUndo::read("n", "run-8.json", later).unwrap().note, None);
+        assert_eq!(NotedUndo::read("n", "run-9.json.new", &written), None);
     }
 }

@@ -27,9 +27,9 @@ use super::{
     ready,
 };
 use crate::{
-    Cluster, ClusterError, ClusterLock, ClusterRequest, Discarded, Holder, ListedCluster, Nodes,
-    PendingRollback, Progress, Provider,
-    kubernetes::{diagnosis::check_alarms, own_objects::OBJECTS},
+    Cluster, ClusterError, ClusterLock, ClusterRequest, Discarded, Holder, ListedCluster, Nodes, NotedUndo,
+    Progress, Provider,
+    kubernetes::objects::{diagnosis::check_alarms, own_objects::OBJECTS},
 };
 
 /// kind clusters, through the `kind` command and its Docker engine.
@@ -176,7 +176,7 @@ impl Provider for KindProvider {
         Ok(token(&containers).is_some()
             || ClusterOwner::read(&docker, &containers).await?.is_some()
             || has_objects(&docker, &containers).await?
-            || !ownership::pending_rollbacks(&docker, cluster).await?.is_empty())
+            || !ownership::noted_undos(&docker, cluster).await?.is_empty())
     }
 
     async fn lock(&self, cluster: &str, holder: &Holder) -> Result<Arc<dyn ClusterLock>, ClusterError> {
@@ -185,8 +185,8 @@ impl Provider for KindProvider {
         lock::take(docker, cluster, holder).await
     }
 
-    async fn pending_rollbacks(&self, cluster: &str) -> Result<Vec<PendingRollback>, ClusterError> {
-        ownership::pending_rollbacks(&Docker::connect().await?, cluster).await
+    async fn noted_undos(&self, cluster: &str) -> Result<Vec<NotedUndo>, ClusterError> {
+        ownership::noted_undos(&Docker::connect().await?, cluster).await
     }
 
     async fn remove_leftover_objects(&self, cluster: &str) -> Result<Option<Vec<String>>, ClusterError> {
@@ -198,6 +198,10 @@ impl Provider for KindProvider {
         // The killed run loaded the image, so it must be removed although this process did not load it.
         *connected.loaded.lock().await = true;
         Ok(Some(connected.delete_own_objects().await))
+    }
+
+    async fn client_config(&self, cluster: &str) -> Result<kube::Config, ClusterError> {
+        super::connect::client_config(&Docker::connect().await?, cluster).await
     }
 
     async fn nodes(&self, cluster: &str) -> Result<Arc<dyn Nodes>, ClusterError> {
@@ -426,7 +430,8 @@ mod tests {
         matchers::{path_regex, query_param},
     };
 
-    use super::{super::example::engine, *};
+    use super::*;
+    use crate::kind::example::engine;
 
     /// Regression: recoup waited for such a cluster until the time limit, and then reported "not Ready".
     #[tokio::test]

@@ -8,7 +8,7 @@ use super::{
     containers::{Container, control_planes, nodes},
     docker::Docker,
 };
-use crate::{ClusterError, kubernetes::waiting::wait_for};
+use crate::{ClusterError, kubernetes::objects::waiting::wait_for};
 
 /// For a cluster that kind has just created. A node under load takes its time to start its pod network.
 pub const NEW: Duration = Duration::from_secs(300);

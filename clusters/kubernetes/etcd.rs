@@ -20,9 +20,11 @@ use rustls::ClientConfig;
 use tokio::{net::TcpStream, time::timeout};
 
 use super::{
-    failure::{observer, of_etcd, timed_out, while_doing},
+    client::{
+        failure::{observer, of_etcd, timed_out, while_doing},
+        tls::client_tls,
+    },
     host::API_SERVER_MANIFEST,
-    tls::client_tls,
 };
 use crate::{ClusterError, ReadBack};
 
@@ -275,7 +277,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::kubernetes::tls::trust;
+    use crate::kubernetes::client::tls::trust;
 
     async fn member(address: SocketAddr) -> Member {
         let tls = trust(Vec::new()).unwrap();

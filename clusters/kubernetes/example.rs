@@ -13,12 +13,13 @@ use recoup_model::cluster::{
 use tokio::sync::Mutex;
 
 use super::{
-    api::{Api, Server},
-    cluster::KubernetesCluster,
-    manifests::Image,
-    metrics::Meters,
-    node_prober::NodeProber,
-    tls::trust,
+    client::{
+        api::{Api, Server},
+        tls::trust,
+    },
+    observe::{metrics::Meters, node_prober::NodeProber},
+    state::KubernetesCluster,
+    workload::manifests::Image,
 };
 
 /// The load balancer at that address, which is asked more often than a real one.

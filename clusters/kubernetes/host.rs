@@ -8,7 +8,7 @@ use recoup_model::{
     record::processors::Processors,
 };
 
-use super::failure::observer;
+use super::client::failure::observer;
 use crate::{AuditedWrite, ClusterError, Nodes};
 
 /// The API server's static pod, where kubeadm puts it.

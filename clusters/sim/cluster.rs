@@ -29,7 +29,7 @@ use super::{
 use crate::{
     Attempt, AuditedWrite, Cluster, ClusterError, ClusterRequest, Fixture, LoadSettings, LoadTarget,
     Observer, Profile, ReadBack, WatchCallback,
-    kubernetes::failure::{observer, timed_out},
+    kubernetes::client::failure::{observer, timed_out},
 };
 
 /// Time limit of requests that are not probes.

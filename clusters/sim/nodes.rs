@@ -82,7 +82,7 @@ fn states<'a>(running: impl IntoIterator<Item = &'a Running>) -> Vec<ProcessStat
     running.into_iter().map(state).collect()
 }
 
-/// Carries out an action; a rollback that finds nothing to do says that nothing was changed.
+/// Carries out an action; an undo that finds nothing to do says that nothing was changed.
 pub(super) fn act(world: &mut World, node: usize, action: &NodeAction) -> Result<ActionReport, String> {
     if world.nodes[node].paused && !works_while_paused(action) {
         let name = &world.nodes[node].name;

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 use super::SimCluster;
 use crate::{
     Cluster, ClusterError, ClusterLock, ClusterRequest, Discarded, Holder, ListedCluster, Nodes, Note,
-    Observer, PendingRollback, Progress, Provider,
+    NotedUndo, Observer, Progress, Provider,
 };
 
 /// A cluster that does not become healthy within this long is replaced by a new one.
@@ -189,11 +189,11 @@ impl Provider for SimProvider {
         Ok(lock)
     }
 
-    async fn pending_rollbacks(&self, cluster: &str) -> Result<Vec<PendingRollback>, ClusterError> {
+    async fn noted_undos(&self, cluster: &str) -> Result<Vec<NotedUndo>, ClusterError> {
         let cluster = self.find(cluster)?;
         let world = cluster.lock_world();
         let notes = world.nodes.iter().flat_map(|node| {
-            node.deadlines.iter().map(|(id, (_, step, undo))| PendingRollback {
+            node.deadlines.iter().map(|(id, (_, step, undo))| NotedUndo {
                 node: node.name.clone(),
                 id: id.clone(),
                 note: Some(Note::new(*step, undo)),

@@ -1,5 +1,5 @@
 //! What conformance does not cover, on real clusters: creating and deleting them, clusters of others, the lock, pending
-//! rollbacks, and what is left behind.
+//! undos, and what is left behind.
 //!
 //! Needs Docker and kind, and in RECOUP_TEST_CLUSTER the name of a healthy kind cluster that recoup did not create:
 //! `cargo test --test providers kind_live -- --ignored --nocapture --test-threads 1`
@@ -228,7 +228,7 @@ async fn a_cluster_has_one_lock_by_its_name_and_by_its_kubeconfig() {
 
 #[tokio::test]
 #[ignore = "needs a kind cluster that recoup did not create"]
-async fn pending_rollbacks_are_read_from_a_paused_node_and_keep_the_agent_there() {
+async fn pending_undos_are_read_from_a_paused_node_and_keep_the_agent_there() {
     let (cluster, node) = adopt().await;
     let (name, provider) = (&cluster.fingerprint().cluster, KindProvider);
     let agents = || shell(&node, "ls /kind/recoup | grep recoup-node- || true");
@@ -238,15 +238,15 @@ async fn pending_rollbacks_are_read_from_a_paused_node_and_keep_the_agent_there(
         let set = NodeAction::DeadlineSet { id: id.clone(), after, undo: Box::new(undo.clone()), step };
         act(&*cluster, &node, &set).await;
         run("docker", &["pause", &node]);
-        let rollbacks = provider.pending_rollbacks(name).await;
+        let undos = provider.noted_undos(name).await;
         run("docker", &["unpause", &node]);
         assert_ne!(agents(), "", "the deadline needs it");
         assert!(act(&*cluster, &node, &NodeAction::DeadlineClear { id: id.clone() }).await.changed);
-        let rollbacks = rollbacks.expect("read");
-        let [one] = &rollbacks[..] else { panic!("{rollbacks:?}") };
+        let undos = undos.expect("read");
+        let [one] = &undos[..] else { panic!("{undos:?}") };
         let note = one.note.clone().expect("of this version");
         assert_eq!((one.node.as_str(), one.number(), note.step, note.undo), (node.as_str(), 3, 2, undo));
-        assert_eq!(agents(), "", "no rollback is pending any more");
+        assert_eq!(agents(), "", "no undo is pending any more");
     }
     let lock = provider.lock(name, &Holder::this_process(Role::Run, Path::new("."))).await.expect("free");
     act(&*cluster, &node, &NodeAction::Inspect { process: Process::Kubelet }).await;

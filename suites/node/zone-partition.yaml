@@ -50,7 +50,7 @@ spec:
         - gap: {of: workload/service/*, max: 5s}
     - name: long
       milestones:
-        # An API server without etcd fails its liveness checks, and may be restarted just after the rollback. It has 30 s
+        # An API server without etcd fails its liveness checks, and may be restarted just after the undo. It has 30 s
         # to end, so both budgets are 30 s longer. On Kubernetes 1.33, it was back after 55 s, and its node after 75 s.
         - {name: API servers write, when: {stable: api/write/*/reused}, since: undo, within: 90s}
         - {name: nodes ready, when: ready, since: undo, within: 120s}

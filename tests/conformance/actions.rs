@@ -1,4 +1,4 @@
-//! Every action takes effect, its rollback reverts it, and a repeated rollback changes nothing.
+//! Every action takes effect, its undo reverts it, and a repeated undo changes nothing.
 
 use std::{sync::Arc, time::Duration};
 
@@ -44,7 +44,7 @@ impl NodeHandle {
 }
 
 /// Uses the same node access as `recoup heal`, which does not need the Kubernetes API.
-pub async fn check_actions_and_rollbacks(provider: &Arc<dyn Provider>, cluster: Arc<dyn Cluster>) {
+pub async fn check_actions_and_undos(provider: &Arc<dyn Provider>, cluster: Arc<dyn Cluster>) {
     let fingerprint = cluster.fingerprint().clone();
     let nodes = provider.nodes(&fingerprint.cluster).await.unwrap();
     let of = |role| {

@@ -1,4 +1,4 @@
-//! Tests node snapshots, automatic rollback at a deadline, and restoring changed settings.
+//! Tests node snapshots, automatic undo at a deadline, and restoring changed settings.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -92,7 +92,7 @@ async fn flags(handle: &NodeHandle) {
     handle.wait_until_restored(&snapshot, "the change of flags").await;
 }
 
-/// Faults with their nodes and rollbacks. Network delay is included only if the nodes support it.
+/// Faults with their nodes and undos. Network delay is included only if the nodes support it.
 async fn faults<'a>(
     plane: &'a NodeHandle,
     worker: &'a NodeHandle,

@@ -46,7 +46,7 @@ async fn conforms(provider: &Arc<dyn Provider>, wanted: &ClusterRequest) {
     invariants::audited_writes_name_the_lease_holder(&*cluster).await;
     load::requests_of_every_kind_are_answered_and_leave_nothing(&*cluster).await;
     invariants::a_watcher_survives_its_server(&*cluster, &*cluster).await;
-    actions::check_actions_and_rollbacks(provider, cluster.clone()).await;
+    actions::check_actions_and_undos(provider, cluster.clone()).await;
     healthy(&*cluster).await;
     assert!(cluster.remove_own_objects().await.is_empty(), "what was put into it can be removed");
     if made && env::var("RECOUP_KEEP").as_deref() != Ok("1") {

@@ -1,4 +1,4 @@
-//! Applies a defect to the cluster's nodes at its onset and rolls it back through a ledger.
+//! Applies a defect to the cluster's nodes at its onset and undoes it through an undo log.
 
 use std::{
     sync::{Arc, Mutex as Lock, PoisonError},
@@ -8,7 +8,7 @@ use std::{
 use anyhow::{Context, Result};
 use async_trait::async_trait;
 use recoup_clusters::{Cluster, ClusterError, Fixture, Nodes};
-use recoup_engine::ledger::Ledger;
+use recoup_engine::undo_log::UndoLog;
 use recoup_model::{
     action::{ActionReport, NodeAction, Signal},
     suite::WorkloadSpec,
@@ -22,9 +22,7 @@ use tokio::{
 
 use crate::{
     control::{ClusterDefect, Flapping, NodeDefect, Onset},
-    defect_actions::{
-        DefectAction, affected_nodes, failed, injects, plan_actions, register_rollback, undo_all,
-    },
+    defect_actions::{DefectAction, affected_nodes, failed, injects, plan_actions, register_undo, undo_all},
 };
 
 /// The kubelet checks manifests every 20 s. After that, a 60 s lease may have to expire and a container may be in
@@ -38,7 +36,7 @@ const RESTART_TIMEOUT: Duration = Duration::from_secs(60);
 /// Applies and removes one cluster defect.
 pub struct ClusterControl {
     defect: ClusterDefect,
-    ledger: Ledger,
+    undo_log: UndoLog,
     cluster: Lock<Option<Arc<dyn Cluster>>>,
     state: Mutex<State>,
     flapping: Lock<Option<AbortHandle>>,
@@ -53,10 +51,10 @@ enum State {
 
 impl ClusterControl {
     /// Does not apply the defect yet.
-    pub fn new(defect: ClusterDefect, ledger: Ledger) -> ClusterControl {
+    pub fn new(defect: ClusterDefect, undo_log: UndoLog) -> ClusterControl {
         ClusterControl {
             defect,
-            ledger,
+            undo_log,
             cluster: Lock::default(),
             state: Mutex::new(State::Pending),
             flapping: Lock::default(),
@@ -68,7 +66,7 @@ impl ClusterControl {
         known.clone().context("the harness has no cluster yet")
     }
 
-    /// Applies the defect once. Each rollback is written to the ledger before its action runs.
+    /// Applies the defect once. Each undo is written to the undo log before its action runs.
     async fn apply_defect(&self, hit: Option<&str>) -> Result<()> {
         let mut state = self.state.lock().await;
         if *state != State::Pending {
@@ -78,7 +76,7 @@ impl ClusterControl {
         let cluster = self.cluster()?;
         let actions = plan_actions(&*cluster, &self.defect, hit).await?;
         for planned in &actions {
-            register_rollback(&self.ledger, &*cluster, &planned.node, planned.undo.clone())?;
+            register_undo(&self.undo_log, &*cluster, &planned.node, planned.undo.clone())?;
         }
         let done = actions.iter().map(|planned| cluster.act(&planned.node, &planned.action));
         futures::future::try_join_all(done).await?;
@@ -135,7 +133,7 @@ impl ClusterControl {
             flapping.abort();
         }
         let cluster = self.cluster()?;
-        undo_all(&self.ledger, &*cluster).await?;
+        undo_all(&self.undo_log, &*cluster).await?;
         Ok(was_applied)
     }
 
@@ -188,7 +186,7 @@ impl ClusterControl {
         let send = |signal| NodeAction::SignalPod { pod: pod.to_owned(), signal };
         let (stop, thaw) = (send(Signal::Stop), send(Signal::Cont));
         let armed =
-            self.cluster().and_then(|cluster| register_rollback(&self.ledger, &*cluster, node, thaw.clone()));
+            self.cluster().and_then(|cluster| register_undo(&self.undo_log, &*cluster, node, thaw.clone()));
         if armed.is_err() {
             return;
         }

@@ -109,7 +109,7 @@ pub enum Defect {
     Harness(HarnessDefect),
 }
 
-/// A defect of the cluster's nodes. Its undo is in a ledger before it is put in place.
+/// A defect of the cluster's nodes. Its undo is in an undo log before it is put in place.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ClusterDefect {

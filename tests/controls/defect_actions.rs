@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use anyhow::{Context, Result, bail};
 use recoup_clusters::{Attempt, Cluster, ClusterError};
-use recoup_engine::ledger::Ledger;
+use recoup_engine::undo_log::UndoLog;
 use recoup_model::{
     action::{DropRule, HoldMethod, NodeAction, Signal},
     cluster::{
@@ -22,7 +22,7 @@ pub struct DefectAction {
     pub undo: NodeAction,
 }
 
-/// Whether the action injects a fault. Inspections, rollbacks and preparations do not.
+/// Whether the action injects a fault. Inspections, undos and preparations do not.
 pub fn injects(action: &NodeAction) -> bool {
     match action {
         NodeAction::Signal { signal, .. } | NodeAction::SignalPod { signal, .. } => *signal != Signal::Cont,
@@ -42,7 +42,7 @@ pub fn injects(action: &NodeAction) -> bool {
     }
 }
 
-/// The rollback of an injected action, if it has one.
+/// The undo of an injected action, if it has one.
 pub fn undo_of(action: &NodeAction) -> Option<NodeAction> {
     match action {
         NodeAction::Signal { process, signal: Signal::Stop, only } => {
@@ -64,7 +64,7 @@ pub fn undo_of(action: &NodeAction) -> Option<NodeAction> {
     }
 }
 
-/// Whether the action rolls back a fault. SIGCONT to a pod does not count: the engine uses it to inspect the pod.
+/// Whether the action undoes a fault. SIGCONT to a pod does not count: the engine uses it to inspect the pod.
 pub fn undoes(action: &NodeAction) -> bool {
     matches!(
         action,
@@ -172,19 +172,19 @@ pub async fn plan_actions(
     Ok(actions)
 }
 
-/// Writes a rollback to the control's own ledger. Call this before running the action.
-pub fn register_rollback(ledger: &Ledger, cluster: &dyn Cluster, node: &str, undo: NodeAction) -> Result<()> {
+/// Writes an undo to the control's own undo log. Call this before running the action.
+pub fn register_undo(undo_log: &UndoLog, cluster: &dyn Cluster, node: &str, undo: NodeAction) -> Result<()> {
     let fingerprint = cluster.fingerprint();
-    ledger.register_rollback(fingerprint.provider, &fingerprint.cluster, node, 0, undo)?;
+    undo_log.register_undo(fingerprint.provider, &fingerprint.cluster, node, 0, undo)?;
     Ok(())
 }
 
-/// Runs all pending rollbacks in the control's own ledger, latest first.
-pub async fn undo_all(ledger: &Ledger, cluster: &dyn Cluster) -> Result<(), ClusterError> {
-    for entry in ledger.pending() {
+/// Runs all pending undos in the control's own undo log, latest first.
+pub async fn undo_all(undo_log: &UndoLog, cluster: &dyn Cluster) -> Result<(), ClusterError> {
+    for entry in undo_log.pending() {
         cluster.act(&entry.node, &entry.undo).await?;
-        // Rollbacks are idempotent, so a failed ledger write is harmless.
-        ledger.done(entry.id).ok();
+        // Undos are idempotent, so a failed undo log write is harmless.
+        undo_log.done(entry.id).ok();
     }
     Ok(())
 }

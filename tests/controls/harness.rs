@@ -15,7 +15,7 @@ use recoup_clusters::{
     Attempt, AuditedWrite, Cluster, ClusterError, Fixture, LoadRequest, LoadSettings, LoadTarget, Nodes,
     ReadBack, WatchCallback,
 };
-use recoup_engine::ledger::Ledger;
+use recoup_engine::undo_log::UndoLog;
 use recoup_model::{
     action::{ActionReport, NodeAction, Process, Signal},
     cluster::{
@@ -23,14 +23,14 @@ use recoup_model::{
         topology::Fingerprint,
     },
     record::{event::WatchEvent, processors::Processors},
-    suite::{ProxyMode, Routing, WorkloadSpec},
+    suite::{IngressMode, Routing, WorkloadSpec},
 };
 use recoup_tests::faulty::Interceptor;
 use tokio::time::{Instant, sleep};
 
 use crate::{
     control::HarnessDefect,
-    defect_actions::{failed, holder, injects, register_rollback, undo_all, undo_of, undoes},
+    defect_actions::{failed, holder, injects, register_undo, undo_all, undo_of, undoes},
 };
 
 /// The old holder writes this long after its successor is first seen. This exceeds the allowed clock skew.
@@ -41,8 +41,8 @@ const PAIR_DELAY: Duration = Duration::from_millis(300);
 /// Applies one harness defect.
 pub struct HarnessControl {
     defect: HarnessDefect,
-    /// Rollbacks of actions that were redirected to another target.
-    ledger: Ledger,
+    /// Undos of actions that were redirected to another target.
+    undo_log: UndoLog,
     cluster: Mutex<Option<Arc<dyn Cluster>>>,
     created_at: Instant,
     /// Something was injected.
@@ -63,10 +63,10 @@ fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
 }
 
 impl HarnessControl {
-    pub fn new(defect: HarnessDefect, ledger: Ledger) -> HarnessControl {
+    pub fn new(defect: HarnessDefect, undo_log: UndoLog) -> HarnessControl {
         HarnessControl {
             defect,
-            ledger,
+            undo_log,
             cluster: Mutex::default(),
             created_at: Instant::now(),
             begun: AtomicBool::new(false),
@@ -91,11 +91,11 @@ impl HarnessControl {
         }
     }
 
-    /// Records the rollback of a redirected action, which the harness does not know about.
-    fn register_rollback(&self, node: &str, undo: NodeAction) -> Result<(), ClusterError> {
+    /// Records the undo of a redirected action, which the harness does not know about.
+    fn register_undo(&self, node: &str, undo: NodeAction) -> Result<(), ClusterError> {
         let cluster = lock(&self.cluster).clone();
         let armed = match cluster {
-            Some(cluster) => register_rollback(&self.ledger, &*cluster, node, undo),
+            Some(cluster) => register_undo(&self.undo_log, &*cluster, node, undo),
             None => Err(anyhow!("the harness has no cluster yet")),
         };
         armed.map_err(|error| failed(&error))
@@ -114,7 +114,7 @@ impl HarnessControl {
         signal: Signal,
     ) -> Result<ActionReport, ClusterError> {
         if signal == Signal::Stop {
-            self.register_rollback(node, NodeAction::Signal { process, signal: Signal::Cont, only: None })?;
+            self.register_undo(node, NodeAction::Signal { process, signal: Signal::Cont, only: None })?;
         }
         nodes.act(node, &NodeAction::Signal { process, signal, only: None }).await
     }
@@ -148,7 +148,7 @@ impl HarnessControl {
             }
             (HarnessDefect::OtherCgroup(other), NodeAction::LimitSet { limit, .. }) => {
                 let (process, limit) = (*other, *limit);
-                self.register_rollback(node, NodeAction::LimitClear { process })?;
+                self.register_undo(node, NodeAction::LimitClear { process })?;
                 nodes.act(node, &NodeAction::LimitSet { process, limit }).await
             }
             (HarnessDefect::CertificateKept, NodeAction::CertificateExpire { .. }) => {
@@ -271,8 +271,8 @@ impl Interceptor for HarnessControl {
         let plain = self.defect == HarnessDefect::PlainService;
         let routing = if plain { Routing::Even } else { workload.routing };
         let ingress = match self.defect {
-            HarnessDefect::RestartedProxy => Some(ProxyMode::Restart),
-            HarnessDefect::RetryingProxy => Some(ProxyMode::Retry),
+            HarnessDefect::RestartedProxy => Some(IngressMode::Restart),
+            HarnessDefect::RetryingProxy => Some(IngressMode::Retry),
             _ => workload.ingress,
         };
         cluster.fixture(&WorkloadSpec { routing, ingress, ..*workload }).await
@@ -397,10 +397,10 @@ impl Interceptor for HarnessControl {
         Ok(Some(Processors { count: 2, busy_ms, cluster_ms: busy_ms / 4, ..Processors::default() }))
     }
 
-    /// Rolls back redirected freezes and limits when the experiment ends.
+    /// Undoes redirected freezes and limits when the experiment ends.
     async fn health(&self, cluster: &Arc<dyn Cluster>) -> Vec<String> {
-        if let Err(error) = undo_all(&self.ledger, &**cluster).await {
-            return vec![format!("the redirected fault could not be rolled back: {error}")];
+        if let Err(error) = undo_all(&self.undo_log, &**cluster).await {
+            return vec![format!("the redirected fault could not be undone: {error}")];
         }
         cluster.health().await
     }

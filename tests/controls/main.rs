@@ -5,7 +5,7 @@
 //! need `RECOUP_CLUSTER=kind` and, outside the quick set, `--include-ignored`. A table of results is printed at the
 //! end and saved with the records: in `RECOUP_RUNS`, or by default in recoup-runs (real cluster) or
 //! target/tmp/controls (simulation). `RECOUP_KEEP=1` keeps a cluster that the tests created. If a test is killed, its
-//! reaper rolls back the defect; so does `recoup heal --runs` on the table's folder. `UPDATE_CONTROLS=1` saves the
+//! reaper undoes the defect; so does `recoup heal --runs` on the table's folder. `UPDATE_CONTROLS=1` saves the
 //! real cluster's results in suites/controls/caught.json.
 
 mod cluster;
@@ -69,13 +69,13 @@ fn schema_is_current() -> Result<()> {
 }
 
 /// How often a control is tried on a busy machine. One attempt takes two minutes.
-const MAX_ATTEMPTS: u32 = 2;
+const MAX_TRIES: u32 = 2;
 
 struct Program {
     settings: Settings,
     /// `Ok` if a real cluster was requested and is available; otherwise the reason to skip.
     real: Result<(), String>,
-    /// Where the table goes, with the ledgers of the defects.
+    /// Where the table goes, with the undo logs of the defects.
     dir: PathBuf,
     created_clusters: Arc<Mutex<Vec<String>>>,
     rows: Mutex<Vec<Row>>,
@@ -159,7 +159,7 @@ impl Program {
         // The next control reuses the cluster. Created clusters are deleted after the last control.
         settings.delete = false;
         // Many controls expect an inconclusive verdict, so retries are off.
-        settings.attempts = 1;
+        settings.tries = 1;
         if provider == ProviderKind::Sim {
             settings.reaper = None;
             settings.adopt = false;
@@ -169,24 +169,22 @@ impl Program {
                 settings.seed = 1;
             }
         }
-        // Keep this ledger apart from the runs, or a session would mistake the defect for another run's fault.
-        let ledger = self.dir.join(format!("{}-defect", control.name));
+        // Keep this undo log apart from the runs, or a session would mistake the defect for another run's fault.
+        let undo_log = self.dir.join(format!("{}-defect", control.name));
         let runner = Runner { settings, created_clusters: Arc::clone(&self.created_clusters) };
-        let mut ended = runner.run(control, provider, &ledger)?;
+        let mut ended = runner.run(control, provider, &undo_log)?;
         // Retry if the machine was busy and the result is inconclusive for a reason other than the defect.
-        for attempt in 2..=MAX_ATTEMPTS + 1 {
+        for attempt in 2..=MAX_TRIES + 1 {
             let ControlResult::Ran(outcome) = &ended else { break };
             if !outcome.busy || outcome.caught || outcome.actual != Verdict::Inconclusive {
                 break;
             }
-            if attempt > MAX_ATTEMPTS {
-                return Ok(ControlResult::Skipped(format!(
-                    "the machine was busy in all {MAX_ATTEMPTS} attempts"
-                )));
+            if attempt > MAX_TRIES {
+                return Ok(ControlResult::Skipped(format!("the machine was busy in all {MAX_TRIES} tries")));
             }
             eprintln!("{}: retrying because the machine was busy:\n{}", control.name, outcome.text);
-            let ledger = self.dir.join(format!("{}-defect-{attempt}", control.name));
-            ended = runner.run(control, provider, &ledger)?;
+            let undo_log = self.dir.join(format!("{}-defect-{attempt}", control.name));
+            ended = runner.run(control, provider, &undo_log)?;
         }
         if provider == ProviderKind::Sim {
             let baseline = runner.without_defect(control)?;

@@ -7,7 +7,7 @@ use std::{
 
 use anyhow::{Context, Result, bail};
 use recoup_clusters::{Provider, select::provider, sim::SimProvider};
-use recoup_engine::{EngineError, Session, Settings, ledger::Ledger, reaper::Reaper, runtime};
+use recoup_engine::{EngineError, Session, Settings, reaper::Reaper, runtime, undo_log::UndoLog};
 use recoup_model::{
     cluster::topology::ProviderKind,
     plan::Plan,
@@ -56,20 +56,23 @@ pub struct Runner {
 }
 
 impl Runner {
-    /// Runs one control on one provider; `ledger` is the folder for the undo of the defect itself.
+    /// Runs one control on one provider; `undo_log` is the folder for the undo of the defect itself.
     ///
     /// # Errors
     /// If the experiment could not run.
-    pub fn run(&self, control: &Control, kind: ProviderKind, ledger: &Path) -> Result<ControlResult> {
+    pub fn run(&self, control: &Control, kind: ProviderKind, undo_log: &Path) -> Result<ControlResult> {
         let runtime = if kind.simulated() { runtime::virtual_time()? } else { runtime::real_time()? };
         let base = base(kind);
         let settings = self.settings.clone();
         runtime.block_on(async {
-            std::fs::create_dir_all(ledger).with_context(|| ledger.display().to_string())?;
-            let armed = Ledger::open(ledger)?;
-            let reaper =
-                settings.reaper.as_ref().map(|command| Reaper::start(command(ledger), ledger)).transpose();
-            let reaper = reaper.context("the reaper of the control's own ledger")?;
+            std::fs::create_dir_all(undo_log).with_context(|| undo_log.display().to_string())?;
+            let armed = UndoLog::open(undo_log)?;
+            let reaper = settings
+                .reaper
+                .as_ref()
+                .map(|command| Reaper::start(command(undo_log), undo_log))
+                .transpose();
+            let reaper = reaper.context("the reaper of the control's own undo log")?;
             let (interceptor, defect): (Arc<dyn Interceptor>, _) = match &control.spec.defect {
                 Defect::Cluster(defect) => {
                     let defect = Arc::new(ClusterControl::new(defect.clone(), armed.clone()));
@@ -102,10 +105,10 @@ impl Runner {
             }
             let left = armed.pending();
             if !left.is_empty() {
-                bail!("the defect is not all undone: {} entries in {}", left.len(), ledger.display());
+                bail!("the defect is not all undone: {} entries in {}", left.len(), undo_log.display());
             }
             if let Some(reaper) = reaper {
-                reaper.dismiss().context("the reaper of the control's own ledger")?;
+                reaper.dismiss().context("the reaper of the control's own undo log")?;
             }
             ran
         })
@@ -180,7 +183,7 @@ impl Runner {
         let kubernetes = cluster.fingerprint().kubernetes.clone();
         let ran = session.run_or_skip(plan).await;
         let (finished, teardown) = session.finish().await;
-        // A deliberately skipped rollback is not pending: it was reported to the harness as successful.
+        // A deliberately skipped undo is not pending: it was reported to the harness as successful.
         if let Err(error @ EngineError::Unhealed { .. }) = finished {
             return Err(error.into());
         }

@@ -93,7 +93,7 @@ fn holds(bytes: &[u8]) -> bool {
 }
 
 fn is_usable(plan: &Plan) {
-    let longest = plan.steps.iter().filter_map(Step::hold).chain([plan.baseline, plan.observe]).max();
+    let longest = plan.steps.iter().filter_map(Step::duration).chain([plan.baseline, plan.observe]).max();
     assert!(longest <= Some(limits::DURATION) && u64::from(plan.workload.replicas) <= limits::REPLICAS);
     let plan = plan.for_control_planes(3);
     requirements(&plan);

@@ -164,7 +164,7 @@ async fn agents_that_cannot_start_leave_nothing_and_the_error_names_the_cause() 
         seed: 1,
         name: Some("prod".into()),
         adopt: true,
-        attempts: 1,
+        tries: 1,
         ..Settings::default()
     };
     let plan = plan("kubelet/crash-patterns/one").unwrap();

@@ -1,4 +1,4 @@
-//! Faults are rolled back after a harness crash, a node deletion or a Docker restart.
+//! Faults are undone after a harness crash, a node deletion or a Docker restart.
 
 use std::{
     sync::{
@@ -10,7 +10,7 @@ use std::{
 
 use async_trait::async_trait;
 use recoup_clusters::{ClusterCreation, ClusterError, Nodes, Provider};
-use recoup_engine::{ledger::peek, reaper::reap};
+use recoup_engine::{reaper::reap, undo_log::peek};
 use recoup_model::{
     action::{ActionReport, NodeAction, Signal},
     plan::Plan,
@@ -64,12 +64,12 @@ async fn the_reaper_undoes_everything_within_15_s_and_records_it() {
     assert_eq!(reaped(&lab, &dir).await, (0, Vec::new()), "nothing is left for another one");
 }
 
-/// Records the rollback actions.
+/// Records the undo actions.
 #[derive(Default)]
-struct RollbackLog(Mutex<Vec<&'static str>>);
+struct UndoLog(Mutex<Vec<&'static str>>);
 
 #[async_trait]
-impl Interceptor for RollbackLog {
+impl Interceptor for UndoLog {
     async fn act(
         &self,
         nodes: &Arc<dyn Nodes>,
@@ -85,7 +85,7 @@ impl Interceptor for RollbackLog {
     }
 }
 
-/// Restoring flags restarts the process that a step's rollback targets.
+/// Restoring flags restarts the process that a step's undo targets.
 #[tokio::test(start_paused = true)]
 async fn the_reaper_restores_flags_only_after_the_steps_are_undone() {
     let mut lab = Lab::new().unwrap();
@@ -94,14 +94,14 @@ async fn the_reaper_restores_flags_only_after_the_steps_are_undone() {
     let steps = plan("controller-manager/lease-expiry/stop").unwrap().steps;
     let plan = Plan { steps, ..plan("controller-manager/lease-tuning/short").unwrap() };
     let dir = lab.killed(&plan, |event| matches!(event, Event::Evidence { .. })).await.unwrap();
-    let noted = Arc::new(RollbackLog::default());
+    let noted = Arc::new(UndoLog::default());
     lab.provider = Some(FaultyProvider::with(lab.sim.clone(), noted.clone()));
     let began = Instant::now();
     let (left, said) = reaped(&lab, &dir).await;
     assert!(left == 0 && began.elapsed() < Duration::from_secs(15), "{:?}: {said:?}", began.elapsed());
-    let rollbacks = std::mem::take(&mut *noted.0.lock().unwrap());
-    let first = rollbacks.iter().position(|rollback| *rollback == "restored").unwrap();
-    assert!(first > 0 && !rollbacks[first..].contains(&"thawed"), "{rollbacks:?}");
+    let undos = std::mem::take(&mut *noted.0.lock().unwrap());
+    let first = undos.iter().position(|undo| *undo == "restored").unwrap();
+    assert!(first > 0 && !undos[first..].contains(&"thawed"), "{undos:?}");
     assert_eq!(lab.snapshots().await.unwrap(), before, "{said:?}");
 }
 
@@ -191,7 +191,7 @@ async fn the_reaper_waits_for_a_docker_restart() {
     let restarting = Arc::new(Restarting::default());
     lab.provider = Some(FaultyProvider::with(lab.sim.clone(), restarting.clone()));
     let dir = lab.killed(&two_held(), |event| matches!(event, Event::Evidence { .. })).await.unwrap();
-    // Shorter than the nodes' own deadlines, so that only the reaper can have done the rollback.
+    // Shorter than the nodes' own deadlines, so that only the reaper can have done the undo.
     *restarting.until.lock().unwrap() = Some(Instant::now() + Duration::from_secs(12));
     let (left, said) = reaped(&lab, &dir).await;
     assert_eq!(left, 0, "{said:?}");
@@ -211,7 +211,7 @@ async fn a_docker_restart_makes_a_run_inconclusive_without_leftovers() {
     let telling = move |record: &recoup_model::record::event::Record| {
         if matches!(record.event, Event::Evidence { .. }) {
             let mut until = down.until.lock().unwrap();
-            // Longer than the hold and the rollback that follows it.
+            // Longer than the fault and the undo that follows it.
             until.get_or_insert_with(|| Instant::now() + Duration::from_secs(40));
         }
     };

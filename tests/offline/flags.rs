@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use recoup_clusters::{Attempt, Cluster, ClusterError, Nodes, Observer};
 use recoup_engine::{
     EngineError, FLAGS_LIFE,
-    ledger::{find, peek},
+    undo_log::{find, peek},
 };
 use recoup_model::{
     action::{ActionReport, KubeProxyMode, NodeAction, ProxyWork, Signal, StaticPod},
@@ -74,7 +74,7 @@ impl Interceptor for Changes {
             let dirs = std::fs::read_dir(&self.runs).unwrap();
             let pending: Vec<_> = dirs.flat_map(|dir| peek(&dir.unwrap().path()).unwrap()).collect();
             let undo = NodeAction::ManifestRestore { pod: *pod };
-            assert!(pending.iter().any(|one| one.node == node && one.undo == undo), "not in the ledger");
+            assert!(pending.iter().any(|one| one.node == node && one.undo == undo), "not in the undo log");
             if self.refuses.is_some_and(|name| node.ends_with(name)) {
                 return Err(ClusterError::NoSuchNode(node.to_owned()));
             }
@@ -117,7 +117,7 @@ impl TestBed {
         self.lab.run_with_listener(std::slice::from_ref(plan), 1, listener).await.unwrap()
     }
 
-    /// Asserts that all flags are restored and no rollback is pending.
+    /// Asserts that all flags are restored and no undo is pending.
     async fn assert_flags_restored(&self) {
         assert!(find(self.lab.runs()).unwrap().unhealed.is_empty());
         let cluster = self.lab.sim.cluster(CLUSTER).unwrap();

@@ -4,10 +4,10 @@ use std::{future::pending, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use recoup_clusters::{
-    Cluster, ClusterError, ClusterLock, ClusterRequest, Discarded, Holder, ListedCluster, Nodes,
-    PendingRollback, Progress, Provider,
+    Cluster, ClusterError, ClusterLock, ClusterRequest, Discarded, Holder, ListedCluster, Nodes, NotedUndo,
+    Progress, Provider,
 };
-use recoup_engine::{ledger::Ledger, reaper::reap};
+use recoup_engine::{reaper::reap, undo_log::UndoLog};
 use recoup_model::cluster::topology::ProviderKind;
 use tokio::time::Instant;
 
@@ -52,7 +52,7 @@ impl Provider for Hanging {
         pending().await
     }
 
-    async fn pending_rollbacks(&self, _: &str) -> Result<Vec<PendingRollback>, ClusterError> {
+    async fn noted_undos(&self, _: &str) -> Result<Vec<NotedUndo>, ClusterError> {
         pending().await
     }
 
@@ -68,7 +68,7 @@ impl Provider for Hanging {
 #[tokio::test(start_paused = true)]
 async fn the_reaper_gives_up_on_a_cluster_whose_provider_hangs() {
     let dir = tempfile::tempdir().unwrap();
-    Ledger::open(dir.path()).unwrap().begin_creation(ProviderKind::Sim, "recoup-ha", "t-1", false).unwrap();
+    UndoLog::open(dir.path()).unwrap().begin_creation(ProviderKind::Sim, "recoup-ha", "t-1", false).unwrap();
     let began = Instant::now();
     let provider: Arc<dyn Provider> = Arc::new(Hanging);
     let left = reap(dir.path(), |_| Arc::clone(&provider), &|_| ()).await.unwrap();

@@ -1,4 +1,4 @@
-//! Ctrl-C at any moment: in-flight actions are rolled back, and reads and waits do not delay the exit.
+//! Ctrl-C at any moment: in-flight actions are undone, and reads and waits do not delay the exit.
 
 use std::{
     sync::{
@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use recoup_clusters::{AuditedWrite, Cluster, ClusterCreation, ClusterError, Nodes, Provider, ReadBack};
 use recoup_engine::{
     EngineError,
-    ledger::{find, peek},
+    undo_log::{find, peek},
 };
 use recoup_model::{
     action::{ActionReport, NodeAction, Signal},
@@ -32,10 +32,10 @@ use tokio::time::{Instant, sleep};
 fn faults() -> Vec<Plan> {
     let mut dropped = plan("kubelet/down").unwrap();
     dropped.id = "test/drop".into();
-    let hold = Span(Duration::from_secs(30));
+    let duration = Span(Duration::from_secs(30));
     let (on, peers) = (Some(Target::RaftFollower), Some(Peers::ControlPlanes));
     dropped.steps =
-        vec![Step::Drop(DropFault { on, peers, ports: vec![2380], hold, ..DropFault::default() })];
+        vec![Step::Drop(DropFault { on, peers, ports: vec![2380], duration, ..DropFault::default() })];
     let mut all = vec![
         plan("controller-manager/lease-expiry/stop").unwrap(),
         plan("kubelet/down").unwrap(),
@@ -54,7 +54,7 @@ fn breaks(action: &NodeAction) -> bool {
     }
 }
 
-/// Simulates contention: injections and setting deadlines take longer than rollbacks. As with `docker exec`, they
+/// Simulates contention: injections and setting deadlines take longer than undos. As with `docker exec`, they
 /// complete even if the caller stops waiting.
 struct Busy;
 
@@ -104,7 +104,7 @@ async fn cancelled(
     (ran, took)
 }
 
-/// Asserts that the nodes and the ledger have no leftovers, and that none appear later.
+/// Asserts that the nodes and the undo log have no leftovers, and that none appear later.
 async fn assert_nothing_left(lab: &Lab, ran: &FinishedRun, before: &[Vec<String>], when: &str) {
     assert!(peek(&ran.dir).unwrap().is_empty(), "{when}: {:?}", peek(&ran.dir));
     assert!(find(lab.runs()).unwrap().unhealed.is_empty(), "{when}");
@@ -114,7 +114,7 @@ async fn assert_nothing_left(lab: &Lab, ran: &FinishedRun, before: &[Vec<String>
     assert_eq!(lab.snapshots().await.unwrap(), before, "{when}: later");
 }
 
-/// Regression: SIGCONT overtook SIGSTOP, and a process stayed frozen after its ledger entry and deadline were cleared.
+/// Regression: SIGCONT overtook SIGSTOP, and a process stayed frozen after its undo log entry and deadline were cleared.
 #[tokio::test(start_paused = true)]
 async fn a_cancel_between_an_injection_and_its_answer_does_not_undo_too_early() {
     // Two of these moments fall within each 400 ms in which a command is in flight.

@@ -1,4 +1,4 @@
-//! Leftovers: nodes roll back abandoned faults, leftovers make an experiment inconclusive and block the next one, and
+//! Leftovers: nodes undo abandoned faults, leftovers make an experiment inconclusive and block the next one, and
 //! kubelet back-off does not leak into the next trial.
 
 use std::{sync::Arc, time::Duration};
@@ -121,7 +121,7 @@ async fn a_node_rolls_back_a_killed_runs_fault_by_itself() {
     for id in ["controller-manager/lease-expiry/stop", "etcd/quorum-loss", "kubelet/down"] {
         let lab = Lab::new().unwrap();
         let plan = plans(&[id]).unwrap().into_iter().next().unwrap();
-        let hold = plan.steps.iter().filter_map(recoup_model::faults::Step::hold).max().unwrap().0;
+        let duration = plan.steps.iter().filter_map(recoup_model::faults::Step::duration).max().unwrap().0;
         let (sender, mut receiver) = tokio::sync::mpsc::unbounded_channel();
         let mut session = lab
             .session(std::slice::from_ref(&plan), 1, move |record| {
@@ -149,7 +149,7 @@ async fn a_node_rolls_back_a_killed_runs_fault_by_itself() {
             lines
         };
         assert!(!left().await.is_empty(), "{id}: nothing was broken");
-        tokio::time::sleep(hold + Duration::from_secs(16)).await;
+        tokio::time::sleep(duration + Duration::from_secs(16)).await;
         assert_eq!(left().await, [""; 0], "{id}");
     }
 }

@@ -14,7 +14,7 @@ use async_trait::async_trait;
 use recoup_clusters::{
     Cluster, ClusterError, LoadRequest, LoadSettings, LoadTarget, Nodes, Provider, ServiceTarget,
 };
-use recoup_engine::ledger::find;
+use recoup_engine::undo_log::find;
 use recoup_model::{
     action::{ActionReport, NodeAction},
     cluster::observation::{Failure, FailureClass},
@@ -98,7 +98,7 @@ fn ramp(from: &str, to: &str, steps: u32, find_limit: bool, wanted: &str) -> Pla
         if let Step::Load(load) = step {
             let (from, to) = (from.parse().unwrap(), to.parse().unwrap());
             load.ramp = Some(Ramp { from, to, steps, find_limit });
-            load.hold = format!("{}s", 15 * steps).parse().unwrap();
+            load.duration = format!("{}s", 15 * steps).parse().unwrap();
         }
     }
     plan.assertions.retain(|one| matches!(one, Assertion::HoldsUpTo(_)));

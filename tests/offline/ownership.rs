@@ -1,4 +1,4 @@
-//! A cluster's owner, lock and pending rollbacks are stored on the cluster, not in a run's folder.
+//! A cluster's owner, lock and pending undos are stored on the cluster, not in a run's folder.
 
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -8,8 +8,8 @@ use recoup_clusters::{
 use recoup_engine::{
     EngineError,
     heal::{heal, heal_cluster},
-    ledger::{FILE, Ledger, peek},
     reaper::reap,
+    undo_log::{FILE, UndoLog, peek},
 };
 use recoup_model::{
     action::{NodeAction, Unit},
@@ -20,14 +20,14 @@ use recoup_model::{
 use recoup_tests::offline::{CLUSTER, Lab, plan, plans};
 use tokio::time::{Instant, sleep};
 
-/// The ledger of a dead run that had begun to create the cluster with this token.
-fn dead_creator_ledger(lab: &Lab, token: &str, delete: bool, whole: bool) -> std::path::PathBuf {
+/// The undo log of a dead run that had begun to create the cluster with this token.
+fn dead_creator_undo_log(lab: &Lab, token: &str, delete: bool, whole: bool) -> std::path::PathBuf {
     let dir = lab.runs().join("dead");
     std::fs::create_dir(&dir).unwrap();
-    let ledger = Ledger::open(&dir).unwrap();
-    ledger.begin_creation(ProviderKind::Sim, CLUSTER, token, delete).unwrap();
+    let undo_log = UndoLog::open(&dir).unwrap();
+    undo_log.begin_creation(ProviderKind::Sim, CLUSTER, token, delete).unwrap();
     if whole {
-        ledger.made(CLUSTER).unwrap();
+        undo_log.made(CLUSTER).unwrap();
     }
     dir
 }
@@ -39,7 +39,7 @@ async fn reaped(lab: &Lab, dir: &Path) -> usize {
 
 #[tokio::test(start_paused = true)]
 async fn only_a_runs_own_unfinished_or_temporary_cluster_is_deleted() {
-    // Columns: created with the ledger's token, complete, to be deleted, recorded as complete, expected to stay.
+    // Columns: created with the undo log's token, complete, to be deleted, recorded as complete, expected to stay.
     let cases = [
         (true, true, true, true, false),
         (true, true, true, false, false),
@@ -58,7 +58,7 @@ async fn only_a_runs_own_unfinished_or_temporary_cluster_is_deleted() {
             lab.make(ClusterCreation::new(if ours { "t-1" } else { "t-2" }, |_| async { Ok(()) }))
                 .await
                 .unwrap();
-            let dir = dead_creator_ledger(&lab, "t-1", delete, whole);
+            let dir = dead_creator_undo_log(&lab, "t-1", delete, whole);
             if !complete {
                 lab.sim.leave_unfinished(CLUSTER);
             }
@@ -72,7 +72,7 @@ async fn only_a_runs_own_unfinished_or_temporary_cluster_is_deleted() {
             let case = format!("{how}: ours {ours}, complete {complete}, delete {delete}, whole {whole}");
             assert_eq!(lab.sim.cluster(CLUSTER).is_some(), stays, "{case}");
             assert!(
-                !Ledger::open(&dir).unwrap().has_pending_work()
+                !UndoLog::open(&dir).unwrap().has_pending_work()
                     || how == "reaper" && stays && whole && !delete,
                 "{case}"
             );
@@ -86,18 +86,18 @@ async fn an_adopted_cluster_is_never_deleted() {
     for (delete, whole, complete) in [(true, true, true), (false, false, false)] {
         let lab = Lab::new().unwrap();
         lab.make(ClusterCreation::new("t-1", |_| async { Ok(()) })).await.unwrap();
-        let dir = dead_creator_ledger(&lab, "t-1", delete, whole);
+        let dir = dead_creator_undo_log(&lab, "t-1", delete, whole);
         if !complete {
             lab.sim.leave_unfinished(CLUSTER);
         }
         heal_cluster(lab.runs(), &*lab.sim, CLUSTER, None, true).await.unwrap();
         assert!(lab.sim.cluster(CLUSTER).is_some(), "delete {delete}, complete {complete}");
-        // The dead run's ledger no longer asks for the deletion either.
-        assert!(!Ledger::open(&dir).unwrap().has_pending_work(), "delete {delete}, complete {complete}");
+        // The dead run's undo log no longer asks for the deletion either.
+        assert!(!UndoLog::open(&dir).unwrap().has_pending_work(), "delete {delete}, complete {complete}");
     }
 }
 
-/// Pending rollbacks run on a complete cluster even if its creator recorded it as incomplete. A newer cluster with
+/// Pending undos run on a complete cluster even if its creator recorded it as incomplete. A newer cluster with
 /// the same name never had the fault and is left alone.
 #[tokio::test(start_paused = true)]
 async fn the_reaper_rolls_back_on_a_kept_cluster_but_not_on_its_replacement() {
@@ -105,14 +105,14 @@ async fn the_reaper_rolls_back_on_a_kept_cluster_but_not_on_its_replacement() {
         let lab = Lab::new().unwrap();
         lab.make(ClusterCreation::new(token, |_| async { Ok(()) })).await.unwrap();
         let before = lab.snapshots().await.unwrap();
-        let dir = dead_creator_ledger(&lab, "t-1", false, false);
+        let dir = dead_creator_undo_log(&lab, "t-1", false, false);
         let unit = Unit::Kubelet;
         let worker = "recoup-ha-worker";
-        let ledger = Ledger::open(&dir).unwrap();
-        ledger
-            .register_rollback(ProviderKind::Sim, CLUSTER, worker, 1, NodeAction::UnitStart { unit })
+        let undo_log = UndoLog::open(&dir).unwrap();
+        undo_log
+            .register_undo(ProviderKind::Sim, CLUSTER, worker, 1, NodeAction::UnitStart { unit })
             .unwrap();
-        drop(ledger);
+        drop(undo_log);
         lab.sim.cluster(CLUSTER).unwrap().act(worker, &NodeAction::UnitStop { unit }).await.unwrap();
         assert_eq!(reaped(&lab, &dir).await, 0);
         assert_eq!(lab.snapshots().await.unwrap() == before, undone, "made under {token}");
@@ -121,7 +121,7 @@ async fn the_reaper_rolls_back_on_a_kept_cluster_but_not_on_its_replacement() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_ledger_without_tokens_deletes_nothing() {
+async fn an_undo_log_without_tokens_deletes_nothing() {
     let lab = Lab::new().unwrap();
     lab.make(ClusterCreation::new("t-1", |_| async { Ok(()) })).await.unwrap();
     let dir = lab.runs().join("older");
@@ -135,7 +135,7 @@ async fn a_ledger_without_tokens_deletes_nothing() {
 
 /// A cancelled CI job: harness and reaper are dead, and the next checkout has wiped the folder of the run.
 #[tokio::test(start_paused = true)]
-async fn pending_rollbacks_are_found_on_the_cluster_if_the_run_folder_is_gone() {
+async fn pending_undos_are_found_on_the_cluster_if_the_run_folder_is_gone() {
     for by_run in [false, true] {
         for id in [
             "controller-manager/lease-expiry/stop",
@@ -195,7 +195,7 @@ async fn an_action_that_arrives_after_a_crash_is_healed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_unfinished_cluster_is_found_without_any_ledger() {
+async fn an_unfinished_cluster_is_found_without_any_undo_log() {
     let lab = Lab::new().unwrap();
     lab.make(ClusterCreation::new("t-1", |_| async { Ok(()) })).await.unwrap();
     lab.sim.leave_unfinished(CLUSTER);
@@ -229,7 +229,7 @@ async fn two_runs_from_two_folders_do_not_break_one_cluster_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_run_waits_for_a_rollback_in_progress() {
+async fn a_run_waits_for_a_undo_in_progress() {
     let lab = Lab::new().unwrap();
     lab.make(ClusterCreation::new("t-1", |_| async { Ok(()) })).await.unwrap();
     let plan = plan("scheduler/lease-expiry/kill").unwrap();
@@ -252,7 +252,7 @@ fn plan_of_run() -> String {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_ledger_of_another_version_does_not_block_an_unrelated_run() {
+async fn an_undo_log_of_another_version_does_not_block_an_unrelated_run() {
     let lab = Lab::new().unwrap();
     let plan = plan("scheduler/lease-expiry/kill").unwrap();
     let armed = |cluster: &str| {

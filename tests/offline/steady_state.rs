@@ -75,19 +75,19 @@ impl Interceptor for Unstable {
     }
 }
 
-/// Runs the experiment, with at most `attempts` attempts, on a cluster that is unstable for `seconds`.
-async fn run_unstable(seconds: u64, attempts: u32) -> (Lab, FinishedRun) {
-    on(Unstable { lasts: Duration::from_secs(seconds), ..Unstable::default() }, attempts).await
+/// Runs the experiment, with at most `tries` tries, on a cluster that is unstable for `seconds`.
+async fn run_unstable(seconds: u64, tries: u32) -> (Lab, FinishedRun) {
+    on(Unstable { lasts: Duration::from_secs(seconds), ..Unstable::default() }, tries).await
 }
 
-async fn on(interceptor: Unstable, attempts: u32) -> (Lab, FinishedRun) {
-    run("controller-manager/lease-expiry/kill", interceptor, attempts).await
+async fn on(interceptor: Unstable, tries: u32) -> (Lab, FinishedRun) {
+    run("controller-manager/lease-expiry/kill", interceptor, tries).await
 }
 
-async fn run(id: &str, interceptor: Unstable, attempts: u32) -> (Lab, FinishedRun) {
+async fn run(id: &str, interceptor: Unstable, tries: u32) -> (Lab, FinishedRun) {
     let mut lab = Lab::new().unwrap();
     lab.provider = Some(FaultyProvider::with(lab.sim.clone(), Arc::new(interceptor)));
-    lab.attempts = attempts;
+    lab.tries = tries;
     let ran = lab.run(&[plan(id).unwrap()], 1).await.unwrap();
     (lab, ran)
 }
@@ -119,7 +119,7 @@ async fn an_experiment_without_a_fault_needs_no_steady_state() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_inconclusive_experiment_is_retried_and_both_attempts_are_reported() {
+async fn an_inconclusive_experiment_is_retried_and_both_tries_are_reported() {
     let (lab, ran) = run_unstable(240, 2).await;
     let one = only(&ran);
     assert_eq!((one.verdict, one.earlier.len()), (Verdict::Pass, 1), "{:?}", one.reasons);
@@ -130,7 +130,7 @@ async fn an_inconclusive_experiment_is_retried_and_both_attempts_are_reported() 
     let reading = read_run(&ran.dir, true).unwrap();
     assert_eq!(reading.recorded, ran.run);
     assert_eq!(reading.judged, ran.run);
-    let expected = "attempt 1 was inconclusive: no fault was injected";
+    let expected = "try 1 was inconclusive: no fault was injected";
     let summary = recoup_report::summary(&ran.run);
     assert!(summary.contains(expected), "{summary}");
     let terminal = recoup_report::terminal(&ran.run).split_whitespace().collect::<Vec<_>>().join(" ");

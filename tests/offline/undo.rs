@@ -1,4 +1,4 @@
-//! Faults are always rolled back, and harness errors do not count against the cluster.
+//! Faults are always undone, and harness errors do not count against the cluster.
 
 use std::{
     path::PathBuf,
@@ -14,7 +14,7 @@ use recoup_clusters::{ClusterError, Nodes, Provider};
 use recoup_engine::{
     EngineError,
     heal::heal,
-    ledger::{find, peek},
+    undo_log::{find, peek},
 };
 use recoup_model::{
     action::{ActionReport, DriverCommand, NodeAction, Process},
@@ -94,7 +94,7 @@ impl Interceptor for QuietFilter {
     }
 }
 
-/// Regression: the last reading came a few seconds after the one at the middle of the hold. If no packet was dropped
+/// Regression: the last reading came a few seconds after the one at the middle of the fault. If no packet was dropped
 /// between them, the experiment was inconclusive.
 #[tokio::test(start_paused = true)]
 async fn an_early_end_waits_until_the_rules_have_dropped_another_packet() {
@@ -196,7 +196,7 @@ enum Then {
     Lasts,
 }
 
-/// A provider with an operation. It logs each call with the number of undos that the ledger listed at that time.
+/// A provider with an operation. It logs each call with the number of undos that the undo log listed at that time.
 struct OperatingProvider {
     runs: PathBuf,
     then: Then,
@@ -260,7 +260,7 @@ async fn pods_start_and_applications_serve_during_a_harmless_operation() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_failed_or_interrupted_provider_operation_is_undone_from_the_ledger() {
+async fn a_failed_or_interrupted_provider_operation_is_undone_from_the_undo_log() {
     use DriverCommand::{Evidence, Inject, Undo};
     let plan = with_driver(include_str!("../../suites/acceptance/provider/operation.yaml"));
     for (then, expected) in [
@@ -282,7 +282,7 @@ async fn a_failed_or_interrupted_provider_operation_is_undone_from_the_ledger() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn another_run_heals_a_killed_runs_faults_from_the_ledger_alone() {
+async fn another_run_heals_a_killed_runs_faults_from_the_undo_log_alone() {
     let lab = Lab::new().unwrap();
     let plan = frozen();
     let (sender, mut receiver) = tokio::sync::mpsc::unbounded_channel();
@@ -293,7 +293,7 @@ async fn another_run_heals_a_killed_runs_faults_from_the_ledger_alone() {
             }
         })
         .unwrap();
-    // Drop the run during the fault, so that neither the engine's rollback nor its guards' cleanup completes.
+    // Drop the run during the fault, so that neither the engine's undo nor its guards' cleanup completes.
     let dying = tokio::spawn(async move { session.experiment(&plan).await.map(drop) });
     receiver.recv().await.unwrap();
     assert!(find(lab.runs()).unwrap().unhealed.is_empty(), "a live run's faults are its own");
@@ -302,7 +302,7 @@ async fn another_run_heals_a_killed_runs_faults_from_the_ledger_alone() {
     tokio::task::yield_now().await;
 
     let unhealed = find(lab.runs()).unwrap().unhealed;
-    let pending: usize = unhealed.iter().map(|(_, ledger)| ledger.pending().len()).sum();
+    let pending: usize = unhealed.iter().map(|(_, undo_log)| undo_log.pending().len()).sum();
     drop(unhealed);
     assert!(pending > 0, "nothing was left to heal");
     let healed = heal(lab.runs(), &*lab.sim).await.unwrap().healed;

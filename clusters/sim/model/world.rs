@@ -55,7 +55,7 @@ pub struct Node {
     pub drop_ins: BTreeMap<Process, Settings>,
     /// Flags of static pods that were given other values.
     pub flags: BTreeMap<Process, Settings>,
-    /// Rollbacks that the node carries out by itself, by name: when, of which step, and what.
+    /// Undos that the node carries out by itself, by name: when, of which step, and what.
     pub deadlines: BTreeMap<String, (Duration, u32, NodeAction)>,
     pub next_pid: u32,
     pub ready: Ready,
@@ -189,7 +189,7 @@ impl World {
         }
     }
 
-    /// Runs the rollbacks that nodes carry out by themselves. Nothing runs on a paused node; it is thawed from outside.
+    /// Runs the undos that nodes carry out by themselves. Nothing runs on a paused node; it is thawed from outside.
     fn run_deadlines(&mut self) {
         for node in 0..self.nodes.len() {
             let Node { deadlines, paused, .. } = &self.nodes[node];
@@ -200,7 +200,7 @@ impl World {
             if let Some((_, _, undo)) = self.nodes[node].deadlines.remove(&id)
                 && let Err(why) = crate::sim::nodes::act(self, node, &undo)
             {
-                tracing::warn!(%why, "a deadline's rollback was not carried out");
+                tracing::warn!(%why, "a deadline's undo was not carried out");
             }
         }
     }

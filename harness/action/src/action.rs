@@ -1,4 +1,4 @@
-//! Actions on a node, as data: a fault's rollback is written to the ledger before anything is done, and any process can
+//! Actions on a node, as data: a fault's undo is written to the undo log before anything is done, and any process can
 //! carry it out later.
 
 use std::{collections::BTreeMap, fmt};
@@ -144,12 +144,12 @@ pub enum HoldMethod {
     Runtime,
 }
 
-/// An action on one node. Those that serve as a rollback are idempotent: they do nothing where there is nothing to undo.
+/// An action on one node. Those that serve as an undo are idempotent: they do nothing where there is nothing to undo.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase", tag = "do")]
 #[expect(missing_docs, reason = "fields whose names say what they are")]
 pub enum NodeAction {
-    /// Sends a signal to every process of a component, or only to `only`, so that a rollback hits no other process.
+    /// Sends a signal to every process of a component, or only to `only`, so that an undo hits no other process.
     Signal { process: Process, signal: Signal, only: Option<ProcessId> },
     /// Ends a static pod's process (`kill`: by SIGKILL), and keeps it from being started again.
     StaticPodHold {
@@ -181,18 +181,18 @@ pub enum NodeAction {
     ManifestRestore { pod: StaticPod },
     /// Reads only: the processes of a static pod that run with all of these flags.
     RunsWith { pod: StaticPod, args: BTreeMap<String, String> },
-    /// Notes on the node that a rollback is pending, and has the node carry it out by itself after a time, even if recoup is
+    /// Notes on the node that an undo is pending, and has the node carry it out by itself after a time, even if recoup is
     /// gone. The note stays until `DeadlineClear`, also when the node restarts.
     DeadlineSet {
-        /// Letters, digits and `-`. Ends with `-` and the number of its ledger entry, which orders the notes of a run.
+        /// Letters, digits and `-`. Ends with `-` and the number of its undo log entry, which orders the notes of a run.
         id: String,
         after: Span,
         undo: Box<NodeAction>,
-        /// The step that it rolls back, from 1; 0 for the setup before the first step.
+        /// The step that it undoes, from 1; 0 for the setup before the first step.
         #[serde(default)]
         step: u32,
     },
-    /// The rollback is no longer pending: removes the note and cancels the deadline.
+    /// The undo is no longer pending: removes the note and cancels the deadline.
     DeadlineClear { id: String },
     /// Reads only: everything on the node that a fault may leave behind, one line each, in a fixed order.
     #[serde(rename = "survey")]
@@ -389,7 +389,7 @@ pub struct ActionReport {
     /// The node is switched off (`InspectNode`).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stopped: bool,
-    /// Something was changed; false for a rollback that found nothing to undo.
+    /// Something was changed; false for an undo that found nothing to undo.
     pub changed: bool,
     /// What `Snapshot` found.
     #[serde(default, rename = "survey", skip_serializing_if = "Vec::is_empty")]

@@ -219,7 +219,7 @@ pub struct RunOptions {
     /// the fault, or the fault had no effect. Failures are never retried [default: 1, or 0 if --repeat is more than 1].
     #[arg(long, value_name = "N", env = "RECOUP_RETRIES", value_parser = clap::value_parser!(u32).range(0..100))]
     pub retries: Option<u32>,
-    /// The former spelling of --retries, which counts the first attempt too.
+    /// The former spelling of --retries, which counts the first try too.
     #[arg(long, hide = true, value_parser = clap::value_parser!(u32).range(TRIES))]
     pub tries: Option<u32>,
     /// Delete the clusters that this run creates when it ends, even if it is killed.
@@ -302,6 +302,9 @@ pub struct Observe {
     /// A YAML file with more of these budgets: a list of entries like `{of: api/write/lb/new, max: 5s}`.
     #[arg(long, value_name = "FILE")]
     pub budgets: Option<PathBuf>,
+    /// A YAML file with streams of your own, written as under `streams` in a suite. May be repeated.
+    #[arg(long, value_name = "FILE")]
+    pub streams: Vec<PathBuf>,
     /// Serve the current figures as Prometheus metrics at this address, for example 127.0.0.1:9300.
     #[arg(long, value_name = "ADDRESS:PORT")]
     pub listen: Option<SocketAddr>,

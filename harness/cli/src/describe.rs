@@ -68,10 +68,10 @@ pub fn assertion(assertion: &Assertion) -> String {
         Assertion::Gap(g) if g.max.0.is_zero() => format!("not one attempt of {} fails", g.of.0),
         Assertion::Gap(g) => format!("no outage of {} is longer than {}", g.of.0, g.max),
         Assertion::Fails(s) => {
-            format!("{} to its rollback, {} of {} fail", after_fault(s.after), percent(s.share), s.of.0)
+            format!("{} to its undo, {} of {} fail", after_fault(s.after), percent(s.share), s.of.0)
         }
         Assertion::Succeeds(s) => {
-            format!("{} to its rollback, {} of {} succeed", after_fault(s.after), percent(s.share), s.of.0)
+            format!("{} to its undo, {} of {} succeed", after_fault(s.after), percent(s.share), s.of.0)
         }
         Assertion::SameLeader(_) => "the same raft leader throughout".into(),
         Assertion::NoLostWrites(_) => {
@@ -132,8 +132,8 @@ pub fn duration(plan: &Plan) -> (Duration, Duration) {
     let (mut soonest, mut over) = (Duration::ZERO, Duration::ZERO);
     for step in &plan.steps {
         begins += step.fault().delays_next().0;
-        soonest = soonest.max(begins + step.fault().shortest_hold().0);
-        over = over.max(begins + step.hold().unwrap_or_default().0);
+        soonest = soonest.max(begins + step.fault().shortest_duration().0);
+        over = over.max(begins + step.duration().unwrap_or_default().0);
     }
     let soonest = if plan.until_reached { soonest / 2 } else { soonest };
     let least = plan.baseline.0 + soonest.max(begins) + plan.stable.0;

@@ -8,7 +8,7 @@ use std::{
 };
 
 use recoup_clusters::ClusterError;
-use recoup_engine::{EngineError, ledger::LedgerError, reader::ReadError};
+use recoup_engine::{EngineError, reader::ReadError, undo_log::UndoLogError};
 use recoup_model::{
     judge::run::RecordError,
     remedy::{Remedy, RunOn},
@@ -27,8 +27,8 @@ Exit codes:
   5    a cluster of that name exists, and recoup did not create it
   6    unreadable record: damaged, cut off, or written by another version
   7    disk or other input/output error
-  8    some faults could not be rolled back; the message names the command that does it
-  130  interrupted; all faults were rolled back";
+  8    some faults could not be undone; the message names the command that does it
+  130  interrupted; all faults were undone";
 
 /// How the command ended; see [`HELP`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -90,11 +90,11 @@ impl Exit {
     }
 }
 
-/// The cluster, ledger or record error inside an engine error. The engine error's `source` skips it.
+/// The cluster, undo log or record error inside an engine error. The engine error's `source` skips it.
 fn unwrap<'a>(cause: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
     match cause.downcast_ref::<EngineError>() {
         Some(EngineError::Cluster(error)) => error,
-        Some(EngineError::Ledger(error)) => error,
+        Some(EngineError::UndoLog(error)) => error,
         Some(EngineError::Read(error)) => error,
         _ => cause,
     }
@@ -116,8 +116,8 @@ fn find_code(cause: &(dyn Error + 'static)) -> Option<Exit> {
             ClusterError::Name { .. } => Some(Exit::Usage),
             _ => Some(Exit::NoCluster),
         }
-    } else if let Some(error) = cause.downcast_ref::<LedgerError>() {
-        let unreadable = matches!(error, LedgerError::Line { .. } | LedgerError::PendingRollbacks { .. });
+    } else if let Some(error) = cause.downcast_ref::<UndoLogError>() {
+        let unreadable = matches!(error, UndoLogError::Line { .. } | UndoLogError::PendingUndos { .. });
         Some(if unreadable { Exit::Record } else { Exit::Io })
     } else if let Some(error) = cause.downcast_ref::<ReadError>() {
         Some(if matches!(error, ReadError::File(..)) { Exit::Io } else { Exit::Record })

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use recoup_clusters::{ClusterError, Provider, existing::ExistingProvider, select::provider};
-use recoup_engine::{EngineError, heal::heal as heal_clusters, ledger, runtime};
+use recoup_engine::{EngineError, heal::heal as heal_clusters, runtime, undo_log};
 use recoup_model::{cluster::topology::ProviderKind, remedy::Remedy};
 
 use crate::{
@@ -34,10 +34,10 @@ pub fn heal(args: &args::Heal) -> Result<Exit> {
         let kind = provider.kind();
         let report = match runtime.block_on(heal_clusters(runs, &*provider)) {
             Ok(report) => report,
-            // Without Docker, only the ledgers show what is left.
+            // Without Docker, only the undo logs show what is left.
             Err(EngineError::Cluster(error @ ClusterError::Missing { .. })) => {
-                let found = ledger::find(runs)?;
-                let clusters = found.unhealed.iter().flat_map(|(_, ledger)| ledger.open_clusters());
+                let found = undo_log::find(runs)?;
+                let clusters = found.unhealed.iter().flat_map(|(_, undo_log)| undo_log.open_clusters());
                 left += clusters.filter(|(of, _)| *of == kind).count();
                 text += &format!("{kind} clusters were not checked: {error}\n");
                 all_checked = false;
@@ -51,18 +51,18 @@ pub fn heal(args: &args::Heal) -> Result<Exit> {
             text += &format!("{}: {healed}\n", healed.run);
         }
         text.extend(report.in_use.iter().map(|why| format!("left alone: {why}\n")));
-        // The ledgers are the same for every provider.
+        // The undo logs are the same for every provider.
         unreadable = report.unreadable;
     }
-    for ledger in &unreadable {
-        let clusters: Vec<&str> = ledger.affected_clusters.iter().map(|(_, cluster)| &**cluster).collect();
+    for undo_log in &unreadable {
+        let clusters: Vec<&str> = undo_log.affected_clusters.iter().map(|(_, cluster)| &**cluster).collect();
         let what = if clusters.is_empty() {
             "ignored, because it lists nothing to undo".to_owned()
         } else {
             left += 1;
             format!("it may list undos for {}", clusters.join(", "))
         };
-        text += &format!("{what}: {}\n", ledger.why);
+        text += &format!("{what}: {}\n", undo_log.why);
     }
     if found_nothing && left == 0 {
         let clusters = if all_checked { ", on the clusters and" } else { "" };

@@ -172,7 +172,7 @@ impl Narrator {
         let title = self.title(&plan.id, plan.trial);
         let line = match plan.earlier.len() {
             0 => format!("{title}: {}", join_lines(&plan.hypothesis)),
-            earlier => format!("{title}: attempt {}, after an inconclusive one", earlier + 1),
+            earlier => format!("{title}: try {}, after an inconclusive one", earlier + 1),
         };
         let (total, number) = (self.total, self.number);
         let trials = std::mem::take(&mut self.trials);

@@ -21,7 +21,7 @@ pub async fn preview(provider: &dyn Provider, cluster: &str, plan: Plan) -> Opti
 
 fn simulate(plan: &Plan) -> Result<String> {
     let runs = tempfile::tempdir()?;
-    let settings = Settings { runs: runs.path().to_owned(), attempts: 1, ..Settings::default() };
+    let settings = Settings { runs: runs.path().to_owned(), tries: 1, ..Settings::default() };
     let running = async {
         let provider = Arc::new(SimProvider::default());
         let mut session = Session::start(settings, provider, slice::from_ref(plan), Arc::new(|_| ()))?;

@@ -15,7 +15,7 @@ use recoup_clusters::{
     select::{ClusterOption, SelectedProvider, provider, select_provider},
 };
 use recoup_engine::{
-    ATTEMPTS, EngineError, Session, Settings,
+    EngineError, Session, Settings, TRIES,
     reader::read_run,
     runtime,
     signals::{self, Signals},
@@ -203,7 +203,7 @@ fn settings(args: &args::RunOptions) -> Settings {
         u64::from(now.subsec_micros()) ^ (now.as_secs() % 1_000_000)
     };
     // With --repeat, the next trial follows anyway.
-    let default_attempts = if args.repeat.is_some_and(|times| times > 1) { 1 } else { ATTEMPTS };
+    let default_tries = if args.repeat.is_some_and(|times| times > 1) { 1 } else { TRIES };
     let kubeconfig = kubeconfig(args);
     Settings {
         runs: args.runs.dir.clone(),
@@ -214,7 +214,7 @@ fn settings(args: &args::RunOptions) -> Settings {
         adopt: args.adopt.is_some() || args.disrupt.is_some(),
         ingress_class: args.ingress_class.clone(),
         delete: args.delete,
-        attempts: args.retries.map_or(default_attempts, |retries| retries + 1),
+        tries: args.retries.map_or(default_tries, |retries| retries + 1),
         reaper: Some(Arc::new(move |dir| reap::command(dir, &kubeconfig))),
         cancel: CancellationToken::new(),
     }

@@ -1,4 +1,4 @@
-//! Writes to stderr on a separate thread. A blocked terminal (Ctrl-S, a full pipe) must not delay probes, rollbacks or
+//! Writes to stderr on a separate thread. A blocked terminal (Ctrl-S, a full pipe) must not delay probes, undos or
 //! the signal handler. Lines that do not fit into the queue are dropped and counted.
 
 use std::{

@@ -12,7 +12,7 @@ use recoup_model::{
 };
 use tokio::time::{Instant, sleep};
 
-use crate::{in_flight::InFlight, ledger::SETUP};
+use crate::{in_flight::InFlight, undo_log::SETUP};
 
 /// A kubelet renews its node lease within two seconds of its start, and needs longer on a busy machine.
 const LIMIT: Duration = Duration::from_secs(60);

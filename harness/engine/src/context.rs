@@ -25,10 +25,10 @@ use tracing::Instrument as _;
 use crate::{
     error::ExperimentError,
     in_flight::{ANSWER_LIMIT, InFlight, answer_limit},
-    ledger::{DISK_LIMIT, Entry, Ledger, SETUP},
     probes::Latest,
     recorder::Recorder,
     sync::lock,
+    undo_log::{DISK_LIMIT, Entry, SETUP, UndoLog},
 };
 
 /// A cluster may still be recovering from the previous experiment, and the restart back-off of a killed static pod
@@ -47,7 +47,7 @@ pub struct Context {
     /// The cluster's lock.
     pub lock: Option<Arc<dyn ClusterLock>>,
     pub recorder: Recorder,
-    pub ledger: Ledger,
+    pub undo_log: UndoLog,
     /// Cancelled on Ctrl-C.
     pub cancel: CancellationToken,
     /// Cancelled to end the faults early, once their milestones are reached.
@@ -71,7 +71,7 @@ impl Context {
         cluster: Arc<dyn Cluster>,
         lock: Option<Arc<dyn ClusterLock>>,
         recorder: Recorder,
-        ledger: Ledger,
+        undo_log: UndoLog,
         cancel: CancellationToken,
         in_flight: InFlight,
         seed: u64,
@@ -80,7 +80,7 @@ impl Context {
             cluster,
             lock,
             recorder,
-            ledger,
+            undo_log,
             cancel,
             reached: CancellationToken::new(),
             in_flight,
@@ -124,7 +124,7 @@ impl Context {
         }
     }
 
-    /// Runs a task in parallel with the steps, for example the rollback at the end of a hold.
+    /// Runs a task in parallel with the steps, for example the undo at the end of a fault.
     pub fn spawn(&self, task: impl Future<Output = Result<(), ExperimentError>> + Send + 'static) {
         lock(&self.background).spawn(task.in_current_span());
     }
@@ -177,27 +177,27 @@ impl Context {
         StepContext { context: self.clone(), step }
     }
 
-    /// Writes an undo to the ledger and to the node, before the change that it undoes. The node runs the undo by itself
+    /// Writes an undo to the undo log and to the node, before the change that it undoes. The node runs the undo by itself
     /// `after` this time, unless the deadline is cleared first.
     ///
     /// # Errors
     /// If it could not be stored in both places. Do not make the change then.
-    pub async fn register_rollback(
+    pub async fn register_undo(
         &self,
         step: u32,
         node: &str,
         undo: NodeAction,
         after: Duration,
     ) -> Result<Entry, ExperimentError> {
-        let Context { cluster, ledger, in_flight, .. } = self.clone();
+        let Context { cluster, undo_log, in_flight, .. } = self.clone();
         let to = node.to_owned();
         // Tracked as an in-flight change, so that a delayed request cannot set the deadline after it was cleared.
         let arming = self.in_flight.change(node, step, DISK_LIMIT + ANSWER_LIMIT, async move {
             let (provider, name) = (cluster.fingerprint().provider, cluster.fingerprint().cluster.clone());
             let on = to.clone();
-            let register_rollback =
-                move |ledger: &Ledger| ledger.register_rollback(provider, &name, &on, step, undo);
-            let entry = ledger.write_within_limit(register_rollback).await?;
+            let register_undo =
+                move |undo_log: &UndoLog| undo_log.register_undo(provider, &name, &on, step, undo);
+            let entry = undo_log.write_within_limit(register_undo).await?;
             if let Some(set) = entry.deadline_action(after) {
                 let answer = cluster.act(&to, &set).await;
                 in_flight.note_answer(&to, step, &answer);
@@ -212,17 +212,17 @@ impl Context {
     /// Carries out an undo and records it; false if nothing was left to undo. See [`InFlight::undo`].
     #[tracing::instrument(skip_all, fields(node = entry.node, action = entry.undo.name()))]
     pub async fn undo(&self, entry: &Entry) -> Result<bool, ClusterError> {
-        self.in_flight.undo(&self.cluster, &self.ledger, entry, Some(&self.recorder)).await
+        self.in_flight.undo(&self.cluster, &self.undo_log, entry, Some(&self.recorder)).await
     }
 
     /// Carries out all pending undos of the steps, on all nodes in parallel and latest first on each. Returns the
-    /// failures; their entries stay in the ledger.
+    /// failures; their entries stay in the undo log.
     pub async fn undo_all(&self) -> Vec<String> {
-        // Wait first: an undo that is still being registered is not in the ledger yet.
+        // Wait first: an undo that is still being registered is not in the undo log yet.
         self.in_flight.settle().await;
         let mut by_node: BTreeMap<String, Vec<Entry>> = BTreeMap::new();
         // Flags are restored when the steps are over (see `flags`).
-        for entry in self.ledger.pending().into_iter().filter(|entry| entry.step != SETUP) {
+        for entry in self.undo_log.pending().into_iter().filter(|entry| entry.step != SETUP) {
             by_node.entry(entry.node.clone()).or_default().push(entry);
         }
         let nodes = by_node.into_values().map(|entries| async move {

@@ -5,7 +5,7 @@ use std::{io, path::PathBuf};
 use recoup_clusters::ClusterError;
 use recoup_model::remedy::Remedy;
 
-use crate::{ledger::LedgerError, reader::ReadError};
+use crate::{reader::ReadError, undo_log::UndoLogError};
 
 /// Why a run ends early.
 #[derive(Debug, thiserror::Error)]
@@ -13,9 +13,9 @@ pub enum EngineError {
     /// There is no usable cluster.
     #[error(transparent)]
     Cluster(#[from] ClusterError),
-    /// The undo ledger cannot be read or written.
+    /// The undo log cannot be read or written.
     #[error(transparent)]
-    Ledger(#[from] LedgerError),
+    UndoLog(#[from] UndoLogError),
     /// The record cannot be read back.
     #[error(transparent)]
     Read(#[from] ReadError),
@@ -43,8 +43,8 @@ pub enum ExperimentError {
     Run(#[from] EngineError),
     #[error(transparent)]
     Cluster(#[from] ClusterError),
-    #[error("nothing was injected, because the undo ledger cannot be written: {0}")]
-    Ledger(#[from] LedgerError),
+    #[error("nothing was injected, because the undo log cannot be written: {0}")]
+    UndoLog(#[from] UndoLogError),
     #[error("nothing was injected, because its undo could not be written to the node: {0}")]
     DeadlineNotSet(ClusterError),
     #[error("flags: {0}")]

@@ -1,4 +1,4 @@
-//! One experiment, phase by phase: preparation, baseline, faults, recovery, rollback, final checks.
+//! One experiment, phase by phase: preparation, baseline, faults, recovery, undo, final checks.
 
 use std::{sync::Arc, time::Duration};
 
@@ -364,7 +364,7 @@ async fn recover(context: &Context, plan: &Plan) -> Result<(), ExperimentError> 
         return Ok(());
     }
     let recorder = &context.recorder;
-    let longest = plan.steps.iter().filter_map(Step::hold).max().unwrap_or_default();
+    let longest = plan.steps.iter().filter_map(Step::duration).max().unwrap_or_default();
     let mut background = std::pin::pin!(context.join_background());
     let mut deadline = Instant::now() + longest.0 + plan.observed().0;
     let mut live = LiveJudge::new(plan, context.cluster.fingerprint());

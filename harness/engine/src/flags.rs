@@ -25,8 +25,8 @@ use crate::{
     await_process::Awaited,
     context::Context,
     error::ExperimentError,
-    ledger::{Entry, SETUP},
     signals::unless_cancelled,
+    undo_log::{Entry, SETUP},
 };
 
 /// A kubelet reads its manifests every 20 s, and an API server may drain for a minute before it exits.
@@ -47,7 +47,7 @@ pub(crate) fn extend_deadlines(context: &Context) -> JoinSet<()> {
         loop {
             sleep(EXTEND_PERIOD).await;
             let _held = context.flag_deadlines.lock().await;
-            let entries = context.ledger.pending().into_iter().filter(|entry| entry.step == SETUP);
+            let entries = context.undo_log.pending().into_iter().filter(|entry| entry.step == SETUP);
             join_all(entries.map(|entry| extend_deadline(&context, entry))).await;
         }
     });
@@ -92,7 +92,7 @@ pub(crate) async fn set(context: &Context, plan: &Plan) -> Result<Configuration,
     {
         context.recorder.progress(format!("{}: changing the mode of kube-proxy to {mode}", plan.id));
         let node = context.any_control_plane();
-        context.register_rollback(SETUP, &node, NodeAction::ProxyModeRestore { mode }, FLAGS_LIFE).await?;
+        context.register_undo(SETUP, &node, NodeAction::ProxyModeRestore { mode }, FLAGS_LIFE).await?;
         context.in_flight.act(&context.cluster, SETUP, &node, NodeAction::ProxyModeSet { mode }).await?;
         await_proxies(context, mode, true).await?;
         require_health(context).await?;
@@ -166,7 +166,7 @@ async fn set_on_node(
 ) -> Result<(), ExperimentError> {
     check_quota(context, node, pod, args).await?;
     let mut known = running(context, node, pod).await?;
-    context.register_rollback(SETUP, node, NodeAction::ManifestRestore { pod }, FLAGS_LIFE).await?;
+    context.register_undo(SETUP, node, NodeAction::ManifestRestore { pod }, FLAGS_LIFE).await?;
     let change = NodeAction::ManifestArgs { pod, args: args.clone() };
     context.in_flight.act(&context.cluster, SETUP, node, change).await?;
     let began = Instant::now();
@@ -211,11 +211,11 @@ async fn check_quota(
 /// [`RESTART_LIMIT_CANCELLED`] between two restarts, so that no quorum is lost, and does not wait after the last one.
 ///
 /// # Errors
-/// The first flags that could not be restored, after all others were. They stay in the ledger.
+/// The first flags that could not be restored, after all others were. They stay in the undo log.
 pub(crate) async fn restore(context: &Context) -> Result<(), ExperimentError> {
-    // Before the ledger is read: an undo that is being registered is not in it yet.
+    // Before the undo log is read: an undo that is being registered is not in it yet.
     context.in_flight.settle().await;
-    let mut entries = context.ledger.pending();
+    let mut entries = context.undo_log.pending();
     entries.retain(|entry| entry.step == SETUP);
     if entries.is_empty() {
         return Ok(());
@@ -243,7 +243,7 @@ async fn restore_on_node(context: &Context, entry: &Entry, is_last: bool) -> Res
     context.recorder.progress(format!("restoring the flags of {} on {node}", pod.process()));
     let held = context.flag_deadlines.lock().await;
     let before = running(context, node, pod).await?;
-    if !context.in_flight.undo(&context.cluster, &context.ledger, entry, None).await? {
+    if !context.in_flight.undo(&context.cluster, &context.undo_log, entry, None).await? {
         let name = pod.process();
         return Err(ExperimentError::Flags(format!("{name} on {node} had lost its changed flags")));
     }
@@ -259,7 +259,7 @@ async fn restore_proxy_mode(
 ) -> Result<(), ExperimentError> {
     context.recorder.progress("restoring the mode of kube-proxy".to_owned());
     let held = context.flag_deadlines.lock().await;
-    if !context.in_flight.undo(&context.cluster, &context.ledger, entry, None).await? {
+    if !context.in_flight.undo(&context.cluster, &context.undo_log, entry, None).await? {
         return Err(ExperimentError::Flags("kube-proxy had lost its changed mode".to_owned()));
     }
     drop(held);

@@ -1,4 +1,4 @@
-//! Rolls back the faults of dead runs, as listed in their ledgers and on the clusters' nodes. Works while the
+//! Undoes the faults of dead runs, as listed in their undo logs and on the clusters' nodes. Works while the
 //! Kubernetes API is down, except for the objects of a request load and the mode of kube-proxy.
 
 use std::{
@@ -15,11 +15,11 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::{
     EngineError,
-    ledger::{self, CreatedCluster, Entry, Ledger, Unreadable},
     undo::{IN_FLIGHT, undo_all},
+    undo_log::{self, CreatedCluster, Entry, UndoLog, Unreadable},
 };
 
-/// If a ledger is unchanged for this long, its run has no commands in flight: Docker commands time out after 30 s.
+/// If an undo log is unchanged for this long, its run has no commands in flight: Docker commands time out after 30 s.
 const STALE: Duration = Duration::from_secs(60);
 /// How long to wait for a lock whose holder is only cleaning up after a killed run, which takes at most 15 s.
 const BRIEF_LIMIT: Duration = Duration::from_secs(30);
@@ -56,7 +56,7 @@ pub struct Report {
     pub healed: Vec<Healed>,
     /// For each cluster that was skipped, a message about the process that uses it.
     pub in_use: Vec<String>,
-    /// Ledgers that this version cannot read.
+    /// Undo logs that this version cannot read.
     pub unreadable: Vec<Unreadable>,
 }
 
@@ -88,9 +88,9 @@ pub async fn lock(
 /// that they left unfinished. Clusters that are in use are left alone, and so are those without a trace of recoup.
 ///
 /// # Errors
-/// If a ledger cannot be read, or the provider does not answer. An unreachable node is reported in the result.
+/// If an undo log cannot be read, or the provider does not answer. An unreachable node is reported in the result.
 pub async fn heal(runs: &Path, provider: &dyn Provider) -> Result<Report, EngineError> {
-    let found = ledger::find(runs)?;
+    let found = undo_log::find(runs)?;
     let holder = Holder::this_process(Role::Heal, runs);
     let (mut clusters, mut healed, mut in_use) = (BTreeSet::new(), Vec::new(), Vec::new());
     for listed in provider.list().await? {
@@ -100,8 +100,8 @@ pub async fn heal(runs: &Path, provider: &dyn Provider) -> Result<Report, Engine
             Err(error) => healed.push(unknown_run(&listed.name, error)),
         }
     }
-    let ledgers = found.unhealed.iter().flat_map(|(_, ledger)| ledger.open_clusters());
-    clusters.extend(ledgers.filter(|(kind, _)| *kind == provider.kind()).map(|(_, cluster)| cluster));
+    let undo_logs = found.unhealed.iter().flat_map(|(_, undo_log)| undo_log.open_clusters());
+    clusters.extend(undo_logs.filter(|(kind, _)| *kind == provider.kind()).map(|(_, cluster)| cluster));
     let is_existing = provider.kind() == ProviderKind::Existing;
     for cluster in clusters {
         let held = match lock(provider, &cluster, &holder).await {
@@ -110,7 +110,7 @@ pub async fn heal(runs: &Path, provider: &dyn Provider) -> Result<Report, Engine
                 in_use.push(error.to_string());
                 continue;
             }
-            // This lock needs the API, which may be down until the ledgers' undos are done. Nothing else is touched.
+            // This lock needs the API, which may be down until the undo logs' undos are done. Nothing else is touched.
             Err(error) if is_existing && !matches!(error, ClusterError::Missing { .. }) => {
                 healed.push(unknown_run(&cluster, error));
                 None
@@ -133,10 +133,10 @@ pub async fn heal(runs: &Path, provider: &dyn Provider) -> Result<Report, Engine
 }
 
 /// Like [`heal`] for one cluster, called by the run that holds its lock. An `adopted` cluster is never deleted, even if
-/// an earlier run planned to delete it. Returns a message for each undo and for each ignored ledger.
+/// an earlier run planned to delete it. Returns a message for each undo and for each ignored undo log.
 ///
 /// # Errors
-/// If an undo fails, or a ledger that may list this cluster cannot be read. Do not use the cluster then.
+/// If an undo fails, or an undo log that may list this cluster cannot be read. Do not use the cluster then.
 pub async fn heal_cluster(
     runs: &Path,
     provider: &dyn Provider,
@@ -144,7 +144,7 @@ pub async fn heal_cluster(
     held: Option<&dyn ClusterLock>,
     adopted: bool,
 ) -> Result<Vec<String>, EngineError> {
-    let found = ledger::find(runs)?;
+    let found = undo_log::find(runs)?;
     let mut sentences = Vec::new();
     for unreadable in &found.unreadable {
         unreadable.check(provider.kind(), cluster)?;
@@ -157,9 +157,9 @@ pub async fn heal_cluster(
     Ok(sentences)
 }
 
-/// Carries out all pending work that is listed in the ledgers and on the cluster's nodes.
+/// Carries out all pending work that is listed in the undo logs and on the cluster's nodes.
 async fn heal_locked(
-    ledgers: &[(std::path::PathBuf, Ledger)],
+    undo_logs: &[(std::path::PathBuf, UndoLog)],
     provider: &dyn Provider,
     cluster: &str,
     held: Option<&dyn ClusterLock>,
@@ -167,14 +167,14 @@ async fn heal_locked(
 ) -> Result<Vec<Healed>, EngineError> {
     let log = |message: String| tracing::info!("{message}");
     let mut healed = Vec::new();
-    for (dir, ledger) in ledgers {
-        let modified = std::fs::metadata(dir.join(ledger::FILE)).and_then(|file| file.modified());
+    for (dir, undo_log) in undo_logs {
+        let modified = std::fs::metadata(dir.join(undo_log::FILE)).and_then(|file| file.modified());
         let in_flight = modified.is_ok_and(|at| at.elapsed().is_ok_and(|ago| ago < STALE));
         let is_here = |made: &CreatedCluster| made.provider == provider.kind() && made.cluster == cluster;
-        if adopted && ledger.clusters().iter().any(is_here) {
-            settle(ledger, Vec::new(), Some(cluster)).await;
+        if adopted && undo_log.clusters().iter().any(is_here) {
+            settle(undo_log, Vec::new(), Some(cluster)).await;
         }
-        healed.extend(heal_from_ledger(ledger, provider, cluster, in_flight, &log).await);
+        healed.extend(heal_from_undo_log(undo_log, provider, cluster, in_flight, &log).await);
     }
     // Commands of a process that has just died may still arrive, and add to what the nodes list.
     if let Some(free) = held.and_then(ClusterLock::free_since) {
@@ -195,20 +195,20 @@ async fn heal_locked(
     Ok(healed)
 }
 
-/// Does what a killed run's ledger lists for one cluster: deletes it, or undoes the faults on it.
-pub(crate) async fn heal_from_ledger(
-    ledger: &Ledger,
+/// Does what a killed run's undo log lists for one cluster: deletes it, or undoes the faults on it.
+pub(crate) async fn heal_from_undo_log(
+    undo_log: &UndoLog,
     provider: &dyn Provider,
     cluster: &str,
     in_flight: bool,
     progress: Progress<'_>,
 ) -> Vec<Healed> {
-    let run = ledger.run();
+    let run = undo_log.run();
     let is_here = |kind: ProviderKind, name: &str| kind == provider.kind() && name == cluster;
     let mut healed = Vec::new();
-    let mut entries = ledger.pending();
+    let mut entries = undo_log.pending();
     entries.retain(|entry| is_here(entry.provider, &entry.cluster));
-    let made = ledger.clusters().into_iter().find(|made| is_here(made.provider, &made.cluster));
+    let made = undo_log.clusters().into_iter().find(|made| is_here(made.provider, &made.cluster));
     if let Some(made) = made.filter(|made| made.delete || !made.whole) {
         let discarding = provider.discard(cluster, &made.token, made.delete, progress);
         let outcome = timeout(DISCARD_LIMIT, discarding).await.unwrap_or_else(|_| {
@@ -225,26 +225,26 @@ pub(crate) async fn heal_from_ledger(
             Ok(Discarded::Complete) | Err(_) => false,
         };
         let done = if gone { std::mem::take(&mut entries) } else { Vec::new() };
-        settle(ledger, done, outcome.is_ok().then_some(cluster)).await;
+        settle(undo_log, done, outcome.is_ok().then_some(cluster)).await;
         let what = if made.whole { "cluster that was to be deleted" } else { "incomplete cluster" };
         healed.push(discarded(run.clone(), format!("{what} {cluster}"), outcome));
     }
-    for (entry, outcome) in undo_all(Some(ledger), provider, entries, in_flight).await {
+    for (entry, outcome) in undo_all(Some(undo_log), provider, entries, in_flight).await {
         healed.push(Healed { run: run.clone(), what: entry.to_string(), outcome });
     }
     healed
 }
 
-/// Records in the ledger that these undos are done, and that a cluster was deleted or is kept.
-async fn settle(ledger: &Ledger, done: Vec<Entry>, cluster: Option<&str>) {
+/// Records in the undo log that these undos are done, and that a cluster was deleted or is kept.
+async fn settle(undo_log: &UndoLog, done: Vec<Entry>, cluster: Option<&str>) {
     let cluster = cluster.map(str::to_owned);
-    let write = move |ledger: &Ledger| {
-        let done = done.iter().map(|entry| ledger.done(entry.id));
+    let write = move |undo_log: &UndoLog| {
+        let done = done.iter().map(|entry| undo_log.done(entry.id));
         // Apply all updates, even if one write fails.
-        done.chain(cluster.map(|cluster| ledger.settled(&cluster))).fold(Ok(()), Result::and)
+        done.chain(cluster.map(|cluster| undo_log.settled(&cluster))).fold(Ok(()), Result::and)
     };
-    if let Err(error) = ledger.write_within_limit(write).await {
-        tracing::warn!(%error, "the ledger could not be updated");
+    if let Err(error) = undo_log.write_within_limit(write).await {
+        tracing::warn!(%error, "the undo log could not be updated");
     }
 }
 
@@ -258,22 +258,22 @@ fn discarded(run: String, what: String, outcome: Result<Discarded, ClusterError>
     Healed { run, what: format!("{what}{why}"), outcome }
 }
 
-/// The entry for a cluster that may have faults that no ledger lists.
+/// The entry for a cluster that may have faults that no undo log lists.
 fn unknown_run(cluster: &str, error: ClusterError) -> Healed {
     let (run, what) = ("an unknown run".to_owned(), format!("faults on cluster {cluster}"));
     Healed { run, what, outcome: Err(error) }
 }
 
-/// Undoes what a cluster's nodes list, for runs whose ledger is gone or in another directory.
+/// Undoes what a cluster's nodes list, for runs whose undo log is gone or in another directory.
 async fn heal_from_nodes(provider: &dyn Provider, cluster: &str) -> Vec<Healed> {
-    let mut rollbacks = match provider.pending_rollbacks(cluster).await {
-        Ok(rollbacks) => rollbacks,
+    let mut undos = match provider.noted_undos(cluster).await {
+        Ok(undos) => undos,
         Err(ClusterError::NoSuchCluster(_)) => return Vec::new(),
         Err(error) => return vec![unknown_run(cluster, error)],
     };
-    rollbacks.sort_by_key(|undo| std::cmp::Reverse(undo.number()));
+    undos.sort_by_key(|undo| std::cmp::Reverse(undo.number()));
     let (mut healed, mut entries, mut runs) = (Vec::new(), Vec::new(), BTreeMap::new());
-    for (id, undo) in (1..).zip(rollbacks) {
+    for (id, undo) in (1..).zip(undos) {
         let run = undo.run().to_owned();
         let Some(note) = undo.note else {
             let what = format!("undo {} on {} of {cluster}", undo.id, undo.node);

@@ -23,10 +23,10 @@ use tokio::{
 use tracing::Instrument as _;
 
 use crate::{
-    ledger::{Entry, Ledger},
     recorder::Recorder,
     sync::{join, lock},
     undo::{IN_FLIGHT, PASSES, unsettled},
+    undo_log::{Entry, UndoLog},
 };
 
 /// How long to wait for an answer: a command on a kind node times out after 30 s.
@@ -55,7 +55,7 @@ struct State {
 struct Sent {
     node: String,
     step: u32,
-    /// The id of the ledger entry that this action undoes; `None` if the action is a change.
+    /// The id of the undo log entry that this action undoes; `None` if the action is a change.
     undoes: Option<u64>,
     at: Instant,
     /// When to stop waiting for the answer.
@@ -179,21 +179,21 @@ impl InFlight {
     }
 
     /// Carries out an undo once no change of its step is in flight on its node, clears the node's deadline for it, and
-    /// notes it in the ledger and, with `recorder`, in the record. Returns false if nothing was left to undo.
+    /// notes it in the undo log and, with `recorder`, in the record. Returns false if nothing was left to undo.
     ///
     /// If the answer to a change was lost, the undo is repeated until it finds nothing left to undo. Until then the
-    /// deadline and the ledger entry stay.
+    /// deadline and the undo log entry stay.
     pub async fn undo(
         &self,
         cluster: &Arc<dyn Cluster>,
-        ledger: &Ledger,
+        undo_log: &UndoLog,
         entry: &Entry,
         recorder: Option<&Recorder>,
     ) -> Result<bool, ClusterError> {
         let undo = Undo {
             in_flight: self.clone(),
             cluster: Arc::clone(cluster),
-            ledger: ledger.clone(),
+            undo_log: undo_log.clone(),
             entry: entry.clone(),
             recorder: recorder.map(|recorder| (recorder.clone(), recorder.experiment_number())),
         };
@@ -216,7 +216,7 @@ impl InFlight {
         lock(&self.state).lost.clear();
     }
 
-    /// How long ago the undo of a ledger entry was sent; none if it is not in flight.
+    /// How long ago the undo of an undo log entry was sent; none if it is not in flight.
     pub fn undo_sent(&self, entry: u64) -> Option<Duration> {
         let state = lock(&self.state);
         state.sent.values().find(|sent| sent.undoes == Some(entry)).map(|sent| sent.at.elapsed())
@@ -226,7 +226,7 @@ impl InFlight {
 struct Undo {
     in_flight: InFlight,
     cluster: Arc<dyn Cluster>,
-    ledger: Ledger,
+    undo_log: UndoLog,
     entry: Entry,
     /// With the number of the experiment that the undo belongs to.
     recorder: Option<(Recorder, u64)>,
@@ -234,7 +234,7 @@ struct Undo {
 
 impl Undo {
     async fn carry_out(self) -> Result<bool, ClusterError> {
-        let Undo { in_flight, cluster, ledger, entry, .. } = &self;
+        let Undo { in_flight, cluster, undo_log, entry, .. } = &self;
         let (node, step) = (entry.node.as_str(), entry.step);
         in_flight.settle_matching(|sent| sent.is_change(node, step)).await;
         let mut changed = self.undo_once(true).await?;
@@ -253,7 +253,7 @@ impl Undo {
         }
         entry.clear_deadline(&**cluster).await?;
         let id = entry.id;
-        if let Err(error) = ledger.write_within_limit(move |ledger| ledger.done(id)).await {
+        if let Err(error) = undo_log.write_within_limit(move |undo_log| undo_log.done(id)).await {
             tracing::warn!(%error, "an undo was carried out but could not be recorded");
         }
         Ok(changed)
@@ -324,20 +324,19 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn pending_undos_are_listed_with_their_node_and_time() {
         let dir = tempfile::tempdir().unwrap();
-        let ledger = Ledger::open(dir.path()).unwrap();
-        let register_rollback = |node| {
-            ledger.register_rollback(ProviderKind::Kind, "c", node, 1, NodeAction::Unpause).unwrap().id
-        };
-        let (_, started) = (register_rollback("a"), register_rollback("b"));
+        let undo_log = UndoLog::open(dir.path()).unwrap();
+        let register_undo =
+            |node| undo_log.register_undo(ProviderKind::Kind, "c", node, 1, NodeAction::Unpause).unwrap().id;
+        let (_, started) = (register_undo("a"), register_undo("b"));
         let in_flight = InFlight::default();
         let undoing = in_flight.clone();
         let undo = tokio::spawn(async move {
             undoing.run("b", 1, Some(started), UNDO_LIMIT, sleep(Duration::from_secs(9))).await;
         });
         sleep(Duration::from_millis(1420)).await;
-        let undos = PendingUndos { ledger: Arc::clone(&ledger.state), in_flight };
-        drop(ledger);
-        Ledger::open(dir.path()).expect("the reaper can open it");
+        let undos = PendingUndos { undo_log: Arc::clone(&undo_log.state), in_flight };
+        drop(undo_log);
+        UndoLog::open(dir.path()).expect("the reaper can open it");
         let lines = undos.lines();
         assert_eq!(
             lines,

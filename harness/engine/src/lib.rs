@@ -1,7 +1,6 @@
-//! Runs experiments on a cluster: injects faults, probes, records, and rolls everything back.
+//! Runs experiments on a cluster: injects faults, probes, records, and undoes everything.
 
 pub mod heal;
-pub mod ledger;
 pub mod load;
 pub mod observe;
 pub mod overhead;
@@ -13,6 +12,7 @@ pub mod requirements;
 pub mod runtime;
 mod set_up_failures;
 pub mod signals;
+pub mod undo_log;
 
 mod audit;
 mod await_process;
@@ -36,5 +36,5 @@ pub use error::EngineError;
 pub use flags::{FLAGS_LIFE, describe_flags};
 pub use lines::EVENTS;
 pub use recorder::Listener;
-pub use session::{ATTEMPTS, Session, Settings};
+pub use session::{Session, Settings, TRIES};
 pub use teardown::Teardown;

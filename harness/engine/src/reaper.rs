@@ -1,7 +1,7 @@
 //! The reaper: a second process that cleans up if recoup is killed.
 //!
 //! It reads from a pipe that only the harness holds open. If the pipe closes without a final message, the reaper does
-//! what the run's ledger lists: it undoes every fault through the nodes, and deletes clusters that the run was to delete
+//! what the run's undo log lists: it undoes every fault through the nodes, and deletes clusters that the run was to delete
 //! or left unfinished.
 
 mod child;

@@ -18,7 +18,7 @@ use recoup_model::{
         observation::{Observation, Observed},
         topology::{Fingerprint, ProviderKind},
     },
-    plan::{EarlierAttempt, Plan},
+    plan::{EarlierTry, Plan},
     record::event::{Event, FORMAT, Stage},
     remedy::Remedy,
     result::{ExperimentResult, RunResult, Verdict},
@@ -33,7 +33,6 @@ use crate::{
     experiment,
     heal::{self, heal_cluster},
     in_flight::{AbortOnDrop, InFlight},
-    ledger::Ledger,
     leftovers::{find_last_leftovers, find_remaining_leftovers},
     overhead,
     reader::read_results,
@@ -44,10 +43,11 @@ use crate::{
     signals::{PendingUndos, unless_cancelled},
     teardown::{Locks, Teardown},
     undo::undo_all,
+    undo_log::UndoLog,
 };
 
-/// The default number of attempts for an inconclusive experiment.
-pub const ATTEMPTS: u32 = 2;
+/// The default number of tries for an inconclusive experiment.
+pub const TRIES: u32 = 2;
 
 /// Builds the command that starts the reaper for a run's directory.
 pub type ReaperCommand = Arc<dyn Fn(&Path) -> Command + Send + Sync>;
@@ -71,8 +71,8 @@ pub struct Settings {
     pub ingress_class: Option<String>,
     /// Delete the clusters that this run creates when it ends.
     pub delete: bool,
-    /// The maximum number of attempts if recoup or its machine makes an experiment inconclusive; at least one.
-    pub attempts: u32,
+    /// The maximum number of tries if recoup or its machine makes an experiment inconclusive; at least one.
+    pub tries: u32,
     /// How to start the run's reaper, if any (see [`crate::reaper`]). Simulated runs never have one, because their
     /// clusters end with the process.
     pub reaper: Option<ReaperCommand>,
@@ -104,7 +104,7 @@ pub struct Session {
     provider: Arc<dyn Provider>,
     dir: PathBuf,
     recorder: Recorder,
-    ledger: Ledger,
+    undo_log: UndoLog,
     /// By profile.
     clusters: BTreeMap<String, KnownCluster>,
     /// By profile.
@@ -137,7 +137,7 @@ impl Session {
         listener: Listener,
     ) -> Result<Session, EngineError> {
         let (dir, recorder) = start_record(&settings.runs, settings.seed, experiments, listener)?;
-        let ledger = Ledger::open(&dir)?;
+        let undo_log = UndoLog::open(&dir)?;
         let (mut overhead, mut reaper) = (JoinSet::new(), None);
         // Under virtual time, this process' CPU time means nothing.
         if !provider.kind().simulated() {
@@ -150,7 +150,7 @@ impl Session {
             provider,
             dir,
             recorder,
-            ledger,
+            undo_log,
             clusters: BTreeMap::new(),
             set_up_failures: BTreeMap::new(),
             locks: Locks::new(),
@@ -163,7 +163,7 @@ impl Session {
 
     /// The pending undos, which are printed on a repeated Ctrl-C.
     pub fn undoing(&self) -> PendingUndos {
-        PendingUndos { ledger: Arc::clone(&self.ledger.state), in_flight: self.in_flight.0.clone() }
+        PendingUndos { undo_log: Arc::clone(&self.undo_log.state), in_flight: self.in_flight.0.clone() }
     }
 
     /// The run's directory.
@@ -251,15 +251,16 @@ impl Session {
     /// Locks, heals and connects to the cluster of a profile, or creates it; true if it was created.
     async fn obtain(&mut self, profile: &str) -> Result<(Arc<dyn Cluster>, bool), EngineError> {
         let mut wanted = self.settings.wanted(profile)?;
-        let (ledger, kind, delete) = (self.ledger.clone(), self.provider.kind(), self.settings.delete);
-        let token = ClusterCreation::unique_token(&self.ledger.run());
+        let (undo_log, kind, delete) = (self.undo_log.clone(), self.provider.kind(), self.settings.delete);
+        let token = ClusterCreation::unique_token(&self.undo_log.run());
         let noted = token.clone();
         wanted.creation = ClusterCreation::new(token, move |cluster| {
-            let (ledger, token) = (ledger.clone(), noted.clone());
+            let (undo_log, token) = (undo_log.clone(), noted.clone());
             async move {
                 let path = format!("{cluster} is not created, because it could not be recorded");
-                let creation = move |ledger: &Ledger| ledger.begin_creation(kind, &cluster, &token, delete);
-                let written = ledger.write_within_limit(creation).await;
+                let creation =
+                    move |undo_log: &UndoLog| undo_log.begin_creation(kind, &cluster, &token, delete);
+                let written = undo_log.write_within_limit(creation).await;
                 written.map_err(|error| ClusterError::File { path, source: std::io::Error::other(error) })
             }
         });
@@ -287,7 +288,7 @@ impl Session {
         let (cluster, created) = obtained??;
         if created {
             let name = name.clone();
-            self.ledger.write_within_limit(move |ledger| ledger.made(&name)).await?;
+            self.undo_log.write_within_limit(move |undo_log| undo_log.made(&name)).await?;
         }
         // The cluster may have been created since the last attempt to lock it.
         unless_cancelled(&cancel, self.lock(name)).await??;
@@ -353,11 +354,11 @@ impl Session {
         loop {
             let result = self.try_experiment(&plan).await?;
             let (started, reasons, seen) = (result.started, result.reasons.clone(), result.seen());
-            plan.earlier.push(EarlierAttempt { started, reasons, seen });
+            plan.earlier.push(EarlierTry { started, reasons, seen });
             let healthy = self.recorder.experiment().iter().any(
                 |record| matches!(&record.event, Event::Health { stage: Stage::After, problems } if problems.is_empty()),
             );
-            if plan.earlier.len() >= self.settings.attempts as usize || !result.spoiled() || !healthy {
+            if plan.earlier.len() >= self.settings.tries as usize || !result.spoiled() || !healthy {
                 return Ok(result);
             }
             match self.cluster(&plan.profile).await {
@@ -381,7 +382,7 @@ impl Session {
             cluster,
             lock,
             self.recorder.clone(),
-            self.ledger.clone(),
+            self.undo_log.clone(),
             self.settings.cancel.clone(),
             self.in_flight.0.clone(),
             trial_seed(self.settings.seed, &plan.id, plan.trial),
@@ -407,25 +408,25 @@ impl Session {
     async fn undo_the_rest(&self) {
         let in_flight = &self.in_flight.0;
         in_flight.settle().await;
-        let mut pending = self.ledger.pending();
+        let mut pending = self.undo_log.pending();
         // An undo must not overtake its change. Skipped entries are undone before the cluster is next used.
         pending.retain(|entry| !in_flight.is_changing(&entry.node, entry.step));
         let may_change = in_flight.may_change();
-        for (entry, outcome) in undo_all(Some(&self.ledger), &*self.provider, pending, may_change).await {
+        for (entry, outcome) in undo_all(Some(&self.undo_log), &*self.provider, pending, may_change).await {
             let how = match outcome {
-                Ok(true) => "undone at the second attempt".to_owned(),
+                Ok(true) => "undone at the second try".to_owned(),
                 Ok(false) => "nothing is left to undo".to_owned(),
-                Err(error) => format!("the second attempt to undo it failed, too: {error}"),
+                Err(error) => format!("the second try to undo it failed, too: {error}"),
             };
             self.recorder.note(format!("{entry}: {how}"));
         }
-        if self.ledger.pending().is_empty() {
+        if self.undo_log.pending().is_empty() {
             in_flight.forget_lost();
         }
     }
 
     fn check_undone(&self) -> Result<(), EngineError> {
-        match self.ledger.pending().len() {
+        match self.undo_log.pending().len() {
             0 => Ok(()),
             left => Err(EngineError::Unhealed { left, dir: self.dir.clone() }),
         }
@@ -437,7 +438,7 @@ impl Session {
         self.recorder.record(Event::ExperimentSkipped { id, hypothesis, reason });
     }
 
-    /// Records the error that ended the attempt to run an experiment. If that one has no result, it is inconclusive, and
+    /// Records the error that ended a try of an experiment. If that one has no result, it is inconclusive, and
     /// so is every later one that the run does not carry out.
     pub fn give_up(&mut self, plan: &Plan, error: &EngineError) {
         // The last line of the record says so.
@@ -459,8 +460,8 @@ impl Session {
         let synced = self.recorder.sync().await.and_then(|()| self.check_undone());
         let results = synced.and_then(|()| Ok(read_results(&self.dir)?));
         let clusters = self.clusters.into_values().map(|known| known.handle).collect();
-        let Session { ledger, provider, reaper, locks, .. } = self;
-        (results, Teardown { ledger, provider, reaper, clusters, locks })
+        let Session { undo_log, provider, reaper, locks, .. } = self;
+        (results, Teardown { undo_log, provider, reaper, clusters, locks })
     }
 }
 

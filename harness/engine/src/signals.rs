@@ -17,8 +17,8 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     EngineError,
     in_flight::InFlight,
-    ledger::{Entry, State},
     sync::lock,
+    undo_log::{Entry, State},
 };
 
 /// Waits for a future until the run is cancelled.
@@ -29,10 +29,10 @@ pub(crate) async fn unless_cancelled<T>(
     cancel.run_until_cancelled(wait).await.ok_or(EngineError::Interrupted)
 }
 
-/// A run's pending undos. Does not keep the ledger file locked: the reaper may need it before this process exits.
+/// A run's pending undos. Does not keep the undo log file locked: the reaper may need it before this process exits.
 #[derive(Clone)]
 pub struct PendingUndos {
-    pub(crate) ledger: Arc<Mutex<State>>,
+    pub(crate) undo_log: Arc<Mutex<State>>,
     pub(crate) in_flight: InFlight,
 }
 
@@ -43,7 +43,7 @@ impl PendingUndos {
             Some(ago) => format!("{entry}: started {} ago", Span(ago)),
             None => format!("{entry}: not started yet"),
         };
-        let pending = lock(&self.ledger).pending();
+        let pending = lock(&self.undo_log).pending();
         pending.iter().map(line).collect()
     }
 }

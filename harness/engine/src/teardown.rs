@@ -5,14 +5,14 @@ use std::{collections::BTreeMap, future::Future, sync::Arc};
 use recoup_clusters::{Cluster, ClusterError, ClusterLock, Discarded, Progress, Provider};
 use recoup_model::remedy::Remedy;
 
-use crate::{EngineError, ledger::Ledger, reaper::Reaper};
+use crate::{EngineError, reaper::Reaper, undo_log::UndoLog};
 
 /// The locks that a run holds until its end, by cluster.
 pub(crate) type Locks = BTreeMap<String, Arc<dyn ClusterLock>>;
 
 /// The cleanup after [`crate::Session::finish`]. The reaper keeps watching until [`Teardown::tear_down`] succeeds.
 pub struct Teardown {
-    pub(crate) ledger: Ledger,
+    pub(crate) undo_log: UndoLog,
     pub(crate) provider: Arc<dyn Provider>,
     pub(crate) reaper: Option<Reaper>,
     /// Held until the end, so that nobody uses a cluster that is about to be deleted.
@@ -33,7 +33,7 @@ impl Teardown {
         progress: Progress<'_>,
         called_off: impl Future<Output = ()> + Send,
     ) -> Result<Vec<(String, Discarded)>, EngineError> {
-        if !self.ledger.pending().is_empty() {
+        if !self.undo_log.pending().is_empty() {
             return Ok(Vec::new());
         }
         let mut called_off = std::pin::pin!(called_off);
@@ -67,7 +67,7 @@ impl Teardown {
             }
         }
         let mut settled = Vec::new();
-        for made in self.ledger.clusters() {
+        for made in self.undo_log.clusters() {
             let name = made.cluster;
             let discarding = async {
                 if made.whole && !made.delete {
@@ -86,7 +86,7 @@ impl Teardown {
                 }
             };
             settled.push((name.clone(), discarded));
-            self.ledger.write_within_limit(move |ledger| ledger.settled(&name)).await?;
+            self.undo_log.write_within_limit(move |undo_log| undo_log.settled(&name)).await?;
         }
         if let Some(Err(error)) = self.reaper.map(Reaper::dismiss) {
             tracing::warn!(%error, "the reaper ended before the run did");

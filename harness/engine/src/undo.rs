@@ -10,7 +10,7 @@ use recoup_clusters::{ClusterError, Nodes, Provider};
 use recoup_model::action::{DriverCommand, NodeAction};
 use tokio::time::{Instant, sleep};
 
-use crate::ledger::{Entry, Ledger, SETUP};
+use crate::undo_log::{Entry, SETUP, UndoLog};
 
 /// A command that a dead harness has sent may still be on its way to the node, so undos are repeated after this long.
 /// A `docker exec` takes 0.1 s, and seconds on a busy machine.
@@ -18,13 +18,13 @@ pub(crate) const IN_FLIGHT: Duration = Duration::from_secs(3);
 /// The maximum number of passes, each of which undoes what has arrived since the one before.
 pub(crate) const PASSES: u32 = 4;
 
-/// Carries out undos and notes them in the ledger: those of steps first, on all nodes at once and latest first on each.
+/// Carries out undos and notes them in the undo log: those of steps first, on all nodes at once and latest first on each.
 /// Flags are restored after them, because that restarts static pods that the undo of a step may need. Returns for each
 /// undo whether it changed something, or why it failed.
 ///
 /// If `in_flight` is set, commands may still arrive, so undos are repeated until a pass changes nothing.
 pub(crate) async fn undo_all(
-    ledger: Option<&Ledger>,
+    undo_log: Option<&UndoLog>,
     provider: &dyn Provider,
     entries: Vec<Entry>,
     in_flight: bool,
@@ -62,8 +62,8 @@ pub(crate) async fn undo_all(
                 outcome = Err(unsettled(&entry.undo, &entry.node));
             }
             if outcome.is_ok()
-                && let Some(ledger) = ledger
-                && let Err(error) = ledger.write_within_limit(move |ledger| ledger.done(entry.id)).await
+                && let Some(undo_log) = undo_log
+                && let Err(error) = undo_log.write_within_limit(move |undo_log| undo_log.done(entry.id)).await
             {
                 tracing::warn!(%error, "an undo was carried out but could not be recorded");
             }

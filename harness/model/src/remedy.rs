@@ -22,9 +22,9 @@ pub fn call_as(program: &'static str) {
 pub enum Remedy {
     /// Shows what is missing on this machine for real clusters.
     Doctor,
-    /// Rolls back what killed runs have left; with the directory of all runs, if it is not the default one.
+    /// Undoes what killed runs have left; with the directory of all runs, if it is not the default one.
     Heal(Option<PathBuf>),
-    /// Also rolls back what killed runs have left on the cluster of that kubeconfig context.
+    /// Also undoes what killed runs have left on the cluster of that kubeconfig context.
     HealContext(String),
     /// Lists the experiments.
     List,
@@ -75,7 +75,7 @@ pub enum RunOn {
 }
 
 impl Remedy {
-    /// Rolls back what the run in directory `dir` has left.
+    /// Undoes what the run in directory `dir` has left.
     pub fn heal_run(dir: &Path) -> Remedy {
         let runs = dir.parent().filter(|runs| !runs.as_os_str().is_empty());
         Remedy::Heal(Some(runs.unwrap_or_else(|| Path::new(".")).to_owned()))

@@ -258,7 +258,7 @@ fn kept_connections_depend_on_how_the_api_server_failed() {
     let held = |seconds| {
         let mut held = plan("etcd/member-loss");
         let Some(Step::StaticPod(fault)) = held.steps.first_mut() else { panic!("another fault") };
-        fault.hold = Span::seconds(seconds);
+        fault.duration = Span::seconds(seconds);
         predict(&held, &config)["kept connections through the load balancer"].clone()
     };
     // A server without its etcd member responds to pings, so the connection stays until the member is back.

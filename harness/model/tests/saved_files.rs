@@ -15,7 +15,7 @@ metadata: {name: x}
 spec:
   product: {vendor: v, name: p, version: one, type: distribution, website: w, documentation: d}
   questions:
-    - question: Does it hold?
+    - question: Does it duration?
       experiments: [etcd]
 ";
 const BUDGETS: &str = "- {of: api/read/lb/new, max: 5s}\n- of: nodes\n  max: 1s\n";

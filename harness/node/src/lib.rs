@@ -11,15 +11,15 @@ use recoup_action::{
 };
 use serde::{Deserialize, Serialize};
 
-/// The folder on a node that contains the agent, the lock and the notes about pending rollbacks. It is not below /run: a
+/// The folder on a node that contains the agent, the lock and the notes about pending undos. It is not below /run: a
 /// restart of the node empties /run, `docker cp` cannot read it, and nothing may be executed there.
 pub const FOLDER: &str = "/kind/recoup";
 /// The prefix of the agent's file name. The rest is its hash, so that an old agent is never mistaken for the present one.
 pub const AGENT: &str = "recoup-node-";
 /// The file that the process that uses the cluster keeps locked.
 pub const LOCK: &str = "/kind/recoup/lock";
-/// The folder with one [`Note`] per pending rollback.
-pub const PENDING_ROLLBACKS: &str = "/kind/recoup/owed";
+/// The folder with one [`Note`] per pending undo.
+pub const NOTED_UNDOS: &str = "/kind/recoup/owed";
 /// The file that marks the nodes of clusters that recoup created.
 pub const OWNED: &str = "/kind/recoup.json";
 
@@ -124,15 +124,15 @@ pub enum LockAnswer {
     },
 }
 
-/// A pending rollback, as its file on the node contains it.
+/// A pending undo, as its file on the node contains it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Note {
     /// The version of recoup that wrote it.
     pub recoup: String,
-    /// The step that it rolls back.
+    /// The step that it undoes.
     pub step: u32,
-    /// The action that rolls it back.
+    /// The action that undoes it.
     pub undo: NodeAction,
     /// Distinguishes this note from an earlier one of the same name, whose deadline may still be waiting.
     #[serde(default)]

@@ -1,15 +1,15 @@
 //! The node agent: everything that recoup does on a node, in one static program.
 //!
 //! `recoup-node act JSON` carries out an action. `capabilities`, `settings` and `audit JSON` inspect the node, and
-//! `lock HOLDER` holds its lock. A deadline starts `undo`. `hold JSON` delays packets if the kernel cannot, and
+//! `lock HOLDER` holds its lock. A deadline starts `undo`. `delay JSON` delays packets if the kernel cannot, and
 //! `try MEANS` tests that. `serve`, `prober` and `agent` are the workload, its prober and this agent as a service, in
 //! containers. `ingress MODE` is a stand-in for an ingress controller, in the image of a proxy, into which
 //! `install PATH` copies this program. Answers are written to stdout as JSON; an error is a sentence on stderr with
 //! exit status 1.
 
 mod cgroup;
+mod delay;
 mod etcd;
-mod hold;
 mod ingress;
 mod node;
 mod ops;
@@ -31,7 +31,7 @@ fn main() -> ExitCode {
     let node = Node::this();
     let result = run(&node, &arguments);
     // These run while another agent process still needs the program.
-    let services = ["hold", "try", "serve", "prober", "agent", "enter", "ingress", "install"];
+    let services = ["delay", "hold", "try", "serve", "prober", "agent", "enter", "ingress", "install"];
     if !arguments.first().is_some_and(|command| services.contains(command)) {
         node.clean_up();
     }
@@ -62,7 +62,8 @@ fn run(node: &Node, arguments: &[&str]) -> Result<String> {
         ["lock", holder] => ops::lock::hold(node, holder, &mut io::stdin(), io::stdout())?,
         ["undo", id, token, millis] => ops::deadline::carry_out(node, id, token, millis)?,
         ["try", means] => ops::slow_network::test_means(node, means)?,
-        ["hold", settings] => hold::run(parse(settings)?).map_err(|error| error.to_string())?,
+        // `hold` is its name in release 0.1.0.
+        ["delay" | "hold", settings] => delay::run(parse(settings)?).map_err(|error| error.to_string())?,
         ["serve"] => workload::serve_workload()?,
         ["prober"] => workload::serve_prober()?,
         ["agent"] => workload::serve_agent()?,
@@ -70,7 +71,7 @@ fn run(node: &Node, arguments: &[&str]) -> Result<String> {
         ["install", path] => workload::install(path.as_ref())?,
         ["ingress", mode] => ingress::serve(mode)?,
         _ => {
-            let commands = "act|capabilities|settings|audit|lock|undo|try|hold|serve|prober|agent|enter|install|\
+            let commands = "act|capabilities|settings|audit|lock|undo|try|delay|serve|prober|agent|enter|install|\
                             ingress";
             return Err(format!("usage: recoup-node {commands} [SETTINGS]"));
         }

@@ -11,7 +11,7 @@ use std::{
 };
 
 use recoup_action::time::Span;
-use recoup_node::{AGENT, FOLDER, LOCK, OWNED, PENDING_ROLLBACKS};
+use recoup_node::{AGENT, FOLDER, LOCK, NOTED_UNDOS, OWNED};
 use serde::{Serialize, de::DeserializeOwned};
 
 /// An error is the sentence that the agent writes to stderr; nothing in the agent depends on its kind.
@@ -60,10 +60,10 @@ impl Node {
         fs::read(self.path(absolute)).ok().map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
     }
 
-    /// Reads what an operation noted for its rollback; none if there is no such file.
+    /// Reads what an operation noted for its undo; none if there is no such file.
     ///
     /// # Errors
-    /// If the note cannot be parsed. The file must then stay, because nobody else could roll the operation back.
+    /// If the note cannot be parsed. The file must then stay, because nobody else could undo the operation.
     pub fn read_note<T: DeserializeOwned>(&self, absolute: &str) -> Result<Option<T>> {
         let Some(text) = self.text(absolute) else { return Ok(None) };
         serde_json::from_str(&text).map(Some).map_err(|error| {
@@ -141,11 +141,11 @@ impl Node {
         Span(Duration::try_from_secs_f64(seconds).unwrap_or_default())
     }
 
-    /// Removes the agent from a cluster that recoup did not create, unless the lock holder or a pending rollback still
+    /// Removes the agent from a cluster that recoup did not create, unless the lock holder or a pending undo still
     /// needs it. So nothing is left after a run, however the run ended.
     pub fn clean_up(&self) {
         let needed = self.path(OWNED).exists()
-            || !list(&self.path(PENDING_ROLLBACKS)).is_empty()
+            || !list(&self.path(NOTED_UNDOS)).is_empty()
             || fs::File::open(self.path(LOCK)).is_ok_and(|lock| lock.try_lock().is_err());
         if !needed {
             let agents =
@@ -334,7 +334,7 @@ pub mod tests {
         lock.lock().unwrap();
         assert!(!is_removed(), "a run holds the lock");
         drop(lock);
-        let note = lab.write(&format!("{PENDING_ROLLBACKS}/run-1.json"), "{}");
+        let note = lab.write(&format!("{NOTED_UNDOS}/run-1.json"), "{}");
         assert!(!is_removed(), "a deadline needs it");
         fs::remove_file(note).unwrap();
         assert!(is_removed());

@@ -290,7 +290,7 @@ pub(crate) fn earlier_attempts(experiment: &ExperimentResult) -> impl Iterator<I
         let seen = earlier.seen.iter().map(String::as_str).filter(|seen| !reasons.contains(seen));
         let seen = seen.collect::<Vec<_>>().join("; ");
         let also = if seen.is_empty() { "" } else { "; it also showed: " };
-        format!("attempt {number} was inconclusive: {reasons}{also}{seen}")
+        format!("try {number} was inconclusive: {reasons}{also}{seen}")
     })
 }
 

@@ -154,7 +154,7 @@ fn cases(experiment: &ExperimentResult, trial: &str, simulated: bool) -> Vec<Tes
     let lines = observed.into_iter().filter_map(|(name, line)| Some(format!("{name}: {}\n", line?)));
     cases[0].observed.extend(lines);
     let mut cases: Vec<TestCase> = cases.into_iter().map(|c| c.write(trial, simulated)).collect();
-    // Earlier attempts are errors that were rerun.
+    // Earlier tries are errors that were rerun.
     for line in figures::earlier_attempts(experiment) {
         let mark = if simulated { "SIMULATED: " } else { "" };
         let mut rerun = TestRerun::new(NonSuccessKind::Error);

@@ -62,7 +62,7 @@ pub fn run(args: &args::Delay) -> Result<()> {
 impl DelayResult {
     fn complaint(&self) -> Option<String> {
         let goal = millis(GOAL);
-        let far = [self.p50, self.p99].into_iter().any(|held| (held - self.delay).abs() > goal);
+        let far = [self.p50, self.p99].into_iter().any(|delayed| (delayed - self.delay).abs() > goal);
         (far || self.lost > 0).then(|| {
             let DelayResult { delay, rate, p50, p99, lost, .. } = self;
             format!("{delay} ms at {rate} a second: {p50:.1} and {p99:.1} ms, {lost} lost")
@@ -72,17 +72,17 @@ impl DelayResult {
 
 /// Sends datagrams on schedule with this packet delay, or without one if `delay` is `None`.
 fn measure(pair: &Pair, delay: Option<Duration>, rate: u32, duration: Duration) -> Result<DelayResult> {
-    let holder = delay.map(|delay| pair.hold(delay, duration + Duration::from_secs(30))).transpose()?;
+    let delayer = delay.map(|delay| pair.delay(delay, duration + Duration::from_secs(30))).transpose()?;
     let count = (duration.as_secs_f64() * f64::from(rate)) as usize;
     let to = SocketAddrV4::new(pair.there, 9000);
     let began = Instant::now();
     let (near, far) = (pair.near()?, pair.far()?);
     let (bound, ready) = std::sync::mpsc::channel();
-    let held = delay.unwrap_or_default();
+    let delayed = delay.unwrap_or_default();
     let receiver = thread::spawn(move || -> Result<Vec<Duration>> {
         far.enter()?;
         let socket = UdpSocket::bind(to)?;
-        socket.set_read_timeout(Some(held + GRACE))?;
+        socket.set_read_timeout(Some(delayed + GRACE))?;
         bound.send(())?;
         receive(&socket, began, count)
     });
@@ -96,14 +96,14 @@ fn measure(pair: &Pair, delay: Option<Duration>, rate: u32, duration: Duration) 
     let panicked = |_| anyhow::anyhow!("a side of the measurement panicked");
     sender.join().map_err(panicked)??;
     let mut times = receiver.join().map_err(panicked)??;
-    if let Some(holder) = holder {
-        holder.end()?;
+    if let Some(delayer) = delayer {
+        delayer.end()?;
     }
     times.sort();
     let at =
         |share: usize| times.get((times.len() * share / 100).min(times.len().saturating_sub(1))).copied();
     Ok(DelayResult {
-        delay: millis(held),
+        delay: millis(delayed),
         rate,
         sent: count,
         lost: count - times.len(),
@@ -177,14 +177,14 @@ mod tests {
 
     /// The bounds are loose enough for a busy machine; `cargo recoup-bench delay` measures the accuracy.
     #[test]
-    fn packets_are_really_held_and_let_through_again() {
+    fn packets_are_really_delayed_and_let_through_again() {
         let pair = match Pair::new() {
             Ok(pair) => pair,
             Err(why) => return eprintln!("left out: {why:#}"),
         };
         let duration = Duration::from_secs(1);
-        let held = measure(&pair, Some(Duration::from_millis(50)), 200, duration).expect("measured");
-        assert!(held.lost == 0 && held.p50 >= 50.0 && held.p50 < 100.0, "{held:?}");
+        let delayed = measure(&pair, Some(Duration::from_millis(50)), 200, duration).expect("measured");
+        assert!(delayed.lost == 0 && delayed.p50 >= 50.0 && delayed.p50 < 100.0, "{delayed:?}");
         // The rule still exists, but no program reads its queue, so it fails open.
         let open = measure(&pair, None, 200, duration).expect("measured");
         assert!(open.lost == 0 && open.p50 < 25.0, "{open:?}");
@@ -192,12 +192,13 @@ mod tests {
 
     #[test]
     fn a_missed_goal_is_reported() {
-        let held = DelayResult { delay: 50.0, rate: 100, sent: 10, lost: 0, p50: 50.5, p99: 51.9, max: 80.0 };
-        assert_eq!(held.complaint(), None);
+        let delayed =
+            DelayResult { delay: 50.0, rate: 100, sent: 10, lost: 0, p50: 50.5, p99: 51.9, max: 80.0 };
+        assert_eq!(delayed.complaint(), None);
         for missed in [
-            DelayResult { p50: 47.9, ..held.clone() },
-            DelayResult { p99: 52.1, ..held.clone() },
-            DelayResult { lost: 1, ..held },
+            DelayResult { p50: 47.9, ..delayed.clone() },
+            DelayResult { p99: 52.1, ..delayed.clone() },
+            DelayResult { lost: 1, ..delayed },
         ] {
             assert!(missed.complaint().is_some(), "{missed:?}");
         }

@@ -29,7 +29,7 @@ use super::{
     cluster::fingerprint,
     machine::Machine,
     measure::Probing,
-    netns::{Holder, install},
+    netns::{Running, install},
     overhead::usage,
 };
 
@@ -68,7 +68,7 @@ fn measure(count: u8, period: Span, length: Duration) -> Result<f64> {
         let mut command = Command::new(&program);
         command.arg(mode).env("HOST_IP", node).env("NODE_NAME", node).stdin(Stdio::null());
         command.env(TOKEN_HASH, NodeProber::token_hash());
-        command.spawn().map(Holder)
+        command.spawn().map(Running)
     };
     let pods = [start("serve", "")?];
     let probers = nodes.iter().map(|node| start("prober", &node.name)).collect::<io::Result<Vec<_>>>()?;
@@ -107,8 +107,8 @@ fn measure(count: u8, period: Span, length: Duration) -> Result<f64> {
 }
 
 /// CPU time in milliseconds and resident memory in KiB, of all these processes.
-fn used(processes: &[Holder]) -> Result<(u64, u64)> {
-    processes.iter().try_fold((0, 0), |(cpu, memory), Holder(process)| {
+fn used(processes: &[Running]) -> Result<(u64, u64)> {
+    processes.iter().try_fold((0, 0), |(cpu, memory), Running(process)| {
         let used = used_by(process.id()).context("a prober or the pods have ended, see above")?;
         Ok((cpu + used.cpu_ms, memory + used.rss_kib))
     })

@@ -99,7 +99,7 @@ impl Pair {
     }
 
     /// Starts delaying the packets that arrive at the far end.
-    pub fn hold(&self, delay: Duration, life: Duration) -> Result<Holder> {
+    pub fn delay(&self, delay: Duration, life: Duration) -> Result<Running> {
         let stats = self.dir.path().join("stats");
         // Left over from an earlier run of the program.
         let _ = std::fs::remove_file(&stats);
@@ -111,20 +111,20 @@ impl Pair {
             "life": Span(life), "seed": 1, "stats": stats,
         });
         let mut command = self.inside(&self.names[1]);
-        command.arg(self.program()).args(["hold", &settings.to_string()]);
+        command.arg(self.program()).args(["delay", &settings.to_string()]);
         let child = command.stdin(Stdio::null()).spawn()?;
-        let mut holder = Holder(child);
+        let mut delayer = Running(child);
         let began = Instant::now();
         while !stats.exists() {
-            if let Some(status) = holder.0.try_wait()? {
+            if let Some(status) = delayer.0.try_wait()? {
                 bail!("the program ended: {status}");
             }
             if began.elapsed() > STARTS {
-                bail!("the program did not begin to hold packets");
+                bail!("the program did not begin to delay packets");
             }
             thread::sleep(Duration::from_millis(20));
         }
-        Ok(holder)
+        Ok(delayer)
     }
 }
 
@@ -150,9 +150,9 @@ fn run(command: &mut Command) -> Result<()> {
 }
 
 /// A running program, which is stopped on drop.
-pub struct Holder(pub Child);
+pub struct Running(pub Child);
 
-impl Holder {
+impl Running {
     /// Sends SIGTERM and waits for the program to exit.
     pub fn end(mut self) -> Result<()> {
         // `ip netns exec` has exec'd the program, so the PID is the same.
@@ -164,7 +164,7 @@ impl Holder {
     }
 }
 
-impl Drop for Holder {
+impl Drop for Running {
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();

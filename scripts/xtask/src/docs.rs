@@ -106,7 +106,7 @@ fn times(plans: &[Plan]) -> String {
             one.decides() && !matches!(one.when, When::Fails(_) | When::NoLeader | When::Deleted)
         };
         let milestone = plan.milestones.iter().find(is_recovery)?;
-        let since = if milestone.since == Since::Undo { ", after the rollback" } else { "" };
+        let since = if milestone.since == Since::Undo { ", after the undo" } else { "" };
         let times = MINORS.map(|minor| match milestone.within {
             Some(Within::Span(budget)) => format!("up to {budget}"),
             _ => {

@@ -433,7 +433,7 @@ fn records_that_cannot_be_read(dir: &Path, good: &Path) {
 }
 
 #[test]
-fn heal_reports_pending_rollbacks_and_unreadable_ledgers() {
+fn heal_reports_pending_undos_and_unreadable_undo_logs() {
     let dir = tempfile::tempdir().unwrap();
     let run = dir.path().join("recoup-runs/dead");
     fs::create_dir_all(&run).unwrap();
@@ -450,13 +450,13 @@ fn heal_reports_pending_rollbacks_and_unreadable_ledgers() {
     let (code, stdout, stderr) = run_recoup(dir.path(), &["heal"]);
     assert_eq!(code, 0, "{stdout}{stderr}");
     assert!(stdout.contains("dead: unpausing the node on n of c: nothing was left to undo"), "{stdout}");
-    // An unreadable ledger is reported, but is not an error if it lists no rollbacks.
+    // An unreadable undo log is reported, but is not an error if it lists no undos.
     fs::write(run.join("ledger.jsonl"), "hello\n").unwrap();
     let (code, stdout, stderr) = run_recoup(dir.path(), &["heal"]);
     assert_eq!(code, 0, "{stdout}{stderr}");
     assert!(stdout.contains("it lists nothing to undo: "), "{stdout}");
     assert!(
-        stdout.contains("ledger.jsonl:1: this version of recoup cannot read this ledger line"),
+        stdout.contains("ledger.jsonl:1: this version of recoup cannot read this undo log line"),
         "{stdout}"
     );
     let later = format!("{{\"format\":{{\"version\":9,\"recoup\":\"9.1.0\"}}}}\n{}", entry("kind"));

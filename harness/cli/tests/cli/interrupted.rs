@@ -88,15 +88,15 @@ fn on_watch(dir: &Path, run: &Path) -> Child {
 fn the_reaper_starts_when_the_pipe_closes_and_ignores_signals() {
     let dir = tempfile::tempdir().unwrap();
     let run = left_by_a_dead_run(dir.path());
-    let ledger = || fs::read_to_string(run.join("ledger.jsonl")).unwrap();
+    let undo_log = || fs::read_to_string(run.join("ledger.jsonl")).unwrap();
     let mut reaper = on_watch(dir.path(), &run);
     for signal in ["INT", "TERM", "HUP", "QUIT"] {
         send(signal, &reaper);
     }
-    assert!(reaper.try_wait().unwrap().is_none() && !ledger().contains("settled"));
+    assert!(reaper.try_wait().unwrap().is_none() && !undo_log().contains("settled"));
     drop(reaper.stdin.take());
     assert!(reaper.wait().unwrap().success());
-    assert!(ledger().ends_with("{\"settled\":\"recoup-ha\"}\n"), "{}", ledger());
+    assert!(undo_log().ends_with("{\"settled\":\"recoup-ha\"}\n"), "{}", undo_log());
     let log = fs::read_to_string(run.join("reaper.log")).unwrap();
     assert!(
         log.contains("without undoing its faults") && log.contains("incomplete cluster recoup-ha"),
@@ -139,7 +139,7 @@ fn a_full_disk_during_a_fault_rolls_back_keeps_the_record_and_exits_with_7() {
     let (code, stdout, stderr) = read(&run_within(whole.path(), None));
     assert_eq!(code, 0, "{stdout}{stderr}");
     let whole = fs::read(only_run(whole.path()).join(EVENTS)).unwrap();
-    // Put the limit halfway between the second fault's evidence and the first rollback.
+    // Put the limit halfway between the second fault's evidence and the first undo.
     let until = |event: &str, times: usize| {
         let all: Vec<usize> = (0..=whole.len() / 512).collect();
         all.partition_point(|blocks| {
@@ -162,8 +162,8 @@ fn a_full_disk_during_a_fault_rolls_back_keeps_the_record_and_exits_with_7() {
     let (whole, cut) = (lines(&whole), lines(&cut));
     assert!(cut.iter().filter(|line| line.contains("\"evidence\"")).count() >= 2);
     assert_eq!(whole[1..cut.len()], cut[1..]);
-    let ledger = fs::read_to_string(record.join("ledger.jsonl")).unwrap();
-    assert_eq!(ledger.matches("\"armed\"").count(), ledger.matches("\"done\"").count(), "{ledger}");
+    let undo_log = fs::read_to_string(record.join("ledger.jsonl")).unwrap();
+    assert_eq!(undo_log.matches("\"armed\"").count(), undo_log.matches("\"done\"").count(), "{undo_log}");
     let (code, stdout, _) = run_recoup(dir.path(), &["heal"]);
     assert_eq!((code, stdout.contains("nothing is left")), (0, true), "{stdout}");
     let (code, _, stderr) = run_recoup(dir.path(), &["judge", record.to_str().unwrap()]);

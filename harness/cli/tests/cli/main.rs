@@ -58,10 +58,10 @@ fn only_run(dir: &Path) -> PathBuf {
     fs::read_dir(dir.join("recoup-runs")).unwrap().next().unwrap().unwrap().path()
 }
 
-/// Backdates a ledger by minutes, so that `recoup heal` does not wait for the dead run's in-flight commands.
-fn make_old(ledger: &Path) {
-    let ledger = fs::File::options().append(true).open(ledger).unwrap();
-    ledger.set_modified(SystemTime::now() - Duration::from_secs(120)).unwrap();
+/// Backdates an undo log by minutes, so that `recoup heal` does not wait for the dead run's in-flight commands.
+fn make_old(undo_log: &Path) {
+    let undo_log = fs::File::options().append(true).open(undo_log).unwrap();
+    undo_log.set_modified(SystemTime::now() - Duration::from_secs(120)).unwrap();
 }
 
 fn send(signal: &str, child: &Child) {

@@ -7,7 +7,7 @@ use std::{
     process::Command,
 };
 
-use recoup_engine::{EVENTS, ledger};
+use recoup_engine::{EVENTS, undo_log};
 use serde_json::Value;
 
 use super::{only_run, read, recoup, run_recoup};
@@ -188,12 +188,12 @@ fn contains(new: &Value, old: &Value, place: &str) {
 fn undo_log(file: &Path, dir: &Path) {
     let text = fs::read_to_string(file).unwrap();
     fs::write(dir.join("ledger.jsonl"), &text).unwrap();
-    assert!(ledger::peek(dir).unwrap().is_empty());
+    assert!(undo_log::peek(dir).unwrap().is_empty());
     // As if the run had been killed before it could undo anything.
     let armed =
         text.lines().filter(|line| !line.starts_with(r#"{"done""#) && !line.starts_with(r#"{"settled""#));
     fs::write(dir.join("ledger.jsonl"), armed.map(|line| format!("{line}\n")).collect::<String>()).unwrap();
-    assert_eq!(ledger::peek(dir).unwrap().len(), text.matches(r#"{"armed""#).count());
+    assert_eq!(undo_log::peek(dir).unwrap().len(), text.matches(r#"{"armed""#).count());
 }
 
 #[test]

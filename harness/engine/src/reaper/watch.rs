@@ -18,15 +18,15 @@ use tokio::{
 
 use super::{END, WATCHING};
 use crate::{
-    heal::{heal_from_ledger, lock},
-    ledger::{Ledger, LedgerError},
+    heal::{heal_from_undo_log, lock},
+    undo_log::{UndoLog, UndoLogError},
 };
 
 /// The reaper's log in the run's directory.
 pub const LOG: &str = "reaper.log";
 
-/// The kernel closes a dead process' files one by one, so the ledger may still be locked after the pipe has closed.
-const LEDGER_LIMIT: Duration = Duration::from_secs(5);
+/// The kernel closes a dead process' files one by one, so the undo log may still be locked after the pipe has closed.
+const UNDO_LOG_LIMIT: Duration = Duration::from_secs(5);
 /// A cluster whose nodes do not answer for this long is healed without its lock.
 const LOCK_LIMIT: Duration = Duration::from_secs(40);
 /// While Docker does not answer (it may be restarting), the reaper tries again. No attempt begins after this long.
@@ -40,7 +40,7 @@ pub async fn watch(
     mut from: impl Read + Send + 'static,
     mut out: impl Write,
     provider: impl Fn(ProviderKind) -> Arc<dyn Provider>,
-) -> Result<usize, LedgerError> {
+) -> Result<usize, UndoLogError> {
     ignore_signals();
     let log = |message: &str| {
         let line = format!("{} {message}\n", jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%S%.3fZ"));
@@ -70,16 +70,16 @@ pub async fn watch(
     ended
 }
 
-/// Carries out the pending work in a killed run's ledger. Returns the number of tasks that could not be done.
+/// Carries out the pending work in a killed run's undo log. Returns the number of tasks that could not be done.
 pub async fn reap(
     dir: &Path,
     provider: impl Fn(ProviderKind) -> Arc<dyn Provider>,
     tell: &(dyn Fn(String) + Send + Sync),
-) -> Result<usize, LedgerError> {
+) -> Result<usize, UndoLogError> {
     let began = Instant::now();
-    let ledger = loop {
-        match Ledger::open(dir) {
-            Err(LedgerError::Busy(_)) if began.elapsed() < LEDGER_LIMIT => {
+    let undo_log = loop {
+        match UndoLog::open(dir) {
+            Err(UndoLogError::Busy(_)) if began.elapsed() < UNDO_LOG_LIMIT => {
                 sleep(Duration::from_millis(20)).await
             }
             opened => break opened?,
@@ -88,11 +88,11 @@ pub async fn reap(
     let deadline = Instant::now() + RETRY_LIMIT;
     let holder = Holder::this_process(Role::Reaper, dir);
     loop {
-        let clusters = ledger.open_clusters();
+        let clusters = undo_log.open_clusters();
         let reaping = clusters.iter().map(|(kind, cluster)| {
             let provider = provider(*kind);
-            let (ledger, holder) = (&ledger, &holder);
-            async move { reap_cluster(ledger, &*provider, cluster, holder, tell).await }
+            let (undo_log, holder) = (&undo_log, &holder);
+            async move { reap_cluster(undo_log, &*provider, cluster, holder, tell).await }
         });
         let left: usize = join_all(reaping).await.into_iter().sum();
         if left == 0 || Instant::now() >= deadline {
@@ -105,7 +105,7 @@ pub async fn reap(
 
 /// Returns the number of tasks that could not be done.
 async fn reap_cluster(
-    ledger: &Ledger,
+    undo_log: &UndoLog,
     provider: &dyn Provider,
     cluster: &str,
     holder: &Holder,
@@ -127,7 +127,7 @@ async fn reap_cluster(
             None
         }
     };
-    let healed = heal_from_ledger(ledger, provider, cluster, true, tell).await;
+    let healed = heal_from_undo_log(undo_log, provider, cluster, true, tell).await;
     healed.iter().for_each(|healed| tell(healed.to_string()));
     healed.iter().filter(|healed| healed.outcome.is_err()).count()
 }

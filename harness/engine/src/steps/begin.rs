@@ -26,7 +26,7 @@ use crate::{
 /// A static pod's restart back-off grows to five minutes.
 const RESTART_LIMIT: Duration = Duration::from_secs(330);
 
-/// Begins a step. The rest of the step, such as its rollback, runs in the background.
+/// Begins a step. The rest of the step, such as its undo, runs in the background.
 #[tracing::instrument(name = "step", skip_all, fields(number = number, key = step.key()))]
 pub async fn begin(context: &Context, number: u32, step: &Step) -> Result<(), ExperimentError> {
     match step {

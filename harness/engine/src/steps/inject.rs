@@ -7,7 +7,7 @@ use recoup_model::{
     time::Offset,
 };
 
-use super::{evidence::Expected, rollback::PendingUndo};
+use super::{evidence::Expected, undo::PendingUndo};
 use crate::{context::StepContext, error::ExperimentError};
 
 /// What a fault hit on one node.
@@ -35,13 +35,10 @@ pub(super) async fn inject(
     nodes: &[String],
 ) -> Result<Vec<Hit>, ExperimentError> {
     let prepared = try_join_all(nodes.iter().map(|node| prepare(step, fault, node, nodes))).await?;
-    let hold = fault.hold().unwrap_or_default().0;
-    let deadline = hold + fault.set_up().0;
+    let duration = fault.duration().unwrap_or_default().0;
+    let deadline = duration + fault.set_up().0;
     let pending = prepared.iter().flat_map(|on| {
-        on.injection
-            .rollback
-            .iter()
-            .map(|rollback| step.register_rollback(&on.node, rollback.clone(), deadline))
+        on.injection.undo.iter().map(|undo| step.register_undo(&on.node, undo.clone(), deadline))
     });
     let mut pending = try_join_all(pending).await?;
     let since = step.context.recorder.clock().now();
@@ -58,12 +55,12 @@ pub(super) async fn inject(
         Ok::<_, ExperimentError>((Hit { node: on.node.clone(), since, processes }, how))
     }))
     .await;
-    if fault.hold().is_some() && !pending.is_empty() {
+    if fault.duration().is_some() && !pending.is_empty() {
         let last = prepared.iter().flat_map(|on| on.final_checks.clone()).collect();
-        let over = prepared.iter().flat_map(|on| on.injection.rollback_checks.clone()).collect();
-        step.roll_back_after(hold, std::mem::take(&mut pending), last, over);
+        let over = prepared.iter().flat_map(|on| on.injection.undo_checks.clone()).collect();
+        step.undo_after(duration, std::mem::take(&mut pending), last, over);
     }
-    // Check for errors only now, so that rollbacks are scheduled even if one node failed.
+    // Check for errors only now, so that undos are scheduled even if one node failed.
     let injected = injected.into_iter().collect::<Result<Vec<_>, _>>()?;
     let evidence = prepared.iter().zip(&injected).flat_map(|(on, (_, how))| {
         on.checks.iter().map(move |sign| step.gather(sign, sign.sign.within, how.as_deref()))

@@ -22,7 +22,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::rollback::PendingUndo;
+use super::undo::PendingUndo;
 use crate::{
     context::{Context, StepContext},
     error::ExperimentError,
@@ -45,8 +45,8 @@ pub(super) async fn prepare(
     let number = *number;
     let node = context.any_control_plane();
     // The node's own deadline must not expire before the load ends.
-    let lasts = load.set_up().0 + load.hold().unwrap_or_default().0;
-    let pending = step.register_rollback(&node, NodeAction::LoadClear, lasts).await?;
+    let lasts = load.set_up().0 + load.duration().unwrap_or_default().0;
+    let pending = step.register_undo(&node, NodeAction::LoadClear, lasts).await?;
     let (preparing, on) = (context.clone(), node.clone());
     // If the caller stops waiting, the objects are still created, and then removed.
     let preparing = context.in_flight.change(&node, number, LOAD_SETUP_TIMEOUT, async move {
@@ -66,7 +66,7 @@ pub(super) async fn remove(step: &StepContext, pending: PendingUndo, began: Offs
     let recorder = &step.context.recorder;
     if let Err(error) = pending.undo().await {
         // The removal needs a responsive API server. If there is none, that counts against the cluster, not the
-        // harness. The entry stays in the ledger and is retried at the end.
+        // harness. The entry stays in the undo log and is retried at the end.
         recorder.note(format!("the load's objects could not be removed yet: {error}"));
     }
     recorder.record(Event::LoadEnded { step: step.step, began, ended: recorder.clock().now(), seconds });
@@ -91,7 +91,7 @@ pub(super) async fn run(context: &Context, number: u32, load: &LoadStep) -> Resu
     };
     let begin = Instant::now();
     let began = clock.offset(begin);
-    let last = began.plus(load.hold.0);
+    let last = began.plus(load.duration.0);
     context.recorder.record(Event::LoadStarted { step: number, began, ended: clock.now() });
     let finds_limit = load.ramp.is_some_and(|ramp| ramp.find_limit);
     context.spawn(async move {

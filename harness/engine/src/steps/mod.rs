@@ -7,9 +7,9 @@ mod evidence;
 mod inject;
 mod kill_pods;
 mod load;
-mod rollback;
 mod services;
 mod slow_requests;
 mod targets;
+mod undo;
 
 pub use begin::begin;

@@ -33,7 +33,7 @@ pub(super) async fn run(context: &Context, number: u32, wanted: ServicesStep) ->
     let began = clock.offset(begin);
     context.recorder.record(Event::LoadStarted { step: number, began, ended: began });
     context.spawn(async move {
-        let limit = begin + wanted.hold.0;
+        let limit = begin + wanted.duration.0;
         let mut measured_with = None;
         let created = timeout_at(limit, create(&step, wanted, &*target, &mut measured_with)).await;
         let (effective, seen) = match created {
@@ -63,12 +63,15 @@ pub(super) async fn run(context: &Context, number: u32, wanted: ServicesStep) ->
     Ok(())
 }
 
-fn describe_timeout(ServicesStep { count, hold, .. }: ServicesStep, measured_with: Option<u32>) -> String {
+fn describe_timeout(
+    ServicesStep { count, duration, .. }: ServicesStep,
+    measured_with: Option<u32>,
+) -> String {
     match measured_with {
         Some(services) => format!(
-            "after the time limit of {hold}, new Services had been measured next to {services} of {count}"
+            "after the time limit of {duration}, new Services had been measured next to {services} of {count}"
         ),
-        None => format!("after the time limit of {hold}, the first measurements had not ended"),
+        None => format!("after the time limit of {duration}, the first measurements had not ended"),
     }
 }
 

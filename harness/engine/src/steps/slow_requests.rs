@@ -18,14 +18,14 @@ pub(super) async fn run(
     context.recorder.record(Event::LoadStarted { step: number, began, ended: began });
     context.spawn(async move {
         let Context { cluster, recorder, .. } = &step.context;
-        let sent = timeout(wanted.hold.0, cluster.request_slowly(wanted.count, wanted.takes.0)).await;
+        let sent = timeout(wanted.duration.0, cluster.request_slowly(wanted.count, wanted.takes.0)).await;
         let (effective, seen) = match sent {
             Ok(Ok(requests)) => {
                 recorder.record(Event::SlowRequestsSent { step: number, requests });
                 (requests.given_up == requests.sent, format!("{} of {}", requests.given_up, requests.sent))
             }
             Ok(Err(failure)) => (false, failure.to_string()),
-            Err(_) => (false, format!("not all were answered within {}", wanted.hold)),
+            Err(_) => (false, format!("not all were answered within {}", wanted.duration)),
         };
         step.record_evidence("the ingress controller", "it gave up on the requests", effective, seen);
         let now = recorder.clock().now();

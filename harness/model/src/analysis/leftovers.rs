@@ -1,4 +1,4 @@
-//! Leftovers of faults on nodes, from snapshots before the baseline and after the rollback.
+//! Leftovers of faults on nodes, from snapshots before the baseline and after the undo.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::{
 pub struct NodeSnapshots {
     /// Before the baseline.
     pub before: Option<Vec<String>>,
-    /// After the rollback.
+    /// After the undo.
     pub after: Option<Vec<String>>,
     /// The experiment itself restarted the node in between.
     pub restarted: bool,

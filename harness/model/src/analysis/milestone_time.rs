@@ -71,16 +71,16 @@ fn since_fault(series: &Series, fault: BoundedTime) -> Vec<Outage> {
     all
 }
 
-/// The outages that a milestone is about. One that began only after the rollback is not counted from the fault, and one
-/// that was over by then is not counted from the rollback.
+/// The outages that a milestone is about. One that began only after the undo is not counted from the fault, and one
+/// that was over by then is not counted from the undo.
 fn relevant_outages(timeline: &Timeline, series: &Series, since: Since, fault: BoundedTime) -> Vec<Outage> {
     let mut all = since_fault(series, fault);
-    // A killed process restarts by itself: there is no rollback whose effects could be separated.
-    let rollback = timeline.undo().filter(|_| timeline.faults().all(|(_, step, _)| step.hold().is_some()));
-    if let Some(rollback) = rollback {
+    // A killed process restarts by itself: there is no undo whose effects could be separated.
+    let undo = timeline.undo().filter(|_| timeline.faults().all(|(_, step, _)| step.duration().is_some()));
+    if let Some(undo) = undo {
         match since {
-            Since::Fault | Since::Step(_) => all.retain(|outage| outage.start_low < rollback.low),
-            Since::Undo => all.retain(|outage| outage.lasts_until(rollback.low)),
+            Since::Fault | Since::Step(_) => all.retain(|outage| outage.start_low < undo.low),
+            Since::Undo => all.retain(|outage| outage.lasts_until(undo.low)),
         }
     }
     all

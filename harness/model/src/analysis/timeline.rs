@@ -133,7 +133,7 @@ pub(crate) struct Trace {
     pub(crate) evidence: Vec<(String, String, bool, String)>,
     /// Processes that restarted: the node, and between which moments.
     pub(crate) returns: Vec<(String, BoundedTime)>,
-    /// Rollbacks: the node, and the moments just before and just after.
+    /// Undos: the node, and the moments just before and just after.
     pub(crate) undone: Vec<(String, Offset, Offset)>,
     /// The component's processes at the end, by node.
     pub(crate) processes_after: Vec<(String, Vec<ProcessState>)>,
@@ -164,7 +164,7 @@ pub struct Timeline {
     pub(crate) steps: BTreeMap<u32, Trace>,
     /// Health problems before the fault; none if the health was not checked.
     pub(crate) before: Option<Vec<String>>,
-    /// Health problems after the rollback; none if the health was not checked.
+    /// Health problems after the undo; none if the health was not checked.
     pub(crate) after: Option<Vec<String>>,
     pub(crate) notes: Vec<String>,
     /// The seconds of each step's request load, in order.
@@ -190,7 +190,7 @@ pub struct Timeline {
     /// By Lease: for how long a holder may continue after it was frozen, if recorded.
     pub(crate) grace: BTreeMap<String, Span>,
     pub(crate) snapshots: leftovers::ByNode,
-    /// The containers before the baseline and after the rollback, if they were listed.
+    /// The containers before the baseline and after the undo, if they were listed.
     pub(crate) containers: (Option<Vec<ContainerState>>, Option<Vec<ContainerState>>),
     /// What the cluster lacks for the experiment.
     pub(crate) unmet: Option<String>,
@@ -447,17 +447,17 @@ impl Timeline {
         self.decisive().filter_map(|(_, trace)| trace).flat_map(|t| &t.injected).map(|i| i.ended).max()
     }
 
-    /// The start of the first rollback; an error if there was none.
+    /// The start of the first undo; an error if there was none.
     pub(crate) fn first_undo(&self) -> Result<Offset, String> {
         let faults = self.decisive().filter_map(|(_, trace)| trace);
         let first = faults.flat_map(|trace| &trace.undone).map(|(_, began, _)| *began).min();
         first.ok_or_else(|| "the fault's duration is not recorded".to_owned())
     }
 
-    /// The last rollback, or the last injection of faults without one; none until all faults were injected and rolled
+    /// The last undo, or the last injection of faults without one; none until all faults were injected and rolled
     /// back.
     pub(crate) fn undo(&self) -> Option<BoundedTime> {
-        let rollbacks = self.decisive().map(|(step, trace)| {
+        let undos = self.decisive().map(|(step, trace)| {
             let trace = trace?;
             let effects = step.fault().effects();
             let times = effects.iter().filter_map(|effect| match effect {
@@ -467,16 +467,15 @@ impl Timeline {
             if trace.injected.len() < trace.targets.len().max(1).saturating_mul(times.max().unwrap_or(1)) {
                 return None;
             }
-            if step.hold().is_none() {
+            if step.duration().is_none() {
                 let injected = trace.injected.iter().map(|i| BoundedTime { low: i.began, at: i.done });
                 return injected.max_by_key(|injection| injection.at);
             }
             let undone = |node: &String| trace.undone.iter().any(|(other, _, _)| other == node);
-            let rollbacks =
-                trace.undone.iter().map(|(_, began, ended)| BoundedTime { low: *began, at: *ended });
-            rollbacks.max_by_key(|rollback| rollback.at).filter(|_| trace.targets.iter().all(undone))
+            let undos = trace.undone.iter().map(|(_, began, ended)| BoundedTime { low: *began, at: *ended });
+            undos.max_by_key(|undo| undo.at).filter(|_| trace.targets.iter().all(undone))
         });
-        rollbacks.collect::<Option<Vec<_>>>()?.into_iter().max_by_key(|rollback| rollback.at)
+        undos.collect::<Option<Vec<_>>>()?.into_iter().max_by_key(|undo| undo.at)
     }
 
     /// The start of the baseline.

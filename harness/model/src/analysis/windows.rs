@@ -18,10 +18,10 @@ use crate::{
 
 /// The windows of the experiment, in order.
 ///
-/// `before` is the baseline. `during` lasts from the last injection of a fault with a rollback to the first rollback after
-/// it. If no fault has a rollback (a KILL), it lasts from the first injection until the last milestone has happened and the
+/// `before` is the baseline. `during` lasts from the last injection of a fault with an undo to the first undo after
+/// it. If no fault has an undo (a KILL), it lasts from the first injection until the last milestone has happened and the
 /// last outage is over, and at least for the window of stability. `after` starts one window of stability after the last
-/// rollback, not before the end of `during`, and lasts until the end of observation.
+/// undo, not before the end of `during`, and lasts until the end of observation.
 pub(crate) fn windows(timeline: &Timeline) -> Vec<WindowSpan> {
     let (from, to) = (timeline.started(), timeline.baseline_end());
     let mut windows = vec![WindowSpan { part: Window::Before, from, to }];
@@ -37,7 +37,7 @@ pub(crate) fn windows(timeline: &Timeline) -> Vec<WindowSpan> {
 }
 
 fn during(timeline: &Timeline) -> Option<(Offset, Offset)> {
-    let held = timeline.faults().filter(|(_, step, _)| step.hold().is_some());
+    let held = timeline.faults().filter(|(_, step, _)| step.duration().is_some());
     let injected = held.filter_map(|(_, _, trace)| trace).flat_map(|trace| &trace.injected);
     if let Some(from) = injected.map(|injection| injection.ended).max() {
         let undone = timeline.faults().filter_map(|(_, _, trace)| trace).flat_map(|trace| &trace.undone);

@@ -224,7 +224,7 @@ mod tests {
     fn a_paused_control_plane_pauses_its_member() {
         let plans = builtin().unwrap_or_else(|e| panic!("{e}"));
         let mut plan = plans.into_iter().find(|plan| plan.id == "kubelet/down").unwrap();
-        let pause = |on| Step::Pause(PauseFault { on, hold: Span::seconds(9) });
+        let pause = |on| Step::Pause(PauseFault { on, duration: Span::seconds(9) });
         for (on, rests) in [
             (Target::Worker, false),
             (Target::Node("w1".into()), false),

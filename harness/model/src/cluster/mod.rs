@@ -3,5 +3,6 @@
 pub mod configuration;
 pub mod membership;
 pub mod metrics;
+pub mod objects;
 pub mod observation;
 pub mod topology;

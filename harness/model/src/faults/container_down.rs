@@ -18,11 +18,11 @@ pub struct ContainerDown {
     pub on: Target,
     /// Duration of the fault.
     #[serde(rename = "for")]
-    pub hold: Span,
+    pub duration: Span,
 }
 
 impl Fault for ContainerDown {
-    target_and_hold!();
+    target_and_duration!();
 
     fn effects(&self) -> Vec<Effect> {
         vec![Effect::StaysDown { process: self.process, graceful: false, manifest_removed: false }]
@@ -33,7 +33,7 @@ impl Fault for ContainerDown {
     }
 
     fn describe(&self, nodes: &str) -> String {
-        format!("{} on {nodes} killed and kept down for {}", self.process, self.hold)
+        format!("{} on {nodes} killed and kept down for {}", self.process, self.duration)
     }
 
     fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
@@ -47,9 +47,9 @@ impl Fault for ContainerDown {
 
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
         let process = self.process;
-        let [first, last] = down_signs(site, process, self.hold);
+        let [first, last] = down_signs(site, process, self.duration);
         Ok(Injection {
-            rollback: vec![NodeAction::ContainerRelease { process }],
+            undo: vec![NodeAction::ContainerRelease { process }],
             actions: vec![NodeAction::ContainerHold { process }],
             checks: vec![first],
             final_checks: vec![last],

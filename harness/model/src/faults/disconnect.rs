@@ -23,11 +23,11 @@ pub struct Disconnect {
     pub on: Target,
     /// Duration of the fault, at least 35s.
     #[serde(rename = "for")]
-    pub hold: Span,
+    pub duration: Span,
 }
 
 impl Fault for Disconnect {
-    target_and_hold!();
+    target_and_duration!();
 
     fn effects(&self) -> Vec<Effect> {
         vec![Effect::Disconnected { process: self.process }]
@@ -38,7 +38,7 @@ impl Fault for Disconnect {
     }
 
     fn describe(&self, nodes: &str) -> String {
-        format!("{} on {nodes} disconnected from the API server for {}", self.process, self.hold)
+        format!("{} on {nodes} disconnected from the API server for {}", self.process, self.duration)
     }
 
     fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
@@ -48,7 +48,7 @@ impl Fault for Disconnect {
         let by_service = self.process == Process::PodNetworkDaemon;
         refuse(by_service, ".process", "reaches the API server by a Service, which cannot be cut off");
         let message = "must be at least 35s, because a silent connection has few packets";
-        refuse(self.hold < SHORTEST, ".for", message);
+        refuse(self.duration < SHORTEST, ".for", message);
     }
 
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
@@ -61,7 +61,7 @@ impl Fault for Disconnect {
             |seen| seen.packets > 0,
         );
         Ok(Injection {
-            rollback: vec![NodeAction::DropRemove { tag: tag.clone() }],
+            undo: vec![NodeAction::DropRemove { tag: tag.clone() }],
             actions: vec![NodeAction::Disconnect { process, tag }],
             final_checks: vec![dropped],
             ..Injection::default()

@@ -42,7 +42,7 @@ pub struct DropFault {
     pub ports: Vec<u16>,
     /// Duration of the fault.
     #[serde(rename = "for")]
-    pub hold: Span,
+    pub duration: Span,
 }
 
 fn read_zones<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Target>, D::Error> {
@@ -62,8 +62,8 @@ impl Fault for DropFault {
         self.on.as_ref().or(self.between.as_ref())
     }
 
-    fn hold(&self) -> Option<Span> {
-        Some(self.hold)
+    fn duration(&self) -> Option<Span> {
+        Some(self.duration)
     }
 
     fn effects(&self) -> Vec<Effect> {
@@ -83,7 +83,7 @@ impl Fault for DropFault {
             Some([one, other]) => format!("all packets between {one} and {other}"),
             None => describe_packets(&self.ports, nodes, self.peers),
         };
-        format!("{packets} dropped for {}", self.hold)
+        format!("{packets} dropped for {}", self.duration)
     }
 
     fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
@@ -116,18 +116,18 @@ impl Fault for DropFault {
             node: site.node.to_owned(),
             check: "the rules dropped packets".into(),
             read: NodeAction::DropCount { tag: tag.clone() },
-            within: TRAFFIC_LIMIT.min(self.hold.0),
+            within: TRAFFIC_LIMIT.min(self.duration.0),
             compare: Compare::Since,
             // The counter must grow, which shows that nobody has removed the rules.
             shows: Arc::new(|earlier, now| {
                 shown(now.report.packets > earlier.map_or(0, |earlier| earlier.report.packets))
             }),
         });
-        let last = dropped.as_ref().filter(|_| self.hold.0 >= TWO_HALVES);
+        let last = dropped.as_ref().filter(|_| self.duration.0 >= TWO_HALVES);
         let last =
             last.map(|sign| sign.again("the rules also dropped packets in the second half of the fault"));
         Ok(Injection {
-            rollback: vec![NodeAction::DropRemove { tag }],
+            undo: vec![NodeAction::DropRemove { tag }],
             actions: vec![NodeAction::DropAdd { rule }],
             checks: dropped.into_iter().collect(),
             final_checks: last.into_iter().collect(),

@@ -24,11 +24,11 @@ pub struct ExpireCertificate {
     pub on: Target,
     /// Duration of the fault.
     #[serde(rename = "for")]
-    pub hold: Span,
+    pub duration: Span,
 }
 
 impl Fault for ExpireCertificate {
-    target_and_hold!();
+    target_and_duration!();
 
     fn effects(&self) -> Vec<Effect> {
         match self.of {
@@ -46,7 +46,7 @@ impl Fault for ExpireCertificate {
     }
 
     fn describe(&self, nodes: &str) -> String {
-        format!("certificate of {} on {nodes} expired for {}", self.of, self.hold)
+        format!("certificate of {} on {nodes} expired for {}", self.of, self.duration)
     }
 
     fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
@@ -62,7 +62,7 @@ impl Fault for ExpireCertificate {
 
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
         let process = self.of;
-        let rollback = vec![NodeAction::CertificateRestore { process }];
+        let undo = vec![NodeAction::CertificateRestore { process }];
         let mut actions = vec![NodeAction::CertificateExpire { process }];
         let (mut checks, mut final_checks) = (Vec::new(), Vec::new());
         if process != Process::KubeApiserver {
@@ -79,13 +79,13 @@ impl Fault for ExpireCertificate {
                 site.node,
                 format!("{process} presents an expired certificate"),
                 NodeAction::CertificateCheck { process },
-                NOTICED.min(self.hold.0),
+                NOTICED.min(self.duration.0),
                 |seen| seen.expired == Some(true),
             );
             final_checks
                 .push(expired.again("it still presents an expired certificate at the end of the fault"));
             checks.push(expired);
         }
-        Ok(Injection { rollback, actions, checks, final_checks, ..Injection::default() })
+        Ok(Injection { undo, actions, checks, final_checks, ..Injection::default() })
     }
 }

@@ -20,11 +20,11 @@ pub struct FillEtcd {
     pub on: Target,
     /// Duration of the fault.
     #[serde(rename = "for")]
-    pub hold: Span,
+    pub duration: Span,
 }
 
 impl Fault for FillEtcd {
-    target_and_hold!();
+    target_and_duration!();
 
     fn set_up(&self) -> Span {
         FILLING
@@ -39,7 +39,7 @@ impl Fault for FillEtcd {
     }
 
     fn describe(&self, nodes: &str) -> String {
-        format!("etcd's quota used up through {nodes} for {}", self.hold)
+        format!("etcd's quota used up through {nodes} for {}", self.duration)
     }
 
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
@@ -53,11 +53,11 @@ impl Fault for FillEtcd {
             })
         };
         Ok(Injection {
-            rollback: vec![NodeAction::EtcdFree],
+            undo: vec![NodeAction::EtcdFree],
             actions: vec![NodeAction::EtcdFill],
             checks: vec![alarm("the alarm NOSPACE is raised", true)],
             final_checks: vec![alarm("the alarm NOSPACE is still raised at the end of the fault", true)],
-            rollback_checks: vec![alarm("no alarm is raised after etcd was freed", false)],
+            undo_checks: vec![alarm("no alarm is raised after etcd was freed", false)],
         })
     }
 }

@@ -1,4 +1,4 @@
-//! How a fault is injected into a node, verified there and rolled back, as data for the engine.
+//! How a fault is injected into a node, verified there and undone, as data for the engine.
 
 use std::{sync::Arc, time::Duration};
 
@@ -13,7 +13,7 @@ use crate::{
     time::Offset,
 };
 
-/// A node rolls a fault back by itself this long after the harness should have done it. Rollbacks take seconds on a busy
+/// A node undoes a fault by itself this long after the harness should have done it. Undos take seconds on a busy
 /// machine, and if the harness has died, its reaper needs up to 15 s.
 pub const DEADLINE_GRACE: Duration = Duration::from_secs(15);
 
@@ -29,7 +29,7 @@ pub struct Site<'a> {
     pub hit: &'a [String],
     /// All nodes of the cluster.
     pub nodes: &'a [Node],
-    /// Marks what the step creates, so that its rollback removes nothing else.
+    /// Marks what the step creates, so that its undo removes nothing else.
     pub tag: &'a str,
     /// Seed for random choices.
     pub seed: u64,
@@ -69,20 +69,20 @@ impl Site<'_> {
     }
 }
 
-/// A fault on one node: its actions, rollback and evidence.
+/// A fault on one node: its actions, undo and evidence.
 #[derive(Clone, Default)]
 pub struct Injection {
-    /// The rollback. It is written to the ledger and to the node before anything is done. A fault without a duration needs
+    /// The undo. It is written to the undo log and to the node before anything is done. A fault without a duration needs
     /// it only if its injection fails.
-    pub rollback: Vec<NodeAction>,
+    pub undo: Vec<NodeAction>,
     /// The actions, in order.
     pub actions: Vec<NodeAction>,
     /// Evidence that the fault took effect.
     pub checks: Vec<EvidenceCheck>,
-    /// Evidence just before the rollback that it still lasts.
+    /// Evidence just before the undo that it still lasts.
     pub final_checks: Vec<EvidenceCheck>,
-    /// Evidence after the rollback that it is over.
-    pub rollback_checks: Vec<EvidenceCheck>,
+    /// Evidence after the undo that it is over.
+    pub undo_checks: Vec<EvidenceCheck>,
 }
 
 /// A piece of evidence: something that a reading from a node must show.

@@ -48,8 +48,7 @@ impl Fault for KillPods {
         refuse(self.count == Some(0), ".count", "must be at least 1");
         let outside = self.share.is_some_and(|share| share.0 == 0 || u64::from(share.0) > ALL);
         refuse(outside, ".share", "must be above 0% and at most 100%");
-        let every = self.of.as_ref().is_some_and(|of| of.labels.is_empty());
-        refuse(every, ".of.labels", "is empty, which would select every pod of the namespace");
+        self.of.iter().for_each(|of| of.check(".of", refuse));
     }
 }
 

@@ -37,11 +37,11 @@ pub struct LimitFault {
     pub to: Limit,
     /// Duration of the fault.
     #[serde(rename = "for")]
-    pub hold: Span,
+    pub duration: Span,
 }
 
 impl Fault for LimitFault {
-    target_and_hold!();
+    target_and_duration!();
 
     fn effects(&self) -> Vec<Effect> {
         vec![Effect::Short { process: self.process }]
@@ -54,7 +54,7 @@ impl Fault for LimitFault {
     }
 
     fn describe(&self, nodes: &str) -> String {
-        format!("{} on {nodes} limited to {} for {}", self.process, self.to, self.hold)
+        format!("{} on {nodes} limited to {} for {}", self.process, self.to, self.duration)
     }
 
     fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
@@ -80,7 +80,7 @@ impl Fault for LimitFault {
             node: site.node.to_owned(),
             check: format!("the limit slows {process}"),
             read: NodeAction::LimitCount { process },
-            within: BITES_LIMIT.min(self.hold.0.mul_f64(0.6)),
+            within: BITES_LIMIT.min(self.duration.0.mul_f64(0.6)),
             compare: Compare::Since,
             shows: Arc::new(move |earlier, now| match earlier {
                 Some(earlier) => slowed(&limit, earlier, now),
@@ -88,7 +88,7 @@ impl Fault for LimitFault {
             }),
         };
         Ok(Injection {
-            rollback: vec![NodeAction::LimitClear { process }],
+            undo: vec![NodeAction::LimitClear { process }],
             actions: vec![NodeAction::LimitSet { process, limit }],
             final_checks: vec![
                 bites.again(format!("the limit still slows {process} at the end of the fault")),

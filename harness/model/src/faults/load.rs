@@ -78,7 +78,7 @@ pub struct LoadStep {
     pub timeout: Span,
     /// Duration of the load.
     #[serde(rename = "for")]
-    pub hold: Span,
+    pub duration: Span,
 }
 
 fn object_size() -> Bytes {
@@ -93,8 +93,8 @@ impl LoadStep {
 }
 
 impl Fault for LoadStep {
-    fn hold(&self) -> Option<Span> {
-        Some(self.hold)
+    fn duration(&self) -> Option<Span> {
+        Some(self.duration)
     }
 
     fn set_up(&self) -> Span {
@@ -125,7 +125,7 @@ impl Fault for LoadStep {
             "requests to the API servers: {rate} ({}) over {} connections for {}",
             mix.join(", "),
             self.connections,
-            self.hold
+            self.duration
         )
     }
 
@@ -137,7 +137,7 @@ impl Fault for LoadStep {
                 let grows = ramp.from.0 > 0 && ramp.to > ramp.from;
                 refuse(!grows, ".ramp", "must grow, starting above 0/s");
                 refuse(ramp.steps < 2, ".ramp.steps", "must be at least 2");
-                let short = u64::from(ramp.steps) > self.hold.0.as_secs().max(2);
+                let short = u64::from(ramp.steps) > self.duration.0.as_secs().max(2);
                 refuse(short, ".ramp.steps", "each step must last at least 1 s");
             }
             _ => refuse(true, "", "one of `rate` and `ramp` is needed"),

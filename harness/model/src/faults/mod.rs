@@ -4,15 +4,15 @@
 //! carries out. Evidence, quorum arithmetic, predictions, invariants and bystanders follow from the effects. So a new fault
 //! needs a file here and a line in the list below.
 
-/// The methods `on` and `hold` of a [`Fault`] with fields of these names.
-macro_rules! target_and_hold {
+/// The methods `on` and `duration` of a [`Fault`] with fields of these names.
+macro_rules! target_and_duration {
     () => {
         fn on(&self) -> Option<&Target> {
             Some(&self.on)
         }
 
-        fn hold(&self) -> Option<Span> {
-            Some(self.hold)
+        fn duration(&self) -> Option<Span> {
+            Some(self.duration)
         }
     };
 }
@@ -42,6 +42,7 @@ mod unit;
 mod unready;
 mod wait;
 
+pub use crate::cluster::objects::PodSelector;
 pub use container_down::ContainerDown;
 pub use delete_pods::DeletePods;
 pub use disconnect::Disconnect;
@@ -64,7 +65,7 @@ pub use slow::SlowFault;
 pub use slow_requests::SlowRequestsStep;
 pub use static_pod::{ManifestFault, StaticPodFault};
 pub use stop_node::StopNode;
-pub use target::{Count, Majority, Peers, PodSelector, Target};
+pub use target::{Count, Majority, Peers, Target};
 pub use unit::UnitFault;
 pub use unready::Unready;
 pub use wait::Wait;
@@ -167,17 +168,17 @@ pub trait Fault: Sync {
         1
     }
 
-    /// Its duration; none if it needs no rollback.
-    fn hold(&self) -> Option<Span> {
+    /// Its duration; none if it needs no undo.
+    fn duration(&self) -> Option<Span> {
         None
     }
 
-    /// The shortest time that it can last. It is less than [`Fault::hold`] if that is only a time limit.
-    fn shortest_hold(&self) -> Span {
-        self.hold().unwrap_or_default()
+    /// The shortest time that it can last. It is less than [`Fault::duration`] if that is only a time limit.
+    fn shortest_duration(&self) -> Span {
+        self.duration().unwrap_or_default()
     }
 
-    /// Maximum time for its injection, in addition to `hold`.
+    /// Maximum time for its injection, in addition to `duration`.
     fn set_up(&self) -> Span {
         Span::default()
     }
@@ -233,9 +234,9 @@ impl Step {
         self.fault().on()
     }
 
-    /// See [`Fault::hold`].
-    pub fn hold(&self) -> Option<Span> {
-        self.fault().hold()
+    /// See [`Fault::duration`].
+    pub fn duration(&self) -> Option<Span> {
+        self.fault().duration()
     }
 }
 

@@ -19,7 +19,7 @@ pub struct Operation {
     pub name: String,
     /// Duration, if it lasts until it is undone.
     #[serde(default, rename = "for", skip_serializing_if = "Option::is_none")]
-    pub hold: Option<Span>,
+    pub duration: Option<Span>,
     /// Time limit for carrying it out (default 2m).
     #[serde(default = "seconds::<120>")]
     pub within: Span,
@@ -33,8 +33,8 @@ impl Fault for Operation {
         Some(&Target::Provider)
     }
 
-    fn hold(&self) -> Option<Span> {
-        self.hold
+    fn duration(&self) -> Option<Span> {
+        self.duration
     }
 
     fn set_up(&self) -> Span {
@@ -46,8 +46,8 @@ impl Fault for Operation {
     }
 
     fn describe(&self, _nodes: &str) -> String {
-        let hold = self.hold.map(|hold| format!(" for {hold}")).unwrap_or_default();
-        format!("operation {} of the provider{hold}", self.name)
+        let duration = self.duration.map(|duration| format!(" for {duration}")).unwrap_or_default();
+        format!("operation {} of the provider{duration}", self.name)
     }
 
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
@@ -61,10 +61,10 @@ impl Fault for Operation {
         };
         let last = shows("the provider's driver says that it still lasts", Duration::ZERO);
         Ok(Injection {
-            rollback: vec![ask(DriverCommand::Undo)],
+            undo: vec![ask(DriverCommand::Undo)],
             actions: vec![ask(DriverCommand::Inject)],
             checks: vec![shows("the provider's driver says that it took effect", self.within.0)],
-            final_checks: self.hold.map(|_| last).into_iter().collect(),
+            final_checks: self.duration.map(|_| last).into_iter().collect(),
             ..Injection::default()
         })
     }

@@ -15,11 +15,11 @@ pub struct PauseFault {
     pub on: Target,
     /// Duration of the fault.
     #[serde(rename = "for")]
-    pub hold: Span,
+    pub duration: Span,
 }
 
 impl Fault for PauseFault {
-    target_and_hold!();
+    target_and_duration!();
 
     fn effects(&self) -> Vec<Effect> {
         vec![Effect::NodeHangs]
@@ -30,7 +30,7 @@ impl Fault for PauseFault {
     }
 
     fn describe(&self, nodes: &str) -> String {
-        format!("{nodes} paused for {}", self.hold)
+        format!("{nodes} paused for {}", self.duration)
     }
 
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
@@ -38,7 +38,7 @@ impl Fault for PauseFault {
         let paused =
             EvidenceCheck::new(site.node, check, NodeAction::InspectNode, AT_ONCE, |seen| seen.paused);
         Ok(Injection {
-            rollback: vec![NodeAction::Unpause],
+            undo: vec![NodeAction::Unpause],
             actions: vec![NodeAction::Pause],
             final_checks: vec![paused.again("the node is still paused at the end of the fault")],
             checks: vec![paused],

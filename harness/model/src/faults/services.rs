@@ -37,15 +37,15 @@ pub struct ServicesStep {
     /// Time limit for creating and measuring; then all Services are removed. For each number of Services, 0 included, nine new
     /// ones are measured, which takes about 3 s each.
     #[serde(rename = "for")]
-    pub hold: Span,
+    pub duration: Span,
 }
 
 impl Fault for ServicesStep {
-    fn hold(&self) -> Option<Span> {
-        Some(self.hold)
+    fn duration(&self) -> Option<Span> {
+        Some(self.duration)
     }
 
-    fn shortest_hold(&self) -> Span {
+    fn shortest_duration(&self) -> Span {
         Span(MEASURING * self.parts.saturating_add(1))
     }
 
@@ -64,16 +64,16 @@ impl Fault for ServicesStep {
     fn describe(&self, _nodes: &str) -> String {
         let endpoints =
             if self.endpoints == 1 { "one endpoint" } else { &format!("{} endpoints", self.endpoints) };
-        let ServicesStep { count, parts, hold, .. } = self;
+        let ServicesStep { count, parts, duration, .. } = self;
         let parts = if *parts == 1 { String::new() } else { format!(" in {parts} parts") };
-        format!("{count} Services with {endpoints} each, created{parts} within {hold}")
+        format!("{count} Services with {endpoints} each, created{parts} within {duration}")
     }
 
     fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
         let unequal = self.count == 0 || !self.count.is_multiple_of(self.parts);
         refuse(unequal, ".count", "must be a multiple of `parts`");
         refuse(self.endpoints == 0, ".endpoints", "must be at least 1");
-        let short = self.hold < self.shortest_hold();
+        let short = self.duration < self.shortest_duration();
         refuse(short, ".for", "is too short: the measurements alone take 27 s for each number of Services");
     }
 }

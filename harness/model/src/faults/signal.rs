@@ -27,7 +27,7 @@ pub struct SignalFault {
     pub signal: Signal,
     /// Only with STOP: duration of the fault.
     #[serde(default, rename = "for", skip_serializing_if = "Option::is_none")]
-    pub hold: Option<Span>,
+    pub duration: Option<Span>,
     /// Number of signals (default 1). Each one is sent when the process runs again.
     #[serde(default = "number::<1>", skip_serializing_if = "is_one")]
     pub times: u32,
@@ -62,7 +62,7 @@ impl SignalFault {
         let each = |signal| {
             only.iter().map(|only| NodeAction::Signal { process, signal, only: only.clone() }).collect()
         };
-        let (rollback, actions) = (each(Signal::Cont), each(Signal::Stop));
+        let (undo, actions) = (each(Signal::Cont), each(Signal::Stop));
         let oldest = hit.iter().map(|id| id.started).min();
         let stopped = move |seen: &ActionReport, id: &ProcessId| {
             let may_end = is_container && Some(id.started) != oldest;
@@ -77,7 +77,7 @@ impl SignalFault {
         );
         let final_checks =
             vec![frozen.again(format!("the {process} is still stopped at the end of the fault"))];
-        Injection { rollback, actions, checks: vec![frozen], final_checks, ..Injection::default() }
+        Injection { undo, actions, checks: vec![frozen], final_checks, ..Injection::default() }
     }
 }
 
@@ -86,8 +86,8 @@ impl Fault for SignalFault {
         Some(&self.on)
     }
 
-    fn hold(&self) -> Option<Span> {
-        self.hold
+    fn duration(&self) -> Option<Span> {
+        self.duration
     }
 
     fn delays_next(&self) -> Span {
@@ -110,8 +110,8 @@ impl Fault for SignalFault {
 
     fn describe(&self, nodes: &str) -> String {
         let mut text = format!("{} to {} on {nodes}", self.signal, self.process);
-        if let Some(hold) = self.hold {
-            text += &format!(" for {hold}");
+        if let Some(duration) = self.duration {
+            text += &format!(" for {duration}");
         }
         if self.times > 1 {
             text += &format!(", {} times", self.times);
@@ -125,13 +125,13 @@ impl Fault for SignalFault {
     fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
         match self.signal {
             Signal::Stop => {
-                refuse(self.hold.is_none(), "", "STOP needs `for`, the duration of the fault");
+                refuse(self.duration.is_none(), "", "STOP needs `for`, the duration of the fault");
                 let message = "STOP is sent only once, because a frozen process does not return by itself";
-                refuse(self.hold.is_some() && self.times != 1, ".times", message);
+                refuse(self.duration.is_some() && self.times != 1, ".times", message);
             }
             Signal::Kill | Signal::Term => {
                 let message = format!("belongs to STOP only, not to {}", self.signal.name());
-                refuse(self.hold.is_some(), ".for", &message);
+                refuse(self.duration.is_some(), ".for", &message);
             }
             Signal::Cont => {
                 refuse(true, ".signal", "CONT breaks nothing: use KILL, TERM, or STOP with `for`");
@@ -182,6 +182,6 @@ mod tests {
         assert!(shows(&[(1, 'T')]));
         assert!(!shows(&[(1, 'T'), (2, 'S')]), "a part of the daemon still runs");
         assert!(!shows(&[(3, 'S')]), "the container was restarted");
-        assert_eq!(injection.rollback.len(), 1, "an undo for each process would find nothing to undo");
+        assert_eq!(injection.undo.len(), 1, "an undo for each process would find nothing to undo");
     }
 }

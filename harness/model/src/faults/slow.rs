@@ -25,7 +25,7 @@ const HANDSHAKES: u32 = 11;
 /// … or fewer, so that they take no longer than this in total.
 const HANDSHAKES_TAKE: Duration = Duration::from_secs(3);
 
-/// The total time for the final handshakes, which delay the rollback.
+/// The total time for the final handshakes, which delay the undo.
 const LAST_HANDSHAKES_TAKE: Duration = Duration::from_millis(400);
 
 /// A handshake has a time limit of 5 s. With a longer delay than this, a busy machine loses all of them.
@@ -73,11 +73,11 @@ pub struct SlowFault {
     pub bandwidth: Option<Bitrate>,
     /// Duration of the fault.
     #[serde(rename = "for")]
-    pub hold: Span,
+    pub duration: Span,
 }
 
 impl Fault for SlowFault {
-    target_and_hold!();
+    target_and_duration!();
 
     fn effects(&self) -> Vec<Effect> {
         vec![Effect::Impaired { ports: self.ports.clone(), delay: self.delay }]
@@ -97,7 +97,12 @@ impl Fault for SlowFault {
             how.push(format!("{} lost", self.loss));
         }
         how.extend(self.bandwidth.map(|rate| format!("limited to {rate} per second")));
-        format!("{} {} for {}", describe_packets(&self.ports, nodes, self.peers), how.join(", "), self.hold)
+        format!(
+            "{} {} for {}",
+            describe_packets(&self.ports, nodes, self.peers),
+            how.join(", "),
+            self.duration
+        )
     }
 
     fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
@@ -122,17 +127,17 @@ impl Fault for SlowFault {
             .filter(|path| !rule.delay.0.is_zero() && path.delay(rule.delay.0) <= LONGEST_HANDSHAKE);
         let (mut checks, mut final_checks) = (Vec::new(), Vec::new());
         if let Some(path) = &path {
-            checks.push(handshakes_late(path, &rule, HANDSHAKE_LIMIT.min(self.hold.0 / 2)));
+            checks.push(handshakes_late(path, &rule, HANDSHAKE_LIMIT.min(self.duration.0 / 2)));
             final_checks.push(handshakes_still_late(path, &rule));
         }
-        if let Some(counts) = counter(site.node, &rule, path.is_some(), self.hold.0 / 2) {
+        if let Some(counts) = counter(site.node, &rule, path.is_some(), self.duration.0 / 2) {
             final_checks.push(counts.again("the rule also had packets in the second half of the fault"));
             checks.push(counts);
         }
         let tag = rule.tag.clone();
-        let life = Span(self.hold.0 + DEADLINE_GRACE);
+        let life = Span(self.duration.0 + DEADLINE_GRACE);
         Ok(Injection {
-            rollback: vec![NodeAction::SlowRemove { tag }],
+            undo: vec![NodeAction::SlowRemove { tag }],
             actions: vec![NodeAction::SlowAdd { rule, life, seed: site.seed, by: None }],
             checks,
             final_checks,
@@ -160,7 +165,7 @@ fn handshakes_late(path: &Path, rule: &SlowRule, within: Duration) -> EvidenceCh
     }
 }
 
-/// Evidence that the delay still applies before the rollback, from too few handshakes to check its upper bound.
+/// Evidence that the delay still applies before the undo, from too few handshakes to check its upper bound.
 fn handshakes_still_late(path: &Path, rule: &SlowRule) -> EvidenceCheck {
     let least = path.delay(rule.delay.0).saturating_sub(path.tolerance(rule));
     EvidenceCheck {

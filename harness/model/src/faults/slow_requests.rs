@@ -21,12 +21,12 @@ pub struct SlowRequestsStep {
     pub takes: Span,
     /// Time limit until the controller has given up on all of them.
     #[serde(rename = "for")]
-    pub hold: Span,
+    pub duration: Span,
 }
 
 impl Fault for SlowRequestsStep {
-    fn hold(&self) -> Option<Span> {
-        Some(self.hold)
+    fn duration(&self) -> Option<Span> {
+        Some(self.duration)
     }
 
     fn effects(&self) -> Vec<Effect> {

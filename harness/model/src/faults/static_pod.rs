@@ -26,7 +26,7 @@ pub struct StaticPodFault {
     pub count: Count,
     /// Duration of the fault.
     #[serde(rename = "for")]
-    pub hold: Span,
+    pub duration: Span,
     /// End it by SIGKILL (default), otherwise by SIGTERM.
     #[serde(default = "yes")]
     pub kill: bool,
@@ -49,13 +49,13 @@ fn yes() -> bool {
 }
 
 /// Evidence that no process of a component runs: after the injection, and at the end of the fault.
-pub(super) fn down_signs(site: &Site<'_>, process: Process, hold: Span) -> [EvidenceCheck; 2] {
+pub(super) fn down_signs(site: &Site<'_>, process: Process, duration: Span) -> [EvidenceCheck; 2] {
     let wait = ProcessWait { process, change: ProcessChange::NoneLeft, within: LONGEST_WAIT };
     let none_runs = EvidenceCheck::new(
         site.node,
         format!("no {process} runs during the fault"),
         NodeAction::AwaitProcess(wait),
-        GONE_LIMIT.min(hold.0),
+        GONE_LIMIT.min(duration.0),
         |seen| seen.waited.is_some_and(|waited| waited.happened()),
     );
     let last = EvidenceCheck::new(
@@ -79,9 +79,9 @@ impl StaticPodFault {
 
     fn inject_by(&self, site: &Site<'_>, by: HoldMethod) -> Injection {
         let (pod, process) = (self.pod, self.pod.process());
-        let [first, last] = down_signs(site, process, self.hold);
+        let [first, last] = down_signs(site, process, self.duration);
         Injection {
-            rollback: vec![NodeAction::StaticPodRestore { pod }],
+            undo: vec![NodeAction::StaticPodRestore { pod }],
             actions: vec![NodeAction::StaticPodHold { pod, kill: self.kill, by }],
             checks: vec![first],
             final_checks: vec![last],
@@ -91,7 +91,7 @@ impl StaticPodFault {
 }
 
 impl Fault for StaticPodFault {
-    target_and_hold!();
+    target_and_duration!();
 
     fn count(&self) -> u32 {
         self.count.of(SMALLEST_QUORUM)
@@ -106,8 +106,8 @@ impl Fault for StaticPodFault {
     }
 
     fn describe(&self, nodes: &str) -> String {
-        let (pod, hold, how) = (self.pod.process(), self.hold, self.how());
-        format!("static pod {pod} on {nodes} {how} and kept down for {hold}")
+        let (pod, duration, how) = (self.pod.process(), self.duration, self.how());
+        format!("static pod {pod} on {nodes} {how} and kept down for {duration}")
     }
 
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
@@ -124,8 +124,8 @@ impl Fault for ManifestFault {
         self.0.count()
     }
 
-    fn hold(&self) -> Option<Span> {
-        Some(self.0.hold)
+    fn duration(&self) -> Option<Span> {
+        Some(self.0.duration)
     }
 
     fn effects(&self) -> Vec<Effect> {
@@ -137,8 +137,8 @@ impl Fault for ManifestFault {
     }
 
     fn describe(&self, nodes: &str) -> String {
-        let (pod, hold, how) = (self.0.pod.process(), self.0.hold, self.0.how());
-        format!("manifest of {pod} on {nodes} moved aside for {hold}, process {how}")
+        let (pod, duration, how) = (self.0.pod.process(), self.0.duration, self.0.how());
+        format!("manifest of {pod} on {nodes} moved aside for {duration}, process {how}")
     }
 
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {

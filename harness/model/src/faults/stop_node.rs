@@ -15,11 +15,11 @@ pub struct StopNode {
     pub on: Target,
     /// Duration of the fault.
     #[serde(rename = "for")]
-    pub hold: Span,
+    pub duration: Span,
 }
 
 impl Fault for StopNode {
-    target_and_hold!();
+    target_and_duration!();
 
     fn effects(&self) -> Vec<Effect> {
         vec![Effect::NodeStops]
@@ -30,7 +30,7 @@ impl Fault for StopNode {
     }
 
     fn describe(&self, nodes: &str) -> String {
-        format!("{nodes} switched off for {}", self.hold)
+        format!("{nodes} switched off for {}", self.duration)
     }
 
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
@@ -38,7 +38,7 @@ impl Fault for StopNode {
         let stopped =
             EvidenceCheck::new(site.node, check, NodeAction::InspectNode, AT_ONCE, |seen| seen.stopped);
         Ok(Injection {
-            rollback: vec![NodeAction::StartNode],
+            undo: vec![NodeAction::StartNode],
             actions: vec![NodeAction::StopNode],
             final_checks: vec![stopped.again("the node is still off at the end of the fault")],
             checks: vec![stopped],

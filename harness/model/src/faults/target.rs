@@ -1,6 +1,6 @@
 //! The nodes and pods that a step hits.
 
-use std::{collections::BTreeMap, fmt};
+use std::fmt;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -108,23 +108,6 @@ impl Count {
 impl Default for Count {
     fn default() -> Count {
         Count::Number(1)
-    }
-}
-
-/// Selects pods by namespace and labels.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct PodSelector {
-    /// Their namespace.
-    pub namespace: String,
-    /// Their labels, as in `{app: web}`.
-    pub labels: BTreeMap<String, String>,
-}
-
-impl fmt::Display for PodSelector {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let labels: Vec<String> = self.labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
-        write!(f, "pods {} in namespace {}", labels.join(","), self.namespace)
     }
 }
 

@@ -22,11 +22,11 @@ pub struct UnitFault {
     pub on: Target,
     /// Duration of the fault.
     #[serde(rename = "for")]
-    pub hold: Span,
+    pub duration: Span,
 }
 
 impl Fault for UnitFault {
-    target_and_hold!();
+    target_and_duration!();
 
     fn effects(&self) -> Vec<Effect> {
         vec![Effect::StaysDown { process: self.unit.process(), graceful: false, manifest_removed: false }]
@@ -37,7 +37,7 @@ impl Fault for UnitFault {
     }
 
     fn describe(&self, nodes: &str) -> String {
-        format!("{}.service on {nodes} stopped for {}", self.unit.process(), self.hold)
+        format!("{}.service on {nodes} stopped for {}", self.unit.process(), self.duration)
     }
 
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
@@ -46,7 +46,7 @@ impl Fault for UnitFault {
         let stopped =
             EvidenceCheck::new(site.node, check, read, GONE_LIMIT, |seen| seen.processes.is_empty());
         Ok(Injection {
-            rollback: vec![NodeAction::UnitStart { unit }],
+            undo: vec![NodeAction::UnitStart { unit }],
             actions: vec![NodeAction::UnitStop { unit }],
             final_checks: vec![stopped.again(format!("still no {process} runs at the end of the fault"))],
             checks: vec![stopped],

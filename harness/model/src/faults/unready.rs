@@ -21,11 +21,11 @@ pub struct Unready {
     pub on: Target,
     /// Duration of the fault.
     #[serde(rename = "for")]
-    pub hold: Span,
+    pub duration: Span,
 }
 
 impl Fault for Unready {
-    target_and_hold!();
+    target_and_duration!();
 
     fn effects(&self) -> Vec<Effect> {
         vec![Effect::PodUnready]
@@ -36,7 +36,7 @@ impl Fault for Unready {
     }
 
     fn describe(&self, nodes: &str) -> String {
-        format!("a pod of the workload on {nodes} unready for {}", self.hold)
+        format!("a pod of the workload on {nodes} unready for {}", self.duration)
     }
 
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
@@ -49,11 +49,11 @@ impl Fault for Unready {
             site.node,
             "packets from the node to the pod were dropped",
             NodeAction::DropCount { tag: tag.clone() },
-            PROBED_WITHIN.min(self.hold.0),
+            PROBED_WITHIN.min(self.duration.0),
             |seen| seen.packets > 0,
         );
         Ok(Injection {
-            rollback: vec![NodeAction::DropRemove { tag }],
+            undo: vec![NodeAction::DropRemove { tag }],
             actions: vec![NodeAction::DropAdd { rule }],
             checks: vec![dropped],
             ..Injection::default()

@@ -90,7 +90,7 @@ impl LiveJudge {
         unsteady(&self.timeline)
     }
 
-    /// True if all faults are rolled back, all milestones have happened or cannot happen, no stream still fails, and all of
+    /// True if all faults are undone, all milestones have happened or cannot happen, no stream still fails, and all of
     /// this has lasted for the window of stability. Cheap while faults last.
     pub fn settled(&self, now: Offset) -> bool {
         let timeline = &self.timeline;
@@ -128,12 +128,12 @@ impl LiveJudge {
             && timeline.series.iter().all(|series| recovered(series, now, plan.stable))
     }
 
-    /// True if the faults can be rolled back early: the plan allows it, and every milestone that counts from them was
+    /// True if the faults can be undone early: the plan allows it, and every milestone that counts from them was
     /// reached at least one window of stability ago.
     pub fn reached(&self, now: Offset) -> bool {
         let (timeline, plan) = (&self.timeline, &self.timeline.plan);
         let Some(fault) = timeline.fault().filter(|_| plan.until_reached) else { return false };
-        let longest = plan.steps.iter().filter_map(Step::hold).max().unwrap_or_default();
+        let longest = plan.steps.iter().filter_map(Step::duration).max().unwrap_or_default();
         // Wait until half time, when the reference readings for the final evidence are taken.
         let half = fault.at.plus(longest.0 / 2);
         let latest = || self.last_milestone(half, now, |one| one.since == Since::Fault);
@@ -381,7 +381,7 @@ fn fault_windows(timeline: &Timeline, evidence: &[Evidence]) -> Vec<FaultWindow>
         let is_operation = step.has(|effect| *effect == Effect::Operation);
         let done = trace.injected.iter().map(|injection| injection.done).max();
         let carried_out = done.filter(|_| is_operation);
-        let ends_early = timeline.plan.until_reached && step.hold().is_some();
+        let ends_early = timeline.plan.until_reached && step.duration().is_some();
         let or_less = if ends_early { ", or until its milestones were reached" } else { "" };
         let on_node =
             trace.evidence.iter().map(|(_, check, held, seen)| (check.clone(), *held, seen.clone()));
@@ -393,7 +393,7 @@ fn fault_windows(timeline: &Timeline, evidence: &[Evidence]) -> Vec<FaultWindow>
             description: format!("{}{or_less}", trace.description),
             targets: trace.targets.clone(),
             from: trace.injected.iter().map(|injection| injection.ended).min().unwrap_or(trace.started),
-            to: step.hold().map_or(carried_out, |_| undone),
+            to: step.duration().map_or(carried_out, |_| undone),
             evidence: on_node.chain(in_record).collect(),
         }
     });

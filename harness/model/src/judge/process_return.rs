@@ -29,7 +29,7 @@ pub(crate) fn old_process_gone(timeline: &Timeline) -> Judged {
     pass(format!("none of the processes that were hit still runs (checked: {checked})"))
 }
 
-/// When a step sent signals that end processes, by node. Processes that are held down return only after the rollback.
+/// When a step sent signals that end processes, by node. Processes that are held down return only after the undo.
 fn signals<'t>(step: &Step, trace: &'t Trace) -> Vec<(&'t str, Offset, Offset)> {
     let ends = step.has(|effect| matches!(effect, Effect::Ends { .. }));
     let injected = trace.injected.iter().filter(|_| ends);

@@ -108,7 +108,7 @@ fn step(step: &Step, earlier: &[Step], at: &str, found: &mut Findings<'_>) {
     let at = format!("{at}.{}", step.key());
     let fault = step.fault();
     fault.check(&mut |condition, field, message| found.refuse(condition, format!("{at}{field}"), message));
-    found.refuse(fault.hold().is_some_and(|hold| hold.0.is_zero()), format!("{at}.for"), ZERO);
+    found.refuse(fault.duration().is_some_and(|duration| duration.0.is_zero()), format!("{at}.for"), ZERO);
     let none = fault.on().is_some() && fault.count() == 0;
     found.refuse(none, format!("{at}.count"), "must be at least 1");
     let is_load = |step: &Step| step.has(|effect| *effect == Effect::RequestLoad);
@@ -154,7 +154,7 @@ fn milestone(one: &Milestone, spec: &ExperimentSpec, variant: &Variant, at: &str
 
 fn assertion(one: &Assertion, spec: &ExperimentSpec, variant: &Variant, at: &str, found: &mut Findings<'_>) {
     let at = format!("{at}.{}", variant_key(one));
-    let lasts = variant.steps.iter().any(|step| counts(&variant.steps, step) && step.hold().is_some());
+    let lasts = variant.steps.iter().any(|step| counts(&variant.steps, step) && step.duration().is_some());
     let instant = format!("the variant {:?} has no fault with a duration (`for`)", variant.name);
     match one {
         Assertion::Fails(share) | Assertion::Succeeds(share) => {

@@ -33,7 +33,7 @@ pub fn load(file: &str, text: &str) -> Result<Vec<Plan>, SuiteError> {
                 let message =
                     |twice: &Plan| format!("an earlier document has the experiment {} too", twice.id);
                 problems.extend(twice.map(|twice| document.problem("metadata.name", message(twice))));
-                plans.extend(more);
+                plans.extend(more.into_iter().map(|plan| with_paths(plan, file)));
             }
             Err(SuiteError(more)) => problems.extend(more),
         }
@@ -43,6 +43,14 @@ pub fn load(file: &str, text: &str) -> Result<Vec<Plan>, SuiteError> {
     }
     SuiteError::check(problems)?;
     Ok(plans)
+}
+
+/// Makes the paths in a plan relative to the folder from which its file was named.
+fn with_paths(mut plan: Plan, file: &str) -> Plan {
+    if suite::is_kind_config(&plan.profile) {
+        plan.profile = suite::beside(file, &plan.profile);
+    }
+    plan
 }
 
 /// Reads an experiment, or finds all fields that cannot be read.
@@ -132,7 +140,8 @@ fn check_spec(read: &ExperimentFile, found: &mut Findings<'_>) {
     let empty = spec.hypothesis.trim().is_empty();
     found.refuse(empty, "spec.hypothesis", "is empty: describe the expected behaviour");
     let message = format!("unknown profile {:?}; {}", spec.profile, choices(&spec.profile, PROFILES));
-    found.refuse(!PROFILES.contains(&spec.profile.as_str()), "spec.profile", message);
+    let is_known = PROFILES.contains(&spec.profile.as_str()) || suite::is_kind_config(&spec.profile);
+    found.refuse(!is_known, "spec.profile", message);
     found.refuse(spec.workload.replicas == 0, "spec.workload.replicas", "must be at least 1");
     for (field, span) in [("stable", spec.stable), ("observe", spec.observe)] {
         found.refuse(span.0.is_zero(), format!("spec.{field}"), "must be longer than 0 s");

@@ -127,7 +127,7 @@ fn multiple(from: Frequency, to: Frequency, part: f64) -> Frequency {
 fn stages(load: &LoadStep) -> Vec<Stage> {
     let Some(ramp) = load.ramp else {
         let rate = load.rate.unwrap_or_default();
-        return vec![Stage { from: Duration::ZERO, to: load.hold.0, rate }];
+        return vec![Stage { from: Duration::ZERO, to: load.duration.0, rate }];
     };
     let steps = ramp.steps.max(1);
     let grows = u64::from(ramp.to.0.saturating_sub(ramp.from.0));
@@ -137,7 +137,7 @@ fn stages(load: &LoadStep) -> Vec<Stage> {
             true => multiple(ramp.from, ramp.to, f64::from(n) / f64::from((steps - 1).max(1))),
             false => Frequency(ramp.from.0 + u32::try_from(more).unwrap_or(u32::MAX)),
         };
-        Stage { from: load.hold.0 * n / steps, to: load.hold.0 * (n + 1) / steps, rate }
+        Stage { from: load.duration.0 * n / steps, to: load.duration.0 * (n + 1) / steps, rate }
     };
     (0..steps).map(stage).collect()
 }

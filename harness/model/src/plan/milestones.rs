@@ -12,12 +12,12 @@ impl Plan {
         (1..).zip(&self.steps).filter(|(_, step)| counts(&self.steps, step)).map(|(n, _)| n).collect()
     }
 
-    /// The start of a milestone's measurement: `the fault`, `the rollback`, or with several faults `step 3 (signal)`.
+    /// The start of a milestone's measurement: `the fault`, `the undo`, or with several faults `step 3 (signal)`.
     pub fn counts_from(&self, milestone: &Milestone) -> String {
         let number = match (milestone.since, &self.faults()[..]) {
             (Since::Step(number), _) => number,
             (Since::Fault, [first, _, ..]) => *first,
-            (Since::Undo, [_, _, ..]) => return "the last rollback".to_owned(),
+            (Since::Undo, [_, _, ..]) => return "the last undo".to_owned(),
             (since, _) => return since.to_string(),
         };
         match (1..).zip(&self.steps).find(|(n, _)| *n == number) {

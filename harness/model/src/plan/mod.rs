@@ -37,9 +37,9 @@ pub struct Plan {
     /// Number of the trial, from 1.
     #[serde(default = "number::<1>", skip_serializing_if = "is_one")]
     pub trial: u32,
-    /// Earlier attempts that were inconclusive because of recoup or its machine.
+    /// Earlier tries that were inconclusive because of recoup or its machine.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub earlier: Vec<EarlierAttempt>,
+    pub earlier: Vec<EarlierTry>,
     pub smoke: bool,
     pub profile: String,
     pub workload: WorkloadSpec,
@@ -95,7 +95,7 @@ impl Plan {
         plan
     }
 
-    /// Maximum observation after the last rollback: `observe`, or longer if a prediction needs it.
+    /// Maximum observation after the last undo: `observe`, or longer if a prediction needs it.
     pub fn observed(&self) -> Span {
         let predicted = self.milestones.iter().filter(|m| m.within == Some(Within::Predicted));
         let latest = predicted.filter_map(|m| self.predictions.get(&m.name)).map(|p| p.high).max();
@@ -103,15 +103,15 @@ impl Plan {
     }
 }
 
-/// An attempt that was inconclusive because of recoup or its machine, so that the experiment was retried.
+/// A try that was inconclusive because of recoup or its machine, so that the experiment was retried.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct EarlierAttempt {
+pub struct EarlierTry {
     /// When it began.
     pub started: Offset,
     /// Why it was inconclusive; each a sentence.
     pub reasons: Vec<String>,
-    /// Violations that the attempt observed nevertheless ([`crate::result::ExperimentResult::seen`]).
+    /// Violations that the try observed nevertheless ([`crate::result::ExperimentResult::seen`]).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub seen: Vec<String>,
 }

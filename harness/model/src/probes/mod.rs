@@ -186,7 +186,7 @@ mod tests {
     fn a_median_of_each_pair_of_the_mesh_has_enough_requests_on_large_clusters() {
         let plans = builtin().unwrap();
         let plan = plans.iter().find(|plan| plan.id == "cni/daemon-down").unwrap();
-        let hold = plan.steps[0].hold().unwrap();
+        let duration = plan.steps[0].duration().unwrap();
         for workers in [2, 5, 6, 12, 50] {
             let planes = (1..=3).map(|n| node(&format!("cp{n}"), NodeRole::ControlPlane));
             let workers = (1..=workers).map(|n| node(&format!("w{n}"), NodeRole::Worker));
@@ -195,7 +195,7 @@ mod tests {
             let period = all.iter().find(|stream| stream.name == "mesh/cp1/w1").unwrap().rate.period.0;
             // One that is sent at the end of the baseline does not count.
             assert!(
-                plan.probes.baseline(plan.baseline, &nodes).0 >= period * 7 && hold.0 >= period * 6,
+                plan.probes.baseline(plan.baseline, &nodes).0 >= period * 7 && duration.0 >= period * 6,
                 "{}",
                 nodes.len()
             );

@@ -91,7 +91,7 @@ pub enum Event {
     Sample(Sample),
     /// The next sample of this stream had a request that was sent once more, because the server had not processed it.
     Resent { stream: u32 },
-    /// A step begins. The rollback of a fault is in the ledger.
+    /// A step begins. The undo of a fault is in the undo log.
     StepStarted {
         step: u32,
         /// The step's key in YAML.
@@ -132,7 +132,7 @@ pub enum Event {
         seen: Offset,
         process: ProcessState,
     },
-    /// A rollback was carried out.
+    /// An undo was carried out.
     Undone { step: u32, node: String, action: NodeAction, began: Offset, ended: Offset },
     /// The response to a requested deletion of pods.
     DeletionAnswered {
@@ -313,7 +313,7 @@ fn slots<'de, D: Deserializer<'de>>(from: D) -> Result<BTreeMap<String, BTreeMap
 pub enum Stage {
     /// Before the baseline.
     Before,
-    /// After all rollbacks.
+    /// After all undos.
     After,
 }
 
@@ -325,9 +325,9 @@ pub enum Phase {
     Setup,
     /// Probing before the first fault.
     Baseline,
-    /// From the first step to the last rollback.
+    /// From the first step to the last undo.
     Fault,
-    /// From the last rollback to the end of observation.
+    /// From the last undo to the end of observation.
     Recovery,
     /// Final reads and cleanup.
     Cleanup,

@@ -7,7 +7,7 @@ use super::{
     AssertionResult, Bystander, Cause, LoadResult, MachineUse, MetricMove, MilestoneResult, ServiceGrowth,
     StreamResult, Verdict, WindowSpan,
 };
-use crate::{defaults::number, plan::EarlierAttempt, suite::Flags, time::Offset};
+use crate::{defaults::number, plan::EarlierTry, suite::Flags, time::Offset};
 
 /// A state of the cluster over time, as in `holder of kube-scheduler`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -45,7 +45,7 @@ pub struct FaultWindow {
     pub targets: Vec<String>,
     /// When its first action had taken effect.
     pub from: Offset,
-    /// When it was rolled back; none for faults without a rollback, such as a kill.
+    /// When it was undone; none for faults without an undo, such as a kill.
     pub to: Option<Offset>,
     /// The evidence: the check, whether it succeeded, and what was seen.
     pub evidence: Vec<(String, bool, String)>,
@@ -63,9 +63,9 @@ pub struct ExperimentResult {
     /// The number of the trial, from 1.
     #[serde(default = "number::<1>")]
     pub trial: u32,
-    /// Earlier attempts, which recoup or its machine spoiled.
+    /// Earlier tries, which recoup or its machine spoiled.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub earlier: Vec<EarlierAttempt>,
+    pub earlier: Vec<EarlierTry>,
     /// The hypothesis.
     pub hypothesis: String,
     /// The verdict.

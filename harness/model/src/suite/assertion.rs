@@ -151,19 +151,19 @@ pub enum Since {
     /// The injection of the first fault.
     #[default]
     Fault,
-    /// The rollback of the last fault, or its injection if it needs no rollback.
+    /// The undo of the last fault, or its injection if it needs no undo.
     Undo,
     /// The injection of that step of the variant, counted from 1, as in `{step: 3}`. The milestone's target nodes are those
     /// that this step and later ones hit.
     Step(u32),
 }
 
-/// `the fault`, `the rollback`, `step 3`
+/// `the fault`, `the undo`, `step 3`
 impl fmt::Display for Since {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Since::Fault => f.write_str("the fault"),
-            Since::Undo => f.write_str("the rollback"),
+            Since::Undo => f.write_str("the undo"),
             Since::Step(number) => write!(f, "step {number}"),
         }
     }
@@ -310,7 +310,7 @@ pub struct Gap {
 pub struct Share {
     /// Which streams.
     pub of: Pattern,
-    /// Attempts are counted from this long after the injection of the last fault until the first rollback.
+    /// Attempts are counted from this long after the injection of the last fault until the first undo.
     #[serde(default)]
     pub after: Span,
     /// Minimum share of these attempts, from 0 to 1.
@@ -344,10 +344,10 @@ pub struct Slowdown {
 pub enum Window {
     /// The baseline.
     Before,
-    /// From the last injection to the first rollback.
+    /// From the last injection to the first undo.
     #[default]
     During,
-    /// From the end of the first stable period after the last rollback to the end.
+    /// From the end of the first stable period after the last undo to the end.
     After,
 }
 

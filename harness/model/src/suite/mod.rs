@@ -11,7 +11,10 @@ pub use assertion::{
 pub(crate) use expects::check;
 pub use expects::{CONTAINERS, ContainerRestarts, Expected};
 
-use std::collections::BTreeMap;
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -26,6 +29,17 @@ use crate::{
 
 /// The value of `apiVersion` that this version reads.
 pub const API_VERSION: &str = "recoup/v1";
+
+/// True if `profile` is the path of a kind configuration, and not the name of a built-in profile.
+pub fn is_kind_config(profile: &str) -> bool {
+    profile.contains('/') || profile.ends_with(".yaml") || profile.ends_with(".yml")
+}
+
+/// A path in a suite, as seen from the folder from which the suite's `file` was named.
+pub fn beside(file: &str, path: &str) -> String {
+    let joined = Path::new(".").join(Path::new(file).parent().unwrap_or(Path::new(""))).join(path);
+    joined.components().collect::<PathBuf>().display().to_string()
+}
 
 /// The key in YAML of an enum's variant.
 pub(crate) fn variant_key(variant: &impl Serialize) -> String {
@@ -69,7 +83,8 @@ pub struct Metadata {
 pub struct ExperimentSpec {
     /// The expected behaviour of the cluster, in one or two sentences.
     pub hypothesis: String,
-    /// The cluster profile: a file in clusters/profiles.
+    /// The cluster: a profile of clusters/profiles, as in `ha`, or a kind configuration, as in `./kind.yaml`. Paths in a
+    /// suite are relative to its file.
     pub profile: String,
     /// The workload.
     #[serde(default)]
@@ -87,7 +102,7 @@ pub struct ExperimentSpec {
     /// The cluster has recovered when nothing fails for this long (default 3s).
     #[serde(default = "seconds::<3>")]
     pub stable: Span,
-    /// Maximum observation after the last rollback (default 1m). It ends earlier when every milestone was reached.
+    /// Maximum observation after the last undo (default 1m). It ends earlier when every milestone was reached.
     #[serde(default = "seconds::<60>")]
     pub observe: Span,
     /// Undo faults once every milestone that counts from the fault was reached (default false). They last for at least half of
@@ -127,13 +142,13 @@ pub struct WorkloadSpec {
     /// stand-in serves it: use `reload`. The other values make the stand-in do what a good controller avoids: `restart`
     /// drops connections, and `retry` repeats slow requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub ingress: Option<ProxyMode>,
+    pub ingress: Option<IngressMode>,
 }
 
 /// What recoup's stand-in for an ingress controller does with its proxy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub enum ProxyMode {
+pub enum IngressMode {
     /// For each change, the proxy loads the new routes and keeps its connections.
     Reload,
     /// For each change, the proxy ends and starts again.

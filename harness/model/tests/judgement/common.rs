@@ -75,7 +75,7 @@ pub struct Scenario {
     pub before: Vec<String>,
     pub after: Vec<String>,
     pub ends: f64,
-    /// The second of the rollback, for a step that has one.
+    /// The second of the undo, for a step that has one.
     pub undo: Option<f64>,
 }
 
@@ -209,7 +209,7 @@ impl Scenario {
                     };
                     all.push((FAULT + 0.2, evidence));
                 }
-                if let (Some(undo), true) = (self.undo, step.hold().is_some()) {
+                if let (Some(undo), true) = (self.undo, step.duration().is_some()) {
                     let (began, ended) = (at(undo - 0.1), at(undo));
                     all.push((undo, Event::Undone { step: n, node, action, began, ended }));
                 }
@@ -248,7 +248,7 @@ impl Scenario {
     fn load(&self, step: u32, load: &Step) -> Vec<(f64, Event)> {
         let alone = self.plan.steps.iter().filter(|step| step.is_fault()).count() == 1;
         let from = if alone { FAULT } else { FAULT - BEFORE };
-        let to = from + load.hold().unwrap_or_default().0.as_secs_f64();
+        let to = from + load.duration().unwrap_or_default().0.as_secs_f64();
         let (key, description, targets) = (load.key().to_owned(), "a load".to_owned(), Vec::new());
         let mut all = vec![
             (from, Event::StepStarted { step, key, targets, description }),
@@ -266,7 +266,7 @@ impl Scenario {
         std::iter::once(&self.target).chain(&self.also).cloned().collect()
     }
 
-    /// The answers of other streams: components that the fault silences do not answer until the rollback.
+    /// The answers of other streams: components that the fault silences do not answer until the undo.
     fn usual(&self, stream: &Stream, n: u64, t: f64) -> Result<Observed, FailureClass> {
         let held = self.undo.is_some_and(|undo| (FAULT..undo - 0.1).contains(&t));
         let processes = |effect: Effect| match effect {

@@ -133,7 +133,7 @@ fn a_stopped_kubelet_is_confirmed_by_its_node_lease() {
     let check = "the kubelet of w1 did not renew its lease";
     holds(&held(KUBELET, "w1"), check);
     assert!(broken(&lease(renewed), check).contains("it was renewed"), "it went on");
-    // A baseline may contain no renewal; a renewal after the rollback shows that the probe works.
+    // A baseline may contain no renewal; a renewal after the undo shows that the probe works.
     holds(&lease(|t| if t > FAULT + 30.5 { 2 } else { 1 }), check);
     assert!(broken(&lease(|_| 1), check).contains("was not renewed before"));
     let few = held(KUBELET, "w1").down("nodelease/w1", FAULT, FAULT + 25.0);

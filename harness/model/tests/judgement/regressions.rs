@@ -21,7 +21,7 @@ fn writes_within(budget: &str) -> String {
 
 /// A one-second stall when a frozen API server thawed was reported as 62 s, counted from the freeze.
 #[test]
-fn an_outage_caused_by_the_rollback_is_timed_from_the_rollback() {
+fn an_outage_caused_by_the_undo_is_timed_from_the_undo() {
     let back = FAULT + 20.0;
     let judged = |since: &str, from: f64, to: f64| {
         let milestone = format!(
@@ -36,7 +36,7 @@ fn an_outage_caused_by_the_rollback_is_timed_from_the_rollback() {
     };
     not_seen(judged("fault", back + 0.5, back + 2.0));
     assert_bounds(&judged("undo", back + 0.5, back + 2.0), 2.0, 0.5);
-    // Outages that began before the rollback are still timed from the fault.
+    // Outages that began before the undo are still timed from the fault.
     assert_eq!(judged("fault", FAULT + 1.0, back + 2.0).verdict, Verdict::Fail);
     not_seen(judged("undo", FAULT + 1.0, FAULT + 5.0));
 }

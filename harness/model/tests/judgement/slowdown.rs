@@ -11,7 +11,7 @@ use super::judge::{kill, within};
 use super::common::{FAULT, Scenario};
 
 const STEP: &str = "slow: {on: raftFollower, delay: 50ms, for: 60s}";
-/// The rollback: 60 s after the fault.
+/// The undo: 60 s after the fault.
 const UNDO: f64 = 70.0;
 
 fn scenario(assertion: &str) -> Scenario {

@@ -1,6 +1,6 @@
-//! Rollbacks that the node carries out by itself after a time, even if nobody else is left to do it.
+//! Undos that the node carries out by itself after a time, even if nobody else is left to do it.
 //!
-//! The note about a pending rollback survives a restart of the node. It is also the deadline: the timer first checks
+//! The note about a pending undo survives a restart of the node. It is also the deadline: the timer first checks
 //! whether its note still exists. So a deadline is cancelled by removing a file, without finding a process.
 
 use std::{
@@ -14,25 +14,25 @@ use recoup_action::{
     action::{ActionReport, NodeAction},
     time::Span,
 };
-use recoup_node::{Note, PENDING_ROLLBACKS};
+use recoup_node::{NOTED_UNDOS, Note};
 
 use super::act;
 use crate::node::{Node, Result, now, remove_file, this_program, to_json, write};
 
-/// The number of attempts at a rollback, one second apart.
+/// The number of attempts at an undo, one second apart.
 const ATTEMPTS: u32 = 5;
 
 /// The file of a note.
 fn note(node: &Node, id: &str) -> PathBuf {
-    node.path(&format!("{PENDING_ROLLBACKS}/{id}.json"))
+    node.path(&format!("{NOTED_UNDOS}/{id}.json"))
 }
 
-/// Notes a pending rollback, in place of an earlier one with the same id, and lets the node carry it out after that time.
+/// Notes a pending undo, in place of an earlier one with the same id, and lets the node carry it out after that time.
 pub fn set(node: &Node, id: &str, after: Span, undo: &NodeAction, step: u32) -> Result<ActionReport> {
     let token = format!("{}-{}", now().as_nanos(), std::process::id());
     let pending = Note { token: token.clone(), ..Note::new(step, undo) };
     write(&note(node, id), &to_json(&pending)?)?;
-    // A node that is frozen or off by then cannot roll back by itself: the caller runs the timer.
+    // A node that is frozen or off by then cannot undo by itself: the caller runs the timer.
     let needs_caller = matches!(undo, NodeAction::Unpause | NodeAction::StartNode);
     let how = (!needs_caller).then(|| schedule(node, id, after, &token)).transpose()?;
     Ok(ActionReport { changed: true, how, ..ActionReport::default() })
@@ -52,7 +52,7 @@ fn schedule(node: &Node, id: &str, after: Span, token: &str) -> Result<String> {
     Ok("detached process".to_owned())
 }
 
-/// Carries out a pending rollback after this many milliseconds, unless it was cancelled or replaced by then. If it
+/// Carries out a pending undo after this many milliseconds, unless it was cancelled or replaced by then. If it
 /// fails, the note stays.
 pub fn carry_out(node: &Node, id: &str, token: &str, millis: &str) -> Result<()> {
     let after = Duration::from_millis(millis.parse().unwrap_or_default());
@@ -88,7 +88,7 @@ pub fn carry_out(node: &Node, id: &str, token: &str, millis: &str) -> Result<()>
 pub fn clear(node: &Node, id: &str) -> Result<ActionReport> {
     let changed = remove_file(&note(node, id))?;
     let (timer, service) = (format!("recoup-{id}.timer"), format!("recoup-{id}.service"));
-    // A rollback that has begun may finish: a partial rollback is worse than a repeated one.
+    // An undo that has begun may finish: a partial undo is worse than a repeated one.
     let is_over = || node.run("systemctl", &["is-active", "--quiet", &service]).is_err();
     node.wait_until(is_over, 100, Duration::from_millis(100));
     let _ = node.run("systemctl", &["stop", &timer]);
@@ -114,11 +114,11 @@ mod tests {
     const UNDO: NodeAction = NodeAction::StaticPodRestore { pod: StaticPod::Etcd };
 
     fn read_note(lab: &Lab, id: &str) -> Option<Note> {
-        lab.node.read_note(&format!("{PENDING_ROLLBACKS}/{id}.json")).unwrap()
+        lab.node.read_note(&format!("{NOTED_UNDOS}/{id}.json")).unwrap()
     }
 
     #[test]
-    fn a_node_that_is_frozen_or_off_only_notes_its_rollback() {
+    fn a_node_that_is_frozen_or_off_only_notes_its_undo() {
         let lab = lab();
         for (id, undo) in [("run-2", NodeAction::Unpause), ("run-3", NodeAction::StartNode)] {
             let report = set(&lab.node, id, Span::seconds(9), &undo, 1).unwrap();
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rollback_is_noted_until_it_was_carried_out() {
+    fn an_undo_is_noted_until_it_was_carried_out() {
         let lab = lab();
         let report = set(&lab.node, "run-1", Span::millis(1500), &UNDO, 3).unwrap();
         assert_eq!(report.how.as_deref(), Some("systemd timer"));
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cancelled_rollback_is_not_carried_out_and_a_failed_one_stays_noted() {
+    fn a_cancelled_undo_is_not_carried_out_and_a_failed_one_stays_noted() {
         let lab = lab();
         let set = || {
             let undo = NodeAction::UnitStart { unit: Unit::Kubelet };

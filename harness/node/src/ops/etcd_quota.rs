@@ -78,7 +78,7 @@ pub fn fill(node: &Node) -> Result<ActionReport> {
     let max_writes = free / MIB + 64;
     let (mut written, mut failed) = (0, 0);
     while written < max_writes {
-        // The rollback changes the note before it frees the space.
+        // The undo changes the note before it frees the space.
         if node.text(NOTE).as_ref() != Some(&own_note) {
             return Err(format!("cancelled after {written} writes"));
         }

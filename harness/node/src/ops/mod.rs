@@ -1,4 +1,4 @@
-//! The operations on a node: a file per fault, with its rollback and its evidence.
+//! The operations on a node: a file per fault, with its undo and its evidence.
 
 pub mod audit;
 mod await_process;

@@ -2,7 +2,7 @@
 //! as they are.
 //!
 //! When kube-proxy starts, it removes its rules of other modes, with one exception: in iptables mode, those of ipvs
-//! stay. So there is no clean rollback from ipvs.
+//! stay. So there is no clean undo from ipvs.
 
 use recoup_action::action::{ActionReport, KubeProxyMode};
 use serde_json::{Value, json};
@@ -15,7 +15,7 @@ const OWN: &str = "kube-proxy";
 const CHANGED: &str = "recoup-kube-proxy";
 
 fn kubectl(node: &Node, arguments: &[&str], input: &str) -> Result<String> {
-    // A hanging call must not change anything after the rollback.
+    // A hanging call must not change anything after the undo.
     let limit = ["--request-timeout", "5s"];
     let config = ["--kubeconfig", "/etc/kubernetes/admin.conf", "--namespace", "kube-system"];
     node.run_with_input("kubectl", &[limit.as_slice(), &config, arguments].concat(), input)

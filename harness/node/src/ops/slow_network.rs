@@ -1,7 +1,7 @@
-//! Packets that are held back: by the kernel's netem if the node has it, otherwise by this program (`hold`), to which the
+//! Packets that are delayed: by the kernel's netem if the node has it, otherwise by this program (`delay`), to which the
 //! packet filter passes them.
 //!
-//! netem holds what leaves the node, the program what arrives. Packets of a connection that wait on their way out count as
+//! netem delays what leaves the node, the program what arrives. Packets of a connection that wait on their way out count as
 //! unsent, so the kernel would delay the next ones further (TCP small queues); netem itself takes care of that.
 
 use std::{
@@ -18,7 +18,7 @@ use recoup_action::{
 };
 
 use crate::{
-    hold::{HoldSettings, Statistics},
+    delay::{DelaySettings, Statistics},
     node::{Node, Result, create_folder_of, this_program, to_json, with_path, write},
     packet_filter::{RuleSet, V4, parse_peers},
 };
@@ -32,7 +32,7 @@ const ROOT: &str = "7265:";
 /// The handle of the netem in it.
 const NETEM: &str = "7266:";
 
-/// Holds packets back, in place of an earlier rule with the same tag.
+/// Delays packets, in place of an earlier rule with the same tag.
 pub fn add(
     node: &Node,
     rule: &SlowRule,
@@ -66,20 +66,20 @@ pub fn remove(node: &Node, tag: &str) -> Result<ActionReport> {
 /// Reports what a rule has done so far; nothing if it is not in effect.
 pub fn count(node: &Node, tag: &str) -> Result<ActionReport> {
     let rule = RuleSet::new(node, TABLE, tag)?;
-    let works = !rule.count_packets()?.is_empty() && (rule.device().is_some() || rule.holder().is_some());
+    let works = !rule.count_packets()?.is_empty() && (rule.device().is_some() || rule.process().is_some());
     let slowed = if works { rule.read_counters() } else { None };
     Ok(ActionReport { slowed, ..ActionReport::default() })
 }
 
 impl RuleSet<'_> {
-    /// The files of a rule are in a folder that is named after its comment, so that a rollback finds everything even if the
-    /// rule was only half made: `device` if netem holds the packets, `stats` of the program otherwise.
+    /// The files of a rule are in a folder that is named after its comment, so that an undo finds everything even if the
+    /// rule was only half made: `device` if netem delays the packets, `stats` of the program otherwise.
     fn file(&self, name: &str) -> PathBuf {
         // The name of a folder cannot contain a slash.
         self.node.path(&format!("/run/recoup/{}/{name}", self.comment.replace('/', ":")))
     }
 
-    /// The device whose netem holds this rule's packets.
+    /// The device whose netem delays this rule's packets.
     fn device(&self) -> Option<String> {
         fs::read_to_string(self.file("device")).ok()
     }
@@ -88,9 +88,9 @@ impl RuleSet<'_> {
         serde_json::from_slice(&fs::read(self.file("stats")).ok()?).ok()
     }
 
-    /// The program that holds this rule's packets, if it still runs.
-    fn holder(&self) -> Option<ProcessState> {
-        self.node.find_process(&self.statistics()?.holder)
+    /// The program that delays this rule's packets, if it still runs.
+    fn process(&self) -> Option<ProcessState> {
+        self.node.find_process(&self.statistics()?.process)
     }
 
     fn read_counters(&self) -> Option<Slowed> {
@@ -105,7 +105,7 @@ impl RuleSet<'_> {
         Some(Slowed { packets: packets.parse().ok()?, lost: lost.parse().ok()?, ..Slowed::default() })
     }
 
-    /// Removes the rule: first from the packet filter, then netem or the `hold` process.
+    /// Removes the rule: first from the packet filter, then netem or the `delay` process.
     fn let_pass(&self) -> Result<ActionReport> {
         let mut report = ActionReport { changed: self.remove()?, ..ActionReport::default() };
         let folder = self.file("");
@@ -118,8 +118,8 @@ impl RuleSet<'_> {
             self.remove_netem(&device)?;
         } else {
             // The program lets all waiting packets pass, and writes its statistics for the last time.
-            self.node.signal(Signal::Term, self.holder().into_iter().collect());
-            self.node.wait_until(|| self.holder().is_none(), 60, Duration::from_millis(50));
+            self.node.signal(Signal::Term, self.process().into_iter().collect());
+            self.node.wait_until(|| self.process().is_none(), 60, Duration::from_millis(50));
             report.slowed = self.read_counters();
         }
         // A program whose pid is not known ends when its folder is gone.
@@ -170,8 +170,8 @@ impl RuleSet<'_> {
         let log = self.file("log");
         create_folder_of(&log)?;
         let output = File::create(&log).map_err(with_path(&log))?;
-        let settings = HoldSettings { rule: rule.clone(), life, seed, stats: self.file("stats") };
-        let mut child = self.node.start_agent(&["hold", &to_json(&settings)?], output.into())?;
+        let settings = DelaySettings { rule: rule.clone(), life, seed, stats: self.file("stats") };
+        let mut child = self.node.start_agent(&["delay", &to_json(&settings)?], output.into())?;
         for _ in 0..200 {
             if child.try_wait().map_err(with_path(&log))?.is_some() {
                 break;
@@ -186,7 +186,7 @@ impl RuleSet<'_> {
         }
         let _ = child.kill();
         let output = fs::read_to_string(&log).unwrap_or_default();
-        Err(format!("packets cannot be held back by a program: {}", output.trim()))
+        Err(format!("packets cannot be delayed by a program: {}", output.trim()))
     }
 }
 

@@ -11,7 +11,7 @@ use recoup_action::{
     action::{ActionReport, Process},
     snapshot::{ADDRESS, NAMESPACE, STARTED, STATE},
 };
-use recoup_node::{AGENT, LOAD_NAMESPACE, PENDING_ROLLBACKS};
+use recoup_node::{AGENT, LOAD_NAMESPACE, NOTED_UNDOS};
 
 use super::request_load;
 use crate::{
@@ -198,7 +198,7 @@ fn add_files(node: &Node, snapshot: &mut Vec<String>) {
     ];
     let files = folders.into_iter().flat_map(|folder| list(&node.path(folder)));
     let ours = files.filter(|path| file_name(path).starts_with("recoup"));
-    ours.chain(list(&node.path(PENDING_ROLLBACKS))).for_each(|path| add_tree(&path, snapshot));
+    ours.chain(list(&node.path(NOTED_UNDOS))).for_each(|path| add_tree(&path, snapshot));
 }
 
 fn add_tree(path: &Path, snapshot: &mut Vec<String>) {
@@ -262,7 +262,7 @@ mod tests {
         lab.write("/run/systemd/system/kubelet.service.d/90-recoup.conf", "");
         lab.write("/run/recoup/limit-etcd", "");
         lab.write(&static_pod::held_manifest(Process::Etcd), "");
-        lab.write(&format!("{PENDING_ROLLBACKS}/run-1.json"), "{}");
+        lab.write(&format!("{NOTED_UNDOS}/run-1.json"), "{}");
         let unit = "recoup-run-1.timer loaded active waiting x";
         lab.command("systemctl", &format!("[ \"$1\" = list-units ] && echo '{unit}' || echo active"));
         let stopped = lab.start("recoup-stopped");

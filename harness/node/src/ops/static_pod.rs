@@ -79,7 +79,7 @@ fn freeze_parent(node: &Node, process: Process, child: &ProcessState) -> Result<
     if !name.starts_with("containerd-shim") && !name.starts_with("conmon") {
         return Err(format!("the parent of {process} is {name}, which is not a known container runtime's"));
     }
-    // Noted first, so that a rollback finds it.
+    // Noted first, so that an undo finds it.
     let mut frozen: Vec<ProcessId> = node.read_note(&frozen_list(process))?.unwrap_or_default();
     frozen.push(parent.id.clone());
     write(&node.path(&frozen_list(process)), &to_json(&frozen)?)?;

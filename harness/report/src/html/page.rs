@@ -285,7 +285,7 @@ fn foot() -> Markup {
         footer {
             h3 { "How to read this report" }
             ul {
-                li { "Times count from when the first fault took effect, or “after rollback” from when the last fault was rolled back." }
+                li { "Times count from when the first fault took effect, or “after undo” from when the last fault was undone." }
                 li { "Milestones: a bar ends when the milestone was reached. The thin line at its end shows the possible error, because probes send requests at intervals. The vertical tick is the budget, and the shaded area the predicted time. A bar with an arrow means that the milestone was not reached." }
                 li { "Timeline: a red bar is a time in which every attempt of that probe failed. Point at it to see the errors; the table of all probes has the most frequent one. A pale bar stands for several short outages, and for longer times between them." }
                 li { "Probes are named by their requests: " code { "api/write/lb/reused" } " writes to the API through the load balancer (" code { "lb" } ") on a kept connection (" code { "reused" } "), " code { "workload/service/NODE" } " sends a request from that node to the Service of the test workload." }

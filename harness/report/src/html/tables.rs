@@ -53,7 +53,7 @@ pub(super) fn evidence(experiment: &ExperimentResult, scale: &Scale) -> Markup {
                         (fault.description)
                         " " span.quiet {
                             "at " (scale.moment(fault.from))
-                            @if let Some(to) = fault.to { ", rolled back at " (scale.moment(to)) }
+                            @if let Some(to) = fault.to { ", undone at " (scale.moment(to)) }
                         }
                         ul {
                             @for (check, effective, seen) in &fault.evidence {

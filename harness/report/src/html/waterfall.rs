@@ -38,7 +38,7 @@ fn milestone(one: &MilestoneResult, scale: &Scale, top: f64) -> Markup {
     let start = scale.x(one.from);
     let since = match one.milestone.since {
         Since::Fault => String::new(),
-        Since::Undo => " (after rollback)".to_owned(),
+        Since::Undo => " (after undo)".to_owned(),
         step @ Since::Step(_) => format!(" (after {step})"),
     };
     let name = format!("{}{since}", one.milestone.name);

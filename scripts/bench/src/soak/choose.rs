@@ -15,7 +15,7 @@ use recoup_model::{
 const OWN: [(&str, &str); 1] = [("soak/short", include_str!("short.yaml"))];
 /// Longer holds would only make a soak longer.
 const LONGEST_HOLD_S: f64 = 60.0;
-/// Extra time after the last step, which covers the rollback and a little more.
+/// Extra time after the last step, which covers the undo and a little more.
 const AFTER_S: f64 = 7.0;
 /// Candidate baseline lengths; the shortest that the fastest probe's rate allows is used. No verdict is needed, but a
 /// baseline restarts if no cluster change completes during it.
@@ -35,15 +35,15 @@ pub struct Candidate {
 impl Candidate {
     /// How long faults may remain on nodes, excluding the grace period of their deadlines.
     pub fn pending_for(&self) -> Duration {
-        let hold = self.plan.steps.iter().map(pending_for).max().unwrap_or_default();
+        let duration = self.plan.steps.iter().map(pending_for).max().unwrap_or_default();
         // Flags may be changed in addition to the faults, and are kept for longer.
-        if self.plan.flags.is_empty() { hold } else { hold.max(FLAGS_LIFE) }
+        if self.plan.flags.is_empty() { duration } else { duration.max(FLAGS_LIFE) }
     }
 }
 
 fn pending_for(step: &Step) -> Duration {
     let removing = if step.has(|effect| *effect == Effect::RequestLoad) { REMOVING } else { Duration::ZERO };
-    step.hold().unwrap_or_default().0 + step.fault().set_up().0 + removing
+    step.duration().unwrap_or_default().0 + step.fault().set_up().0 + removing
 }
 
 /// What to do to one run.
@@ -65,7 +65,7 @@ pub fn candidates(profile: &str, only: &str) -> Result<Vec<Candidate>> {
     for (name, text) in SUITES.iter().chain(&OWN) {
         let file = format!("{name}.yaml");
         for plan in load(&file, text).unwrap_or_default() {
-            let holds = plan.steps.iter().filter_map(Step::hold).map(|hold| hold.0.as_secs_f64());
+            let holds = plan.steps.iter().filter_map(Step::duration).map(|duration| duration.0.as_secs_f64());
             if plan.profile != profile
                 || !plan.id.starts_with(only)
                 || holds.fold(0.0, f64::max) > LONGEST_HOLD_S
@@ -134,7 +134,7 @@ pub fn length(plan: &Plan) -> f64 {
     let mut end = at;
     for step in &plan.steps {
         at += step.fault().delays_next().0.as_secs_f64();
-        end = at.max(end).max(at + step.hold().unwrap_or_default().0.as_secs_f64());
+        end = at.max(end).max(at + step.duration().unwrap_or_default().0.as_secs_f64());
     }
     end + AFTER_S
 }

@@ -22,7 +22,7 @@ pub struct Kill {
     pub phase: String,
     /// The number of undos that were pending at the kill.
     pub armed: usize,
-    /// Descriptions of the pending rollbacks.
+    /// Descriptions of the pending undos.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<String>,
     /// The reaper was killed as well.
@@ -36,7 +36,7 @@ pub struct Kill {
     pub clean_ms: Option<u64>,
     /// Differences that remained on the nodes after the cleanup deadline.
     pub leftovers: Vec<String>,
-    /// Undos that the reaper left in the ledger.
+    /// Undos that the reaper left in the undo log.
     pub left: usize,
     /// The result of `recoup heal` afterwards, if it found anything.
     pub heal: Option<Heal>,
@@ -48,7 +48,7 @@ pub struct Kill {
     pub healthy_ms: Option<u64>,
 }
 
-/// The outcomes that `recoup heal` reported for the ledger's undos.
+/// The outcomes that `recoup heal` reported for the undo log's undos.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Heal {
@@ -93,13 +93,11 @@ impl Kill {
             match &self.heal {
                 Some(heal) if heal.undone + heal.failed > 0 => {
                     found.push(format!(
-                        "the nodes' deadlines left {} rollbacks to the command heal",
+                        "the nodes' deadlines left {} undos to the command heal",
                         heal.undone + heal.failed
                     ));
                 }
-                None if self.armed > 0 => {
-                    found.push("the command heal found no rollback in the ledger".into())
-                }
+                None if self.armed > 0 => found.push("the command heal found no undo in the undo log".into()),
                 _ => {}
             }
         } else {
@@ -110,7 +108,7 @@ impl Kill {
                 found.push("there was no reaper".into());
             }
             if self.left > 0 {
-                found.push(format!("the reaper left {} rollbacks", self.left));
+                found.push(format!("the reaper left {} undos", self.left));
             }
         }
         if self.incomplete == Some(false) {

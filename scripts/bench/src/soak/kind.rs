@@ -11,7 +11,7 @@ use std::{
 
 use anyhow::{Context as _, Result, bail, ensure};
 use recoup_clusters::{Cluster, ClusterRequest, Provider, kind::KindProvider};
-use recoup_engine::{EVENTS, ledger, reader::Records};
+use recoup_engine::{EVENTS, reader::Records, undo_log};
 use recoup_model::{
     action::{NodeAction, Unit},
     record::event::{Event, Phase},
@@ -29,7 +29,7 @@ use super::{
 
 /// Initial estimate of the time from process start to baseline: cluster inspection, workload setup and health check.
 const SETUP_S: f64 = 15.0;
-/// A node's deadline expires 15 s after the end of the hold. The rest allows for a busy machine.
+/// A node's deadline expires 15 s after the end of the fault. The rest allows for a busy machine.
 const DEADLINE_GRACE: Duration = Duration::from_secs(15 + 15);
 /// A killed static pod's restart may be delayed by up to five minutes.
 const HEALTHY_LIMIT: Duration = Duration::from_secs(600);
@@ -171,7 +171,7 @@ impl Place<'_> {
         child.wait()?;
         kill.at_ms = millis(killed.duration_since(began));
         if let Some(run) = &run {
-            let armed = ledger::peek(run)?;
+            let armed = undo_log::peek(run)?;
             kill.armed = armed.len();
             kill.faults =
                 armed.iter().map(|entry| format!("{} on {}", entry.undo.name(), entry.node)).collect();
@@ -196,7 +196,7 @@ impl Place<'_> {
         }
         self.watch(&mut kill, candidate, run.as_deref(), reaper, killed);
         if let Some(run) = run.as_ref().filter(|_| !whole_tree || over) {
-            kill.left = ledger::peek(run)?.len();
+            kill.left = undo_log::peek(run)?.len();
             if kill.alone {
                 kill.heal = self.heal(number)?;
             }
@@ -269,7 +269,7 @@ impl Place<'_> {
         }
     }
 
-    /// The result of `recoup heal` for the killed run; `None` if its ledger was empty.
+    /// The result of `recoup heal` for the killed run; `None` if its undo log was empty.
     fn heal(&self, number: u64) -> Result<Option<Heal>> {
         let mut command = Command::new(&self.recoup);
         let said = command.arg("heal").arg("--runs").arg(self.place_of(number)).output()?;

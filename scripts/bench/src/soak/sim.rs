@@ -1,11 +1,11 @@
 //! The soak on simulated clusters, under virtual time. A kill drops the session's future, which undoes nothing, and the
-//! reaper has only the ledger file to work from.
+//! reaper has only the undo log file to work from.
 
 use std::{ops::Range, sync::Arc, time::Duration};
 
 use anyhow::Result;
 use recoup_clusters::{Cluster, ClusterRequest, Nodes, PROFILES, Provider, sim::SimProvider};
-use recoup_engine::{Listener, Session, Settings, ledger, reaper};
+use recoup_engine::{Listener, Session, Settings, reaper, undo_log};
 use recoup_model::record::event::Event;
 use std::sync::Mutex;
 use tokio::{runtime::Builder, time::Instant};
@@ -19,7 +19,7 @@ use super::{
 
 /// The simulation's set-up takes about this long.
 const SETUP_S: f64 = 3.0;
-/// A node's own deadline is this long after the end of the hold.
+/// A node's own deadline is this long after the end of the fault.
 const DEADLINE_GRACE: Duration = Duration::from_secs(15 + 5);
 /// Faults cause restarts, which may be backed off; the kubelet checks static pod manifests every 20 s.
 const HEALTHY_LIMIT: Duration = Duration::from_secs(900);
@@ -83,7 +83,7 @@ async fn kill_run(soak: &Soak, number: u64, candidates: &[Candidate]) -> Result<
     // Child tasks are dropped when next scheduled. Virtual time advances only after that.
     tokio::time::sleep(Duration::from_millis(1)).await;
     let killed = Instant::now();
-    let armed = ledger::peek(&dir)?;
+    let armed = undo_log::peek(&dir)?;
     let mut kill = Kill {
         kill: number,
         seed: choice.seed,
@@ -120,7 +120,7 @@ async fn kill_run(soak: &Soak, number: u64, candidates: &[Candidate]) -> Result<
         reaper::reap(&dir, move |_| Arc::clone(&shared), &|_| ()).await?;
         kill.reaper_ms = Some(millis(killed.elapsed()));
         until_clean(&mut kill, &before, &*cluster, &nodes, killed, Duration::from_secs(15)).await;
-        kill.left = ledger::peek(&dir)?.len();
+        kill.left = undo_log::peek(&dir)?.len();
     }
     while !cluster.health().await.is_empty() {
         anyhow::ensure!(
@@ -141,7 +141,7 @@ fn start(
     provider: &Arc<SimProvider>,
     phase: &Arc<Mutex<String>>,
 ) -> Result<Session> {
-    let settings = Settings { runs: runs.to_owned(), seed, attempts: 1, ..Settings::default() };
+    let settings = Settings { runs: runs.to_owned(), seed, tries: 1, ..Settings::default() };
     let phase = Arc::clone(phase);
     let listener: Listener = Arc::new(move |record| {
         if let Event::PhaseStarted { phase: now } = &record.event

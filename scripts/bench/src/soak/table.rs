@@ -39,14 +39,14 @@ pub fn table(cluster: &str, kills: &[Kill]) -> String {
     row("active faults at the kill", &|of| of.iter().map(|kill| kill.armed).sum::<usize>().to_string());
     row("kills with leftovers", &|of| count(of, &|kill| !kill.leftovers.is_empty()));
     row("leftovers, lines", &|of| of.iter().map(|kill| kill.leftovers.len()).sum::<usize>().to_string());
-    row("rollbacks left in the ledger by the reaper", &|of| {
+    row("undos left in the undo log by the reaper", &|of| {
         if of.first().is_none_or(|kill| kill.alone || kill.whole_tree) {
             "–".into()
         } else {
             of.iter().map(|kill| kill.left).sum::<usize>().to_string()
         }
     });
-    row("rollbacks attempted by the command heal", &|of| {
+    row("undos attempted by the command heal", &|of| {
         let heals = of.iter().filter_map(|kill| kill.heal.as_ref());
         if of.first().is_none_or(|kill| !kill.alone && !kill.whole_tree) {
             "–".into()

@@ -30,7 +30,7 @@ pub(crate) struct Hit<'t> {
     pub(crate) began: Offset,
     /// When the injection was done.
     pub(crate) since: Offset,
-    /// When the rollback began, if there was one.
+    /// When the undo began, if there was one.
     pub(crate) until: Option<Offset>,
 }
 

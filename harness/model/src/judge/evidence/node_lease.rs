@@ -1,8 +1,8 @@
 //! Evidence of a silenced kubelet: it does not renew its node Lease for two renewal periods.
 //!
-//! The revision of the Lease's key stays the same from shortly after the injection to the rollback. The probe must also see
+//! The revision of the Lease's key stays the same from shortly after the injection to the undo. The probe must also see
 //! that it changes at other times. A baseline of 10 s may contain no renewal, because there is one every 10.0 to 10.4 s, so a
-//! renewal after the rollback is enough; only a longer time without any renewal before the fault counts against it. While
+//! renewal after the undo is enough; only a longer time without any renewal before the fault counts against it. While
 //! quorum was lost nobody could be asked, and no evidence is required.
 
 use std::time::Duration;
@@ -43,7 +43,7 @@ pub(crate) fn stopped(timeline: &Timeline, losses: &[Loss]) -> Vec<Evidence> {
     let mut all = Vec::new();
     for hit in hits(timeline) {
         let control_plane = timeline.control_planes.contains(hit.node);
-        let long = hit.step.hold().is_some_and(|hold| hold.0 >= RENEWAL * 2);
+        let long = hit.step.duration().is_some_and(|duration| duration.0 >= RENEWAL * 2);
         let (from, to) = (hit.since.plus(SETTLES), hit.until.unwrap_or(timeline.ended()));
         let quorum_lost = losses.iter().any(|loss| loss.from < to && loss.to > from);
         if long

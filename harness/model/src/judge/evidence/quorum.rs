@@ -45,7 +45,7 @@ fn takes_member(effect: &Effect, control_plane: bool) -> bool {
 /// When a majority was down. Killed members that restart by themselves are not counted, because the time of their return is
 /// unknown.
 pub(crate) fn losses(timeline: &Timeline) -> Vec<Loss> {
-    // Stops and returns in the order of time; a member that two steps stop is down until both are rolled back.
+    // Stops and returns in the order of time; a member that two steps stop is down until both are undone.
     let mut changes: Vec<(Offset, bool, u32, &str)> = Vec::new();
     for hit in hits(timeline) {
         let control_plane = timeline.control_planes.contains(hit.node);

@@ -33,7 +33,7 @@ struct Silenced {
 }
 
 fn silenced(step: &Step) -> Vec<Silenced> {
-    let hold = step.hold().map(|hold| hold.0);
+    let hold = step.duration().map(|duration| duration.0);
     let of = |process, hangs, lasts| Silenced { process, hangs, lasts };
     let each = |effect: &Effect| match effect {
         Effect::Hangs { process } => vec![of(*process, true, hold)],

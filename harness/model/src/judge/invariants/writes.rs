@@ -37,7 +37,7 @@ struct Slot {
 #[derive(Clone, Copy, Default)]
 struct Count {
     all: usize,
-    /// Those that were acknowledged between injection and rollback.
+    /// Those that were acknowledged between injection and undo.
     during: usize,
 }
 
@@ -148,7 +148,7 @@ pub(crate) fn check(timeline: &Timeline) -> Judged {
     ))
 }
 
-/// From the first injection to the last rollback, or to the end if there was no rollback.
+/// From the first injection to the last undo, or to the end if there was no undo.
 fn disruption(timeline: &Timeline) -> ((Offset, Offset), &'static str) {
     let from = timeline.fault().map_or(timeline.ended(), |fault| fault.low);
     let undone = timeline.faults().filter_map(|(.., trace)| trace).flat_map(|trace| &trace.undone);

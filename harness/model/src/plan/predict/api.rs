@@ -98,7 +98,9 @@ fn kept(
 ) -> Result<Sum, Missing> {
     match impact.how {
         // The load balancer keeps connections to a frozen server. They work again after the thaw, or their client closes them.
-        How::Stop(hold) if hold < PING.value => Ok(context.undone(hold).any_time().allow(&RESUME)),
+        How::Stop(duration) if duration < PING.value => {
+            Ok(context.undone(duration).any_time().allow(&RESUME))
+        }
         How::Stop(_) if context.counts_from_undo() => Ok(Sum::new().allow(&RESUME)),
         How::Stop(_) => Ok(Sum::new()
             .allow(&PING)
@@ -139,7 +141,7 @@ fn member_back(context: &PredictionContext<'_>, impact: &FaultImpact<'_>) -> Res
     let back = raft::member_back(context, impact)?;
     match impact.how {
         // The connection survives a short freeze.
-        How::Stop(hold) if hold < ETCD_KEEPALIVE => Ok(back),
+        How::Stop(duration) if duration < ETCD_KEEPALIVE => Ok(back),
         _ => {
             let reconnect = reconnect_to_etcd(raft::outage(&back, context, impact));
             Ok(back.allow(&reconnect))

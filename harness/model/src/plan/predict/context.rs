@@ -40,10 +40,10 @@ pub(super) struct FaultImpact<'a> {
 }
 
 impl FaultImpact<'_> {
-    /// Its duration, if it needs a rollback.
-    pub(super) fn hold(&self) -> Option<Duration> {
+    /// Its duration, if it needs an undo.
+    pub(super) fn duration(&self) -> Option<Duration> {
         match self.how {
-            How::Stop(hold) | How::Held(hold) | How::Removed(hold) => Some(hold),
+            How::Stop(duration) | How::Held(duration) | How::Removed(duration) => Some(duration),
             How::Kill | How::Term => None,
         }
     }
@@ -82,16 +82,16 @@ impl<'a> PredictionContext<'a> {
         Some((waited.sum(), acts.sum()))
     }
 
-    /// True if the milestone is counted from the rollback.
+    /// True if the milestone is counted from the undo.
     pub(super) fn counts_from_undo(&self) -> bool {
         self.milestone.since == Since::Undo
     }
 
-    /// The time until the rollback: zero for a milestone that is counted from it.
-    pub(super) fn undone(&self, hold: Duration) -> Sum {
+    /// The time until the undo: zero for a milestone that is counted from it.
+    pub(super) fn undone(&self, duration: Duration) -> Sum {
         match self.counts_from_undo() {
             true => Sum::new(),
-            false => Sum::new().each(hold, "the fault lasts", "`for` of the step").allow(&ACT),
+            false => Sum::new().each(duration, "the fault lasts", "`for` of the step").allow(&ACT),
         }
     }
 }
@@ -99,15 +99,15 @@ impl<'a> PredictionContext<'a> {
 /// The process that a step hits.
 fn impact(step: &Step) -> Option<(Process, FaultImpact<'_>)> {
     let fault = step.fault();
-    let hold = fault.hold().unwrap_or_default().0;
+    let duration = fault.duration().unwrap_or_default().0;
     let effects = fault.effects();
     let (process, how, times, every) = effects.iter().find_map(|effect| match effect {
         Effect::Ends { process, graceful, times, every } => {
             Some((*process, if *graceful { How::Term } else { How::Kill }, *times, every.0))
         }
-        Effect::Hangs { process } => Some((*process, How::Stop(hold), 1, Duration::ZERO)),
+        Effect::Hangs { process } => Some((*process, How::Stop(duration), 1, Duration::ZERO)),
         Effect::StaysDown { process, manifest_removed, .. } => {
-            let how = if *manifest_removed { How::Removed(hold) } else { How::Held(hold) };
+            let how = if *manifest_removed { How::Removed(duration) } else { How::Held(duration) };
             Some((*process, how, 1, Duration::ZERO))
         }
         _ => None,
@@ -123,7 +123,7 @@ pub(super) enum Missing {
     /// The fault may end before the milestone is reached.
     Short {
         /// Duration of the fault.
-        hold: Duration,
+        duration: Duration,
         /// Upper bound of the milestone.
         needed: Duration,
     },
@@ -134,18 +134,18 @@ impl Missing {
     pub(super) fn describe(&self) -> String {
         match self {
             Missing::Formula => "there is no formula for it".into(),
-            Missing::Short { hold, needed } => {
-                let (hold, needed) = (Span(*hold), Span(*needed));
-                format!("the fault lasts {hold}, but with this cluster's settings it may take {needed}")
+            Missing::Short { duration, needed } => {
+                let (duration, needed) = (Span(*duration), Span(*needed));
+                format!("the fault lasts {duration}, but with this cluster's settings it may take {needed}")
             }
         }
     }
 }
 
 /// The sum, if the fault lasts at least that long.
-pub(super) fn lasting(sum: Sum, hold: Option<Duration>) -> Result<Sum, Missing> {
-    match hold {
-        Some(hold) if hold < sum.so_far() => Err(Missing::Short { hold, needed: sum.so_far() }),
+pub(super) fn lasting(sum: Sum, duration: Option<Duration>) -> Result<Sum, Missing> {
+    match duration {
+        Some(duration) if duration < sum.so_far() => Err(Missing::Short { duration, needed: sum.so_far() }),
         _ => Ok(sum),
     }
 }

@@ -77,9 +77,9 @@ pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
         When::Stable(pattern) | When::Succeeds(pattern) | When::LastWrongAnswer(pattern)
             if pattern.0 == "workload/service/@target" =>
         {
-            let (hold, follows) = stale_proxy(context)?;
+            let (duration, follows) = stale_proxy(context)?;
             let sync = context.config.setting(names::PROXY_SYNC);
-            let sum = follows.iter().fold(context.undone(hold), |sum, one| sum.allow(one));
+            let sum = follows.iter().fold(context.undone(duration), |sum, one| sum.allow(one));
             Ok(sum.high_setting(&sync, "minimum time between two changes of kube-proxy's rules"))
         }
         _ => Err(Missing::Formula),
@@ -93,12 +93,12 @@ fn stale_proxy(context: &PredictionContext<'_>) -> Result<(Duration, &'static [A
     let (Some(fault), None, true) = (faults.next(), faults.next(), steps.iter().any(deletes)) else {
         return Err(Missing::Formula);
     };
-    let hold = fault.hold().ok_or(Missing::Formula)?.0;
+    let duration = fault.duration().ok_or(Missing::Formula)?.0;
     match fault.fault().effects()[..] {
-        [Effect::Hangs { process: Process::KubeProxy }] => Ok((hold, &[RESUME])),
-        [Effect::Disconnected { process: Process::KubeProxy }] => Ok((hold, &[PING])),
+        [Effect::Hangs { process: Process::KubeProxy }] => Ok((duration, &[RESUME])),
+        [Effect::Disconnected { process: Process::KubeProxy }] => Ok((duration, &[PING])),
         [Effect::StaysDown { process: Process::KubeProxy, .. }] => {
-            Ok((hold, &[NOTICE, BACK_OFF, CONTAINER_START, RESUME]))
+            Ok((duration, &[NOTICE, BACK_OFF, CONTAINER_START, RESUME]))
         }
         _ => Err(Missing::Formula),
     }

@@ -51,7 +51,7 @@ fn of_holder<'a>(context: &PredictionContext<'a>, lease: &str) -> Option<FaultIm
 fn taken(context: &PredictionContext<'_>, lease: &str) -> Result<Sum, Missing> {
     let impact = of_holder(context, lease).ok_or(Missing::Formula)?;
     let sum = takeover(&context.config.election(lease), lease, impact.how == How::Term);
-    lasting(sum, impact.hold())
+    lasting(sum, impact.duration())
 }
 
 /// The prediction for leader election.

@@ -21,8 +21,8 @@ use crate::{
 
 /// A fault that keeps a node from renewing its Lease. It disturbs the node controller only if it hits a zone.
 struct Silence {
-    hold: Duration,
-    /// Time until the kubelet works again after the rollback.
+    duration: Duration,
+    /// Time until the kubelet works again after the undo.
     back: &'static Allowance,
 }
 
@@ -36,7 +36,7 @@ fn silence(context: &PredictionContext<'_>) -> Option<Silence> {
     let mut faults = context.plan.steps.iter().filter(|step| step.is_fault());
     let (step, None) = (faults.next()?, faults.next()) else { return None };
     let on_worker = matches!(step.on()?, Target::Worker | Target::WorkloadNode | Target::WorkloadZone);
-    let hold = step.hold()?.0;
+    let duration = step.duration()?.0;
     let spares_others = |effect: &&Effect| on_worker || effect.process() == Some(Process::Kubelet);
     let back = step.fault().effects().iter().filter(spares_others).find_map(|effect| match effect {
         Effect::StaysDown { process: Process::Kubelet, .. } => Some(&KUBELET_START),
@@ -47,7 +47,7 @@ fn silence(context: &PredictionContext<'_>) -> Option<Silence> {
         }
         _ => None,
     })?;
-    Some(Silence { hold, back })
+    Some(Silence { duration, back })
 }
 
 fn hits_zone(context: &PredictionContext<'_>) -> bool {
@@ -93,21 +93,21 @@ fn evicted(context: &PredictionContext<'_>) -> Sum {
 pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
     let silence = silence(context).ok_or(Missing::Formula)?;
     match (&context.milestone.when, context.counts_from_undo()) {
-        (When::NotReady, false) => lasting(not_ready(context), Some(silence.hold)),
-        (When::Tainted, false) => lasting(tainted(context), Some(silence.hold)),
-        (When::Evicted, false) => lasting(evicted(context), Some(silence.hold)),
+        (When::NotReady, false) => lasting(not_ready(context), Some(silence.duration)),
+        (When::Tainted, false) => lasting(tainted(context), Some(silence.duration)),
+        (When::Evicted, false) => lasting(evicted(context), Some(silence.duration)),
         (When::Replaced, false) => {
-            let sum = lasting(evicted(context), Some(silence.hold))?;
+            let sum = lasting(evicted(context), Some(silence.duration))?;
             Ok(sum.allow(&CONTROLLER).allow(&POD_START))
         }
         (When::Ready, _) => {
-            lasting(not_ready(context), Some(silence.hold))?;
+            lasting(not_ready(context), Some(silence.duration))?;
             let status = context.config.setting(names::NODE_STATUS);
             Ok(returned(context, &silence)
                 .high_setting(&status, "its first status may still be not ready: until the next one"))
         }
         (When::StaleGone, _) => {
-            lasting(evicted(context), Some(silence.hold))?;
+            lasting(evicted(context), Some(silence.duration))?;
             Ok(returned(context, &silence).allow(&GRACE).allow(&POD_STOP))
         }
         // The daemon of the pod network starts before the pods, because it adds their routes. Until then, the Service leads
@@ -122,5 +122,5 @@ pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
 }
 
 fn returned(context: &PredictionContext<'_>, silence: &Silence) -> Sum {
-    context.undone(silence.hold).allow(silence.back)
+    context.undone(silence.duration).allow(silence.back)
 }

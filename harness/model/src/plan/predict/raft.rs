@@ -80,7 +80,7 @@ pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
     match &context.milestone.when {
         When::NewLeader if leads && !context.counts_from_undo() => {
             let sum = election(context.config, &impact);
-            lasting(sum, impact.hold())
+            lasting(sum, impact.duration())
         }
         When::NoLeader
             if matches!(impact.how, How::Held(_) | How::Removed(_))
@@ -122,7 +122,7 @@ fn no_leader(context: &PredictionContext<'_>, impact: &FaultImpact<'_>) -> Sum {
 /// How long writes through the target members' API servers have been failing when the time in `sum` has passed.
 pub(super) fn outage(sum: &Sum, context: &PredictionContext<'_>, impact: &FaultImpact<'_>) -> Duration {
     let before = if context.counts_from_undo() {
-        impact.hold().unwrap_or_default() + ACT.value
+        impact.duration().unwrap_or_default() + ACT.value
     } else {
         Duration::ZERO
     };

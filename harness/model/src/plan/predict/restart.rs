@@ -42,9 +42,9 @@ pub(super) fn static_pod(
     match impact.how {
         How::Kill => container(Sum::new()).allow(starts),
         How::Term => container(Sum::new().allow(ends)).allow(starts),
-        How::Stop(hold) => context.undone(hold).allow(&RESUME),
-        How::Held(hold) => container(context.undone(hold)).allow(starts),
-        How::Removed(hold) => manifest(context.undone(hold), context.config).allow(starts),
+        How::Stop(duration) => context.undone(duration).allow(&RESUME),
+        How::Held(duration) => container(context.undone(duration)).allow(starts),
+        How::Removed(duration) => manifest(context.undone(duration), context.config).allow(starts),
     }
 }
 
@@ -88,8 +88,8 @@ fn kubelet(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
                 ),
             }
         }
-        How::Stop(hold) => context.undone(hold).allow(&RESUME),
-        How::Held(hold) => context.undone(hold).allow(&KUBELET_START),
+        How::Stop(duration) => context.undone(duration).allow(&RESUME),
+        How::Held(duration) => context.undone(duration).allow(&KUBELET_START),
         How::Removed(_) => return Err(Missing::Formula),
     };
     Ok(sum)

@@ -1,0 +1,255 @@
+//! The API servers, each by its own address, and the load balancer; each with kept and new connections.
+
+use std::{sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use hyper::{
+    Method, Response, Uri,
+    body::{Bytes, Incoming},
+};
+use recoup_model::cluster::observation::{Conn, Endpoint, Failure};
+use rustls::ClientConfig;
+use serde::{Deserialize, de::DeserializeOwned};
+use tokio::time::timeout;
+
+use super::{
+    failure::{observer, status, timed_out},
+    h2_connection::H2Connection,
+    http::{AGENT, Call, Http1Client, parse, parse_base, read, successful},
+    resend::once_more,
+};
+use crate::{ClusterError, kubernetes::objects::waiting::PERIOD};
+
+/// Where kubeadm has API servers listen.
+pub const API_PORT: u16 = 6443;
+/// Time limit of requests that are not measured.
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time limit of the first request on a new kept connection.
+const RECONNECT_LIMIT: Duration = Duration::from_secs(2);
+/// Kept connections to the load balancer. It connects each to another API server, so that one of them is lost together
+/// with any of three servers.
+const LB_CONNECTIONS: usize = 3;
+
+/// Sends requests to one server. None is processed twice, and no failure is hidden by a second try.
+#[async_trait]
+pub trait Requests: Send + Sync {
+    /// Sends a request on a kept or on a new connection, and waits for the head of its answer, whatever its status.
+    async fn send_once(&self, conn: Conn, call: Call) -> Result<Response<Incoming>, Failure>;
+
+    /// The same, and once more if a kept connection closes without the server having processed the request.
+    async fn send(&self, conn: Conn, call: Call) -> Result<Response<Incoming>, Failure> {
+        match conn {
+            Conn::New => self.send_once(conn, call).await,
+            Conn::Reused => once_more(|| self.send_once(conn, call.clone())).await,
+        }
+    }
+
+    /// Opens the kept connections again, if that can help.
+    async fn reconnect(&self) {}
+
+    /// The last new certificate that servers at this address have shown; none if this client does not record them.
+    fn newest_certificate(&self) -> Option<String> {
+        None
+    }
+
+    /// A client of the same server with separate connections.
+    fn with_own_connections(&self) -> Arc<dyn Requests>;
+}
+
+/// Requests with a client certificate, as to a kind cluster.
+struct Certified {
+    base: Uri,
+    tls: ClientConfig,
+    /// Opened at their first requests.
+    kept: Vec<H2Connection>,
+    new: Http1Client,
+}
+
+impl Certified {
+    fn new(base: Uri, tls: &ClientConfig, count: usize) -> Certified {
+        let kept = (0..count).map(|_| H2Connection::new(base.clone(), tls, AGENT)).collect();
+        Certified { base, tls: tls.clone(), kept, new: Http1Client::per_request(tls.clone()) }
+    }
+
+    /// The kept connection for a request: quorum reads, cached reads and writes have one each if there are several.
+    fn kept(&self, call: &Call) -> &H2Connection {
+        let index = match call.method {
+            Method::GET if call.path.ends_with("resourceVersion=0") => 1,
+            Method::PATCH => 2,
+            _ => 0,
+        };
+        &self.kept[index % self.kept.len()]
+    }
+}
+
+#[async_trait]
+impl Requests for Certified {
+    async fn send_once(&self, conn: Conn, call: Call) -> Result<Response<Incoming>, Failure> {
+        match conn {
+            Conn::New => self.new.send(call.request(&self.base, AGENT)?).await,
+            Conn::Reused => self.kept(&call).send(call).await,
+        }
+    }
+
+    /// Reconnects sequentially: after the loss of an API server all connections may go to the other servers, and a
+    /// round-robin balancer spreads three consecutive connections over three servers.
+    async fn reconnect(&self) {
+        for connection in &self.kept {
+            let answer = async {
+                connection.disconnect().await;
+                // The result is ignored: the probes find out whether the server answers.
+                connection.exchange_and_discard(Call::get("/readyz")).await
+            };
+            let answer = timeout(RECONNECT_LIMIT, answer).await;
+            tracing::debug!(base = %self.base, ok = matches!(answer, Ok(Ok(_))), "a kept connection was opened");
+        }
+    }
+
+    fn with_own_connections(&self) -> Arc<dyn Requests> {
+        Arc::new(Certified::new(self.base.clone(), &self.tls, 1))
+    }
+}
+
+#[derive(Deserialize)]
+struct List<T> {
+    items: Vec<T>,
+}
+
+/// One API server or the load balancer.
+pub struct Server {
+    pub endpoint: Endpoint,
+    pub requests: Arc<dyn Requests>,
+    /// The polling interval of waits.
+    pub period: Duration,
+}
+
+impl Server {
+    /// The server at `base`, a URL without path, for clients with a certificate.
+    pub fn new(endpoint: Endpoint, base: &str, tls: &ClientConfig) -> Result<Server, ClusterError> {
+        let count = if endpoint == Endpoint::Lb { LB_CONNECTIONS } else { 1 };
+        let requests = Arc::new(Certified::new(parse_base(base)?, tls, count));
+        Ok(Server { endpoint, requests, period: PERIOD })
+    }
+
+    /// Sends a request and returns the body of a successful answer, within `limit`.
+    pub async fn call(&self, conn: Conn, call: Call, limit: Duration) -> Result<Bytes, Failure> {
+        let exchange = async { read(successful(self.requests.send(conn, call).await?).await?).await };
+        timeout(limit, exchange).await.map_err(|_| timed_out(limit))?
+    }
+
+    /// Reads an object on a kept connection.
+    pub async fn read<T: DeserializeOwned>(
+        &self,
+        path: impl Into<String>,
+        limit: Duration,
+    ) -> Result<T, Failure> {
+        parse(&self.call(Conn::Reused, Call::get(path), limit).await?)
+    }
+
+    /// Reads the objects of a list.
+    pub async fn list<T: DeserializeOwned>(
+        &self,
+        path: impl Into<String>,
+        limit: Duration,
+    ) -> Result<Vec<T>, Failure> {
+        Ok(self.read::<List<T>>(path, limit).await?.items)
+    }
+
+    /// Deletes an object, unless it is gone already.
+    pub async fn delete(&self, path: impl Into<String>, limit: Duration) -> Result<(), Failure> {
+        match self.call(Conn::Reused, Call::delete(path), limit).await {
+            Err(failure) if status(&failure) != Some(404) => Err(failure),
+            _ => Ok(()),
+        }
+    }
+
+    /// Deletes a pod of a collection, with a grace period in seconds.
+    pub async fn delete_pod(
+        &self,
+        pods: &str,
+        name: &str,
+        grace: u32,
+        limit: Duration,
+    ) -> Result<(), Failure> {
+        self.delete(format!("{pods}/{name}?gracePeriodSeconds={grace}"), limit).await
+    }
+}
+
+/// The load balancer and each API server.
+pub struct Api {
+    /// The load balancer, or the only API server.
+    pub lb: Server,
+    pub servers: Vec<Server>,
+}
+
+impl Api {
+    pub fn all(&self) -> impl Iterator<Item = &Server> {
+        std::iter::once(&self.lb).chain(&self.servers)
+    }
+
+    pub fn at(&self, endpoint: &Endpoint) -> Result<&Server, Failure> {
+        let server = self.all().find(|server| server.endpoint == *endpoint);
+        server.ok_or_else(|| observer(format!("{endpoint} has no API server")))
+    }
+
+    /// API server number `turn` modulo their count.
+    pub fn in_turn(&self, turn: u64) -> &Server {
+        self.servers.get(turn as usize % self.servers.len().max(1)).unwrap_or(&self.lb)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{
+        io::{Read, Write},
+        net::{SocketAddr, TcpListener},
+        thread,
+    };
+
+    use recoup_model::cluster::observation::FailureClass;
+
+    use super::*;
+    use crate::kubernetes::example::server;
+
+    /// A listener that does something to every connection.
+    fn listener(each: impl Fn(std::net::TcpStream) + Send + 'static) -> SocketAddr {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        thread::spawn(move || listener.incoming().flatten().for_each(each));
+        address
+    }
+
+    async fn class(base: &str, conn: Conn) -> FailureClass {
+        server(base).call(conn, Call::get("/"), Duration::from_millis(500)).await.unwrap_err().class
+    }
+
+    #[tokio::test]
+    async fn both_kinds_of_connection_classify_failures() {
+        let nobody = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+        let closes = listener(|mut stream| drop(stream.read(&mut [0; 1024])));
+        let hangs =
+            listener(|stream| thread::sleep(Duration::from_secs(5 + u64::from(stream.nodelay().is_err()))));
+        let babbles = listener(|mut stream| {
+            drop(stream.read(&mut [0; 1024]));
+            drop(stream.write_all(b"SSH-2.0-OpenSSH\r\n\r\n"));
+        });
+        for conn in [Conn::New, Conn::Reused] {
+            assert_eq!(class(&format!("http://{nobody}"), conn).await, FailureClass::Refused);
+            assert_eq!(class(&format!("http://{closes}"), conn).await, FailureClass::Reset);
+            assert_eq!(class(&format!("http://{hangs}"), conn).await, FailureClass::Timeout);
+            assert_eq!(class(&format!("https://{babbles}"), conn).await, FailureClass::Tls);
+        }
+        assert_eq!(class(&format!("http://{babbles}"), Conn::New).await, FailureClass::Malformed);
+    }
+
+    #[tokio::test]
+    async fn the_servers_are_asked_in_turn() {
+        let node = |name: &str| Server { endpoint: Endpoint::Node(name.into()), ..server("http://x") };
+        let api = Api { lb: server("http://lb"), servers: vec![node("a"), node("b")] };
+        let asked = (0..3).map(|turn| api.in_turn(turn).endpoint.to_string());
+        assert_eq!(asked.collect::<Vec<_>>(), ["a", "b", "a"]);
+        let alone = Api { lb: server("http://lb"), servers: Vec::new() };
+        assert_eq!(alone.in_turn(7).endpoint, Endpoint::Lb);
+        assert_eq!(api.at(&Endpoint::Node("c".into())).map(drop).unwrap_err().class, FailureClass::Observer);
+    }
+}

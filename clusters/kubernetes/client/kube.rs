@@ -1,0 +1,65 @@
+//! A `kube::Client` on top of [`Requests`], so that it has the same credentials and route to the API as the probes.
+
+use std::sync::Arc;
+
+use hyper::{
+    Request,
+    header::{ACCEPT, CONTENT_TYPE, HeaderName},
+};
+use kube::{client::Body, core::discovery::v2::ACCEPT_AGGREGATED_DISCOVERY_V2};
+use recoup_model::cluster::observation::{Conn, Failure, FailureClass};
+
+use super::{
+    api::Requests,
+    failure::{from_status, observer},
+    http::{APPLY, Call, JSON, MERGE, METADATA_LIST, METADATA_ONLY},
+};
+
+/// The media types that kube names.
+const MEDIA_TYPES: [&str; 8] = [
+    JSON,
+    MERGE,
+    APPLY,
+    "application/json-patch+json",
+    "application/strategic-merge-patch+json",
+    METADATA_ONLY,
+    METADATA_LIST,
+    ACCEPT_AGGREGATED_DISCOVERY_V2,
+];
+
+/// A client that sends on the kept connections of `requests`. Its requests have no time limit. Needs a runtime.
+pub fn client(requests: Arc<dyn Requests>) -> kube::Client {
+    let send = move |request: Request<Body>| {
+        let requests = Arc::clone(&requests);
+        async move { requests.send(Conn::Reused, to_call(request).await?).await }
+    };
+    kube::Client::new(tower::service_fn(send), "default")
+}
+
+async fn to_call(request: Request<Body>) -> Result<Call, Failure> {
+    let (head, body) = request.into_parts();
+    let media_type = |header: HeaderName| {
+        let named = head.headers.get(header).and_then(|value| value.to_str().ok()).unwrap_or(JSON);
+        MEDIA_TYPES.into_iter().find(|known| known.starts_with(named)).unwrap_or(JSON)
+    };
+    let (accept, content) = (media_type(ACCEPT), media_type(CONTENT_TYPE));
+    let body = body.collect_bytes().await.map_err(observer)?;
+    let path = head.uri.path_and_query().map(ToString::to_string).unwrap_or_default();
+    Ok(Call { method: head.method, path, accept, body: (!body.is_empty()).then_some((content, body)) })
+}
+
+/// The failure of a request of [`client`]. The API's own words are kept whole: they name the field or the right that is
+/// missing at their end.
+pub fn from_kube(error: kube::Error) -> Failure {
+    match error {
+        kube::Error::Api(status) => Failure {
+            message: format!("{} {}", status.code, status.message),
+            ..from_status(status.code, b"")
+        },
+        kube::Error::Service(error) => error
+            .downcast::<Failure>()
+            .map_or_else(|other| super::failure::from_chain(&*other), |failure| *failure),
+        kube::Error::SerdeError(error) => Failure::new(FailureClass::Malformed, error),
+        other => super::failure::from_chain(&other),
+    }
+}

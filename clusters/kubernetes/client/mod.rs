@@ -1,0 +1,12 @@
+//! Requests to servers: transports, TLS, and the classes of their failures.
+
+pub mod api;
+pub mod failure;
+pub mod h2_connection;
+pub mod http;
+pub mod kube;
+pub mod resend;
+#[cfg(test)]
+mod retry_tests;
+pub mod target;
+pub mod tls;

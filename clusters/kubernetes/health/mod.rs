@@ -1,0 +1,6 @@
+//! Whether a cluster is fit for an experiment.
+
+pub mod problems;
+pub mod restarts;
+pub mod stopping;
+pub mod warnings;

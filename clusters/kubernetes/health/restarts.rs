@@ -1,0 +1,174 @@
+//! The containers of the control plane, of kube-system's other pods and of the workload, and which kubelets would delay
+//! their next restart.
+//!
+//! A killed container starts again at once the first time, then after 10 s, 20 s and so on, until it has run for ten
+//! minutes or its kubelet was restarted.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use futures::future::join_all;
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::api::core::v1::Pod;
+use recoup_model::{cluster::observation::Failure, time::Span};
+
+use crate::kubernetes::{
+    client::api::REQUEST_TIMEOUT,
+    objects::states::{containers, deleting, name, node_of, started_at},
+    state::KubernetesCluster,
+    workload::manifests::{core, pods_in},
+};
+
+/// The kubelet forgets a container's back-off after twice the longest one, 2 * 300 s (flowcontrol.Backoff).
+const REMEMBERED: Duration = Duration::from_secs(600);
+/// Static pods' containers that start so soon after their kubelet were started at boot.
+const BOOT: SignedDuration = SignedDuration::from_secs(90);
+/// The annotation that marks the mirror pod of a static pod.
+const MIRROR: &str = "kubernetes.io/config.mirror";
+/// Prints the seconds since 1970 at which the kubelet's process began.
+const KUBELET_SINCE: &str =
+    "date -d \"$(systemctl show --property ExecMainStartTimestamp --value kubelet.service)\" +%s";
+
+impl KubernetesCluster {
+    /// The pods of kube-system and of the workload that are on a node and not being deleted.
+    pub async fn watched_pods(&self) -> Result<Vec<Pod>, Failure> {
+        let mut all = Vec::new();
+        for path in [pods_in("kube-system"), core("pods")] {
+            let pods = self.api.lb.list::<Pod>(path, REQUEST_TIMEOUT).await?;
+            all.extend(pods.into_iter().filter(|pod| !deleting(&pod.metadata) && node_of(pod).is_some()));
+        }
+        Ok(all)
+    }
+
+    /// See [`crate::Cluster::in_backoff`].
+    pub async fn delayed_restarts(&self) -> Result<Vec<(String, String)>, Failure> {
+        let Some(hosts) = &self.hosts else { return Ok(Vec::new()) };
+        let now = Timestamp::now();
+        let mut found: BTreeMap<String, Vec<Restart>> = BTreeMap::new();
+        for pod in self.watched_pods().await? {
+            if let (Some(node), Some(restart)) = (node_of(&pod), last_restart(&pod, now)) {
+                found.entry(node.to_owned()).or_default().push(restart);
+            }
+        }
+        let described = found.into_iter().map(|(node, mut restarts)| async move {
+            // If that cannot be read, one restart of the kubelet too many does no harm.
+            let since = hosts.shell(&node, KUBELET_SINCE).await.ok();
+            let since = since.and_then(|text| Timestamp::from_second(text.trim().parse().ok()?).ok());
+            restarts.retain(|restart| since.is_none_or(|since| restart.is_remembered_by(since)));
+            restarts.sort();
+            let described: Vec<String> = restarts.iter().map(|restart| restart.describe(now)).collect();
+            (node, described.join(", "))
+        });
+        Ok(join_all(described).await.into_iter().filter(|(_, restarts)| !restarts.is_empty()).collect())
+    }
+}
+
+/// A container's end or start that its kubelet may remember.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Restart {
+    at: Timestamp,
+    pod: String,
+    /// A start, rather than an end.
+    started: bool,
+}
+
+impl Restart {
+    /// Whether a kubelet that started at `since` remembers this restart. All times are truncated to seconds.
+    fn is_remembered_by(&self, since: Timestamp) -> bool {
+        if self.started { self.at.duration_since(since) > BOOT } else { self.at >= since }
+    }
+
+    fn describe(&self, now: Timestamp) -> String {
+        let what = if self.started { "was started again" } else { "ended" };
+        let ago = Duration::from_secs(now.duration_since(self.at).as_secs().unsigned_abs());
+        format!("a container of {} {what} {} ago", self.pod, Span(ago))
+    }
+}
+
+/// When a container of the pod last ended or, for a static pod, else when one started: if its manifest is removed and
+/// put back, the kubelet keeps its back-off, but the API forgets how the container ended.
+fn last_restart(pod: &Pod, now: Timestamp) -> Option<Restart> {
+    // The containers of a finished Job pod are never restarted.
+    let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
+    if matches!(phase, Some("Succeeded" | "Failed")) {
+        return None;
+    }
+    let remembered = SignedDuration::try_from(REMEMBERED).unwrap_or(SignedDuration::ZERO);
+    let recent = |at: &Timestamp| now.duration_since(*at) < remembered;
+    let ended = containers(pod).iter().filter_map(|container| {
+        let states = [&container.last_state, &container.state].into_iter().flatten();
+        let ended =
+            states.filter_map(|state| Some(state.terminated.as_ref()?.finished_at.as_ref()?.0)).max()?;
+        // After a node restart, the container ended before the kubelet began, but the kubelet remembers restarting it.
+        Some(started_at(container).map_or(ended, |started| started.max(ended)))
+    });
+    let started = containers(pod).iter().filter_map(started_at);
+    let is_static = pod.metadata.annotations.as_ref().is_some_and(|all| all.contains_key(MIRROR));
+    let restart =
+        |at: Option<Timestamp>, started| Some(Restart { at: at?, pod: name(&pod.metadata).into(), started });
+    restart(ended.filter(recent).max(), false)
+        .or_else(|| restart(started.filter(recent).max().filter(|_| is_static), true))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, from_value, json};
+
+    use super::*;
+
+    fn at(time: &str) -> Timestamp {
+        format!("2026-01-01T{time}Z").parse().unwrap()
+    }
+
+    /// The last restart of such a pod, as seen at 12:00.
+    fn restart(annotations: Value, containers: Value) -> Option<Restart> {
+        let metadata = json!({ "name": "etcd-cp1", "annotations": annotations });
+        let pod = json!({ "metadata": metadata, "status": { "containerStatuses": containers } });
+        last_restart(&from_value(pod).unwrap(), at("12:00:00"))
+    }
+
+    #[test]
+    fn a_container_that_ended_recently_is_found_and_one_of_long_ago_is_not() {
+        let ended = |finished: &str| {
+            let last = json!({ "terminated": { "finishedAt": finished, "exitCode": 137 } });
+            restart(json!({}), json!([{ "state": { "running": {} } }, { "lastState": last }]))
+        };
+        let recent = ended("2026-01-01T11:59:00Z").unwrap();
+        assert_eq!(recent.describe(at("12:00:00")), "a container of etcd-cp1 ended 60 s ago");
+        assert!(recent.is_remembered_by(at("11:00:00")) && recent.is_remembered_by(at("11:59:00")));
+        assert!(!recent.is_remembered_by(at("11:59:30")), "a kubelet that began since knows nothing of it");
+        assert_eq!(ended("2026-01-01T11:49:00Z"), None);
+        let crashed = json!([{ "state": { "terminated": { "finishedAt": "2026-01-01T11:59:30Z" } } }]);
+        assert!(restart(json!({}), crashed).is_some());
+        assert_eq!(restart(json!({}), json!([{ "state": { "waiting": {} } }])), None);
+    }
+
+    /// Regression: a killed etcd took 11 s to return, because its node had been restarted before.
+    #[test]
+    fn a_container_that_was_started_again_after_its_node_is_remembered() {
+        let ended = json!({ "terminated": { "finishedAt": "2026-01-01T11:57:00Z" } });
+        let running = json!({ "running": { "startedAt": "2026-01-01T11:57:50Z" } });
+        let found = restart(json!({}), json!([{ "lastState": ended, "state": running }])).unwrap();
+        assert!(found.is_remembered_by(at("11:57:30")));
+    }
+
+    /// Otherwise, a CronJob in kube-system would cost its node's kubelet a restart before each experiment.
+    #[test]
+    fn a_pod_that_has_ended_delays_no_restart() {
+        let last = |phase: &str| {
+            let ended = json!({ "state": { "terminated": { "finishedAt": "2026-01-01T11:59:00Z" } } });
+            let pod = json!({ "metadata": {}, "status": { "phase": phase, "containerStatuses": [ended] } });
+            last_restart(&from_value(pod).unwrap(), at("12:00:00"))
+        };
+        assert!(last("Running").is_some() && last("Succeeded").is_none() && last("Failed").is_none());
+    }
+
+    #[test]
+    fn a_restored_static_pod_is_recognised_by_its_start_time() {
+        let running = json!([{ "state": { "running": { "startedAt": "2026-01-01T11:58:00Z" } } }]);
+        let back = restart(json!({ (MIRROR): "x" }), running.clone()).unwrap();
+        assert!(back.started && back.is_remembered_by(at("11:30:00")));
+        assert!(!back.is_remembered_by(at("11:57:00")), "it began with its kubelet");
+        assert!(!back.is_remembered_by(at("11:59:00")), "the kubelet has been restarted since");
+        assert_eq!(restart(json!({}), running), None, "another pod's start says nothing");
+    }
+}

@@ -1,0 +1,97 @@
+//! Warnings about a cluster that recoup did not create, shown before experiments disturb its users.
+
+use std::collections::BTreeSet;
+
+use k8s_openapi::{api::core::v1::Pod, kube_aggregator::pkg::apis::apiregistration::v1::APIService};
+use recoup_model::cluster::observation::Failure;
+
+use crate::{
+    cluster::LOAD_NAMESPACE,
+    kubernetes::{
+        client::api::REQUEST_TIMEOUT, objects::states::name, state::KubernetesCluster,
+        workload::manifests::NAMESPACE,
+    },
+};
+
+/// Namespaces that belong to Kubernetes, kind or recoup.
+const OWN_NAMESPACES: [&str; 6] =
+    ["kube-system", "kube-public", "kube-node-lease", "local-path-storage", NAMESPACE, LOAD_NAMESPACE];
+/// The largest number of names that are printed.
+const NAMED: usize = 8;
+/// Few test clusters have as many nodes.
+const MANY_NODES: usize = 10;
+
+impl KubernetesCluster {
+    /// What experiments on this cluster disrupt, and whether it looks like a production cluster: a sentence each.
+    pub async fn warnings(&self) -> Vec<String> {
+        let pods = self.api.lb.list::<Pod>("/api/v1/pods?resourceVersion=0", REQUEST_TIMEOUT).await;
+        let namespaces = pods.map(|pods| pods.into_iter().filter_map(|pod| pod.metadata.namespace).collect());
+        let mut warnings = describe(&self.fingerprint.cluster, self.fingerprint.nodes.len(), namespaces);
+        let apis = self.api.lb.list("/apis/apiregistration.k8s.io/v1/apiservices", REQUEST_TIMEOUT).await;
+        warnings.extend(apis.unwrap_or_default().iter().filter_map(describe_unavailable));
+        warnings
+    }
+}
+
+/// An aggregated API that is down keeps every deleted namespace from going.
+fn describe_unavailable(api: &APIService) -> Option<String> {
+    let mut conditions = api.status.as_ref()?.conditions.iter().flatten();
+    let why = conditions.find(|one| one.type_ == "Available" && one.status == "False")?.message.as_ref()?;
+    Some(format!(
+        "WARNING: the APIService {} is unavailable ({why}), so Kubernetes removes no namespace; recoup finalizes its own",
+        name(&api.metadata)
+    ))
+}
+
+/// `namespaces` are those in which pods run.
+fn describe(cluster: &str, nodes: usize, namespaces: Result<BTreeSet<String>, Failure>) -> Vec<String> {
+    let others = namespaces.map(|mut namespaces| {
+        namespaces.retain(|name| !OWN_NAMESPACES.contains(&&**name));
+        namespaces
+    });
+    let pods = match others {
+        Ok(others) if others.is_empty() => format!("{cluster} runs no pods of other users"),
+        Ok(others) => {
+            let more = others.len().saturating_sub(NAMED);
+            let names: Vec<String> = others.into_iter().take(NAMED).collect();
+            let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+            let names = names.join(", ");
+            format!("WARNING: experiments on {cluster} disrupt the pods in the namespaces {names}{more}")
+        }
+        Err(failure) => format!("WARNING: it is not known whose pods run on {cluster} ({failure})"),
+    };
+    let many = (nodes >= MANY_NODES).then(|| {
+        format!(
+            "WARNING: {cluster} has {nodes} nodes, which are many for a test cluster: is it the right one?"
+        )
+    });
+    std::iter::once(pods).chain(many).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn many_nodes_and_namespaces_of_others_each_get_a_warning() {
+        let said = |nodes, namespaces: &[&str]| {
+            describe("c", nodes, Ok(namespaces.iter().map(|name| (*name).to_owned()).collect()))
+        };
+        assert_eq!(said(9, &["kube-system", "recoup"]), ["c runs no pods of other users"]);
+        let [pods, nodes] = &said(10, &["kube-system", "shop", "team"])[..] else { panic!("two warnings") };
+        assert!(pods.starts_with("WARNING") && pods.ends_with("in the namespaces shop, team"), "{pods}");
+        assert!(nodes.starts_with("WARNING") && nodes.contains("10 nodes"), "{nodes}");
+    }
+
+    #[test]
+    fn an_aggregated_api_that_is_down_is_named_with_its_reason() {
+        let said = |status: &str| {
+            let available =
+                serde_json::json!({ "type": "Available", "status": status, "message": "no endpoints" });
+            let api = serde_json::json!({ "metadata": { "name": "v1.x" }, "status": { "conditions": [available] } });
+            describe_unavailable(&serde_json::from_value(api).unwrap())
+        };
+        assert!(said("False").unwrap().contains("the APIService v1.x is unavailable (no endpoints)"));
+        assert_eq!(said("True"), None);
+    }
+}

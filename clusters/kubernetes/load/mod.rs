@@ -1,0 +1,4 @@
+//! Request loads, and the objects that they create.
+
+pub mod requests;
+pub mod services;

@@ -1,0 +1,357 @@
+//! Many Services in the namespace of a request load. If the workload has an Ingress, so has each of them.
+//!
+//! recoup itself writes their EndpointSlices: the controller that does so for Services with a selector writes 20 per second
+//! (`--kube-api-qps`).
+
+use std::{
+    collections::BTreeMap,
+    mem,
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
+    ops::Range,
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use futures::{
+    StreamExt,
+    future::{join_all, try_join_all},
+    stream::FuturesUnordered,
+};
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Service;
+use recoup_model::{
+    cluster::{observation::Conn, topology::Node},
+    record::event::RouteTime,
+    time::Span,
+};
+use recoup_node::INGRESS_CLASS;
+use serde_json::{Value, json};
+use tokio::time::{Instant, interval, sleep};
+
+use crate::{
+    ClusterError, LOAD_SETUP_TIMEOUT, ServiceTarget,
+    cluster::LOAD_NAMESPACE,
+    kubernetes::{
+        client::{
+            api::{REQUEST_TIMEOUT, Server},
+            failure::while_doing,
+        },
+        objects::{states::parse_minor, waiting::wait_for},
+        observe::node_prober::NodeProber,
+        state::{KubernetesCluster, parse_address},
+        workload::{
+            ingress,
+            manifests::{Manifest, PORT, discovery},
+        },
+    },
+};
+
+/// Services that are being created or deleted at a time through each API server.
+const AT_ONCE: usize = 8;
+/// Time limit of these requests: the API server's own (`--request-timeout`). It keeps working on a request that recoup has
+/// given up, so an earlier retry only makes a slow server slower.
+const CHANGE_LIMIT: Duration = Duration::from_secs(60);
+/// The annotation from which kube-proxy counts the time until its rules contain a change.
+const TRIGGERED: &str = "endpoints.kubernetes.io/last-change-trigger-time";
+/// The pause before each measured change. kube-proxy syncs at most once per second, so it has then applied the previous
+/// change.
+const PAUSE: Duration = Duration::from_secs(2);
+/// The same with the cluster's own ingress controller: ingress-nginx reloads every 3.3 s at most (`sync-rate-limit`).
+const RELOAD_PAUSE: Duration = Duration::from_secs(3);
+/// ingress-nginx closes the connections from before a reload 240 s later (`worker-shutdown-timeout`).
+const DRAINING: Duration = Duration::from_secs(270);
+/// Between two requests to a new Service.
+const PERIOD: Duration = Duration::from_millis(20);
+/// A request that was sent before there was a route never gets an answer.
+const REQUEST_LIMIT: Duration = Duration::from_secs(1);
+
+/// The host name of the Service with that number. Only an ingress controller looks at it.
+fn host_name(number: u32) -> String {
+    format!("service-{number}.recoup.local")
+}
+
+/// How many of the API servers create Services. Up to Kubernetes 1.33, the addresses of all Services are in a single object
+/// (feature gate `DisableAllocatorDualWrite`), and servers that change it at the same time make each other start again.
+fn usable_servers(kubernetes: &str, servers: usize) -> usize {
+    if parse_minor(kubernetes) <= 33 { 1 } else { servers.max(1) }
+}
+
+pub struct ApiServices {
+    /// With kept connections of their own.
+    servers: Vec<Server>,
+    prober: NodeProber,
+    nodes: Vec<Node>,
+    /// The addresses of the workload's pods; at least one.
+    pods: Vec<SocketAddr>,
+    /// The API version of EndpointSlices.
+    discovery: &'static str,
+    /// The IngressClass of their Ingresses and the address of its controller, if they have any.
+    ingress: Option<(String, SocketAddr)>,
+}
+
+impl ApiServices {
+    /// None without a workload.
+    pub fn new(cluster: &KubernetesCluster) -> Option<ApiServices> {
+        let placed = cluster.placed()?;
+        let pods: Vec<SocketAddr> = placed.pods.values().map(|(_, pod)| *pod).collect();
+        let count = usable_servers(&cluster.fingerprint.kubernetes, cluster.api.servers.len());
+        let servers = (0..count as u64).map(|turn| {
+            let server = cluster.api.in_turn(turn);
+            Server {
+                endpoint: server.endpoint.clone(),
+                requests: server.requests.with_own_connections(),
+                ..*server
+            }
+        });
+        let class = cluster.ingress.as_ref().map(|controller| controller.class().to_owned());
+        (!pods.is_empty()).then(|| ApiServices {
+            servers: servers.collect(),
+            prober: cluster.prober.clone(),
+            nodes: cluster.fingerprint.nodes.clone(),
+            pods,
+            discovery: discovery(&cluster.fingerprint.kubernetes),
+            ingress: class.zip(placed.ingress.get().copied()),
+        })
+    }
+
+    /// recoup's stand-in for an ingress controller keeps its connections, and reloads at once.
+    fn has_own_controller(&self) -> bool {
+        self.ingress.as_ref().is_some_and(|(class, _)| class != INGRESS_CLASS)
+    }
+
+    async fn pause(&self) {
+        sleep(if self.has_own_controller() { RELOAD_PAUSE } else { PAUSE }).await;
+    }
+
+    fn pod(&self, number: u32) -> SocketAddr {
+        self.pods[number as usize % self.pods.len()]
+    }
+
+    /// The endpoints of the Service with that number, and the Service.
+    fn manifests(&self, number: u32, endpoints: u32) -> [Manifest; 2] {
+        let (version, pod, name) = (self.discovery, self.pod(number).ip(), format!("service-{number}"));
+        let ports = json!([{ "name": "http", "port": PORT, "protocol": "TCP" }]);
+        let address = |index: u32| if endpoints == 1 { pod } else { unused(pod, number * endpoints + index) };
+        let endpoints = (0..endpoints).map(address);
+        let endpoints = endpoints.map(|ip| json!({ "addresses": [ip], "conditions": { "ready": true } }));
+        let slice = json!({
+            "apiVersion": version, "kind": "EndpointSlice",
+            "metadata": {
+                "name": name, "labels": { "kubernetes.io/service-name": name },
+                "annotations": { (TRIGGERED): Timestamp::now().to_string() },
+            },
+            "addressType": if pod.is_ipv4() { "IPv4" } else { "IPv6" },
+            "endpoints": endpoints.collect::<Vec<Value>>(),
+            "ports": ports,
+        });
+        let service = json!({
+            "apiVersion": "v1", "kind": "Service", "metadata": { "name": name },
+            "spec": { "ports": ports },
+        });
+        let manifest = |group: &str, collection: &str, object| {
+            let path = format!("/{group}/namespaces/{LOAD_NAMESPACE}/{collection}/{name}");
+            Manifest { path, object }
+        };
+        [
+            manifest(&format!("apis/{version}"), "endpointslices", slice),
+            manifest("api/v1", "services", service),
+        ]
+    }
+
+    /// The Ingress of that Service for a host, if it has one.
+    fn ingress(&self, number: u32, host: &str) -> Option<Manifest> {
+        let (class, _) = self.ingress.as_ref()?;
+        Some(ingress::manifest(LOAD_NAMESPACE, &format!("service-{number}"), class, host))
+    }
+
+    /// Creates Services with that number of endpoints; without one, deletes them.
+    async fn change(&self, numbers: Range<u32>, endpoints: Option<u32>) -> Result<(), ClusterError> {
+        let at_once = AT_ONCE * self.servers.len();
+        let tasks = (0..at_once).map(|first| {
+            let numbers = numbers.clone().skip(first).step_by(at_once);
+            let server = &self.servers[first % self.servers.len()];
+            async move {
+                for number in numbers {
+                    let deadline = Instant::now() + LOAD_SETUP_TIMEOUT;
+                    let ingress = self.ingress(number, &host_name(number));
+                    let manifests = self.manifests(number, endpoints.unwrap_or(1));
+                    for manifest in manifests.into_iter().chain(ingress) {
+                        if endpoints.is_some() {
+                            manifest.apply_with_limit(server, CHANGE_LIMIT, deadline).await?;
+                        } else {
+                            let deleted = server.delete(manifest.path, CHANGE_LIMIT).await;
+                            deleted.map_err(while_doing("delete Services"))?;
+                        }
+                    }
+                }
+                Ok(())
+            }
+        });
+        try_join_all(tasks).await.map(drop)
+    }
+
+    /// Where requests to the Service with that number go.
+    async fn address(&self, number: u32, deadline: Instant) -> Result<SocketAddr, ClusterError> {
+        if let Some((_, controller)) = self.ingress {
+            return Ok(controller);
+        }
+        let [_, Manifest { path, .. }] = self.manifests(number, 1);
+        let read = || self.servers[0].read::<Service>(&path, REQUEST_TIMEOUT);
+        let read = wait_for(format!("{path} to be read"), deadline, read).await?;
+        parse_address(read.spec.and_then(|spec| spec.cluster_ip).as_deref())
+    }
+
+    /// Requests a Service from every node until it answers. Its last change was made between `sent` and `changed`.
+    async fn time_routes(
+        &self,
+        number: u32,
+        address: SocketAddr,
+        (sent, changed): (Instant, Instant),
+        limit: Duration,
+    ) -> BTreeMap<String, RouteTime> {
+        let host = &host_name(number);
+        let timed = self.nodes.iter().map(|node| async move {
+            let time = match self.await_answer(node, address, host, changed, limit).await {
+                Some(low) => RouteTime { low: Span(low), high: Some(Span(sent.elapsed())) },
+                // If the pod does not answer either, the route is not to blame.
+                None => {
+                    self.prober.identify(node.address, self.pod(number), REQUEST_LIMIT).await.ok()?;
+                    RouteTime { low: Span(limit), high: None }
+                }
+            };
+            Some((node.name.clone(), time))
+        });
+        join_all(timed).await.into_iter().flatten().collect()
+    }
+
+    /// Polls a new Service from a node until it answers. Returns when the request before the successful one was sent,
+    /// counted from `created`; none if there was no answer in time.
+    async fn await_answer(
+        &self,
+        node: &Node,
+        address: SocketAddr,
+        host: &str,
+        created: Instant,
+        limit: Duration,
+    ) -> Option<Duration> {
+        let (mut ticks, mut requests, mut last) = (interval(PERIOD), FuturesUnordered::new(), Duration::ZERO);
+        loop {
+            tokio::select! {
+                _ = ticks.tick(), if created.elapsed() < limit => {
+                    let before = mem::replace(&mut last, created.elapsed());
+                    let request = self.prober.identify_host(node.address, address, host, Conn::New, REQUEST_LIMIT);
+                    requests.push(async move { request.await.is_ok().then_some(before) });
+                }
+                Some(answered) = requests.next() => if answered.is_some() { return answered },
+                else => return None,
+            }
+        }
+    }
+}
+
+/// An address of the pod's family that is reserved for benchmarks (RFC 2544 and RFC 5180), so that no host has it.
+fn unused(pod: IpAddr, number: u32) -> IpAddr {
+    match pod {
+        IpAddr::V4(_) => Ipv4Addr::from_bits(0xC612_0000 + number % 0x2_0000).into(),
+        IpAddr::V6(_) => Ipv6Addr::from_bits((0x2001_0002_u128 << 96) + u128::from(number)).into(),
+    }
+}
+
+#[async_trait]
+impl ServiceTarget for ApiServices {
+    async fn create(&self, numbers: Range<u32>, endpoints: u32) -> Result<(), ClusterError> {
+        self.change(numbers, Some(endpoints)).await
+    }
+
+    async fn remove(&self, numbers: Range<u32>) -> Result<(), ClusterError> {
+        self.change(numbers, None).await
+    }
+
+    async fn prepare(&self, numbers: Range<u32>) -> Result<(), ClusterError> {
+        let (server, deadline) = (&self.servers[0], Instant::now() + LOAD_SETUP_TIMEOUT);
+        for number in numbers {
+            let [slice, service] = self.manifests(number, 1);
+            slice.apply(server, deadline).await?;
+            // A change of the Ingress is measured.
+            if let Some(old) = self.ingress(number, &format!("old-{}", host_name(number))) {
+                service.apply(server, deadline).await?;
+                old.apply(server, deadline).await?;
+            }
+        }
+        // An ingress controller reloads twice for these: `time` waits for the second one.
+        self.pause().await;
+        Ok(())
+    }
+
+    async fn time(&self, number: u32, limit: Duration) -> Result<BTreeMap<String, RouteTime>, ClusterError> {
+        let (server, deadline) = (&self.servers[0], Instant::now() + LOAD_SETUP_TIMEOUT);
+        let [_, service] = self.manifests(number, 1);
+        let measured = self.ingress(number, &host_name(number)).unwrap_or(service);
+        self.pause().await;
+        let sent = Instant::now();
+        measured.apply(server, deadline).await?;
+        let created = Instant::now();
+        let address = self.address(number, deadline).await?;
+        Ok(self.time_routes(number, address, (sent, created), limit).await)
+    }
+
+    async fn unanswered(&self, number: u32, limit: Duration) -> Result<Vec<String>, ClusterError> {
+        let address = self.address(number, Instant::now() + LOAD_SETUP_TIMEOUT).await?;
+        let now = Instant::now();
+        let routes = self.time_routes(number, address, (now, now), limit).await;
+        Ok(routes.into_iter().filter(|(_, time)| time.high.is_none()).map(|(node, _)| node).collect())
+    }
+
+    fn draining(&self) -> Duration {
+        if self.has_own_controller() { DRAINING } else { Duration::ZERO }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use wiremock::{Mock, MockServer, ResponseTemplate, matchers::any};
+
+    use super::*;
+    use crate::kubernetes::example::server;
+
+    fn services(servers: Vec<Server>, class: Option<&str>) -> ApiServices {
+        let address = SocketAddr::from(([10, 244, 0, 1], PORT));
+        ApiServices {
+            servers,
+            prober: NodeProber::new().unwrap(),
+            nodes: Vec::new(),
+            pods: vec![address],
+            discovery: "discovery.k8s.io/v1",
+            ingress: class.map(|class| (class.to_owned(), address)),
+        }
+    }
+
+    #[tokio::test]
+    async fn services_are_created_and_deleted_through_all_servers() {
+        let apis = [MockServer::start().await, MockServer::start().await];
+        for api in &apis {
+            Mock::given(any()).respond_with(ResponseTemplate::new(200)).mount(api).await;
+        }
+        let services = services(apis.iter().map(|api| server(&api.uri())).collect(), None);
+        services.create(0..40, 1).await.unwrap();
+        services.remove(0..40).await.unwrap();
+        for api in &apis {
+            let requests = api.received_requests().await.unwrap();
+            let count = |method: &str| requests.iter().filter(|one| one.method == method).count();
+            // An EndpointSlice and a Service each.
+            assert_eq!(["PATCH", "DELETE"].map(count), [40, 40]);
+        }
+    }
+
+    #[test]
+    fn api_servers_of_1_33_do_not_compete_for_the_addresses_of_services() {
+        assert_eq!(["v1.20.2", "v1.33.4", "v1.34.0"].map(|version| usable_servers(version, 3)), [1, 1, 3]);
+    }
+
+    #[tokio::test]
+    async fn only_the_clusters_own_ingress_controller_may_close_old_connections_later() {
+        let draining = |class| services(Vec::new(), class).draining();
+        assert_eq!([None, Some(INGRESS_CLASS)].map(draining), [Duration::ZERO; 2]);
+        assert!(draining(Some("nginx")) > Duration::from_secs(240));
+    }
+}

@@ -1,0 +1,162 @@
+//! Objects of any kind, through kube's `Api<DynamicObject>`. Nothing here is retried.
+
+use std::{
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use k8s_openapi::api::{apps::v1::Deployment, coordination::v1::Lease, core::v1::Pod};
+use kube::{
+    Api, Client,
+    api::{DynamicObject, ListParams},
+    core::Selector,
+};
+use recoup_model::cluster::{
+    objects::{ObjectRef, PodSelector},
+    observation::{Failure, FailureClass},
+};
+use tokio::time::timeout;
+
+use super::discovery::{Resource, Resources};
+use crate::kubernetes::client::{
+    api::{Requests, Server},
+    failure::timed_out,
+    kube::{client, from_kube},
+};
+
+/// A client for objects of any kind, with a connection of its own.
+pub struct ObjectApi {
+    server: Arc<dyn Requests>,
+    /// None before the first request, and after one without an answer.
+    client: Mutex<Option<Client>>,
+    resources: Mutex<Arc<Resources>>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl ObjectApi {
+    /// Connects at the first request.
+    pub fn new(server: &Server) -> ObjectApi {
+        let server = Arc::clone(&server.requests);
+        ObjectApi { server, client: Mutex::default(), resources: Mutex::default() }
+    }
+
+    /// The current client. Send its requests through [`ObjectApi::within`].
+    pub fn client(&self) -> Client {
+        lock(&self.client).get_or_insert_with(|| client(self.server.with_own_connections())).clone()
+    }
+
+    /// Waits for a request. If its server fails, later clients open a new connection, which may reach another one.
+    pub async fn within<T>(
+        &self,
+        limit: Duration,
+        request: impl Future<Output = kube::Result<T>>,
+    ) -> Result<T, Failure> {
+        let answer = timeout(limit, request).await.map_err(|_| timed_out(limit));
+        answer.and_then(|answer| answer.map_err(from_kube)).inspect_err(|failure| {
+            if !matches!(failure.class, FailureClass::Rejected | FailureClass::Throttled) {
+                *lock(&self.client) = None;
+            }
+        })
+    }
+
+    /// The resource of a kind, in this version or the preferred one.
+    ///
+    /// # Errors
+    /// A failure with the status 404 if the cluster has no such kind.
+    pub async fn resource(
+        &self,
+        kind: &str,
+        version: Option<&str>,
+        limit: Duration,
+    ) -> Result<Resource, Failure> {
+        if let Some(known) = lock(&self.resources).find(kind, version) {
+            return Ok(known.clone());
+        }
+        let client = self.client();
+        let core = self.within(limit, client.list_core_api_versions_aggregated()).await?;
+        let groups = self.within(limit, client.list_api_groups_aggregated()).await?;
+        let resources = Arc::new(Resources::new([core, groups]));
+        *lock(&self.resources) = Arc::clone(&resources);
+        resources.find(kind, version).cloned().ok_or_else(|| {
+            if resources.is_stale(kind) {
+                return Failure::new(
+                    FailureClass::Unavailable,
+                    format!("503 the API of {kind} is unavailable"),
+                );
+            }
+            let version = version.map(|version| format!(" in version {version}")).unwrap_or_default();
+            let why = format!(
+                "404 the cluster has no kind {kind}{version}; `kubectl api-resources` lists its kinds"
+            );
+            Failure::new(FailureClass::Rejected, why)
+        })
+    }
+
+    /// The collection of an object. Its `resource_url` is the collection's path.
+    ///
+    /// # Errors
+    /// As [`ObjectApi::resource`], and if the object has a namespace although its kind has none, or the reverse.
+    pub async fn of(
+        &self,
+        object: &ObjectRef,
+        version: Option<&str>,
+        limit: Duration,
+    ) -> Result<Api<DynamicObject>, Failure> {
+        let Resource { api, namespaced, .. } = self.resource(&object.kind, version, limit).await?;
+        let wrong = |form: &str| {
+            let why = format!("400 {object}: write {form}{}/{}", object.kind, object.name);
+            Err(Failure::new(FailureClass::Rejected, why))
+        };
+        match (&object.namespace, namespaced) {
+            (Some(namespace), true) => Ok(Api::namespaced_with(self.client(), namespace, &api)),
+            (None, false) => Ok(Api::all_with(self.client(), &api)),
+            (None, true) => wrong("it with its namespace, as NAMESPACE/"),
+            (Some(_), false) => wrong("it without a namespace, as "),
+        }
+    }
+
+    /// The label selector of these pods; that of their Deployment is read. It does not cover `holderOf`.
+    pub async fn label_selector(&self, of: &PodSelector, limit: Duration) -> Result<String, Failure> {
+        let mut terms = of.terms();
+        if let Some(name) = &of.deployment {
+            let deployments = Api::<Deployment>::namespaced(self.client(), &of.namespace);
+            let spec = self.within(limit, deployments.get(name)).await?.spec.unwrap_or_default();
+            let selector = Selector::try_from(spec.selector);
+            terms.push(selector.map_err(|error| Failure::new(FailureClass::Malformed, error))?.to_string());
+        }
+        Ok(terms.join(","))
+    }
+
+    /// The selected pods. `holderOf` must have the form `NAMESPACE/NAME`.
+    pub async fn pods(&self, of: &PodSelector, limit: Duration) -> Result<Vec<Pod>, Failure> {
+        let (mut of, mut holder) = (of.clone(), None);
+        if let Some(lease) = of.holder_of.take() {
+            let (namespace, name) = lease.split_once('/').unwrap_or(("default", &lease));
+            let leases = Api::<Lease>::namespaced(self.client(), namespace);
+            let spec = self.within(limit, leases.get(name)).await?.spec;
+            holder = Some(spec.and_then(|spec| spec.holder_identity).unwrap_or_default());
+            if of.namespace.is_empty() {
+                of.namespace = namespace.to_owned();
+            }
+        }
+        let selected = ListParams::default().labels(&self.label_selector(&of, limit).await?);
+        let pods = Api::<Pod>::namespaced(self.client(), &of.namespace);
+        let mut pods = self.within(limit, pods.list(&selected)).await?.items;
+        if let Some(holder) = holder {
+            // `web-1_id` begins with the names of both web-1 and web.
+            let length = |pod: &Pod| holds(pod.metadata.name.as_deref().unwrap_or_default(), &holder);
+            pods =
+                pods.into_iter().filter(|pod| length(pod).is_some()).max_by_key(length).into_iter().collect();
+        }
+        Ok(pods)
+    }
+}
+
+/// The length of a pod's name, if a holder's identity is that name, alone or followed by a separator.
+fn holds(pod: &str, holder: &str) -> Option<usize> {
+    let rest = holder.strip_prefix(pod)?;
+    (!rest.starts_with(|c: char| c.is_ascii_alphanumeric())).then_some(pod.len())
+}

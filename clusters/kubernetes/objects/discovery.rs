@@ -1,0 +1,66 @@
+//! Finds the resource that a kind's name means, as kubectl does.
+
+use kube::{
+    api::ApiResource,
+    core::discovery::v2::{APIGroupDiscoveryList, APIResourceDiscovery},
+};
+
+/// A resource in one version of its group.
+#[derive(Clone, Debug)]
+pub struct Resource {
+    pub api: ApiResource,
+    pub namespaced: bool,
+    /// Its kind, plural, singular and short names, in lower case.
+    names: Vec<String>,
+}
+
+/// The resources of a cluster, in the order of their priority.
+#[derive(Debug, Default)]
+pub struct Resources {
+    all: Vec<Resource>,
+    /// The groups whose server did not answer the API server, so that their resources may be missing.
+    stale: Vec<String>,
+}
+
+impl Resources {
+    /// Reads the answers of `/api` and `/apis`, in this order.
+    pub fn new(lists: [APIGroupDiscoveryList; 2]) -> Resources {
+        let mut found = Resources::default();
+        for group in lists.into_iter().flat_map(|list| list.items) {
+            let name = group.metadata.and_then(|metadata| metadata.name).unwrap_or_default();
+            for version in group.versions {
+                found.stale.extend((version.freshness.as_deref() == Some("Stale")).then(|| name.clone()));
+                let number = version.version.unwrap_or_default();
+                found
+                    .all
+                    .extend(version.resources.into_iter().filter_map(|one| resource(&name, &number, one)));
+            }
+        }
+        found
+    }
+
+    /// The resource `NAME` or `NAME.GROUP`, in this version or in the preferred one. `NAME.` is of the core group.
+    pub fn find(&self, kind: &str, version: Option<&str>) -> Option<&Resource> {
+        let kind = kind.to_lowercase();
+        let (name, group) = kind.split_once('.').map_or((&*kind, None), |(name, group)| (name, Some(group)));
+        self.all.iter().find(|one| {
+            one.names.iter().any(|known| known == name)
+                && group.is_none_or(|group| group == one.api.group)
+                && version.is_none_or(|version| version == one.api.version)
+        })
+    }
+
+    /// True if the kind names a group of which it is not known what resources it has.
+    pub fn is_stale(&self, kind: &str) -> bool {
+        kind.split_once('.').is_some_and(|(_, group)| self.stale.iter().any(|stale| stale == group))
+    }
+}
+
+fn resource(group: &str, version: &str, listed: APIResourceDiscovery) -> Option<Resource> {
+    let (plural, kind) = (listed.resource?, listed.response_kind?.kind?);
+    let names = [kind.to_lowercase(), plural.clone()].into_iter();
+    let names = names.chain(listed.singular_resource).chain(listed.short_names).collect();
+    let api_version = if group.is_empty() { version.to_owned() } else { format!("{group}/{version}") };
+    let api = ApiResource { group: group.to_owned(), version: version.to_owned(), api_version, kind, plural };
+    Some(Resource { api, namespaced: listed.scope.as_deref() == Some("Namespaced"), names })
+}

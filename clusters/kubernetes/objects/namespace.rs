@@ -1,0 +1,303 @@
+//! The namespaces that recoup creates. A namespace with recoup's label is used and later removed; one with the same
+//! name but without the label belongs to somebody else and is refused.
+
+use hyper::Method;
+use k8s_openapi::api::core::v1::{Namespace, Pod};
+use recoup_model::cluster::observation::{Conn, Failure};
+use serde_json::json;
+use tokio::time::Instant;
+
+use super::{
+    states::{deleting, idle, label, name},
+    waiting::Waiting,
+};
+use crate::{
+    ClusterError,
+    kubernetes::{
+        client::{
+            api::{REQUEST_TIMEOUT, Server},
+            failure::status,
+            http::Call,
+        },
+        workload::manifests::{MANAGED_BY, Manifest, pods_in},
+    },
+};
+
+pub fn manifest(name: &str) -> Manifest {
+    // Lets pods use the host's network, whatever the cluster enforces by default.
+    let labels = json!({ (MANAGED_BY.0): MANAGED_BY.1, "pod-security.kubernetes.io/enforce": "privileged" });
+    let metadata = json!({ "name": name, "labels": labels });
+    let object = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": metadata });
+    Manifest { path: path(name), object }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Found {
+    Nothing,
+    Recoups,
+    SomebodyElses,
+    /// With what keeps it.
+    Terminating(String),
+}
+
+fn path(name: &str) -> String {
+    format!("/api/v1/namespaces/{name}")
+}
+
+async fn find(lb: &Server, name: &str) -> Result<Found, Failure> {
+    match lb.read::<Namespace>(path(name), REQUEST_TIMEOUT).await {
+        Ok(namespace) => Ok(match label(&namespace.metadata, MANAGED_BY.0) {
+            _ if deleting(&namespace.metadata) => Found::Terminating(help_to_go(lb, namespace).await?),
+            Some(by) if by == MANAGED_BY.1 => Found::Recoups,
+            _ => Found::SomebodyElses,
+        }),
+        Err(failure) if status(&failure) == Some(404) => Ok(Found::Nothing),
+        Err(failure) => Err(failure),
+    }
+}
+
+/// Says what keeps a terminating namespace, and helps one of recoup's past a broken cluster.
+async fn help_to_go(lb: &Server, namespace: Namespace) -> Result<String, Failure> {
+    let conditions = namespace.status.iter().flat_map(|status| status.conditions.iter().flatten());
+    let raised: Vec<_> = conditions.filter(|condition| condition.status == "True").collect();
+    let why: Vec<&str> = raised.iter().filter_map(|condition| condition.message.as_deref()).collect();
+    let why = if why.is_empty() { "it is still being removed".to_owned() } else { why.join("; ") };
+    match raised[..] {
+        _ if label(&namespace.metadata, MANAGED_BY.0) != Some(MANAGED_BY.1) => {}
+        [] => {}
+        [only] if only.type_ == "NamespaceDeletionDiscoveryFailure" => finalize(lb, namespace, &why).await?,
+        _ => remove_idle_pods(lb, name(&namespace.metadata)).await,
+    }
+    Ok(why)
+}
+
+/// Removes the pods in which nothing runs. A kubelet keeps them for as long as it cannot take down their network.
+async fn remove_idle_pods(lb: &Server, namespace: &str) {
+    let path = pods_in(namespace);
+    for pod in lb.list::<Pod>(&path, REQUEST_TIMEOUT).await.unwrap_or_default() {
+        if deleting(&pod.metadata) && idle(&pod) {
+            // The namespace's conditions say so if it stays.
+            lb.delete_pod(&path, name(&pod.metadata), 0, REQUEST_TIMEOUT).await.ok();
+        }
+    }
+}
+
+/// If an aggregated API is down, the namespace controller empties a namespace and then keeps it, in case it has objects
+/// of that API. One of recoup's has none, so the controller's finalizer is removed.
+async fn finalize(lb: &Server, mut namespace: Namespace, why: &str) -> Result<(), Failure> {
+    let name = name(&namespace.metadata).to_owned();
+    let finalizers = namespace.spec.iter_mut().filter_map(|spec| spec.finalizers.as_mut());
+    finalizers.for_each(|finalizers| finalizers.retain(|finalizer| finalizer != "kubernetes"));
+    let call =
+        Call { method: Method::PUT, ..Call::post(format!("{}/finalize", path(&name)), &json!(namespace)) };
+    match lb.call(Conn::Reused, call, REQUEST_TIMEOUT).await {
+        Ok(_) => tracing::warn!(
+            "recoup has finalized its empty namespace {name}, which Kubernetes would keep: {why}"
+        ),
+        Err(failure) if status(&failure) == Some(403) => {
+            return Err(Failure {
+                message: format!("{}; without that, it stays: {why}", failure.message),
+                ..failure
+            });
+        }
+        Err(failure) => tracing::debug!(%failure, name, "the namespace was not finalized"),
+    }
+    Ok(())
+}
+
+/// Waits until the namespace either does not exist or is a usable one of recoup's. True if it exists.
+///
+/// # Errors
+/// If somebody else has created it, the API server keeps refusing to show it, or the deadline passes.
+pub async fn claim(lb: &Server, name: &str, deadline: Instant) -> Result<bool, ClusterError> {
+    let mut waiting = Waiting::every(lb.period, format!("the namespace {name} to be available"), deadline);
+    let found = loop {
+        match find(lb, name).await {
+            Ok(Found::Terminating(why)) => {
+                waiting.pause(format!("an earlier one is terminating: {why}")).await?
+            }
+            Ok(found) => break found,
+            Err(failure) => waiting.pause_after(failure, &format!("read the namespace {name}")).await?,
+        }
+    };
+    if found != Found::SomebodyElses {
+        return Ok(found == Found::Recoups);
+    }
+    let (label, value) = MANAGED_BY;
+    Err(ClusterError::Missing {
+        missing: format!(
+            "the cluster has a namespace {name:?} that recoup did not create (it has no label {label}={value})"
+        ),
+        remedy:
+            "recoup needs that name for itself and leaves the namespace as it is: use a cluster without one"
+                .to_owned(),
+    })
+}
+
+/// Removes a namespace of recoup's with everything in it, and waits until it is gone. False if there was none; somebody
+/// else's stays as it is.
+pub async fn remove(lb: &Server, name: &str, deadline: Instant) -> Result<bool, ClusterError> {
+    let mut waiting = Waiting::every(lb.period, format!("the namespace {name} to be removed"), deadline);
+    let mut found_one = false;
+    loop {
+        let last = match find(lb, name).await {
+            Ok(Found::Nothing | Found::SomebodyElses) => return Ok(found_one),
+            // Another run has created it again.
+            Ok(Found::Recoups) if found_one => return Ok(true),
+            Ok(Found::Recoups) => {
+                lb.delete(path(name), REQUEST_TIMEOUT).await.map(|()| "it was deleted".to_owned())
+            }
+            Ok(Found::Terminating(why)) => Ok(why),
+            Err(failure) => Err(failure),
+        };
+        found_one |= last.is_ok();
+        match last {
+            Ok(why) => waiting.pause(why).await?,
+            Err(failure) => waiting.pause_after(failure, &format!("remove the namespace {name}")).await?,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{
+        sync::atomic::{AtomicUsize, Ordering},
+        time::Duration,
+    };
+
+    use serde_json::Value;
+    use wiremock::{
+        Mock, MockServer, Request, ResponseTemplate,
+        matchers::{self, method},
+    };
+
+    use super::*;
+    use crate::kubernetes::example::server;
+
+    fn terminating() -> Value {
+        let mut terminating = manifest("recoup").object;
+        terminating["metadata"]["deletionTimestamp"] = json!("2025-01-01T00:00:00Z");
+        terminating
+    }
+
+    /// An API server that returns these states of the namespace in order, and then repeats the last. Null means 404.
+    async fn shows(states: Vec<Value>) -> MockServer {
+        let mock = MockServer::start().await;
+        let shown = AtomicUsize::new(0);
+        let answer = move |_: &Request| {
+            let state = &states[shown.fetch_add(1, Ordering::Relaxed).min(states.len() - 1)];
+            ResponseTemplate::new(if state.is_null() { 404 } else { 200 }).set_body_json(state)
+        };
+        Mock::given(method("GET")).respond_with(answer).mount(&mock).await;
+        Mock::given(method("DELETE")).respond_with(ResponseTemplate::new(200)).mount(&mock).await;
+        mock
+    }
+
+    async fn deletions(mock: &MockServer) -> usize {
+        mock.received_requests().await.unwrap().iter().filter(|request| request.method == "DELETE").count()
+    }
+
+    fn soon() -> Instant {
+        Instant::now() + Duration::from_secs(5)
+    }
+
+    #[tokio::test]
+    async fn a_namespace_that_recoup_did_not_create_is_refused_and_never_deleted() {
+        for labels in [json!({}), json!({ (MANAGED_BY.0): "helm" })] {
+            let mock = shows(vec![json!({ "metadata": { "name": "recoup", "labels": labels } })]).await;
+            let lb = server(&mock.uri());
+            let refused = claim(&lb, "recoup", soon()).await.unwrap_err().to_string();
+            assert!(refused.contains("a namespace \"recoup\" that recoup did not create"), "{refused}");
+            assert!(!remove(&lb, "recoup", soon()).await.unwrap());
+            assert_eq!(deletions(&mock).await, 0);
+        }
+    }
+
+    #[tokio::test]
+    async fn without_the_right_to_read_the_namespace_the_reason_comes_within_seconds() {
+        let mock = MockServer::start().await;
+        let words = "namespaces \"recoup\" is forbidden";
+        let answer = ResponseTemplate::new(403).set_body_json(json!({ "message": words }));
+        Mock::given(method("GET")).respond_with(answer).mount(&mock).await;
+        let began = Instant::now();
+        let deadline = began + Duration::from_secs(30);
+        for refused in [
+            claim(&server(&mock.uri()), "recoup", deadline).await.unwrap_err(),
+            remove(&server(&mock.uri()), "recoup", deadline).await.unwrap_err(),
+        ] {
+            assert!(refused.to_string().contains(words), "{refused}");
+        }
+        assert!(began.elapsed() < Duration::from_secs(20), "{:?}", began.elapsed());
+    }
+
+    #[tokio::test]
+    async fn removing_recoups_namespace_waits_until_it_is_gone() {
+        let mock = shows(vec![manifest("recoup").object, terminating(), terminating(), Value::Null]).await;
+        assert!(remove(&server(&mock.uri()), "recoup", soon()).await.unwrap());
+        assert_eq!(deletions(&mock).await, 1);
+        let mock = shows(vec![Value::Null]).await;
+        assert!(!remove(&server(&mock.uri()), "recoup", soon()).await.unwrap());
+        let mock = shows(vec![terminating()]).await;
+        let limit = Instant::now() + Duration::from_millis(300);
+        assert!(remove(&server(&mock.uri()), "recoup", limit).await.is_err(), "it never goes");
+    }
+
+    #[tokio::test]
+    async fn a_terminating_namespace_is_awaited_before_it_is_created_again() {
+        let mock = shows(vec![terminating(), Value::Null]).await;
+        claim(&server(&mock.uri()), "recoup", soon()).await.unwrap();
+        assert_eq!(mock.received_requests().await.unwrap().len(), 2);
+        let mock = shows(vec![manifest("recoup").object]).await;
+        claim(&server(&mock.uri()), "recoup", soon()).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn an_empty_namespace_that_an_unavailable_api_keeps_is_finalized() {
+        let kept = |conditions: &[&str], by: &str| {
+            let mut namespace = terminating();
+            let raised =
+                |kind: &&str| json!({ "type": kind, "status": "True", "message": format!("{kind} says so") });
+            namespace["status"]["conditions"] = conditions.iter().map(raised).collect();
+            namespace["spec"]["finalizers"] = json!(["kubernetes", "example.com/other"]);
+            namespace["metadata"]["labels"][MANAGED_BY.0] = json!(by);
+            namespace
+        };
+        let finalized = async |namespace: Value| {
+            let mock = shows(vec![namespace, Value::Null]).await;
+            claim(&server(&mock.uri()), "recoup", soon()).await.unwrap();
+            let requests = mock.received_requests().await.unwrap();
+            let put = requests.iter().find(|request| request.url.path().ends_with("/recoup/finalize"))?;
+            Some(put.body_json::<Value>().unwrap()["spec"]["finalizers"].take())
+        };
+        let (discovery, content) = ("NamespaceDeletionDiscoveryFailure", "NamespaceContentRemaining");
+        assert_eq!(finalized(kept(&[discovery], "recoup")).await, Some(json!(["example.com/other"])));
+        assert_eq!(finalized(kept(&[discovery, content], "recoup")).await, None);
+        assert_eq!(finalized(kept(&[discovery], "helm")).await, None);
+        let mock = shows(vec![kept(&[content], "recoup")]).await;
+        let error = remove(&server(&mock.uri()), "recoup", Instant::now()).await.unwrap_err().to_string();
+        assert!(error.ends_with("NamespaceContentRemaining says so"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn pods_that_never_started_do_not_keep_the_namespace() {
+        let mut kept = terminating();
+        kept["status"]["conditions"] = json!([{ "type": "NamespaceContentRemaining", "status": "True" }]);
+        let mock = shows(vec![kept, Value::Null]).await;
+        let pod = |name: &str, state: &str| {
+            let metadata = json!({ "name": name, "deletionTimestamp": "2025-01-01T00:00:00Z" });
+            json!({ "metadata": metadata, "status": { "containerStatuses": [{ "state": { state: {} } }] } })
+        };
+        let pods = json!({ "items": [pod("stuck", "waiting"), pod("serving", "running")] });
+        let listed = Mock::given(matchers::path(pods_in("recoup")));
+        listed
+            .respond_with(ResponseTemplate::new(200).set_body_json(pods))
+            .with_priority(1)
+            .mount(&mock)
+            .await;
+        remove(&server(&mock.uri()), "recoup", soon()).await.unwrap();
+        let requests = mock.received_requests().await.unwrap();
+        let deleted =
+            requests.iter().filter(|request| request.method == "DELETE").map(|request| request.url.path());
+        assert_eq!(deleted.collect::<Vec<_>>(), ["/api/v1/namespaces/recoup/pods/stuck"]);
+    }
+}

@@ -1,0 +1,171 @@
+//! Removes what recoup put into a cluster that it did not create: its namespaces, its keys in etcd, its image.
+
+use std::{sync::PoisonError, time::Duration};
+
+use futures::future::join_all;
+use tokio::time::{Instant, timeout_at};
+
+use super::namespace;
+use crate::{
+    cluster::LOAD_NAMESPACE,
+    kubernetes::{
+        client::api::REQUEST_TIMEOUT, host::Hosts, state::KubernetesCluster, workload::manifests::NAMESPACE,
+    },
+};
+
+/// A file on the first node of a cluster that recoup did not create, for as long as it contains objects of recoup's. It
+/// tells `recoup heal` that a killed run left some, so that no other cluster's API is asked.
+pub const OBJECTS: &str = "/kind/recoup-objects";
+/// A namespace with a dozen pods goes within 20 s; in a new cluster on a busy machine it took a minute.
+const LIMIT: Duration = Duration::from_secs(120);
+
+impl KubernetesCluster {
+    /// Notes on a cluster that recoup did not create that it is about to contain objects of recoup's.
+    pub async fn note_objects(&self) {
+        let Some((hosts, node)) = self.first_host().filter(|_| !self.own) else { return };
+        if let Err(error) = hosts.shell(node, &format!(": > {OBJECTS}")).await {
+            // Without the note a killed run's objects stay until the next run on the cluster ends.
+            tracing::warn!(%error, "recoup's objects in the cluster could not be recorded");
+        }
+    }
+
+    fn first_host(&self) -> Option<(&dyn Hosts, &str)> {
+        let hosts = self.hosts.as_ref().filter(|hosts| !hosts.needs_objects())?;
+        Some((&**hosts, &self.fingerprint.nodes.first()?.name))
+    }
+
+    /// See [`crate::Cluster::remove_own_objects`]; regardless of who created the cluster.
+    pub async fn delete_own_objects(&self) -> Vec<String> {
+        let deadline = Instant::now() + LIMIT;
+        *self.placed.write().unwrap_or_else(PoisonError::into_inner) = None;
+        let namespaces = join_all([NAMESPACE, LOAD_NAMESPACE].map(|name| async move {
+            let removed = namespace::remove(&self.api.lb, name, deadline).await;
+            removed.err().map(|error| format!("the namespace {name} is still there: {error}"))
+        }));
+        let (namespaces, keys) = tokio::join!(namespaces, self.remove_keys());
+        let mut left: Vec<String> = namespaces.into_iter().flatten().chain(keys.err()).collect();
+        // Then no pod of a removed namespace uses it any more.
+        if left.is_empty() && timeout_at(deadline, self.remove_image()).await.is_err() {
+            left.push("the workload's image may still be on the nodes".to_owned());
+        }
+        if left.is_empty()
+            && let Some((hosts, node)) = self.first_host()
+            && let Err(error) = hosts.shell(node, &format!("rm -f {OBJECTS}")).await
+        {
+            tracing::warn!(%error, "the note about recoup's objects could not be removed");
+        }
+        left
+    }
+
+    /// Removes recoup's keys through the first member that answers.
+    pub async fn remove_keys(&self) -> Result<(), String> {
+        let mut last = Ok(());
+        for member in &self.members {
+            last = member.clear(REQUEST_TIMEOUT).await;
+            if last.is_ok() {
+                break;
+            }
+        }
+        last.map_err(|failure| format!("keys of recoup are still in etcd: {failure}"))
+    }
+
+    /// Removes the workload's image from the nodes, if this process has loaded it.
+    async fn remove_image(&self) {
+        let mut loaded = self.loaded.lock().await;
+        if let Some(hosts) = self.hosts.as_ref().filter(|_| *loaded) {
+            let nodes = self.fingerprint.nodes.iter();
+            join_all(nodes.map(|node| hosts.remove_image(&node.name))).await;
+            *loaded = false;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{
+        collections::BTreeMap,
+        sync::{
+            Arc,
+            atomic::{AtomicBool, Ordering},
+        },
+    };
+
+    use recoup_model::{
+        cluster::observation::{Observation, Route},
+        suite::WorkloadSpec,
+    };
+    use serde_json::json;
+    use wiremock::{Mock, MockServer, Request, ResponseTemplate, matchers::any};
+
+    use super::*;
+    use crate::{
+        Cluster,
+        kubernetes::{
+            example::cluster,
+            workload::manifests::{PROBER, WORKLOAD, apps},
+        },
+    };
+
+    const DENIED: &str = "forbidden: not here";
+
+    /// An API server whose admission refuses one object, and that has namespaces of recoup's only.
+    async fn api(refused: String) -> (MockServer, Arc<AtomicBool>) {
+        let (mock, there) = (MockServer::start().await, Arc::new(AtomicBool::new(false)));
+        let shown = there.clone();
+        let answer = move |request: &Request| {
+            let (method, path) = (request.method.as_str(), request.url.path());
+            let made = path == format!("/api/v1/namespaces/{NAMESPACE}");
+            match method {
+                "GET" if path == format!("/api/v1/namespaces/{LOAD_NAMESPACE}") => ResponseTemplate::new(404),
+                "GET" if made && !shown.load(Ordering::Relaxed) => ResponseTemplate::new(404),
+                "GET" if made => {
+                    ResponseTemplate::new(200).set_body_json(namespace::manifest(NAMESPACE).object)
+                }
+                "GET" if path == refused => ResponseTemplate::new(404),
+                "GET" if path == apps("deployments", WORKLOAD) => {
+                    let counts = ["replicas", "updatedReplicas", "readyReplicas", "availableReplicas"];
+                    let status: BTreeMap<&str, u32> = counts.map(|count| (count, 2)).into();
+                    ResponseTemplate::new(200).set_body_json(json!({ "status": status }))
+                }
+                "GET" => ResponseTemplate::new(200).set_body_json(json!({ "items": [] })),
+                "PATCH" if path == refused => {
+                    ResponseTemplate::new(403).set_body_json(json!({ "message": DENIED }))
+                }
+                "PATCH" | "DELETE" if made => {
+                    shown.store(method == "PATCH", Ordering::Relaxed);
+                    ResponseTemplate::new(200)
+                }
+                _ => ResponseTemplate::new(200),
+            }
+        };
+        Mock::given(any()).respond_with(answer).mount(&mock).await;
+        (mock, there)
+    }
+
+    #[tokio::test]
+    async fn a_refused_fixture_ends_at_once_and_its_namespace_goes_at_the_end_of_the_run() {
+        for own in [false, true] {
+            let refused = apps("deployments", WORKLOAD);
+            let (api, there) = api(refused.clone()).await;
+            let cluster = cluster(&api.uri(), own);
+            let error = cluster.fixture(&WorkloadSpec::default()).await.unwrap_err().to_string();
+            assert!(error.contains(DENIED), "{error}");
+            assert!(there.load(Ordering::Relaxed), "the cluster's lock is in it");
+            let requests = api.received_requests().await.unwrap();
+            let deleted = requests.iter().filter(|request| request.method == "DELETE");
+            assert_eq!(deleted.filter(|request| request.url.path() == refused).count(), usize::from(!own));
+            assert_eq!(cluster.remove_own_objects().await, Vec::<String>::new());
+            assert_eq!(there.load(Ordering::Relaxed), own, "it stays on recoup's own clusters alone");
+        }
+    }
+
+    #[tokio::test]
+    async fn pods_are_still_started_if_the_host_network_is_forbidden() {
+        let (api, _) = api(apps("daemonsets", PROBER)).await;
+        let cluster = cluster(&api.uri(), false);
+        let fixture = cluster.fixture(&WorkloadSpec::default()).await.unwrap();
+        assert!(fixture.preconditions[0].0.contains(DENIED), "{fixture:?}");
+        let request = Observation::Workload { from: "c-worker".to_owned(), to: Route::Service };
+        assert!(cluster.observes(&Observation::Converge) && !cluster.observes(&request));
+    }
+}

@@ -1,0 +1,101 @@
+//! Waits for something in the cluster, with a deadline.
+
+use std::{fmt::Display, time::Duration};
+
+use recoup_model::cluster::observation::Failure;
+use tokio::time::{Instant, sleep};
+
+use crate::{
+    ClusterError,
+    kubernetes::client::failure::{is_final, status},
+};
+
+/// Between two checks.
+pub const PERIOD: Duration = Duration::from_millis(200);
+/// In polling periods. A new API server may briefly reject requests until it has loaded all RBAC roles.
+const REFUSAL_LIMIT: u32 = 20;
+/// The same for an internal error, as from a webhook without a back end. An election in etcd causes some for seconds.
+const ERROR_LIMIT: u32 = 50;
+
+pub struct Waiting {
+    what: String,
+    pub began: Instant,
+    deadline: Instant,
+    period: Duration,
+    refused_since: Option<Instant>,
+}
+
+impl Waiting {
+    pub fn new(what: impl Into<String>, deadline: Instant) -> Waiting {
+        Waiting { what: what.into(), began: Instant::now(), deadline, period: PERIOD, refused_since: None }
+    }
+
+    /// A wait with another polling period.
+    pub fn every(period: Duration, what: impl Into<String>, deadline: Instant) -> Waiting {
+        Waiting { period, ..Waiting::new(what, deadline) }
+    }
+
+    /// Pauses before the next check.
+    ///
+    /// # Errors
+    /// The last failure, once the deadline has passed.
+    pub async fn pause(&self, last: impl Display) -> Result<(), ClusterError> {
+        if Instant::now() >= self.deadline {
+            let (waited, what, last) = (self.began.elapsed(), self.what.clone(), last.to_string());
+            return Err(ClusterError::TimedOut { waited, what, last });
+        }
+        sleep(self.period).await;
+        Ok(())
+    }
+
+    /// Pauses after a failed request.
+    ///
+    /// # Errors
+    /// The API server's message, early, if it keeps rejecting the request; else the last failure at the deadline.
+    pub async fn pause_after(&mut self, failure: Failure, doing: &str) -> Result<(), ClusterError> {
+        let is_error = status(&failure) == Some(500);
+        let limit = self.period * if is_error { ERROR_LIMIT } else { REFUSAL_LIMIT };
+        if !is_error && !is_final(&failure) {
+            self.refused_since = None;
+        } else if self.refused_since.get_or_insert_with(Instant::now).elapsed() >= limit {
+            return Err(ClusterError::Blocked {
+                what: format!("recoup cannot {doing}"),
+                why: failure.message,
+            });
+        }
+        self.pause(failure).await
+    }
+}
+
+/// Repeats a check until it succeeds.
+pub async fn wait_for<T, E: Display, F: Future<Output = Result<T, E>>>(
+    what: impl Into<String>,
+    deadline: Instant,
+    check: impl Fn() -> F,
+) -> Result<T, ClusterError> {
+    let waiting = Waiting::new(what, deadline);
+    loop {
+        match check().await {
+            Ok(found) => return Ok(found),
+            Err(last) => waiting.pause(last).await?,
+        }
+    }
+}
+
+/// Repeats a request to an API server until it succeeds.
+///
+/// # Errors
+/// As [`Waiting::pause_after`].
+pub async fn wait_for_answer<T, F: Future<Output = Result<T, Failure>>>(
+    what: &str,
+    deadline: Instant,
+    request: impl Fn() -> F,
+) -> Result<T, ClusterError> {
+    let mut waiting = Waiting::new(what, deadline);
+    loop {
+        match request().await {
+            Ok(answer) => return Ok(answer),
+            Err(failure) => waiting.pause_after(failure, &format!("wait for {what}")).await?,
+        }
+    }
+}

@@ -1,0 +1,336 @@
+//! One attempt at one observation: no retries, except if an observation is a wait by its nature.
+
+use std::{net::SocketAddr, sync::Arc, time::Duration};
+
+use k8s_openapi::api::{apps::v1::Deployment, coordination::v1::Lease, core::v1::Pod};
+use recoup_model::{
+    cluster::{
+        observation::{
+            Conn, Failure, FailureClass, Freshness, IngressConn, Observation, Observed, PodState, Route,
+        },
+        topology::{self, next_worker},
+    },
+    time::Span,
+};
+use recoup_node::{Fetched, PROBER_PORT};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+
+use super::{node_prober::Identity, writes};
+use crate::{
+    Attempt,
+    kubernetes::{
+        client::{
+            api::{Api, Server},
+            failure::{observer, status, timed_out},
+            http::{Call, MERGE, parse},
+        },
+        etcd::observed,
+        objects::states::{is_settled, node_of, node_state, pod_state},
+        state::{DeployedWorkload, KubernetesCluster},
+        workload::{
+            ingress::HOST,
+            manifests::{CONVERGE, PROBE, SCHEDULE, WORKLOAD, apps, core, lease_path, workload_pods},
+        },
+    },
+};
+
+/// The polling interval of waits.
+const PERIOD: Duration = Duration::from_millis(75);
+/// One check, or one try at a change, takes at most this long: another API server is asked then.
+const TRY_LIMIT: Duration = Duration::from_secs(1);
+
+/// Who holds a component's Lease, and when it was renewed, as the API writes it.
+pub async fn read_lease(
+    server: &Server,
+    nodes: &[topology::Node],
+    name: &str,
+    timeout: Duration,
+) -> Result<Observed, Failure> {
+    let spec = server.read::<Lease>(lease_path(name), timeout).await?.spec.unwrap_or_default();
+    let renewed = spec.renew_time.map(|time| time.0.strftime("%Y-%m-%dT%H:%M:%S%.6fZ").to_string());
+    let holder = name_node(&spec.holder_identity.unwrap_or_default(), nodes);
+    Ok(Observed::Lease { holder, renewed: renewed.unwrap_or_default() })
+}
+
+/// The holder identity, with the name of its node. A component writes its host name, which may have another domain or
+/// none (as on AWS), and upper-case letters.
+fn name_node(holder: &str, nodes: &[topology::Node]) -> String {
+    let (host, id) = holder.split_once('_').unwrap_or((holder, ""));
+    let short = |name: &str| name.split('.').next().unwrap_or_default().to_lowercase();
+    let mut same = nodes.iter().filter(|node| short(&node.name) == short(host));
+    match (same.next(), same.next()) {
+        (Some(node), None) => format!("{}_{id}", node.name),
+        _ => holder.to_owned(),
+    }
+}
+
+/// The revision at which a node's Lease was last written, as etcd itself gives it.
+async fn read_node_lease(server: &Server, node: &str, timeout: Duration) -> Result<u64, Failure> {
+    let path = format!("/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/{node}");
+    let version = server.read::<Lease>(path, timeout).await?.metadata.resource_version.unwrap_or_default();
+    version.parse().map_err(|_| Failure::new(FailureClass::Malformed, version))
+}
+
+fn connected(fetched: Fetched) -> Result<Observed, Failure> {
+    Ok(Observed::Connected { after: Span(Duration::from_micros(fetched.connected)) })
+}
+
+/// Checks that the response is from a pod of the workload, or from the `wanted` pod.
+pub fn served(identity: Identity, target: SocketAddr, wanted: Option<&String>) -> Result<Observed, Failure> {
+    if identity.app == WORKLOAD && wanted.is_none_or(|pod| *pod == identity.pod) {
+        return Ok(Observed::Served { pod: identity.pod });
+    }
+    let wanted = wanted.map_or(WORKLOAD, String::as_str);
+    let message = format!(
+        "the request to {target} was for {wanted}, but {} ({}) responded",
+        identity.pod, identity.app
+    );
+    Err(Failure::new(FailureClass::Misrouted, message))
+}
+
+impl KubernetesCluster {
+    /// See [`crate::Observer::observe`].
+    pub async fn attempt(&self, observation: &Observation, attempt: Attempt) -> Result<Observed, Failure> {
+        let Attempt { number, timeout } = attempt;
+        match observation {
+            Observation::ApiRead { via, conn, from } => {
+                let query = if *from == Freshness::Cache { "?resourceVersion=0" } else { "" };
+                let call = Call::get(format!("{}/{PROBE}{query}", core("configmaps")));
+                self.api.at(via)?.call(*conn, call, timeout).await.map(|_| Observed::Answered)
+            }
+            Observation::ApiWrite { via, .. } => writes::write(self.api.at(via)?, number, timeout).await,
+            Observation::EtcdStatus { member } => {
+                self.member(member)?.status(timeout).await.map(|status| observed(&status))
+            }
+            Observation::EtcdPut { member } => {
+                let revision = self.member(member)?.put(number, timeout).await?;
+                Ok(Observed::Acknowledged { number, revision })
+            }
+            Observation::Lease { name } => {
+                read_lease(self.api.in_turn(number), &self.fingerprint.nodes, name, timeout).await
+            }
+            Observation::Nodes => {
+                let nodes = self.list_nodes(self.api.in_turn(number), timeout).await?;
+                Ok(Observed::Nodes(nodes.iter().map(node_state).collect()))
+            }
+            Observation::Pods => {
+                let pods = self.api.in_turn(number).list::<Pod>(workload_pods(), timeout).await?;
+                let pods: Vec<PodState> = pods.iter().map(pod_state).collect();
+                self.note_pods(&pods);
+                Ok(Observed::Pods(pods))
+            }
+            Observation::Converge => self.converge(attempt).await,
+            Observation::Schedule => self.schedule(attempt).await,
+            Observation::Url { .. } | Observation::ApiWatch { .. } | Observation::ControlPlane => {
+                Err(observer(format!("{} is not a probe of an experiment", observation.stream())))
+            }
+            Observation::NodeLease { node } => {
+                self.node(node)?;
+                let revision = match self.members.get(number as usize % self.members.len().max(1)) {
+                    Some(member) => member.node_lease(node, timeout).await?,
+                    None => read_node_lease(self.api.in_turn(number), node, timeout).await?,
+                };
+                Ok(Observed::Renewed { revision })
+            }
+            Observation::Workload { from, to } => self.workload(from, *to, timeout).await,
+            Observation::Ingress { from, conn } => {
+                let placed = self.placed();
+                let address = placed.as_ref().and_then(|placed| placed.ingress.get());
+                let address = *address.ok_or_else(|| observer("the workload has no Ingress"))?;
+                let from = self.node(from)?.address;
+                let conn = match conn {
+                    IngressConn::New => Conn::New,
+                    IngressConn::KeepAlive => Conn::Reused,
+                    IngressConn::WebSocket => {
+                        self.prober.ping_host(from, address, HOST, timeout).await?;
+                        return Ok(Observed::Answered);
+                    }
+                };
+                served(self.prober.identify_host(from, address, HOST, conn, timeout).await?, address, None)
+            }
+            Observation::Metrics { component, node } => self.meters.read(*component, node, timeout).await,
+            Observation::Mesh { from, to } => {
+                let target = SocketAddr::new(self.node(to)?.address, PROBER_PORT);
+                connected(self.prober.fetch(self.node(from)?.address, target, "/", timeout).await?)
+            }
+            Observation::PodMesh { from, to } => {
+                let (pod, target) = (self.pod_on(from, number)?, self.pod_on(to, number)?);
+                let prober = self.node(from)?.address;
+                connected(self.prober.fetch_from_pod(prober, pod, target, timeout).await?)
+            }
+            Observation::Health { node, component } => {
+                let target = SocketAddr::from(([127, 0, 0, 1], component.port()));
+                self.prober.fetch(self.node(node)?.address, target, "/healthz", timeout).await?;
+                Ok(Observed::Answered)
+            }
+        }
+    }
+
+    async fn workload(&self, from: &str, to: Route, timeout: Duration) -> Result<Observed, Failure> {
+        let placed = self.placed().ok_or_else(|| observer("the workload is not deployed"))?;
+        let node = self.node(from)?;
+        let (target, wanted) = match (to, placed.pods.get(from)) {
+            (Route::Service, _) => (self.service_address(&placed, from)?, None),
+            (Route::Pod, Some((pod, address))) => (*address, Some(pod)),
+            (Route::Pod, None) => return Err(observer(format!("no pod of the workload ran on {from}"))),
+        };
+        served(self.prober.identify(node.address, target, timeout).await?, target, wanted)
+    }
+
+    /// Where a node requests the workload's Service.
+    fn service_address(&self, placed: &DeployedWorkload, from: &str) -> Result<SocketAddr, Failure> {
+        let Some(port) = placed.node_port else { return Ok(placed.service) };
+        let next = next_worker(&self.fingerprint.nodes, from);
+        let next = next.ok_or_else(|| observer(format!("{from} is not a worker")))?;
+        Ok(SocketAddr::new(next.address, port))
+    }
+
+    /// Scales a Deployment up in even attempts and down in odd ones, and waits until its status agrees.
+    async fn converge(&self, attempt: Attempt) -> Result<Observed, Failure> {
+        let wait = Wait::new(&self.api, attempt);
+        let replicas = u32::from(attempt.number.is_multiple_of(2));
+        let path = apps("deployments", CONVERGE);
+        let body = json!({ "spec": { "replicas": replicas } }).to_string();
+        let changed: Option<Deployment> = wait.change(Call::patch(&path, MERGE, body), None).await?;
+        let generation = changed.and_then(|deployment| deployment.metadata.generation).unwrap_or_default();
+        let settled = |deployment: &Deployment| is_settled(deployment, generation, replicas).then_some(());
+        wait.until(&path, settled).await?;
+        Ok(Observed::Answered)
+    }
+
+    /// Creates a pod, waits for its node, and has it deleted in the background.
+    async fn schedule(&self, attempt: Attempt) -> Result<Observed, Failure> {
+        let wait = Wait::new(&self.api, attempt);
+        let name = format!("{SCHEDULE}-{}", attempt.number);
+        let mut pod = self.schedule_pod();
+        pod["metadata"]["name"] = json!(name);
+        let path = format!("{}/{name}", core("pods"));
+        let scheduled = async {
+            // A conflict means that an earlier attempt succeeded and its response was lost.
+            wait.change::<Value>(Call::post(core("pods"), &pod), Some(409)).await?;
+            wait.until(&path, |pod: &Pod| node_of(pod).map(str::to_owned)).await
+        };
+        let scheduled = scheduled.await;
+        tokio::spawn(remove_pod(Arc::clone(&self.api), name));
+        scheduled.map(|node| Observed::Scheduled { node })
+    }
+}
+
+/// Tries a few times; the next fixture removes any leftover pod.
+async fn remove_pod(api: Arc<Api>, name: String) {
+    for turn in 0..5 {
+        if api.in_turn(turn).delete_pod(&core("pods"), &name, 0, TRY_LIMIT).await.is_ok() {
+            return;
+        }
+        sleep(TRY_LIMIT).await;
+    }
+}
+
+/// Makes changes and waits within one attempt's time limit. API outages are part of the measured time.
+struct Wait<'a> {
+    api: &'a Api,
+    attempt: Attempt,
+    deadline: Instant,
+}
+
+impl<'a> Wait<'a> {
+    fn new(api: &'a Api, attempt: Attempt) -> Wait<'a> {
+        Wait { api, attempt, deadline: Instant::now() + attempt.timeout }
+    }
+
+    fn left(&self) -> Duration {
+        self.deadline.saturating_duration_since(Instant::now())
+    }
+
+    /// Pauses before another try; fails if there is no time for one.
+    async fn pause(&self, last: &str) -> Result<(), Failure> {
+        if self.left() <= PERIOD {
+            let Failure { class, message } = timed_out(self.attempt.timeout);
+            return Err(Failure::new(class, format!("{message}: {last}")));
+        }
+        sleep(PERIOD).await;
+        Ok(())
+    }
+
+    /// Makes a change through the load balancer, with retries. The status `done` means that it was already made.
+    async fn change<T: DeserializeOwned>(&self, call: Call, done: Option<u16>) -> Result<Option<T>, Failure> {
+        loop {
+            let limit = self.left().min(2 * TRY_LIMIT);
+            let answer = self.api.lb.call(Conn::Reused, call.clone(), limit).await;
+            match answer.and_then(|answer| parse(&answer)) {
+                Ok(answer) => return Ok(Some(answer)),
+                Err(failure) if done.is_some() && status(&failure) == done => return Ok(None),
+                Err(failure) => self.pause(&failure.to_string()).await?,
+            }
+        }
+    }
+
+    /// Reads an object through the API servers in turn until `find` finds what it looks for.
+    async fn until<T: DeserializeOwned, R>(
+        &self,
+        path: &str,
+        find: impl Fn(&T) -> Option<R> + Send,
+    ) -> Result<R, Failure> {
+        let mut turn = self.attempt.number;
+        loop {
+            let limit = self.left().min(TRY_LIMIT);
+            let last = match self.api.in_turn(turn).read::<T>(path, limit).await {
+                Ok(object) => match find(&object) {
+                    Some(result) => return Ok(result),
+                    None => "not yet".to_owned(),
+                },
+                Err(failure) => failure.to_string(),
+            };
+            self.pause(&last).await?;
+            turn += 1;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use recoup_model::cluster::topology::NodeRole;
+    use wiremock::{Mock, MockServer, ResponseTemplate, matchers::path};
+
+    use super::*;
+    use crate::kubernetes::example::cluster;
+
+    #[tokio::test]
+    async fn a_node_lease_is_read_from_the_api_if_etcd_is_out_of_reach() {
+        let api = MockServer::start().await;
+        let answer =
+            ResponseTemplate::new(200).set_body_json(json!({ "metadata": { "resourceVersion": "42" } }));
+        let lease = path("/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/c-worker");
+        Mock::given(lease).respond_with(answer).mount(&api).await;
+        let lease = Observation::NodeLease { node: "c-worker".into() };
+        let attempt = Attempt { number: 3, timeout: TRY_LIMIT };
+        let answer = cluster(&api.uri(), false).attempt(&lease, attempt).await;
+        assert_eq!(answer.unwrap(), Observed::Renewed { revision: 42 });
+    }
+
+    /// Otherwise a Lease that moves away from a faulted node would fail the experiment.
+    #[test]
+    fn the_holder_of_a_lease_is_named_as_its_node() {
+        let node = |name: &str| topology::Node {
+            name: name.into(),
+            role: NodeRole::ControlPlane,
+            zone: None,
+            address: [10, 0, 0, 1].into(),
+        };
+        let nodes = ["ip-10-0-0-1.ec2.internal", "cp2", "10.0.0.3", "10.0.0.4"].map(node);
+        let named = ["ip-10-0-0-1_a", "CP2.example_b", "10.0.0.3_c", "elsewhere_d", ""];
+        let named = named.map(|holder| name_node(holder, &nodes));
+        assert_eq!(named, ["ip-10-0-0-1.ec2.internal_a", "cp2_b", "10.0.0.3_c", "elsewhere_d", ""]);
+    }
+
+    #[test]
+    fn an_answer_of_a_pod_of_another_service_is_a_failure() {
+        let identity = |app: &str| Identity { pod: "x".into(), app: app.into() };
+        let target = SocketAddr::from(([127, 0, 0, 1], 80));
+        assert!(served(identity(WORKLOAD), target, None).is_ok());
+        let misrouted = served(identity(SCHEDULE), target, None).unwrap_err();
+        assert_eq!(misrouted.class, FailureClass::Misrouted);
+    }
+}

@@ -1,0 +1,162 @@
+//! The components' own metrics, each read on a connection that the probes do not use.
+//!
+//! A member is asked on its client port with its health check's certificate, an API server with the administrator's.
+//! kubeadm has controller-managers and schedulers listen on their node's loopback address alone; in clusters that
+//! recoup creates they listen on all addresses, and show their metrics to anybody.
+
+use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
+
+use futures::future::join_all;
+use http_body_util::BodyExt;
+use hyper::Uri;
+use recoup_model::{
+    action::StaticPod,
+    cluster::{
+        observation::{Failure, FailureClass, Observed},
+        topology::Node,
+    },
+    record::exposition::Reader,
+};
+use rustls::ClientConfig;
+use tokio::time::timeout;
+
+use crate::{
+    ClusterError,
+    kubernetes::{
+        client::{
+            api::API_PORT,
+            failure::{from_transport, observer, timed_out},
+            http::{Call, Http1Client, parse_base, successful},
+            tls::trust_anybody,
+        },
+        etcd::Member,
+    },
+};
+
+/// Components that may listen only on their node's loopback address, with their `--secure-port`. They generate
+/// self-signed certificates at every start; no credentials are sent to them.
+const LOCAL: [(StaticPod, u16); 2] =
+    [(StaticPod::KubeControllerManager, 10257), (StaticPod::KubeScheduler, 10259)];
+/// Time limit of the first reading, when the cluster is connected to.
+const TRIAL_LIMIT: Duration = Duration::from_secs(3);
+
+/// One instance.
+struct Meter {
+    client: Http1Client,
+    base: Uri,
+}
+
+/// All instances, by component and node.
+#[derive(Default)]
+pub struct Meters {
+    meters: BTreeMap<(StaticPod, String), Meter>,
+    /// Controller-managers and schedulers answer from outside of their nodes.
+    pub open: bool,
+}
+
+impl Meters {
+    /// Reads controller-managers and schedulers once, to learn whether they answer.
+    pub async fn connect(
+        control_planes: &[&Node],
+        members: &[Member],
+        tls: &ClientConfig,
+    ) -> Result<Meters, ClusterError> {
+        let mut meters = BTreeMap::new();
+        for node in control_planes {
+            let url = |port| format!("https://{}", SocketAddr::new(node.address, port));
+            let mut found = vec![(StaticPod::KubeApiserver, tls.clone(), url(API_PORT))];
+            let member = members.iter().find(|member| member.node == node.name);
+            found.extend(member.map(|member| (StaticPod::Etcd, member.tls.clone(), member.url.clone())));
+            for (component, port) in LOCAL {
+                found.push((component, trust_anybody()?, url(port)));
+            }
+            for (component, tls, url) in found {
+                let meter = Meter { client: Http1Client::persistent(tls, None), base: parse_base(&url)? };
+                meters.insert((component, node.name.clone()), meter);
+            }
+        }
+        let local = meters.iter().filter(|((component, _), _)| is_local(*component));
+        let readings = local.map(|((component, _), meter)| meter.read(*component, TRIAL_LIMIT));
+        let readings = join_all(readings).await;
+        let open = readings.iter().all(Result::is_ok);
+        tracing::debug!(open, ?readings, "metrics");
+        Ok(Meters { meters, open })
+    }
+
+    pub fn has(&self, component: StaticPod, node: &str) -> bool {
+        self.meters.contains_key(&(component, node.to_owned()))
+    }
+
+    pub async fn read(&self, component: StaticPod, node: &str, limit: Duration) -> Result<Observed, Failure> {
+        let process = component.process();
+        let meter = self.meters.get(&(component, node.to_owned()));
+        let meter = meter.ok_or_else(|| observer(format!("{node} has no {process}")))?;
+        if !self.open && is_local(component) {
+            return Err(observer(format!(
+                "{process} serves its metrics only on its own node: delete the cluster, and create it again"
+            )));
+        }
+        meter.read(component, limit).await
+    }
+}
+
+fn is_local(component: StaticPod) -> bool {
+    LOCAL.iter().any(|(local, _)| *local == component)
+}
+
+impl Meter {
+    async fn read(&self, component: StaticPod, limit: Duration) -> Result<Observed, Failure> {
+        let exchange = async {
+            let request = Call::get("/metrics").request(&self.base, "recoup")?;
+            let mut body = successful(self.client.send(request).await?).await?;
+            let mut reader = Reader::new(component);
+            while let Some(frame) = body.frame().await {
+                if let Some(piece) = frame.map_err(from_transport)?.data_ref() {
+                    reader.feed(piece);
+                }
+            }
+            Ok::<_, Failure>(reader.finish())
+        };
+        let values = timeout(limit, exchange).await.map_err(|_| timed_out(limit))??;
+        if values.is_empty() {
+            let message = "the response has none of the metrics that recoup reads";
+            return Err(Failure::new(FailureClass::Malformed, message));
+        }
+        Ok(Observed::Metrics { values })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use wiremock::{Mock, MockServer, ResponseTemplate, matchers::path};
+
+    use super::*;
+
+    async fn read(base: &str) -> Result<Observed, FailureClass> {
+        let client = Http1Client::persistent(trust_anybody().unwrap(), None);
+        let meter = Meter { client, base: parse_base(base).unwrap() };
+        let reading = meter.read(StaticPod::KubeScheduler, Duration::from_secs(2)).await;
+        reading.map_err(|failure| failure.class)
+    }
+
+    async fn answer(answer: ResponseTemplate) -> Result<Observed, FailureClass> {
+        let mock = MockServer::start().await;
+        Mock::given(path("/metrics")).respond_with(answer).mount(&mock).await;
+        read(&mock.uri()).await
+    }
+
+    #[tokio::test]
+    async fn the_wanted_series_are_kept_and_failures_are_classified() {
+        let filler = "# HELP other\nother{a=\"b\"} 1\n".repeat(20_000);
+        let body = format!("{filler}scheduler_pending_pods{{queue=\"active\"}} 2\n{filler}");
+        let values = BTreeMap::from([("pendingPods".to_owned(), 2_000_000)]);
+        let read_values = answer(ResponseTemplate::new(200).set_body_string(body)).await;
+        assert_eq!(read_values, Ok(Observed::Metrics { values }));
+        assert_eq!(answer(ResponseTemplate::new(403)).await, Err(FailureClass::Rejected));
+        assert_eq!(answer(ResponseTemplate::new(503)).await, Err(FailureClass::Unavailable));
+        let other = ResponseTemplate::new(200).set_body_string("<html></html>");
+        assert_eq!(answer(other).await, Err(FailureClass::Malformed));
+        let nobody = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+        assert_eq!(read(&format!("http://{nobody}")).await, Err(FailureClass::Refused));
+    }
+}

@@ -1,0 +1,228 @@
+//! Requests from a node's own network, sent by the prober that runs there (`recoup-node prober`).
+
+use std::{
+    net::{IpAddr, SocketAddr},
+    sync::LazyLock,
+    time::{Duration, Instant},
+};
+
+use recoup_model::{
+    cluster::observation::{Conn, Failure, FailureClass},
+    time::Span,
+};
+use recoup_node::{Fetched, PROBER_PORT, hash_token, to_hex};
+use serde::Deserialize;
+
+use crate::{
+    ClusterError,
+    kubernetes::client::{
+        failure::{from_status, observer},
+        http::{Http1Client, parse},
+        tls::trust,
+    },
+};
+
+/// How long after the attempt's limit the prober's answer may still arrive; the engine waits for 250 ms. The prober
+/// gives up after 90 % of the limit. On a busy machine its report of a hanging request came over 50 ms late, so most of
+/// a real outage was counted as observer failures.
+const LATE: Duration = Duration::from_millis(200);
+/// If the round trip to the prober takes this long, and longer than the request itself, the sample is an observer
+/// failure: the node was starved outside of the route and the pod. A failed request counts however late it is reported.
+const DETOUR: Duration = Duration::from_millis(500);
+
+/// The token without which probers and the workload relay no request: a new one in every process.
+static TOKEN: LazyLock<String> = LazyLock::new(new_secret);
+
+/// 256 random bits in hexadecimal digits.
+pub fn new_secret() -> String {
+    to_hex(&rand::random::<[u8; 32]>())
+}
+
+/// The workload's response.
+#[derive(Debug, PartialEq, Eq, Deserialize)]
+pub struct Identity {
+    pub pod: String,
+    /// Which of recoup's Deployments it belongs to.
+    pub app: String,
+}
+
+/// A client of all probers.
+#[derive(Clone)]
+pub struct NodeProber(Http1Client);
+
+impl NodeProber {
+    /// A client that keeps its connections to them.
+    pub fn new() -> Result<NodeProber, ClusterError> {
+        Ok(NodeProber(Http1Client::persistent(trust(Vec::new())?, Some(Duration::from_secs(1)))))
+    }
+
+    /// What probers and the workload need in the variable [`recoup_node::TOKEN_HASH`] to serve this process.
+    pub fn token_hash() -> String {
+        hash_token(&TOKEN)
+    }
+
+    /// Sends GET `path` to `target` from the node at `from`, and returns an answer of 2xx.
+    ///
+    /// # Errors
+    /// If the prober itself does not answer, the failure is the observer's.
+    pub async fn fetch(
+        &self,
+        from: IpAddr,
+        target: SocketAddr,
+        path: &str,
+        limit: Duration,
+    ) -> Result<Fetched, Failure> {
+        self.fetch_host(from, target, &target.to_string(), path, limit).await
+    }
+
+    /// The same with the name of a host, by which an ingress controller at `target` chooses the Service.
+    pub async fn fetch_host(
+        &self,
+        from: IpAddr,
+        target: SocketAddr,
+        host: &str,
+        path: &str,
+        limit: Duration,
+    ) -> Result<Fetched, Failure> {
+        self.ask(from, &format!("addr={target}&path={path}&host={host}"), limit).await
+    }
+
+    async fn ask(&self, from: IpAddr, query: &str, limit: Duration) -> Result<Fetched, Failure> {
+        let by_prober = |failure: Failure| observer(format!("prober on {from}: {}", failure.message));
+        let inner = (limit * 9 / 10).as_millis();
+        let request = format!("/fetch?{query}&timeoutMs={inner}&token={}", *TOKEN);
+        let asked = Instant::now();
+        let answer = self.0.get(SocketAddr::new(from, PROBER_PORT), &request, limit + LATE).await;
+        let fetched = answer.and_then(|body| parse(&body)).map_err(by_prober)?;
+        judge(fetched, asked.elapsed()).map_err(|failure| match failure.class {
+            FailureClass::Observer => by_prober(failure),
+            _ => failure,
+        })
+    }
+
+    /// Sends GET `/` to `target` from a `pod` of the workload, which runs on the node at `from`.
+    ///
+    /// # Errors
+    /// If the pod itself or the node's prober does not answer, the failure is the observer's.
+    pub async fn fetch_from_pod(
+        &self,
+        from: IpAddr,
+        pod: SocketAddr,
+        target: SocketAddr,
+        limit: Duration,
+    ) -> Result<Fetched, Failure> {
+        let path = format!("/fetch/{target}/{}", (limit * 8 / 10).as_millis());
+        let asked = Instant::now();
+        let answer = self.fetch(from, pod, &path, limit).await;
+        let answer = answer.map_err(|failure| observer(format!("pod {pod}: {}", failure.message)))?;
+        judge(parse(answer.body.as_bytes())?, asked.elapsed())
+    }
+
+    /// Asks which pod of recoup's answers at `target`: the address of a pod or of a Service.
+    pub async fn identify(
+        &self,
+        from: IpAddr,
+        target: SocketAddr,
+        limit: Duration,
+    ) -> Result<Identity, Failure> {
+        self.identify_host(from, target, &target.to_string(), Conn::New, limit).await
+    }
+
+    /// The same with the name of a host, on a new connection or on one that the prober keeps.
+    pub async fn identify_host(
+        &self,
+        from: IpAddr,
+        target: SocketAddr,
+        host: &str,
+        conn: Conn,
+        limit: Duration,
+    ) -> Result<Identity, Failure> {
+        let kept = if conn == Conn::Reused { "&kept=http" } else { "" };
+        let query = format!("addr={target}&path=/&host={host}{kept}");
+        parse(self.ask(from, &query, limit).await?.body.as_bytes())
+    }
+
+    /// Sends a ping on the WebSocket that the prober keeps to a pod behind an ingress controller.
+    pub async fn ping_host(
+        &self,
+        from: IpAddr,
+        target: SocketAddr,
+        host: &str,
+        limit: Duration,
+    ) -> Result<(), Failure> {
+        self.ask(from, &format!("addr={target}&path=/&host={host}&kept=websocket"), limit).await.map(drop)
+    }
+}
+
+/// Classifies the result of a request; `took` includes the round trip to the prober.
+fn judge(fetched: Fetched, took: Duration) -> Result<Fetched, Failure> {
+    if !fetched.ok {
+        let class = match fetched.class.as_str() {
+            "refused" => FailureClass::Refused,
+            "reset" => FailureClass::Reset,
+            "timeout" => FailureClass::Timeout,
+            "malformed" => FailureClass::Malformed,
+            _ => FailureClass::Observer,
+        };
+        return Err(Failure::new(class, fetched.message));
+    }
+    if !(200..300).contains(&fetched.status) {
+        return Err(from_status(fetched.status, fetched.body.as_bytes()));
+    }
+    let own = Duration::from_micros(fetched.micros);
+    let detour = took.saturating_sub(own);
+    if detour > DETOUR.max(own) {
+        return Err(observer(format!("the prober delayed the response by {}", Span(detour))));
+    }
+    Ok(fetched)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn judged(fetched: Fetched, took: u64) -> Result<String, FailureClass> {
+        let judged = judge(fetched, Duration::from_millis(took));
+        judged.map(|fetched| fetched.body).map_err(|failure| failure.class)
+    }
+
+    fn answer(status: u16, micros: u64) -> Fetched {
+        Fetched { ok: true, status, body: "b".into(), micros, ..Fetched::default() }
+    }
+
+    fn failure(class: &str) -> Fetched {
+        Fetched { class: class.into(), message: "m".into(), micros: 900, ..Fetched::default() }
+    }
+
+    #[test]
+    fn failures_that_the_prober_reports_count_against_the_cluster() {
+        assert_eq!(judged(answer(200, 1), 2), Ok("b".into()));
+        assert_eq!(judged(answer(503, 1), 2), Err(FailureClass::Unavailable));
+        assert_eq!(judged(answer(404, 1), 2), Err(FailureClass::Rejected));
+        assert_eq!(judged(failure("refused"), 2), Err(FailureClass::Refused));
+        assert_eq!(judged(failure("timeout"), 2), Err(FailureClass::Timeout));
+        for local in ["local", "news"] {
+            assert_eq!(judged(failure(local), 2), Err(FailureClass::Observer));
+        }
+    }
+
+    #[test]
+    fn a_slow_round_trip_to_the_prober_does_not_count_against_the_cluster() {
+        assert_eq!(judged(answer(200, 1_500_000), 1600), Ok("b".into()));
+        assert_eq!(judged(answer(200, 900_000), 1600), Ok("b".into()));
+        assert_eq!(judged(answer(200, 2_000), 1600), Err(FailureClass::Observer));
+        assert_eq!(judged(failure("refused"), 1600), Err(FailureClass::Refused), "however late");
+    }
+
+    #[tokio::test]
+    async fn an_unreachable_prober_is_not_a_failure_of_the_cluster() {
+        // TEST-NET-1 leads nowhere, and the loopback address has no prober.
+        for from in [[127, 0, 0, 1], [192, 0, 2, 1]] {
+            let target = SocketAddr::from(([127, 0, 0, 1], 80));
+            let limit = Duration::from_millis(200);
+            let failure =
+                NodeProber::new().unwrap().fetch(from.into(), target, "/", limit).await.unwrap_err();
+            assert_eq!(failure.class, FailureClass::Observer, "{failure}");
+        }
+    }
+}

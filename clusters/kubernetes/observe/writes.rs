@@ -1,0 +1,157 @@
+//! Where write probes write: each stream has a number of small ConfigMaps of its own.
+//!
+//! One ConfigMap with all slots would have every write send 64 KiB through raft; spread over several, a write stays as
+//! small as an ordinary one, and attempts that overlap do not conflict. Only kept connections write.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use futures::future::try_join_all;
+use k8s_openapi::api::core::v1::ConfigMap;
+use recoup_model::cluster::observation::{
+    Conn, Endpoint, Failure, FailureClass, Observation, Observed, SLOTS,
+};
+use serde::Deserialize;
+use serde_json::json;
+
+use crate::{
+    ReadBack,
+    kubernetes::{
+        client::{
+            api::{Api, Server},
+            http::{APPLY, Call, MERGE, METADATA_ONLY, parse},
+        },
+        objects::states::name,
+        workload::manifests::core,
+    },
+};
+
+/// ConfigMaps of a stream: each has 128 slots, some 2 KiB.
+const SHARDS: u64 = 32;
+/// Changes under way at a time while they are prepared.
+const AT_ONCE: usize = 8;
+/// The label of these ConfigMaps.
+const LABEL: &str = "recoup.dev/writes";
+/// The annotation with the stream's name.
+const STREAM: &str = "recoup.dev/stream";
+
+/// The name of the ConfigMap that contains a slot.
+fn shard_name(via: &Endpoint, slot: u64) -> String {
+    let via = match via {
+        Endpoint::Lb => "lb".to_owned(),
+        Endpoint::Node(node) => format!("node-{node}"),
+    };
+    format!("w-{via}-reused-{}", slot % SHARDS)
+}
+
+/// An object or a list, of which only the resource version is parsed.
+#[derive(Deserialize)]
+pub struct Versioned {
+    metadata: Version,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Version {
+    resource_version: String,
+}
+
+impl Versioned {
+    pub fn revision(&self) -> Result<u64, Failure> {
+        let version = &self.metadata.resource_version;
+        let malformed = |_| Failure::new(FailureClass::Malformed, format!("resourceVersion {version:?}"));
+        version.parse().map_err(malformed)
+    }
+}
+
+/// Writes a number into its slot.
+pub async fn write(server: &Server, number: u64, timeout: Duration) -> Result<Observed, Failure> {
+    let slot = number % SLOTS;
+    let path = format!("{}/{}", core("configmaps"), shard_name(&server.endpoint, slot));
+    // The reset keeps managedFields from naming every slot, which would soon be larger than the data.
+    let body = format!(r#"{{"metadata":{{"managedFields":[{{}}]}},"data":{{"k{slot}":"{number}"}}}}"#);
+    let call = Call::patch(path, MERGE, body).accept(METADATA_ONLY);
+    let answer = server.call(Conn::Reused, call, timeout).await?;
+    // The write is acknowledged, even if the response cannot be parsed.
+    let revision = parse::<Versioned>(&answer).and_then(|written| written.revision()).ok();
+    Ok(Observed::Acknowledged { number, revision })
+}
+
+/// What all write streams wrote, through one API server.
+pub async fn read_back(server: &Server, timeout: Duration) -> Result<ReadBack, Failure> {
+    let mut found = ReadBack::new();
+    for map in list(server, timeout).await? {
+        let malformed =
+            |what: &str| Failure::new(FailureClass::Malformed, format!("{}: {what}", name(&map.metadata)));
+        let stream = map.metadata.annotations.as_ref().and_then(|all| all.get(STREAM));
+        let stream = stream.ok_or_else(|| malformed("no stream is named"))?;
+        for (key, value) in map.data.iter().flatten() {
+            let slot = key.strip_prefix('k').and_then(|slot| slot.parse().ok());
+            let slot = slot.ok_or_else(|| malformed(key))?;
+            let value = value.parse().map_err(|_| malformed(value))?;
+            found.entry(stream.clone()).or_default().insert(slot, value);
+        }
+    }
+    Ok(found)
+}
+
+/// The path of all of these ConfigMaps.
+pub fn collection() -> String {
+    format!("{}?labelSelector={}", core("configmaps"), LABEL.replace('/', "%2F"))
+}
+
+async fn list(server: &Server, timeout: Duration) -> Result<Vec<ConfigMap>, Failure> {
+    server.list(collection(), timeout).await
+}
+
+/// Creates every stream's missing ConfigMaps, and empties the others.
+pub async fn prepare(api: &Api, timeout: Duration) -> Result<(), Failure> {
+    let existing = list(&api.lb, timeout).await?;
+    let existing: BTreeMap<&str, &ConfigMap> =
+        existing.iter().map(|map| (name(&map.metadata), map)).collect();
+    let mut calls = Vec::new();
+    for Server { endpoint, .. } in api.all() {
+        let stream = Observation::ApiWrite { via: endpoint.clone(), conn: Conn::Reused }.stream();
+        for shard in 0..SHARDS {
+            let name = shard_name(endpoint, shard);
+            let path = format!("{}/{name}", core("configmaps"));
+            match existing.get(name.as_str()) {
+                None => {
+                    let map = json!({
+                        "apiVersion": "v1", "kind": "ConfigMap",
+                        "metadata": { "name": name, "labels": { (LABEL): "true" }, "annotations": { (STREAM): stream } },
+                    });
+                    let path = format!("{path}?fieldManager=recoup&force=true");
+                    calls.push(Call::patch(path, APPLY, map.to_string()));
+                }
+                Some(map) if map.data.as_ref().is_some_and(|data| !data.is_empty()) => {
+                    calls.push(Call::patch(path, MERGE, r#"{"data":null}"#));
+                }
+                Some(_) => {}
+            }
+        }
+    }
+    for some in calls.chunks(AT_ONCE) {
+        let calls = some.iter().map(|call| call.clone().accept(METADATA_ONLY));
+        let calls: Vec<_> = calls.map(|call| api.lb.call(Conn::Reused, call, timeout)).collect();
+        try_join_all(calls).await?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn streams_and_consecutive_writes_do_not_share_an_object() {
+        let mut names = BTreeSet::new();
+        for via in [Endpoint::Lb, Endpoint::Node("lb".into()), Endpoint::Node("cp".into())] {
+            for slot in 0..SHARDS {
+                assert!(names.insert(shard_name(&via, slot)), "{via} {slot}");
+            }
+        }
+        assert_eq!(shard_name(&Endpoint::Lb, 3), shard_name(&Endpoint::Lb, 3 + SHARDS));
+    }
+}

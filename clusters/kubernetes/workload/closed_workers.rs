@@ -1,0 +1,133 @@
+//! Finds the workers that take no further pod of the workload, by asking the scheduler for one on each. So every reason
+//! counts: taints, a full node, a quota, a selector that admission adds.
+
+use std::collections::BTreeSet;
+
+use futures::future::join_all;
+use k8s_openapi::api::core::v1::Pod;
+use recoup_model::cluster::{
+    observation::{Conn, NodeState},
+    topology::NodeRole,
+};
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+
+use super::manifests::core;
+use crate::kubernetes::{
+    client::{
+        api::{REQUEST_TIMEOUT, Server},
+        failure::is_final,
+        http::{Call, parse},
+    },
+    objects::states::{name, node_of, node_state, unschedulable},
+    state::KubernetesCluster,
+};
+
+/// The largest number of workers that get a trial pod. Further ones count as open unless they are cordoned.
+const TRIED: usize = 10;
+/// In polling periods. The taints of a node that has just recovered go within 5 s.
+const PATIENCE: u32 = 40;
+
+impl KubernetesCluster {
+    /// See [`crate::Cluster::closed_workers`].
+    pub async fn find_closed_workers(&self) -> Vec<(String, String)> {
+        let nodes = self.list_nodes(&self.api.lb, REQUEST_TIMEOUT).await.unwrap_or_default();
+        let cordoned = nodes.iter().map(node_state).filter(NodeState::is_cordoned);
+        let cordoned: BTreeSet<String> = cordoned.map(|node| node.name).collect();
+        let workers = self.fingerprint.with_role(NodeRole::Worker).map(|node| &node.name);
+        let (cordoned, others): (Vec<&String>, Vec<&String>) =
+            workers.partition(|name| cordoned.contains(*name));
+        let trials = others.into_iter().take(TRIED).map(|node| async move {
+            Some((node.clone(), try_pod(&self.api.lb, &pod_for(self.schedule_pod(), node)).await?))
+        });
+        let cordoned = cordoned.into_iter().map(|node| (node.clone(), "it is cordoned".to_owned()));
+        cordoned.chain(join_all(trials).await.into_iter().flatten()).collect()
+    }
+}
+
+/// The pod, with a name of its own, for that node only.
+fn pod_for(mut pod: Value, node: &str) -> Value {
+    pod["metadata"]["name"] = Value::Null;
+    pod["metadata"]["generateName"] = json!("trial-");
+    let only = json!([{ "key": "metadata.name", "operator": "In", "values": [node] }]);
+    pod["spec"]["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"] =
+        json!({ "nodeSelectorTerms": [{ "matchFields": only }] });
+    pod
+}
+
+/// Why the pod gets no node; none if it gets one, or if the cluster does not say. Deletes it again.
+async fn try_pod(lb: &Server, pod: &Value) -> Option<String> {
+    let deadline = Instant::now() + lb.period * PATIENCE;
+    let created = loop {
+        match lb.call(Conn::Reused, Call::post(core("pods"), pod), REQUEST_TIMEOUT).await {
+            Ok(answer) => break parse::<Pod>(&answer).ok()?,
+            // A quota may have room for one trial pod at a time.
+            Err(_) if Instant::now() < deadline => sleep(lb.period).await,
+            Err(failure) => return is_final(&failure).then_some(failure.message),
+        }
+    };
+    let name = name(&created.metadata);
+    let why = loop {
+        sleep(lb.period / 2).await;
+        match lb.read::<Pod>(format!("{}/{name}", core("pods")), REQUEST_TIMEOUT).await {
+            Ok(pod) if node_of(&pod).is_some() => break None,
+            pod if Instant::now() >= deadline => {
+                break pod.ok().and_then(|pod| unschedulable(&pod).map(about_the_node));
+            }
+            _ => {}
+        }
+    };
+    // Otherwise the next fixture removes it.
+    lb.delete_pod(&core("pods"), name, 0, REQUEST_TIMEOUT).await.ok();
+    why
+}
+
+/// The scheduler's message, without what it says about the other nodes and about preemption.
+fn about_the_node(message: &str) -> String {
+    let counts = message.split_once(": ").map_or(message, |(_, counts)| counts);
+    let counts = counts.split(". ").next().unwrap_or(counts).trim_end_matches('.');
+    let own: Vec<&str> = counts.split(", ").filter(|count| !count.contains("[NodeAffinity]")).collect();
+    format!("the scheduler says: {}", if own.is_empty() { counts.to_owned() } else { own.join(", ") })
+}
+
+#[cfg(test)]
+mod tests {
+    use wiremock::{
+        Mock, MockServer, ResponseTemplate,
+        matchers::{method, path},
+    };
+
+    use super::*;
+    use crate::{Cluster, kubernetes::example};
+
+    /// The closed workers of a cluster whose only node has these taints, and whose trial pod ends like this.
+    async fn closed(taints: Value, pod: Value) -> (Vec<String>, usize) {
+        let api = MockServer::start().await;
+        let answer = |body: Value| ResponseTemplate::new(200).set_body_json(body);
+        let node = json!({ "metadata": { "name": "c-worker" }, "spec": { "taints": taints } });
+        Mock::given(path("/api/v1/nodes")).respond_with(answer(json!({ "items": [node] }))).mount(&api).await;
+        Mock::given(method("POST"))
+            .respond_with(answer(json!({ "metadata": { "name": "t" } })))
+            .mount(&api)
+            .await;
+        Mock::given(path(format!("{}/t", core("pods")))).respond_with(answer(pod)).mount(&api).await;
+        let closed = example::cluster(&api.uri(), true).closed_workers().await;
+        let requests = api.received_requests().await.unwrap();
+        let deletions = requests.iter().filter(|request| request.method == "DELETE").count();
+        (closed.into_iter().map(|(node, why)| format!("{node}: {why}")).collect(), deletions)
+    }
+
+    #[tokio::test]
+    async fn a_worker_is_closed_whatever_keeps_pods_off_it() {
+        let cordon = json!([{ "key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule" }]);
+        assert_eq!(closed(cordon, json!({})).await, (vec!["c-worker: it is cordoned".to_owned()], 0));
+        let message = "0/5 nodes are available: 1 Too many pods, 4 node(s) didn't satisfy plugin(s) [NodeAffinity]. \
+                       preemption: 0/5 nodes are available: 1 No preemption victims found.";
+        let full = json!({ "status": { "conditions": [{ "type": "PodScheduled", "status": "False", "message": message }] } });
+        let expected = vec!["c-worker: the scheduler says: 1 Too many pods".to_owned()];
+        assert_eq!(closed(json!([]), full).await, (expected, 1));
+        let scheduled = json!({ "spec": { "nodeName": "c-worker", "containers": [] } });
+        assert_eq!(closed(json!([]), scheduled).await, (Vec::new(), 1));
+        assert_eq!(closed(json!([]), json!({})).await.0, [""; 0], "a silent scheduler proves nothing");
+    }
+}

@@ -1,0 +1,349 @@
+//! Puts the workload in place and brings it back to a known state, whatever an earlier experiment left.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, OnceLock, PoisonError},
+    time::Duration,
+};
+
+use futures::future::{join_all, try_join_all};
+use k8s_openapi::api::{
+    apps::v1::{DaemonSet, Deployment},
+    core::v1::{ConfigMap, Pod, Service, ServiceSpec},
+};
+use recoup_model::{
+    cluster::{
+        observation::{Conn, Failure, PodState},
+        topology::{Node, NodeRole},
+    },
+    suite::WorkloadSpec,
+};
+use tokio::time::{Instant, sleep};
+
+use super::{
+    ingress_class::IngressController,
+    manifests::{self, CONVERGE, INGRESS, NAMESPACE, PROBER, SCHEDULE, WORKLOAD, apps, core},
+};
+use crate::{
+    ClusterError, Fixture,
+    kubernetes::{
+        client::{
+            api::REQUEST_TIMEOUT,
+            failure::{status, while_doing},
+            http::Call,
+        },
+        objects::{
+            diagnosis::Diagnosis,
+            namespace,
+            states::{
+                common_taints, containers, deleting, idle, is_on_all_nodes, is_settled, label, name,
+                node_state, pod_state,
+            },
+            waiting::{PERIOD, Waiting, wait_for, wait_for_answer},
+        },
+        observe::writes,
+        state::{DeployedWorkload, KubernetesCluster, parse_address},
+    },
+};
+
+/// Time limit of the whole fixture, as [`crate::Cluster::fixture`] promises.
+const LIMIT: Duration = Duration::from_secs(120);
+/// A pod that is being deleted for this long is removed by force: its kubelet was away, or still is.
+const STUCK: Duration = Duration::from_secs(10);
+/// A prober that does not answer by then is out of reach.
+const REACH_LIMIT: Duration = Duration::from_secs(15);
+/// How often a pod is deleted so that its replacement may start on a worker without one.
+const REBALANCES: u32 = 4;
+
+impl KubernetesCluster {
+    pub async fn place_workload(&self, workload: &WorkloadSpec) -> Result<Fixture, ClusterError> {
+        let deadline = Instant::now() + LIMIT;
+        let lb = &self.api.lb;
+        self.note_objects().await;
+        namespace::claim(lb, NAMESPACE, deadline).await?;
+        let mut without_probers =
+            self.fingerprint.nodes.is_empty().then(|| "the API shows no nodes".to_owned());
+        let mut diagnosis = Diagnosis::new(lb, &self.members, &self.fingerprint.nodes);
+        let placed = loop {
+            let filling = self.fill_namespace(workload, without_probers.as_deref(), deadline);
+            let may_do_without = self.hosts.is_none() && without_probers.is_none();
+            // Many clusters allow no pods in the nodes' network. The rest of the workload does not need them.
+            let why = match diagnosis.during(filling).await {
+                Err(cause) if may_do_without && cause.refused.as_deref() == Some(PROBER) => cause.why,
+                Ok(Err(ClusterError::Blocked { what, why })) if may_do_without && what.contains(PROBER) => {
+                    why
+                }
+                Err(cause) => break Err(cause.into()),
+                Ok(placed) => break placed,
+            };
+            lb.delete(apps("daemonsets", PROBER), REQUEST_TIMEOUT).await.ok();
+            without_probers = Some(why);
+        };
+        if placed.is_err() && !self.own {
+            // A controller whose pods were refused waits longer each time before it tries again, so the next fixture
+            // needs a new one. The namespace, with the cluster's lock in it, stays until the end of the run.
+            let refused = [("daemonsets", PROBER), ("deployments", WORKLOAD), ("deployments", CONVERGE)];
+            join_all(refused.map(|(collection, name)| lb.delete(apps(collection, name), REQUEST_TIMEOUT)))
+                .await;
+        }
+        placed
+    }
+
+    /// `without_probers`: why there can be no pods in the nodes' network.
+    async fn fill_namespace(
+        &self,
+        workload: &WorkloadSpec,
+        without_probers: Option<&str>,
+        deadline: Instant,
+    ) -> Result<Fixture, ClusterError> {
+        let lb = &self.api.lb;
+        self.load_image().await?;
+        namespace::manifest(NAMESPACE).apply(lb, deadline).await?;
+        // No pod is admitted without the default ServiceAccount; a controller creates it shortly after the namespace.
+        let account = format!("{}/default", core("serviceaccounts"));
+        wait_for_answer("the namespace's service account", deadline, || {
+            lb.call(Conn::Reused, Call::get(&account), REQUEST_TIMEOUT)
+        })
+        .await?;
+        let Some(image) = &self.image else {
+            manifests::probe().apply(lb, deadline).await?;
+            self.clear_writes(deadline).await?;
+            return Ok(Fixture::default());
+        };
+        if workload.ingress.is_none() && matches!(self.ingress, Some(IngressController::StandIn(_))) {
+            let (what, path) =
+                ("the stand-in for an ingress controller to be removed", apps("daemonsets", INGRESS));
+            wait_for_answer(what, deadline, || lb.delete(&path, REQUEST_TIMEOUT)).await?;
+        }
+        let taints = self.read_taints().await;
+        let mut manifests = manifests::all(image, workload, self.has_workers(), &taints);
+        manifests.retain(|one| without_probers.is_none() || one.path != apps("daemonsets", PROBER));
+        // With a single worker, the budget would stop its drain forever.
+        if self.hosts.is_none() && self.fingerprint.with_role(NodeRole::Worker).nth(1).is_some() {
+            manifests::prepare_for_drains(&mut manifests, &self.fingerprint.kubernetes);
+        }
+        manifests.iter_mut().for_each(|manifest| self.left_out.keep_off(&mut manifest.object));
+        let applied: Vec<_> = manifests.iter().map(|manifest| manifest.apply(lb, deadline)).collect();
+        try_join_all(applied).await?;
+        let probe = manifests::probe().path;
+        let probe =
+            wait_for("the ConfigMap for reads", deadline, || lb.read::<ConfigMap>(&probe, REQUEST_TIMEOUT))
+                .await?;
+        let mut pod = manifests::schedule_pod(image, self.has_workers(), &taints, probe.metadata.uid);
+        self.left_out.keep_off(&mut pod);
+        *self.schedule_pod.write().unwrap_or_else(PoisonError::into_inner) = pod;
+        self.remove_used_pods().await.map_err(while_doing("remove what earlier experiments left"))?;
+        let (spread, cleared) = tokio::join!(self.spread(workload, deadline), self.clear_writes(deadline));
+        cleared?;
+        let pods = spread?;
+        // Otherwise the workload would be probed at its addresses from the last experiment.
+        *self.placed.write().unwrap_or_else(PoisonError::into_inner) = None;
+        let unobserved = |finding: String, remedy: &str| Fixture {
+            preconditions: vec![(finding, remedy.to_owned())],
+            ..Fixture::default()
+        };
+        if let Some(why) = without_probers {
+            let finding = format!("recoup has no pods in the nodes' network: {why}");
+            return Ok(unobserved(finding, "requests to the workload are not measured"));
+        }
+        let placed = Arc::new(self.locate(pods).await?);
+        if self.hosts.is_none()
+            && let Err(unreachable) = self.reach_probers(&placed).await
+        {
+            let finding = format!("recoup's pods on the nodes cannot be reached from here: {unreachable}");
+            return Ok(unobserved(
+                finding,
+                "the workload is not observed; run recoup within the nodes' network",
+            ));
+        }
+        *self.placed.write().unwrap_or_else(PoisonError::into_inner) = Some(Arc::clone(&placed));
+        let mut fixture = self.check_routes(&placed, workload.routing, deadline).await?;
+        if let Some(mode) = workload.ingress {
+            let (address, who) = self.place_ingress(mode, deadline).await?;
+            placed.ingress.get_or_init(|| address);
+            fixture.preconditions.push(who);
+        }
+        Ok(fixture)
+    }
+
+    /// The keys of taints that would keep the workload off all nodes.
+    async fn read_taints(&self) -> Vec<String> {
+        let nodes = self.list_nodes(&self.api.lb, REQUEST_TIMEOUT);
+        // Pods that cannot be scheduled say why.
+        let mut nodes: Vec<_> = nodes.await.unwrap_or_default().iter().map(node_state).collect();
+        if self.has_workers() {
+            let is_worker =
+                |name: &str| self.fingerprint.with_role(NodeRole::Worker).any(|node| node.name == name);
+            nodes.retain(|node| is_worker(&node.name));
+        }
+        common_taints(&nodes)
+    }
+
+    /// Waits until every node's prober answers.
+    async fn reach_probers(&self, placed: &DeployedWorkload) -> Result<(), ClusterError> {
+        let deadline = Instant::now() + REACH_LIMIT;
+        let Some((_, target)) = placed.pods.values().next() else { return Ok(()) };
+        for node in &self.fingerprint.nodes {
+            let what = format!("the prober on {}", node.name);
+            wait_for(what, deadline, || self.prober.identify(node.address, *target, REQUEST_TIMEOUT)).await?;
+        }
+        Ok(())
+    }
+
+    async fn load_image(&self) -> Result<(), ClusterError> {
+        let mut loaded = self.loaded.lock().await;
+        if let Some(hosts) = self.hosts.as_ref().filter(|_| !*loaded) {
+            let nodes = self.fingerprint.nodes.iter();
+            let loads: Vec<_> = nodes.map(|node| hosts.load_image(&node.name)).collect();
+            try_join_all(loads).await?;
+            *loaded = true;
+        }
+        Ok(())
+    }
+
+    async fn remove_pod(&self, name: &str, grace: u32) -> Result<(), Failure> {
+        self.api.lb.delete_pod(&core("pods"), name, grace, REQUEST_TIMEOUT).await
+    }
+
+    /// Removes pods of scheduling probes, and pods that would restart with a longer back-off each time.
+    async fn remove_used_pods(&self) -> Result<(), Failure> {
+        let pods = self.api.lb.list::<Pod>(core("pods"), REQUEST_TIMEOUT).await?;
+        let removals = pods.iter().filter_map(|pod| {
+            let app = label(&pod.metadata, "app");
+            let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
+            let worn = app == Some(WORKLOAD) && containers(pod).iter().any(|one| one.restart_count > 0);
+            if app == Some(SCHEDULE) || matches!(phase, Some("Failed" | "Succeeded")) {
+                Some(self.remove_pod(name(&pod.metadata), 0))
+            } else {
+                (worn && !deleting(&pod.metadata)).then(|| self.remove_pod(name(&pod.metadata), 1))
+            }
+        });
+        let removals: Vec<_> = removals.collect();
+        try_join_all(removals).await.map(drop)
+    }
+
+    /// Removes what write probes wrote.
+    async fn clear_writes(&self, deadline: Instant) -> Result<(), ClusterError> {
+        wait_for_answer("the write probes' objects", deadline, || {
+            writes::prepare(&self.api, REQUEST_TIMEOUT)
+        })
+        .await?;
+        wait_for("the write probes' etcd keys to be removed", deadline, || self.remove_keys()).await
+    }
+
+    /// Waits until everything is ready, and until every worker has a pod if there are enough of them.
+    async fn spread(
+        &self,
+        workload: &WorkloadSpec,
+        deadline: Instant,
+    ) -> Result<Vec<PodState>, ClusterError> {
+        let mut rebalances = 0;
+        loop {
+            let pods = self.wait_until_settled(workload.replicas, deadline).await?;
+            let Some(pod) = self.find_crowded_pod(&pods).filter(|_| rebalances < REBALANCES) else {
+                return Ok(pods);
+            };
+            rebalances += 1;
+            let removed = self.remove_pod(&pod, 1).await;
+            removed.map_err(while_doing("spread the workload over the workers"))?;
+            // The Deployment controller must see the deletion before the next check.
+            sleep(PERIOD).await;
+        }
+    }
+
+    /// A pod on a worker that has at least two more pods than another worker.
+    fn find_crowded_pod(&self, pods: &[PodState]) -> Option<String> {
+        let on_node = |node: &Node| pods.iter().filter(|pod| pod.node.as_ref() == Some(&node.name)).collect();
+        let mut workers: Vec<Vec<&PodState>> =
+            self.fingerprint.with_role(NodeRole::Worker).map(on_node).collect();
+        workers.sort_by_key(Vec::len);
+        let (least, most) = (workers.first()?, workers.last()?);
+        (most.len() > least.len() + 1).then(|| most[0].name.clone())
+    }
+
+    /// Waits until every pod of the newest template is ready, and no other is left.
+    async fn wait_until_settled(
+        &self,
+        replicas: u32,
+        deadline: Instant,
+    ) -> Result<Vec<PodState>, ClusterError> {
+        let waiting = Waiting::new("the workload to be ready", deadline);
+        let mut forced = false;
+        loop {
+            let force = !forced && waiting.began.elapsed() > STUCK;
+            forced |= force;
+            match self.check_workload(replicas, force).await {
+                Ok(pods) => return Ok(pods),
+                Err(missing) => waiting.pause(missing).await?,
+            }
+        }
+    }
+
+    /// The workload's pods, or what is missing. Removes terminating pods once they no longer run, or at once with
+    /// `force`.
+    async fn check_workload(&self, replicas: u32, force: bool) -> Result<Vec<PodState>, String> {
+        let lb = &self.api.lb;
+        // There are no probers if the cluster forbids pods in the nodes' network.
+        let probers = async {
+            match lb.read::<DaemonSet>(apps("daemonsets", PROBER), REQUEST_TIMEOUT).await {
+                Err(failure) if status(&failure) == Some(404) => Ok(None),
+                probers => probers.map(Some),
+            }
+        };
+        let (probers, deployment, converge, pods) = tokio::try_join!(
+            probers,
+            lb.read::<Deployment>(apps("deployments", WORKLOAD), REQUEST_TIMEOUT),
+            lb.read::<Deployment>(apps("deployments", CONVERGE), REQUEST_TIMEOUT),
+            lb.list::<Pod>(core("pods"), REQUEST_TIMEOUT),
+        )
+        .map_err(|failure| failure.to_string())?;
+        let leaving: Vec<&Pod> = pods.iter().filter(|pod| deleting(&pod.metadata)).collect();
+        if !leaving.is_empty() {
+            // An old kubelet needs ten seconds more to remove the object of a pod that it has ended.
+            let ended = leaving.iter().filter(|pod| force || idle(pod));
+            let removals: Vec<_> = ended.map(|pod| self.remove_pod(name(&pod.metadata), 0)).collect();
+            join_all(removals).await;
+            let names: Vec<&str> = leaving.iter().map(|pod| name(&pod.metadata)).collect();
+            return Err(format!("pods are still being deleted: {}", names.join(", ")));
+        }
+        let nodes = self.fingerprint.nodes.len();
+        if let Some(probers) = probers.filter(|probers| !is_on_all_nodes(probers, nodes)) {
+            let ready = probers.status.map(|status| status.number_ready).unwrap_or_default();
+            return Err(format!("{ready} of {nodes} probers are ready"));
+        }
+        if !is_settled(&deployment, 0, replicas) {
+            let ready = deployment.status.and_then(|status| status.ready_replicas).unwrap_or_default();
+            return Err(format!("{ready} of {replicas} pods of the workload are ready"));
+        }
+        if !is_settled(&converge, 0, 0) {
+            let left = converge.status.and_then(|status| status.replicas).unwrap_or_default();
+            return Err(format!("Deployment {CONVERGE} still has {left} pods"));
+        }
+        let pods = pods.iter().filter(|pod| label(&pod.metadata, "app") == Some(WORKLOAD));
+        Ok(pods.map(pod_state).collect())
+    }
+
+    /// Finds the workload's addresses, which are used for the whole experiment.
+    async fn locate(&self, pods: Vec<PodState>) -> Result<DeployedWorkload, ClusterError> {
+        let service = self.read_service(WORKLOAD).await?;
+        let mut ports = service.ports.iter().flatten();
+        let node_port = ports.find_map(|port| u16::try_from(port.node_port?).ok());
+        let service = parse_address(service.cluster_ip.as_deref())?;
+        self.note_pods(&pods);
+        let mut by_node = BTreeMap::new();
+        for pod in pods {
+            let address = parse_address(pod.ip.as_deref())?;
+            if let Some(node) = pod.node {
+                by_node.insert(node, (pod.name, address));
+            }
+        }
+        Ok(DeployedWorkload { pods: by_node, service, node_port, ingress: OnceLock::new() })
+    }
+
+    /// Reads one of recoup's Services.
+    pub async fn read_service(&self, name: &str) -> Result<ServiceSpec, ClusterError> {
+        let read = self.api.lb.read::<Service>(format!("{}/{name}", core("services")), REQUEST_TIMEOUT).await;
+        let service = read.map_err(while_doing(format!("read the Service {name}")))?;
+        Ok(service.spec.unwrap_or_default())
+    }
+}

@@ -1,0 +1,249 @@
+//! The workload behind an ingress controller.
+
+use std::{net::SocketAddr, sync::PoisonError, time::Duration};
+
+use futures::future::join_all;
+use k8s_openapi::api::{
+    apps::v1::DaemonSet,
+    core::v1::{Service, ServicePort},
+    networking::v1::{Ingress, IngressClass},
+};
+use recoup_model::{
+    cluster::{
+        observation::{Conn, Failure, FailureClass},
+        topology::NodeRole,
+    },
+    record::event::SlowRequests,
+    suite::IngressMode,
+    time::Span,
+};
+use recoup_node::{INGRESS_PORT, SlowCount};
+use serde_json::json;
+use tokio::time::Instant;
+
+use super::{
+    ingress_class::{CLASSES, IngressController},
+    manifests::{self, INGRESS, Manifest, NAMESPACE, PORT, WORKLOAD, apps},
+};
+use crate::{
+    ClusterError,
+    kubernetes::{
+        client::{api::REQUEST_TIMEOUT, failure::observer, http::parse},
+        objects::{
+            states::{is_on_all_nodes, label},
+            waiting::wait_for,
+        },
+        state::KubernetesCluster,
+    },
+};
+
+/// The host name of the workload's Ingress. Nobody resolves it: requests go to the controller's address.
+pub const HOST: &str = "workload.recoup.local";
+/// Charts give this label to the IngressClass and to the controller's Service.
+const APPLICATION: &str = "app.kubernetes.io/name";
+/// Where controllers listen for HTTP.
+const HTTP: u16 = 80;
+
+/// An Ingress that leads requests for a host to the Service of the same name.
+pub fn manifest(namespace: &str, name: &str, class: &str, host: &str) -> Manifest {
+    let backend = json!({ "service": { "name": name, "port": { "number": PORT } } });
+    // The default of some controllers is a minute.
+    let timeouts = json!({
+        "nginx.ingress.kubernetes.io/proxy-read-timeout": "5",
+        "haproxy.org/timeout-server": "5s",
+    });
+    let object = json!({
+        "apiVersion": "networking.k8s.io/v1", "kind": "Ingress",
+        "metadata": { "name": name, "annotations": timeouts },
+        "spec": {
+            "ingressClassName": class,
+            "rules": [{
+                "host": host,
+                "http": { "paths": [{ "path": "/", "pathType": "Prefix", "backend": backend }] },
+            }],
+        },
+    });
+    Manifest { path: path(namespace, name), object }
+}
+
+fn path(namespace: &str, name: &str) -> String {
+    format!("/apis/networking.k8s.io/v1/namespaces/{namespace}/ingresses/{name}")
+}
+
+impl KubernetesCluster {
+    /// Gives the workload an Ingress, and waits until requests reach it through the controller. Returns the
+    /// controller's address, and which one it is.
+    pub async fn place_ingress(
+        &self,
+        mode: IngressMode,
+        deadline: Instant,
+    ) -> Result<(SocketAddr, (String, String)), ClusterError> {
+        let missing = || ClusterError::Missing {
+            missing: "an ingress controller".to_owned(),
+            remedy: "install one, or name its IngressClass (--ingress-class)".to_owned(),
+        };
+        let controller = self.ingress.as_ref().ok_or_else(missing)?;
+        let planes = self.fingerprint.with_role(NodeRole::ControlPlane);
+        // Managed clusters show no control plane.
+        let node = planes.last().or(self.fingerprint.nodes.last()).ok_or_else(missing)?;
+        if let (IngressController::StandIn(proxy), Some(hosts), Some(image)) =
+            (controller, &self.hosts, &self.image)
+        {
+            hosts.copy_image(&node.name, proxy).await?;
+            let pod = manifests::ingress_controller(image, proxy, &node.name, mode);
+            pod.apply(&self.api.lb, deadline).await?;
+        }
+        manifest(NAMESPACE, WORKLOAD, controller.class(), HOST).apply(&self.api.lb, deadline).await?;
+        let address = wait_for("the workload to answer through its Ingress", deadline, || async {
+            let mut last = "the ingress controller has no address".to_owned();
+            let addresses = match controller {
+                IngressController::StandIn(_) => {
+                    self.check_stand_in(SocketAddr::new(node.address, INGRESS_PORT)).await?
+                }
+                IngressController::Class(class) => self.find_addresses(class).await?,
+            };
+            for address in addresses {
+                match self.prober.identify_host(node.address, address, HOST, Conn::New, REQUEST_TIMEOUT).await
+                {
+                    Ok(identity) if identity.app == WORKLOAD => return Ok(address),
+                    Ok(identity) => last = format!("{address} leads to {}", identity.pod),
+                    Err(failure) => last = format!("{address}: {failure}"),
+                }
+            }
+            Err(last)
+        });
+        let address = address.await?;
+        let who = match controller {
+            IngressController::StandIn(proxy) => (
+                "the cluster has no ingress controller".to_owned(),
+                format!(
+                    "recoup's stand-in serves Ingresses: a small controller of its own with the proxy of {proxy}"
+                ),
+            ),
+            IngressController::Class(class) => (
+                format!("Ingresses have the class {class}"),
+                format!("requests go to its controller at {address}"),
+            ),
+        };
+        Ok((address, who))
+    }
+
+    /// See [`crate::Cluster::request_slowly`].
+    pub async fn send_slow_requests(&self, count: u32, takes: Duration) -> Result<SlowRequests, Failure> {
+        let placed = self.placed().ok_or_else(|| observer("the workload is not deployed"))?;
+        let controller = *placed.ingress.get().ok_or_else(|| observer("the workload has no Ingress"))?;
+        let before = self.count_slow_requests().await?;
+        let path = &format!("/slow/{}", takes.as_millis());
+        // With retries, a request may take several times as long.
+        let limit = takes * 3;
+        let nodes = self.fingerprint.nodes.iter().cycle().take(count as usize);
+        let answers = nodes.map(|node| async move {
+            let sent = Instant::now();
+            let answer = self.prober.fetch_host(node.address, controller, HOST, path, limit).await;
+            let gave_up = answer.is_err_and(|failure| failure.class == FailureClass::Unavailable);
+            gave_up.then(|| sent.elapsed())
+        });
+        let times: Vec<Duration> = join_all(answers).await.into_iter().flatten().collect();
+        let after = self.count_slow_requests().await?;
+        Ok(SlowRequests {
+            sent: count,
+            given_up: u32::try_from(times.len()).unwrap_or(u32::MAX),
+            longest: Span(times.into_iter().max().unwrap_or_default()),
+            begun: after.begun.saturating_sub(before.begun),
+            under_way: after.begun.saturating_sub(after.ended),
+        })
+    }
+
+    /// The slow requests that all pods of the workload have got.
+    async fn count_slow_requests(&self) -> Result<SlowCount, Failure> {
+        let from = self.fingerprint.nodes.first().ok_or_else(|| observer("there are no nodes"))?.address;
+        // `DeployedWorkload` has only one pod of each node.
+        let running = self.running.read().unwrap_or_else(PoisonError::into_inner).clone();
+        let mut all = SlowCount { begun: 0, ended: 0 };
+        for (_, pod) in running.into_values() {
+            let answer = self.prober.fetch(from, pod, "/slow", REQUEST_TIMEOUT).await?;
+            let count: SlowCount = parse(answer.body.as_bytes())?;
+            all = SlowCount { begun: all.begun + count.begun, ended: all.ended + count.ended };
+        }
+        Ok(all)
+    }
+
+    /// The address of the stand-in, once its pod is of the newest template.
+    async fn check_stand_in(&self, address: SocketAddr) -> Result<Vec<SocketAddr>, String> {
+        let read = self.api.lb.read::<DaemonSet>(apps("daemonsets", INGRESS), REQUEST_TIMEOUT).await;
+        let controller = read.map_err(|failure| failure.to_string())?;
+        let is_ready = is_on_all_nodes(&controller, 1);
+        is_ready.then(|| vec![address]).ok_or_else(|| "the stand-in's pod is not ready".to_owned())
+    }
+
+    /// Where the controller of a class may listen: the Services that are labelled like the class, and what the
+    /// controller itself says in the status of the workload's Ingress.
+    async fn find_addresses(&self, class: &str) -> Result<Vec<SocketAddr>, String> {
+        let lb = &self.api.lb;
+        let failed = |failure: Failure| failure.to_string();
+        let class =
+            lb.read::<IngressClass>(format!("{CLASSES}/{class}"), REQUEST_TIMEOUT).await.map_err(failed)?;
+        let mut texts = Vec::new();
+        if let Some(application) = label(&class.metadata, APPLICATION) {
+            let selector = format!("{}%3D{application}", APPLICATION.replace('/', "%2F"));
+            let path = format!("/api/v1/services?labelSelector={selector}");
+            let services = lb.list::<Service>(path, REQUEST_TIMEOUT).await.map_err(failed)?;
+            let specs = services.into_iter().filter_map(|service| service.spec);
+            let listens = |ports: &[ServicePort]| ports.iter().any(|port| port.port == i32::from(HTTP));
+            texts.extend(
+                specs
+                    .filter(|spec| spec.ports.as_deref().is_some_and(listens))
+                    .filter_map(|spec| spec.cluster_ip),
+            );
+        }
+        let ingress = lb.read::<Ingress>(path(NAMESPACE, WORKLOAD), REQUEST_TIMEOUT).await.map_err(failed)?;
+        let points = ingress.status.and_then(|status| status.load_balancer?.ingress).unwrap_or_default();
+        texts.extend(points.into_iter().filter_map(|point| point.ip));
+        let addresses = texts.iter().filter_map(|text| Some(SocketAddr::new(text.parse().ok()?, HTTP)));
+        Ok(addresses.collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::Value;
+    use wiremock::{
+        Mock, MockServer, ResponseTemplate,
+        matchers::{method, path as at},
+    };
+
+    use super::*;
+    use crate::kubernetes::example::cluster;
+
+    async fn answer(api: &MockServer, path: &str, object: Value) {
+        Mock::given(at(path)).respond_with(ResponseTemplate::new(200).set_body_json(object)).mount(api).await;
+    }
+
+    #[tokio::test]
+    async fn a_controller_is_found_by_its_service_and_by_the_status_of_the_ingress() {
+        let api = MockServer::start().await;
+        let metadata = json!({ "name": "nginx", "labels": { (APPLICATION): "ingress-nginx" } });
+        answer(&api, &format!("{CLASSES}/nginx"), json!({ "metadata": metadata })).await;
+        let service = |ip: &str, port: i32| json!({ "metadata": {}, "spec": { "clusterIP": ip, "ports": [{ "port": port }] } });
+        let services = [service("10.96.0.8", 443), service("10.96.0.9", 80), service("None", 80)];
+        answer(&api, "/api/v1/services", json!({ "items": services })).await;
+        let status =
+            json!({ "loadBalancer": { "ingress": [{ "hostname": "localhost" }, { "ip": "172.18.0.5" }] } });
+        answer(&api, &path(NAMESPACE, WORKLOAD), json!({ "metadata": {}, "status": status })).await;
+        let cluster = cluster(&api.uri(), false);
+        let expected = [[10, 96, 0, 9], [172, 18, 0, 5]].map(|ip| SocketAddr::from((ip, HTTP)));
+        assert_eq!(cluster.find_addresses("nginx").await.unwrap(), expected);
+    }
+
+    #[tokio::test]
+    async fn a_managed_cluster_that_shows_no_control_plane_gets_an_ingress() {
+        let api = MockServer::start().await;
+        let apply = Mock::given(method("PATCH")).and(at(path(NAMESPACE, WORKLOAD)));
+        apply.respond_with(ResponseTemplate::new(200)).expect(1).mount(&api).await;
+        let mut cluster = cluster(&api.uri(), false);
+        cluster.ingress = Some(IngressController::Class("nginx".to_owned()));
+        // No controller serves the Ingress.
+        let placed = cluster.place_ingress(IngressMode::Reload, Instant::now()).await;
+        assert!(matches!(placed, Err(ClusterError::TimedOut { .. })), "{placed:?}");
+    }
+}

@@ -1,0 +1,104 @@
+//! Chooses the ingress controller: the cluster's own or, on clusters that recoup created, a stand-in.
+
+use k8s_openapi::api::networking::v1::IngressClass;
+use recoup_node::INGRESS_CLASS;
+
+use crate::{
+    ClusterError,
+    kubernetes::{
+        client::{
+            api::{REQUEST_TIMEOUT, Server},
+            failure::{status, while_doing},
+        },
+        objects::states::name,
+    },
+};
+
+pub(in crate::kubernetes) const CLASSES: &str = "/apis/networking.k8s.io/v1/ingressclasses";
+/// `true` on the IngressClass of Ingresses that name none.
+const DEFAULT: &str = "ingressclass.kubernetes.io/is-default-class";
+
+/// The controller that serves Ingresses.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum IngressController {
+    /// The cluster's own controller of that IngressClass.
+    Class(String),
+    /// recoup's stand-in, in this image of a proxy.
+    StandIn(String),
+}
+
+impl IngressController {
+    pub fn class(&self) -> &str {
+        match self {
+            IngressController::Class(name) => name,
+            IngressController::StandIn(_) => INGRESS_CLASS,
+        }
+    }
+}
+
+/// Finds the controller of the `wanted` IngressClass, or of the only or the default one. If there is none, returns a
+/// stand-in in the image `proxy`.
+///
+/// # Errors
+/// If the wanted IngressClass does not exist.
+pub async fn find(
+    lb: &Server,
+    wanted: Option<&str>,
+    proxy: Option<&str>,
+) -> Result<Option<IngressController>, ClusterError> {
+    let classes = match lb.list::<IngressClass>(CLASSES, REQUEST_TIMEOUT).await {
+        Ok(classes) => classes,
+        Err(failure) if status(&failure) == Some(404) => Vec::new(),
+        // Whether a named class exists is not known then.
+        Err(failure) if status(&failure) == Some(403) && wanted.is_none() => Vec::new(),
+        Err(failure) => return Err(while_doing("list the IngressClasses")(failure)),
+    };
+    let is_default = |class: &&IngressClass| {
+        class.metadata.annotations.iter().flatten().any(|(key, value)| key == DEFAULT && value == "true")
+    };
+    let defaults: Vec<&str> = classes.iter().filter(is_default).map(|class| name(&class.metadata)).collect();
+    let classes: Vec<&str> = classes.iter().map(|class| name(&class.metadata)).collect();
+    choose(wanted, &classes, &defaults, proxy)
+}
+
+fn choose(
+    wanted: Option<&str>,
+    classes: &[&str],
+    defaults: &[&str],
+    proxy: Option<&str>,
+) -> Result<Option<IngressController>, ClusterError> {
+    let class = |name: &str| Ok(Some(IngressController::Class(name.to_owned())));
+    match (wanted, classes, defaults) {
+        (Some(wanted), ..) if classes.contains(&wanted) => class(wanted),
+        (Some(wanted), ..) => Err(ClusterError::Missing {
+            missing: format!("there is no IngressClass {wanted:?}"),
+            remedy: "choose one of those that `kubectl get ingressclasses` lists".to_owned(),
+        }),
+        (None, [only], _) | (None, _, [only]) => class(only),
+        (None, [], _) => Ok(proxy.map(|proxy| IngressController::StandIn(proxy.to_owned()))),
+        (None, ..) => Ok(None),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_users_controller_is_used_and_a_stand_in_only_if_there_is_none() {
+        let class = |name: &str| Some(IngressController::Class(name.to_owned()));
+        let proxy = Some("kindest/haproxy:v1");
+        let choose = |wanted, classes: &[&str]| {
+            let defaults: Vec<&str> = classes.iter().copied().filter(|class| class.ends_with('!')).collect();
+            choose(wanted, classes, &defaults, proxy).map_err(|error| error.to_string())
+        };
+        assert_eq!(choose(None, &[]), Ok(Some(IngressController::StandIn("kindest/haproxy:v1".to_owned()))));
+        assert_eq!(choose(None, &["nginx"]), Ok(class("nginx")));
+        assert_eq!(choose(None, &["nginx", "traefik"]), Ok(None), "which one is up to the user");
+        assert_eq!(choose(None, &["nginx", "traefik!"]), Ok(class("traefik!")), "the default one");
+        assert_eq!(choose(None, &["nginx!", "traefik!"]), Ok(None));
+        assert_eq!(choose(Some("traefik"), &["nginx", "traefik"]), Ok(class("traefik")));
+        let unknown = choose(Some("x"), &["nginx"]).unwrap_err();
+        assert!(unknown.contains("there is no IngressClass \"x\""), "{unknown}");
+    }
+}

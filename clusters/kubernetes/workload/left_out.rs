@@ -1,0 +1,209 @@
+//! Nodes on which recoup's pods cannot run. Experiments name them, and go on without them.
+
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::api::core::v1::Node;
+use recoup_model::cluster::topology::NodeRole;
+use serde_json::{Value, json};
+
+use crate::kubernetes::objects::states::{label, name, ready_condition, role};
+
+/// Labels of nodes that run no Linux pods of a DaemonSet, each with its value and the reason.
+const LABELS: [(&str, &str, &str); 3] = [
+    ("kubernetes.io/os", "windows", "it runs Windows"),
+    ("eks.amazonaws.com/compute-type", "fargate", "it is a Fargate node"),
+    ("type", "virtual-kubelet", "it is a virtual node"),
+];
+/// No fault of recoup's keeps a kubelet silent for this long, and no restart of a machine does.
+const SILENT: SignedDuration = SignedDuration::from_mins(15);
+
+/// The nodes that are left out.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LeftOut(Vec<(String, Reason)>);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Reason {
+    /// One of [`LABELS`].
+    Label(&'static str),
+    Architecture(String),
+    NoMachine,
+    Silent,
+}
+
+impl LeftOut {
+    /// Finds them among the nodes of the API. `has_machine` is false if the provider knows that a node has none.
+    pub fn find(nodes: &[Node], has_machine: impl Fn(&Node) -> bool, now: Timestamp) -> LeftOut {
+        let own = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
+        // If no node has this architecture, the image was built elsewhere.
+        let has_own = nodes.iter().any(|node| architecture(node) == Some(own));
+        let reason = |node: &Node| {
+            let other = architecture(node).filter(|found| has_own && *found != own);
+            by_label(node)
+                .map(Reason::Label)
+                .or_else(|| (!has_machine(node)).then_some(Reason::NoMachine))
+                .or_else(|| without_kubelet(node, now))
+                .or_else(|| other.map(|other| Reason::Architecture(other.to_owned())))
+        };
+        LeftOut(
+            nodes.iter().filter_map(|node| Some((name(&node.metadata).to_owned(), reason(node)?))).collect(),
+        )
+    }
+
+    /// Whether the node of that name is left out.
+    pub fn has(&self, node: &str) -> bool {
+        self.0.iter().any(|(name, _)| name == node)
+    }
+
+    /// Whether a node is left out only because its kubelet is silent. Its machine may still run.
+    pub fn is_silent(&self, node: &str) -> bool {
+        self.0.iter().any(|(name, reason)| name == node && *reason == Reason::Silent)
+    }
+
+    /// Removes them from a list. Virtual nodes come and go with their pods, so new ones are removed as well.
+    pub fn remove_from(&self, nodes: &mut Vec<Node>) {
+        nodes.retain(|node| !self.has(name(&node.metadata)) && by_label(node).is_none());
+    }
+
+    /// A sentence for each reason, with its nodes.
+    pub fn describe(&self) -> Vec<String> {
+        let mut reasons: Vec<&Reason> = Vec::new();
+        for (_, reason) in &self.0 {
+            if !reasons.contains(&reason) {
+                reasons.push(reason);
+            }
+        }
+        let describe = |reason: &Reason| {
+            let names = self.0.iter().filter(|(_, other)| other == reason).map(|(name, _)| name.as_str());
+            let names: Vec<&str> = names.collect();
+            let why = match reason {
+                Reason::Label(why) => (*why).to_owned(),
+                Reason::Architecture(other) => format!("recoup's image is not for its architecture, {other}"),
+                Reason::NoMachine => "no machine belongs to it".to_owned(),
+                Reason::Silent => format!("its kubelet has been silent for more than {SILENT:#}"),
+            };
+            let more =
+                if names.len() > 1 { format!(" (likewise {} more)", names.len() - 1) } else { String::new() };
+            format!("node {} is left out, because {why}{more}", names[0])
+        };
+        reasons.into_iter().map(describe).collect()
+    }
+
+    /// Keeps a pod, or the pods of a Deployment or DaemonSet, off these nodes. Other objects stay as they are.
+    pub fn keep_off(&self, object: &mut Value) {
+        let path = if object["kind"] == "Pod" { "/spec" } else { "/spec/template/spec" };
+        let Some(spec) = object.pointer_mut(path).filter(|_| !self.0.is_empty()) else { return };
+        let required =
+            &mut spec["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
+        let mut term = required["nodeSelectorTerms"][0].clone();
+        let not = |key: &str, value: &str| json!({ "key": key, "operator": "NotIn", "values": [value] });
+        let mut labels = term["matchExpressions"].as_array().cloned().unwrap_or_default();
+        labels.extend(LABELS.map(|(key, value, _)| not(key, value)));
+        term["matchExpressions"] = labels.into();
+        let named = self.0.iter().filter(|(_, reason)| !matches!(reason, Reason::Label(_)));
+        // A field selector takes one value.
+        term["matchFields"] = named.map(|(name, _)| not("metadata.name", name)).collect();
+        required["nodeSelectorTerms"] = json!([term]);
+    }
+}
+
+fn by_label(node: &Node) -> Option<&'static str> {
+    let found = LABELS.iter().find(|(key, value, _)| label(&node.metadata, key) == Some(value));
+    found.map(|(.., why)| *why)
+}
+
+fn architecture(node: &Node) -> Option<&str> {
+    label(&node.metadata, "kubernetes.io/arch")
+}
+
+/// A kubelet reports its version when it registers its node. A silent control plane is never left out: the cluster is
+/// not healthy then.
+fn without_kubelet(node: &Node, now: Timestamp) -> Option<Reason> {
+    let status = node.status.as_ref()?;
+    if status.node_info.as_ref().is_some_and(|info| info.kubelet_version.is_empty()) {
+        return Some(Reason::NoMachine);
+    }
+    let ready = ready_condition(node)?;
+    let is_silent =
+        ready.status == "Unknown" && now.duration_since(ready.last_transition_time.as_ref()?.0) > SILENT;
+    (is_silent && role(node) == NodeRole::Worker).then_some(Reason::Silent)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::from_value;
+
+    use super::*;
+
+    fn node(name: &str, labels: Value, version: &str, ready: &str, since: &str) -> Node {
+        let ready = json!({ "type": "Ready", "status": ready, "lastTransitionTime": format!("2026-01-01T{since}:00Z") });
+        let status = json!({ "nodeInfo": { "kubeletVersion": version }, "conditions": [ready] });
+        from_value(json!({ "metadata": { "name": name, "labels": labels }, "status": status })).unwrap()
+    }
+
+    fn labelled(name: &str, key: &str, value: &str) -> Node {
+        node(name, json!({ key: value }), "v1.34.3", "True", "01:00")
+    }
+
+    fn find(nodes: &[Node]) -> LeftOut {
+        LeftOut::find(
+            nodes,
+            |node| name(&node.metadata) != "removed",
+            "2026-01-01T12:00:00Z".parse().unwrap(),
+        )
+    }
+
+    #[test]
+    fn nodes_that_cannot_run_recoups_pods_are_named_with_the_reason() {
+        let plane = json!({ "node-role.kubernetes.io/control-plane": "" });
+        let nodes = [
+            labelled("x86", "kubernetes.io/arch", "amd64"),
+            labelled("arm", "kubernetes.io/arch", "arm64"),
+            labelled("z", "kubernetes.io/arch", "s390x"),
+            labelled("win", "kubernetes.io/os", "windows"),
+            labelled("f1", "eks.amazonaws.com/compute-type", "fargate"),
+            labelled("f2", "eks.amazonaws.com/compute-type", "fargate"),
+            node("ghost", json!({}), "", "Unknown", "11:59"),
+            labelled("removed", "a", "b"),
+            node("dead", json!({}), "v1.34.3", "Unknown", "11:00"),
+            node("restarting", json!({}), "v1.34.3", "Unknown", "11:55"),
+            node("plane", plane, "v1.34.3", "Unknown", "11:00"),
+        ];
+        let left_out = find(&nodes);
+        let mut others = nodes.to_vec();
+        left_out.remove_from(&mut others);
+        let others: Vec<&str> = others.iter().map(|node| name(&node.metadata)).collect();
+        assert_eq!(others[1..], ["restarting", "plane"], "and the node of this architecture");
+        let expected = [
+            "node z is left out, because recoup's image is not for its architecture, s390x",
+            "node win is left out, because it runs Windows",
+            "node f1 is left out, because it is a Fargate node (likewise 1 more)",
+            "node ghost is left out, because no machine belongs to it (likewise 1 more)",
+            "node dead is left out, because its kubelet has been silent for more than 15m",
+        ];
+        assert_eq!(left_out.describe()[1..], expected);
+        assert!(left_out.is_silent("dead") && !left_out.is_silent("ghost"));
+        assert_eq!(find(&nodes[2..3]), LeftOut::default(), "its image was built on another machine");
+    }
+
+    #[test]
+    fn pods_stay_off_these_nodes_and_keep_their_own_affinity() {
+        let own = json!({ "key": "worker", "operator": "Exists" });
+        let terms = json!({ "nodeSelectorTerms": [{ "matchExpressions": [own] }] });
+        let affinity = json!({ "nodeAffinity": { "requiredDuringSchedulingIgnoredDuringExecution": terms } });
+        let before = json!({ "kind": "Pod", "spec": { "affinity": affinity } });
+        let mut pod = before.clone();
+        LeftOut::default().keep_off(&mut pod);
+        assert_eq!(pod, before);
+        find(&[labelled("removed", "a", "b")]).keep_off(&mut pod);
+        let path =
+            "/spec/affinity/nodeAffinity/requiredDuringSchedulingIgnoredDuringExecution/nodeSelectorTerms/0";
+        let term = pod.pointer(path).unwrap();
+        assert_eq!(
+            (&term["matchExpressions"][0], &term["matchExpressions"][1]["values"]),
+            (&own, &json!(["windows"]))
+        );
+        assert_eq!(
+            term["matchFields"],
+            json!([{ "key": "metadata.name", "operator": "NotIn", "values": ["removed"] }])
+        );
+    }
+}

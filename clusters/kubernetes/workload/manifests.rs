@@ -1,0 +1,528 @@
+//! The objects that recoup puts into a cluster, with fields that Kubernetes 1.20 and 1.37 alike understand.
+
+use recoup_model::{
+    cluster::observation::Conn,
+    suite::{IngressMode, Routing, WorkloadSpec},
+};
+pub use recoup_node::WORKLOAD_PORT as PORT;
+use recoup_node::{INGRESS_FOLDER, TOKEN_HASH, WORKLOAD_PROGRAM};
+use serde_json::{Value, json};
+use tokio::time::{Duration, Instant};
+
+use crate::{
+    ClusterError,
+    kubernetes::{
+        client::{
+            api::{REQUEST_TIMEOUT, Server},
+            http::{APPLY, Call, METADATA_ONLY},
+        },
+        objects::{states::parse_minor, waiting::Waiting},
+        observe::node_prober::NodeProber,
+    },
+};
+
+/// Everything is in this namespace.
+pub const NAMESPACE: &str = "recoup";
+/// The workload's Deployment, Service and `app` label.
+pub const WORKLOAD: &str = "workload";
+/// The Service that is created again before every experiment, with the workload's pods as endpoints.
+pub const RENEWED: &str = "renewed";
+/// The Deployment that convergence probes scale.
+pub const CONVERGE: &str = "converge";
+/// The label of all of recoup's objects, and its value.
+pub const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "recoup");
+/// The probers' DaemonSet.
+pub const PROBER: &str = "prober";
+/// The DaemonSet of the agents, on clusters that recoup knows by their kubeconfig only.
+pub const AGENT: &str = "agent";
+/// The DaemonSet of recoup's stand-in for an ingress controller.
+pub const INGRESS: &str = "ingress";
+/// The `app` label of the pods that scheduling probes create, and of the one behind [`OTHER`].
+pub const SCHEDULE: &str = "schedule";
+/// A second Service, unrelated to the workload, and its only pod.
+pub const OTHER: &str = "other";
+/// The ConfigMap that reads ask for.
+pub const PROBE: &str = "probe";
+
+/// The program has no handler for SIGTERM, which a container's first process then ignores.
+const GRACE: u32 = 1;
+/// kube-proxies follow an eviction within a second or two.
+const DRAIN_GRACE: u32 = 5;
+
+/// The image of the workload and the probers.
+pub struct Image {
+    pub name: String,
+    /// Nodes pull it from a registry; otherwise it is loaded into them.
+    pub pulled: bool,
+}
+
+/// The program's path in the image. Faults find the workload's process by its name.
+pub fn program_path() -> String {
+    format!("/{WORKLOAD_PROGRAM}")
+}
+
+pub struct Manifest {
+    pub path: String,
+    pub object: Value,
+}
+
+impl Manifest {
+    /// Creates the object, or brings it back to this state, by server-side apply.
+    ///
+    /// # Errors
+    /// As [`Waiting::pause_after`].
+    pub async fn apply(&self, lb: &Server, deadline: Instant) -> Result<(), ClusterError> {
+        self.apply_with_limit(lb, REQUEST_TIMEOUT, deadline).await
+    }
+
+    /// The same with another time limit for each request.
+    pub async fn apply_with_limit(
+        &self,
+        lb: &Server,
+        limit: Duration,
+        deadline: Instant,
+    ) -> Result<(), ClusterError> {
+        let path = format!("{}?fieldManager=recoup&force=true", self.path);
+        let mut waiting = Waiting::every(lb.period, format!("{} to be applied", self.path), deadline);
+        loop {
+            let call = Call::patch(&path, APPLY, self.object.to_string()).accept(METADATA_ONLY);
+            let Err(failure) = lb.call(Conn::Reused, call, limit).await else { return Ok(()) };
+            waiting.pause_after(failure, &format!("apply {}", self.path)).await?;
+        }
+    }
+}
+
+/// The path of a collection in recoup's namespace.
+pub fn core(collection: &str) -> String {
+    format!("/api/v1/namespaces/{NAMESPACE}/{collection}")
+}
+
+/// The path of the pods of any namespace.
+pub fn pods_in(namespace: &str) -> String {
+    format!("/api/v1/namespaces/{namespace}/pods")
+}
+
+/// The path of the workload's pods.
+pub fn workload_pods() -> String {
+    format!("{}?labelSelector=app%3D{WORKLOAD}", core("pods"))
+}
+
+/// The path of the Lease of a component.
+pub fn lease_path(component: &str) -> String {
+    format!("/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/{component}")
+}
+
+/// The API version of EndpointSlices in this version of Kubernetes.
+pub fn discovery(kubernetes: &str) -> &'static str {
+    if is_before_21(kubernetes) { "discovery.k8s.io/v1beta1" } else { "discovery.k8s.io/v1" }
+}
+
+/// False if the cluster hides its version.
+fn is_before_21(kubernetes: &str) -> bool {
+    matches!(parse_minor(kubernetes), 1..21)
+}
+
+/// The path of an object of `apps/v1` in recoup's namespace.
+pub fn apps(collection: &str, name: &str) -> String {
+    format!("/apis/apps/v1/namespaces/{NAMESPACE}/{collection}/{name}")
+}
+
+fn metadata(name: &str) -> Value {
+    let (label, value) = MANAGED_BY;
+    json!({ "name": name, "labels": { (label): value } })
+}
+
+/// Keeps service meshes from adding a sidecar to a pod: probes would measure that, too.
+fn without_sidecar(mut metadata: Value) -> Value {
+    metadata["labels"]["sidecar.istio.io/inject"] = json!("false");
+    metadata["annotations"]["linkerd.io/inject"] = json!("disabled");
+    metadata
+}
+
+/// The ConfigMap that read probes request.
+pub fn probe() -> Manifest {
+    let object = json!({
+        "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata(PROBE), "data": { "read": "me" },
+    });
+    Manifest { path: format!("{}/{PROBE}", core("configmaps")), object }
+}
+
+/// All objects. The workload's pods stay off control planes if there are `workers`, and tolerate these `taints`.
+pub fn all(image: &Image, workload: &WorkloadSpec, workers: bool, taints: &[String]) -> Vec<Manifest> {
+    let none = WorkloadSpec { replicas: 0, ..WorkloadSpec::default() };
+    vec![
+        probe(),
+        service(WORKLOAD, workload.routing),
+        daemon_set(PROBER, with_token(container("prober", PROBER, image))),
+        deployment(WORKLOAD, image, workload, workers, taints),
+        deployment(CONVERGE, image, &none, workers, taints),
+    ]
+}
+
+/// Keeps the workload serving while somebody else drains one node after the other: only one of its pods is evicted at a
+/// time, and ends when no node sends requests to it any more.
+pub fn prepare_for_drains(manifests: &mut Vec<Manifest>, kubernetes: &str) {
+    let workload = apps("deployments", WORKLOAD);
+    for deployment in manifests.iter_mut().filter(|one| one.path == workload) {
+        deployment.object["spec"]["template"]["spec"]["terminationGracePeriodSeconds"] = json!(DRAIN_GRACE);
+    }
+    let version = if is_before_21(kubernetes) { "policy/v1beta1" } else { "policy/v1" };
+    let object = json!({
+        "apiVersion": version, "kind": "PodDisruptionBudget", "metadata": metadata(WORKLOAD),
+        "spec": { "maxUnavailable": 1, "selector": { "matchLabels": { "app": WORKLOAD } } },
+    });
+    let path = format!("/apis/{version}/namespaces/{NAMESPACE}/poddisruptionbudgets/{WORKLOAD}");
+    manifests.push(Manifest { path, object });
+}
+
+/// A Service of that name that leads to the workload.
+pub fn service(name: &str, routing: Routing) -> Manifest {
+    let mut object = json!({
+        "apiVersion": "v1", "kind": "Service", "metadata": metadata(name),
+        "spec": {
+            "selector": { "app": WORKLOAD },
+            "ports": [{ "name": "http", "port": PORT, "targetPort": PORT, "protocol": "TCP" }],
+            "sessionAffinity": if routing == Routing::SessionAffinity { "ClientIP" } else { "None" },
+        },
+    });
+    // Older versions refuse a field that they do not know.
+    if routing == Routing::Local {
+        object["spec"]["internalTrafficPolicy"] = json!("Local");
+    }
+    if routing == Routing::External {
+        object["spec"]["type"] = json!("NodePort");
+        object["spec"]["externalTrafficPolicy"] = json!("Local");
+    }
+    Manifest { path: format!("{}/{name}", core("services")), object }
+}
+
+/// One pod per node, in the node's own network, whatever happens to the node.
+fn daemon_set(name: &str, container: Value) -> Manifest {
+    let object = json!({
+        "apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": metadata(name),
+        "spec": {
+            "selector": { "matchLabels": { "app": name } },
+            "updateStrategy": { "type": "RollingUpdate", "rollingUpdate": { "maxUnavailable": "100%" } },
+            "template": {
+                "metadata": without_sidecar(json!({ "labels": { "app": name } })),
+                "spec": {
+                    "hostNetwork": true,
+                    "dnsPolicy": "Default",
+                    "automountServiceAccountToken": false,
+                    "enableServiceLinks": false,
+                    "terminationGracePeriodSeconds": GRACE,
+                    "tolerations": [{ "operator": "Exists" }],
+                    "containers": [container],
+                },
+            },
+        },
+    });
+    Manifest { path: apps("daemonsets", name), object }
+}
+
+/// The Secret with the key that requests to the agents are made with.
+pub fn agent_key(key: &str) -> Manifest {
+    let object = json!({
+        "apiVersion": "v1", "kind": "Secret", "metadata": metadata(AGENT), "stringData": { "key": key },
+    });
+    Manifest { path: agent_key_path(), object }
+}
+
+pub fn agent_key_path() -> String {
+    format!("{}/{AGENT}", core("secrets"))
+}
+
+/// A privileged agent on every node. `version` differs for every key, so that pods with an old one are replaced.
+pub fn agents(image: &Image, version: &str) -> Manifest {
+    let mut container = container("agent", AGENT, image);
+    container["securityContext"] = json!({ "privileged": true });
+    if let Some(variables) = container["env"].as_array_mut() {
+        let key = json!({ "secretKeyRef": { "name": AGENT, "key": "key" } });
+        variables.push(json!({ "name": "AGENT_KEY", "valueFrom": key }));
+    }
+    let mut agents = daemon_set(AGENT, container);
+    let template = &mut agents.object["spec"]["template"];
+    template["metadata"]["annotations"]["recoup.dev/key"] = json!(version);
+    template["spec"]["hostPID"] = json!(true);
+    agents
+}
+
+/// recoup's stand-in for an ingress controller, in the image of a proxy, on one control plane.
+pub fn ingress_controller(image: &Image, proxy: &str, node: &str, mode: IngressMode) -> Manifest {
+    let program = format!("{INGRESS_FOLDER}/recoup-ingress");
+    let mount = json!([{ "name": "files", "mountPath": INGRESS_FOLDER }]);
+    let mut install = container("install", "install", image);
+    install["command"] = json!([program_path(), "install", program]);
+    install["volumeMounts"] = mount.clone();
+    let proxy = Image { name: proxy.to_owned(), pulled: false };
+    let mut controller = container(INGRESS, INGRESS, &proxy);
+    controller["command"] = json!([program, "ingress", mode]);
+    controller["volumeMounts"] = mount;
+    // It reads the API with the node's own kubectl.
+    controller["securityContext"] = json!({ "privileged": true, "runAsUser": 0 });
+    let mut daemon_set = daemon_set(INGRESS, controller);
+    let spec = &mut daemon_set.object["spec"]["template"]["spec"];
+    spec["hostPID"] = json!(true);
+    spec["nodeSelector"] = json!({ "kubernetes.io/hostname": node });
+    spec["volumes"] = json!([{ "name": "files", "emptyDir": {} }]);
+    spec["initContainers"] = json!([install]);
+    daemon_set
+}
+
+fn deployment(
+    name: &str,
+    image: &Image,
+    workload: &WorkloadSpec,
+    workers: bool,
+    taints: &[String],
+) -> Manifest {
+    let mut pod = pod_spec(name, image, workers, taints, workload.toleration_seconds);
+    if name == WORKLOAD {
+        pod["containers"][0] = with_token(pod["containers"][0].take());
+        pod["containers"][0]["readinessProbe"] =
+            json!({ "httpGet": { "path": "/", "port": PORT }, "periodSeconds": 1 });
+        // Preferred, not required: a replacement must fit on the remaining worker.
+        pod["affinity"]["podAntiAffinity"] = json!({
+            "preferredDuringSchedulingIgnoredDuringExecution": [{
+                "weight": 100,
+                "podAffinityTerm": {
+                    "topologyKey": "kubernetes.io/hostname",
+                    "labelSelector": { "matchLabels": { "app": name } },
+                },
+            }],
+        });
+        // Otherwise, all pods could be in the zone that is lost.
+        pod["topologySpreadConstraints"] = json!([{
+            "topologyKey": "topology.kubernetes.io/zone",
+            "maxSkew": 1,
+            "whenUnsatisfiable": "ScheduleAnyway",
+            "labelSelector": { "matchLabels": { "app": name } },
+        }]);
+    }
+    let object = json!({
+        "apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata(name),
+        "spec": {
+            "replicas": workload.replicas,
+            "revisionHistoryLimit": 1,
+            "selector": { "matchLabels": { "app": name } },
+            // All old pods first: this is quick between experiments, and no old pod disturbs the spreading.
+            "strategy": { "type": "RollingUpdate", "rollingUpdate": { "maxSurge": 0, "maxUnavailable": "100%" } },
+            "template": { "metadata": without_sidecar(json!({ "labels": { "app": name } })), "spec": pod },
+        },
+    });
+    Manifest { path: apps("deployments", name), object }
+}
+
+/// A bare pod for a scheduler to place. `probe`: the UID of [`PROBE`], which counts as its controller, because `kubectl
+/// drain` refuses to evict pods without one.
+pub fn schedule_pod(image: &Image, workers: bool, taints: &[String], probe: Option<String>) -> Value {
+    let mut metadata = without_sidecar(metadata(SCHEDULE));
+    metadata["labels"]["app"] = json!(SCHEDULE);
+    metadata["ownerReferences"] = json!([
+        { "apiVersion": "v1", "kind": "ConfigMap", "name": PROBE, "uid": probe, "controller": true },
+    ]);
+    let spec = pod_spec(SCHEDULE, image, workers, taints, None);
+    json!({ "apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec })
+}
+
+/// Another Service with its only pod, which is made of a [`schedule_pod`] and runs on that node.
+pub fn other_service(mut pod: Value, node: &str) -> [Manifest; 2] {
+    let mut service = service(OTHER, Routing::Even);
+    // The Service stays, and must not lead to the pods of later scheduling probes.
+    service.object["spec"]["selector"] = json!({ (OTHER): "true" });
+    pod["metadata"]["name"] = json!(OTHER);
+    pod["metadata"]["labels"][OTHER] = json!("true");
+    pod["spec"]["nodeName"] = json!(node);
+    [service, Manifest { path: format!("{}/{OTHER}", core("pods")), object: pod }]
+}
+
+/// A pod that serves. See [`all`].
+fn pod_spec(
+    app: &str,
+    image: &Image,
+    workers: bool,
+    taints: &[String],
+    toleration_seconds: Option<u32>,
+) -> Value {
+    let roles = ["node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master"];
+    let tolerated = |key: &str| json!({ "key": key, "operator": "Exists" });
+    let mut tolerations: Vec<Value> = taints.iter().map(|key| tolerated(key)).collect();
+    if !workers {
+        tolerations.extend(roles.map(tolerated));
+    }
+    if let Some(seconds) = toleration_seconds {
+        tolerations.extend(["not-ready", "unreachable"].map(|condition| {
+            json!({
+                "key": format!("node.kubernetes.io/{condition}"), "operator": "Exists", "effect": "NoExecute",
+                "tolerationSeconds": seconds,
+            })
+        }));
+    }
+    let mut spec = json!({
+        "automountServiceAccountToken": false,
+        "enableServiceLinks": false,
+        "terminationGracePeriodSeconds": GRACE,
+        "tolerations": tolerations,
+        "containers": [container("serve", app, image)],
+    });
+    if workers {
+        let expressions = roles.map(|role| json!({ "key": role, "operator": "DoesNotExist" }));
+        spec["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"] =
+            json!({ "nodeSelectorTerms": [{ "matchExpressions": expressions }] });
+    }
+    spec
+}
+
+/// Lets a container relay this process's requests. The manifest has only the token's hash, so it needs no Secret.
+fn with_token(mut container: Value) -> Value {
+    if let Some(variables) = container["env"].as_array_mut() {
+        variables.push(json!({ "name": TOKEN_HASH, "value": NodeProber::token_hash() }));
+    }
+    container
+}
+
+fn container(mode: &str, app: &str, image: &Image) -> Value {
+    let field =
+        |name: &str, path: &str| json!({ "name": name, "valueFrom": { "fieldRef": { "fieldPath": path } } });
+    json!({
+        "name": app,
+        "image": image.name,
+        "imagePullPolicy": if image.pulled { "IfNotPresent" } else { "Never" },
+        "command": [program_path(), mode],
+        // Its last output then shows in the pod's status.
+        "terminationMessagePolicy": "FallbackToLogsOnError",
+        // Some policies admit no pod without them.
+        "resources": { "requests": { "cpu": "10m", "memory": "16Mi" } },
+        "env": [
+            { "name": "APP", "value": app },
+            field("POD_NAME", "metadata.name"),
+            field("NODE_NAME", "spec.nodeName"),
+            field("HOST_IP", "status.hostIP"),
+        ],
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use wiremock::{Mock, MockServer, ResponseTemplate, matchers::method};
+
+    use super::*;
+    use crate::kubernetes::example::server;
+
+    fn workload(seconds: Option<u32>, workers: bool) -> Value {
+        let spec = WorkloadSpec { replicas: 3, toleration_seconds: seconds, ..WorkloadSpec::default() };
+        let image = Image { name: "image".into(), pulled: false };
+        let taints = ["dedicated".to_owned()];
+        deployment(WORKLOAD, &image, &spec, workers, &taints).object["spec"]["template"]["spec"].take()
+    }
+
+    #[test]
+    fn tolerations_are_the_suites_and_those_for_taints_of_all_nodes() {
+        let of_nodes = json!({ "key": "dedicated", "operator": "Exists" });
+        assert_eq!(workload(None, true)["tolerations"], json!([of_nodes]));
+        let short = workload(Some(5), true)["tolerations"].take();
+        assert_eq!(short.as_array().unwrap().len(), 3);
+        for (toleration, condition) in short.as_array().unwrap()[1..].iter().zip(["not-ready", "unreachable"])
+        {
+            assert_eq!(toleration["key"], format!("node.kubernetes.io/{condition}"));
+            assert_eq!(toleration["tolerationSeconds"], 5);
+        }
+    }
+
+    #[test]
+    fn the_workload_stays_off_control_planes_if_there_are_workers() {
+        assert!(workload(None, true)["affinity"]["nodeAffinity"].is_object());
+        assert!(workload(None, false)["affinity"]["nodeAffinity"].is_null());
+    }
+
+    #[test]
+    fn the_workload_is_spread_over_zones_but_may_run_in_the_last_one() {
+        let constraint = workload(None, true)["topologySpreadConstraints"][0].take();
+        assert_eq!(constraint["topologyKey"], "topology.kubernetes.io/zone");
+        assert_eq!(constraint["whenUnsatisfiable"], "ScheduleAnyway");
+        assert_eq!(constraint["labelSelector"]["matchLabels"]["app"], WORKLOAD);
+    }
+
+    #[test]
+    fn a_drained_node_takes_one_pod_of_the_workload_which_still_serves_for_a_while() {
+        let image = Image { name: "image".into(), pulled: true };
+        for (kubernetes, version) in
+            [("v1.20.2", "policy/v1beta1"), ("v1.33.1", "policy/v1"), ("unknown", "policy/v1")]
+        {
+            let mut manifests = all(&image, &WorkloadSpec::default(), true, &[]);
+            prepare_for_drains(&mut manifests, kubernetes);
+            let budget = manifests.pop().unwrap();
+            assert!(budget.path.starts_with(&format!("/apis/{version}/")), "{}", budget.path);
+            let grace = |name: &str| {
+                let deployment = manifests.iter().find(|one| one.path == apps("deployments", name)).unwrap();
+                deployment.object["spec"]["template"]["spec"]["terminationGracePeriodSeconds"].clone()
+            };
+            assert_eq!((grace(WORKLOAD), grace(CONVERGE)), (json!(DRAIN_GRACE), json!(GRACE)));
+        }
+    }
+
+    #[test]
+    fn no_pod_gets_a_sidecar() {
+        let image = Image { name: "image".into(), pulled: true };
+        let mut objects = all(&image, &WorkloadSpec::default(), true, &[]);
+        objects.push(agents(&image, "1"));
+        let templates =
+            objects.iter().map(|one| &one.object["spec"]["template"]).filter(|one| one.is_object());
+        let pod = schedule_pod(&image, true, &[], None);
+        let pods: Vec<&Value> = templates.chain([&pod]).collect();
+        assert_eq!(pods.len(), 5);
+        for metadata in pods.into_iter().map(|pod| &pod["metadata"]) {
+            assert_eq!(metadata["labels"]["sidecar.istio.io/inject"], "false", "{metadata}");
+            assert_eq!(metadata["annotations"]["linkerd.io/inject"], "disabled", "{metadata}");
+        }
+    }
+
+    #[test]
+    fn kubectl_drain_finds_a_controller_of_scheduled_pods() {
+        let image = Image { name: "image".into(), pulled: true };
+        let pod = schedule_pod(&image, true, &[], Some("uid".to_owned()));
+        let owner = &pod["metadata"]["ownerReferences"][0];
+        assert_eq!((&owner["uid"], &owner["controller"]), (&json!("uid"), &json!(true)));
+    }
+
+    async fn answer(mock: &MockServer, status: u16, message: &str, times: u64) {
+        let answer = ResponseTemplate::new(status).set_body_json(json!({ "message": message }));
+        Mock::given(method("PATCH")).respond_with(answer).up_to_n_times(times).mount(mock).await;
+    }
+
+    #[tokio::test]
+    async fn a_refusal_of_admission_is_reported_word_for_word_within_seconds() {
+        let mock = MockServer::start().await;
+        let words = "admission webhook \"policy.example\" denied the request: host ports are not allowed";
+        answer(&mock, 400, words, u64::MAX).await;
+        let began = Instant::now();
+        let deadline = began + Duration::from_secs(120);
+        let refused =
+            service("x", Routing::Even).apply(&server(&mock.uri()), deadline).await.unwrap_err().to_string();
+        assert!(refused.contains(words), "{refused}");
+        assert!(began.elapsed() < Duration::from_secs(10), "{:?}", began.elapsed());
+    }
+
+    #[tokio::test]
+    async fn an_internal_error_that_lasts_is_final() {
+        let (mock, words) = (MockServer::start().await, "etcdserver: mvcc: database space exceeded");
+        answer(&mock, 500, words, u64::MAX).await;
+        let deadline = Instant::now() + Duration::from_secs(20);
+        let error = probe().apply(&server(&mock.uri()), deadline).await.unwrap_err();
+        assert!(matches!(&error, ClusterError::Blocked { why, .. } if why.contains(words)), "{error}");
+    }
+
+    #[tokio::test]
+    async fn transient_failures_are_retried() {
+        let mock = MockServer::start().await;
+        for status in [403, 409, 429, 404, 500, 503] {
+            answer(&mock, status, "no", 1).await;
+        }
+        answer(&mock, 200, "", 1).await;
+        let deadline = Instant::now() + Duration::from_secs(20);
+        service("x", Routing::Even).apply(&server(&mock.uri()), deadline).await.unwrap();
+        assert_eq!(mock.received_requests().await.unwrap().len(), 7);
+    }
+}

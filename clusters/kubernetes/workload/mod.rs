@@ -1,0 +1,10 @@
+//! recoup's own workload: its objects, its routes, and the nodes that can run it.
+
+pub mod closed_workers;
+pub mod fixture;
+pub mod ingress;
+pub mod ingress_class;
+pub mod left_out;
+pub mod manifests;
+pub mod reused_address;
+pub mod routes;

@@ -1,0 +1,95 @@
+//! Gives the address of a deleted pod to a pod of another Service.
+//!
+//! The host-local IPAM plugin assigns a node's addresses round-robin: in kind, an address is reused after about 250
+//! pods. The plugin keeps the last address in a file. recoup writes the predecessor of the wanted address there, so
+//! that a single new pod is enough.
+
+use std::{
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
+    time::Duration,
+};
+
+use k8s_openapi::api::core::v1::Pod;
+use recoup_model::cluster::observation::PodState;
+use tokio::time::Instant;
+
+use super::manifests::{self, OTHER, PORT, core, workload_pods};
+use crate::{
+    ClusterError,
+    kubernetes::{
+        client::{api::REQUEST_TIMEOUT, failure::while_doing},
+        objects::{
+            states::{deleting, idle, name, pod_state},
+            waiting::{Waiting, wait_for},
+        },
+        state::KubernetesCluster,
+    },
+};
+
+/// A shell script after which the plugin gives out the address that follows `last`.
+fn continue_after(last: IpAddr) -> String {
+    format!(
+        "found=1
+        for file in /run/cni-ipam-state/*/last_reserved_ip.0 /var/lib/cni/networks/*/last_reserved_ip.0; do
+            [ ! -e \"$file\" ] || {{ printf %s {last} > \"$file\" && found=0; }}
+        done
+        exit $found"
+    )
+}
+
+fn before(ip: IpAddr) -> IpAddr {
+    match ip {
+        IpAddr::V4(ip) => Ipv4Addr::from_bits(ip.to_bits().wrapping_sub(1)).into(),
+        IpAddr::V6(ip) => Ipv6Addr::from_bits(ip.to_bits().wrapping_sub(1)).into(),
+    }
+}
+
+impl KubernetesCluster {
+    /// See [`crate::Cluster::reuse_address`].
+    pub async fn give_address(&self, pod: &PodState, limit: Duration) -> Result<(), ClusterError> {
+        let (deadline, lb) = (Instant::now() + limit, &self.api.lb);
+        let ip = pod.ip.as_ref().and_then(|ip| ip.parse::<IpAddr>().ok());
+        let (Some(ip), Some(node), Some(hosts)) = (ip, &pod.node, &self.hosts) else {
+            return Err(ClusterError::Missing {
+                missing: format!("the address of {}, or access to its node", pod.name),
+                remedy: "run this experiment on a cluster whose nodes are reachable".to_owned(),
+            });
+        };
+        // Its replacement must not get the address.
+        wait_for(format!("{} to be replaced", pod.name), deadline, || async {
+            let pods = lb.list::<Pod>(workload_pods(), REQUEST_TIMEOUT).await;
+            let pods = pods.map_err(|failure| failure.to_string())?;
+            if pods.iter().any(|one| name(&one.metadata) == pod.name && !idle(one)) {
+                return Err("it has not ended".to_owned());
+            }
+            let mut others = pods.iter().filter(|one| !deleting(&one.metadata));
+            let placed = others.all(|one| pod_state(one).ip.is_some());
+            if placed { Ok(()) } else { Err("its replacement has no address".to_owned()) }
+        })
+        .await?;
+        let [service, other] = manifests::other_service(self.schedule_pod(), node);
+        service.apply(lb, deadline).await?;
+        let waiting = Waiting::new(format!("{ip} to be given to another pod"), deadline);
+        loop {
+            hosts.shell(node, &continue_after(before(ip))).await?;
+            other.apply(lb, deadline).await?;
+            let got = wait_for("the address of another Service's pod", deadline, || async {
+                let read = lb.read::<Pod>(&other.path, REQUEST_TIMEOUT).await;
+                let read = read.map_err(|failure| failure.to_string())?;
+                pod_state(&read).ip.ok_or_else(|| "it has none yet".to_owned())
+            });
+            let got = got.await?;
+            if got.parse::<IpAddr>() == Ok(ip) {
+                break;
+            }
+            // The address was not free yet.
+            let removed = lb.delete_pod(&core("pods"), OTHER, 0, REQUEST_TIMEOUT).await;
+            let last = removed.map_or_else(|failure| failure.to_string(), |()| format!("it got {got}"));
+            waiting.pause(last).await?;
+        }
+        let from = self.node(node).map_err(while_doing("find its node"))?.address;
+        let address = SocketAddr::new(ip, PORT);
+        let responds = || self.prober.identify(from, address, REQUEST_TIMEOUT);
+        wait_for(format!("the new pod at {ip} to respond"), deadline, responds).await.map(drop)
+    }
+}

@@ -1,0 +1,484 @@
+//! Checks that every node's route through Services leads to every pod of the workload, and nowhere else.
+
+use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
+
+use futures::future::{join_all, try_join_all};
+use k8s_openapi::api::{apps::v1::DaemonSet, core::v1::Pod, discovery::v1::EndpointSlice};
+use recoup_model::{
+    action::NodeAction,
+    cluster::{
+        observation::Failure,
+        topology::{Node, NodeRole, next_worker},
+    },
+    suite::Routing,
+    time::Span,
+};
+use tokio::time::{Instant, sleep};
+
+use super::manifests::{self, NAMESPACE, RENEWED, core, pods_in, workload_pods};
+use crate::{
+    ClusterError, Fixture, Nodes as _,
+    kubernetes::{
+        client::{
+            api::{REQUEST_TIMEOUT, Server},
+            failure::{status, while_doing},
+        },
+        objects::{
+            states::{deleting, idle, name},
+            waiting::wait_for,
+        },
+        state::{DeployedWorkload, KubernetesCluster, parse_address},
+    },
+};
+
+/// Requests per pod in one check. A fair choice misses one pod of two in 20 requests once in a million checks.
+const REQUESTS: usize = 10;
+/// kube-proxy follows a Service within a second or two; a node that does not in this time is repaired, unless its
+/// kube-proxy is busy.
+const FOLLOW_LIMIT: Duration = Duration::from_secs(10);
+/// The same on clusters that recoup did not create, where kube-proxy may sync less often: every 10 s at most in GKE
+/// (`--iptables-min-sync-period`).
+const OTHERS_FOLLOW_LIMIT: Duration = Duration::from_secs(30);
+/// A new kube-proxy starts and programs its rules within this time, or the node is left out.
+const REPAIR_LIMIT: Duration = Duration::from_secs(40);
+/// Between two readings of kube-proxy's CPU time.
+const ROUND: Duration = Duration::from_secs(5);
+/// A kube-proxy that uses this much CPU time in a [`ROUND`] is busy: 2 % of a core. On a machine without idle time, one
+/// that needed 30 s for each sync got 7 %. Its metrics do not show a sync until that has ended.
+const BUSY: Duration = Duration::from_millis(100);
+
+/// A node whose route does not follow the Service.
+struct Finding {
+    finding: String,
+    /// What was done about it.
+    remedy: String,
+    /// The route is left out of the probes.
+    left_out: bool,
+}
+
+/// Whether kube-proxy runs: as a DaemonSet, as kubeadm installs it, or as static pods, as in GKE.
+pub async fn has_kube_proxy(lb: &Server) -> Result<bool, ClusterError> {
+    match runs_kube_proxy(lb).await {
+        Err(failure) if matches!(status(&failure), Some(403 | 404)) => Ok(false),
+        found => found.map_err(while_doing("look for kube-proxy")),
+    }
+}
+
+async fn runs_kube_proxy(lb: &Server) -> Result<bool, Failure> {
+    let path = "/apis/apps/v1/namespaces/kube-system/daemonsets/kube-proxy";
+    let status = lb.read::<DaemonSet>(path, REQUEST_TIMEOUT).await?.status.unwrap_or_default();
+    // On a new cluster, its pods may not have been counted yet.
+    if status.desired_number_scheduled > 0 || status.observed_generation.is_none() {
+        return Ok(true);
+    }
+    // With Calico's eBPF mode, it selects no node. In GKE, it selects none either, but there may be static pods.
+    let path = format!("{}?labelSelector=component%3Dkube-proxy&limit=1", pods_in("kube-system"));
+    Ok(!lb.list::<Pod>(path, REQUEST_TIMEOUT).await?.is_empty())
+}
+
+async fn kube_proxies(lb: &Server, node: &str) -> Result<Vec<Pod>, Failure> {
+    let selector = format!("labelSelector=k8s-app%3Dkube-proxy&fieldSelector=spec.nodeName%3D{node}");
+    let path = format!("{}?{selector}", pods_in("kube-system"));
+    lb.list(path, REQUEST_TIMEOUT).await
+}
+
+/// What the owner of a cluster can do about a node that does not follow Services. Changes nothing.
+async fn advise_owner(lb: &Server, node: &str) -> String {
+    match kube_proxies(lb, node).await {
+        Ok(pods) => match pods.iter().find(|pod| !deleting(&pod.metadata)) {
+            Some(pod) => format!(
+                "kube-proxy on {node} does not apply changes of Services; restart its pod yourself: `kubectl \
+                 -n kube-system delete pod {}`",
+                name(&pod.metadata)
+            ),
+            None => {
+                format!("no pod of kube-proxy runs on {node}: another component must route to Services there")
+            }
+        },
+        Err(failure) => format!("it is unknown whether kube-proxy runs on {node}: {failure}"),
+    }
+}
+
+/// The workers whose connections may reach no pod: with a policy of `Local`, and more workers than pods.
+fn cut_off(nodes: &[Node], routing: Routing, has_pod: impl Fn(&str) -> bool) -> Vec<String> {
+    let is_cut_off = |worker: &&Node| {
+        let requested = match routing {
+            Routing::Local => Some(*worker),
+            Routing::External => next_worker(nodes, &worker.name),
+            Routing::Even | Routing::SessionAffinity => None,
+        };
+        requested.is_some_and(|node| !has_pod(&node.name))
+    };
+    let workers = nodes.iter().filter(|node| node.role == NodeRole::Worker);
+    workers.filter(is_cut_off).map(|worker| worker.name.clone()).collect()
+}
+
+impl KubernetesCluster {
+    /// Checks all nodes at once. On a cluster of recoup's own it repairs a node that does not follow; otherwise, and if
+    /// that does not help, the node's route is left out.
+    pub async fn check_routes(
+        &self,
+        placed: &DeployedWorkload,
+        routing: Routing,
+        deadline: Instant,
+    ) -> Result<Fixture, ClusterError> {
+        let nodes = &self.fingerprint.nodes;
+        if let Some((_, target)) = placed.pods.values().next() {
+            for node in nodes {
+                let what = format!("the prober on {} to reach the workload", node.name);
+                wait_for(what, deadline, || self.prober.identify(node.address, *target, REQUEST_TIMEOUT))
+                    .await?;
+            }
+        }
+        let pods = wait_for("the workload's pods", deadline, || {
+            self.api.lb.list::<Pod>(workload_pods(), REQUEST_TIMEOUT)
+        });
+        let pods: BTreeSet<String> = pods.await?.iter().map(|pod| name(&pod.metadata).to_owned()).collect();
+        let mut services = vec![self.renew_service(&pods, deadline).await?];
+        // Only with even routing does the workload's Service reach every pod. A node that has the new Service has both.
+        if routing == Routing::Even {
+            services.push(placed.service);
+        }
+        let checks: Vec<_> =
+            nodes.iter().map(|node| self.check_route(node, &services, &pods, deadline)).collect();
+        let mut fixture = Fixture {
+            unrouted: cut_off(nodes, routing, |node| placed.pods.contains_key(node)),
+            ..Fixture::default()
+        };
+        if !fixture.unrouted.is_empty() {
+            let workers = fixture.unrouted.join(", ");
+            let finding = format!("there are more workers than pods, so {workers} may reach none");
+            fixture.preconditions.push((finding, "the Service's routes there are not measured".to_owned()));
+        }
+        for (node, found) in nodes.iter().zip(join_all(checks).await) {
+            let Some(Finding { finding, remedy, left_out }) = found? else { continue };
+            if left_out {
+                fixture.unrouted.push(node.name.clone());
+            }
+            fixture.preconditions.push((finding, remedy));
+        }
+        self.forget_connections(placed, &mut fixture).await?;
+        Ok(fixture)
+    }
+
+    /// Deletes the conntrack entries of connections to the Service on every node.
+    ///
+    /// A connection attempt to a deleted pod keeps its entry for two minutes (`nf_conntrack_tcp_timeout_syn_sent`). A
+    /// new connection that reuses its port in that time goes to the same pod, whatever kube-proxy's rules are by then.
+    /// A prober with 50 connections per second cycles through all ports in about that time.
+    async fn forget_connections(
+        &self,
+        placed: &DeployedWorkload,
+        fixture: &mut Fixture,
+    ) -> Result<(), ClusterError> {
+        let Some(hosts) = &self.hosts else { return Ok(()) };
+        let address = placed.service.ip();
+        let family = if address.is_ipv4() { "ipv4" } else { "ipv6" };
+        // It lists connections on stdout, counts on stderr, and fails if there was nothing to forget.
+        let requested = match placed.node_port {
+            Some(port) => format!("--orig-port-dst {port}"),
+            None => format!("--orig-dst {address}"),
+        };
+        let script = format!("conntrack -D -f {family} -p tcp {requested} 2>&1 > /dev/null || true");
+        let nodes = &self.fingerprint.nodes;
+        let forgotten = nodes.iter().map(|node| hosts.shell(&node.name, &script));
+        for (node, text) in nodes.iter().zip(try_join_all(forgotten).await?) {
+            if !text.contains("flow entries have been deleted") {
+                fixture.preconditions.push((
+                    format!(
+                        "old connections to the Service could not be removed from conntrack on {}: {}",
+                        node.name,
+                        text.trim()
+                    ),
+                    "requests may be routed to pods of an earlier experiment for two minutes".to_owned(),
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Creates a Service again, waits until its controllers know all pods of the workload, and returns its address.
+    ///
+    /// A stuck kube-proxy has no rules for this Service, while its rules for the workload's Service, which stays from
+    /// one experiment to the next, may still happen to be right.
+    async fn renew_service(
+        &self,
+        pods: &BTreeSet<String>,
+        deadline: Instant,
+    ) -> Result<SocketAddr, ClusterError> {
+        let lb = &self.api.lb;
+        let path = format!("{}/{RENEWED}", core("services"));
+        let what = format!("the Service {RENEWED} to be deleted");
+        wait_for(what, deadline, || lb.delete(&path, REQUEST_TIMEOUT)).await?;
+        manifests::service(RENEWED, Routing::Even).apply(lb, deadline).await?;
+        // EndpointSlices, not Endpoints: that controller may be busy for minutes after many Services were deleted.
+        let slices =
+            format!("/apis/{}/namespaces/{NAMESPACE}", manifests::discovery(&self.fingerprint.kubernetes));
+        let path = format!("{slices}/endpointslices?labelSelector=kubernetes.io%2Fservice-name%3D{RENEWED}");
+        let what = format!("the Service {RENEWED} to have the workload's pods as endpoints");
+        wait_for(what, deadline, || async {
+            let slices = lb.list::<EndpointSlice>(&path, REQUEST_TIMEOUT).await;
+            let slices = slices.map_err(|failure| failure.to_string())?;
+            let ready = slices.into_iter().flat_map(|slice| slice.endpoints).filter(|endpoint| {
+                endpoint.conditions.as_ref().is_some_and(|conditions| conditions.ready == Some(true))
+            });
+            let known: BTreeSet<String> = ready.filter_map(|endpoint| endpoint.target_ref?.name).collect();
+            if known == *pods { Ok(()) } else { Err(format!("it has {known:?}, not {pods:?}")) }
+        })
+        .await?;
+        parse_address(self.read_service(RENEWED).await?.cluster_ip.as_deref())
+    }
+
+    /// Checks a node's route; none if it works.
+    async fn check_route(
+        &self,
+        node: &Node,
+        services: &[SocketAddr],
+        pods: &BTreeSet<String>,
+        deadline: Instant,
+    ) -> Result<Option<Finding>, ClusterError> {
+        let (name, began) = (&node.name, Instant::now());
+        let limit = deadline.min(began + if self.own { FOLLOW_LIMIT } else { OTHERS_FOLLOW_LIMIT });
+        let mut earlier_cpu = None;
+        let (last, is_busy) = loop {
+            let routed = self.wait_for_routes(node, services, pods, deadline.min(Instant::now() + ROUND));
+            let Err(ClusterError::TimedOut { last, .. }) = routed.await else { return Ok(None) };
+            let cpu = self.read_proxy_cpu(name).await;
+            let is_busy = cpu.zip(earlier_cpu).is_some_and(|(now, earlier)| now >= earlier + BUSY);
+            let may_catch_up = is_busy && Instant::now() + REPAIR_LIMIT < deadline;
+            if Instant::now() >= limit && !may_catch_up {
+                break (last, is_busy);
+            }
+            earlier_cpu = cpu;
+        };
+        let waited = Span(began.elapsed());
+        let finding = format!("the Service's route on {name} was not updated within {waited}: {last}");
+        if is_busy {
+            // A new kube-proxy would have to write all rules again.
+            let remedy =
+                format!("kube-proxy is slow, not stuck: the Service's route on {name} is not measured");
+            return Ok(Some(Finding { finding, remedy, left_out: true }));
+        }
+        if !self.own {
+            let advice = advise_owner(&self.api.lb, name).await;
+            let remedy = format!("the Service's route on {name} is not measured; {advice}");
+            return Ok(Some(Finding { finding, remedy, left_out: true }));
+        }
+        self.replace_kube_proxy(name, deadline).await?;
+        // The old kube-proxy's rules stay until the new one has written its own.
+        sleep(Duration::from_secs(1)).await;
+        let limit = deadline.min(Instant::now() + REPAIR_LIMIT);
+        let left_out = self.wait_for_routes(node, services, pods, limit).await.is_err();
+        let remedy = if left_out {
+            format!("a new kube-proxy pod did not help: the Service's route on {name} is not measured")
+        } else {
+            format!("its kube-proxy pod on {name} was deleted once, and the new one works")
+        };
+        Ok(Some(Finding { finding, remedy, left_out }))
+    }
+
+    /// The CPU time of a node's kube-proxy so far. None if it is frozen, or if the node cannot be reached.
+    async fn read_proxy_cpu(&self, node: &str) -> Option<Duration> {
+        Some(self.act(node, &NodeAction::ReadProxyStatus).await.ok()?.proxy?.cpu.0)
+    }
+
+    /// Waits until a node's routes lead to every pod.
+    async fn wait_for_routes(
+        &self,
+        node: &Node,
+        services: &[SocketAddr],
+        pods: &BTreeSet<String>,
+        deadline: Instant,
+    ) -> Result<(), ClusterError> {
+        for service in services {
+            let what = format!("the Service's route on {}", node.name);
+            wait_for(what, deadline, || self.try_route(node, *service, pods)).await?;
+        }
+        Ok(())
+    }
+
+    /// Sends a number of requests at once, none of which may fail or reach another pod.
+    async fn try_route(
+        &self,
+        node: &Node,
+        service: SocketAddr,
+        pods: &BTreeSet<String>,
+    ) -> Result<(), String> {
+        let ask = |_| self.prober.identify(node.address, service, Duration::from_secs(1));
+        let asked: Vec<_> = (0..REQUESTS * pods.len().max(1)).map(ask).collect();
+        let mut seen = BTreeSet::new();
+        for answer in join_all(asked).await {
+            let pod = answer.map_err(|failure| failure.to_string())?.pod;
+            if !pods.contains(&pod) {
+                return Err(format!("it leads to {pod}, which does not belong to the workload"));
+            }
+            seen.insert(pod);
+        }
+        let missing: Vec<&str> = pods.difference(&seen).map(String::as_str).collect();
+        if missing.is_empty() { Ok(()) } else { Err(format!("it never leads to {}", missing.join(", "))) }
+    }
+
+    /// Deletes the node's kube-proxy pod once, and waits until it is gone.
+    async fn replace_kube_proxy(&self, node: &str, deadline: Instant) -> Result<(), ClusterError> {
+        let doing = || while_doing(format!("replace kube-proxy on {node}"));
+        let (lb, system) = (&self.api.lb, pods_in("kube-system"));
+        let old = kube_proxies(lb, node).await.map_err(doing())?;
+        for pod in &old {
+            // A hanging kube-proxy would use up its full grace period of 30 s.
+            lb.delete_pod(&system, name(&pod.metadata), 5, REQUEST_TIMEOUT).await.map_err(doing())?;
+        }
+        let gone = wait_for(format!("kube-proxy on {node} to be deleted"), deadline, || async {
+            let left = match kube_proxies(lb, node).await {
+                Ok(left) => left,
+                Err(failure) => return Ok(Err(doing()(failure))),
+            };
+            let is_old = |pod: &&Pod| old.iter().any(|old| old.metadata.name == pod.metadata.name);
+            let Some(pod) = left.iter().find(is_old) else { return Ok(Ok(())) };
+            if deleting(&pod.metadata) && idle(pod) {
+                // Its successor is created only when the object is gone, for which an old kubelet takes its time.
+                let _ = lb.delete_pod(&system, name(&pod.metadata), 0, REQUEST_TIMEOUT).await;
+            }
+            Err("it is still there")
+        });
+        gone.await?
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use async_trait::async_trait;
+    use recoup_model::{
+        action::{ActionReport, ProxyWork},
+        cluster::configuration::Configuration,
+    };
+    use serde_json::{Value, json};
+    use wiremock::{
+        Mock, MockServer, ResponseTemplate,
+        matchers::{method, path},
+    };
+
+    use super::*;
+    use crate::{
+        Nodes,
+        kubernetes::{
+            example::{cluster, server},
+            host::Hosts,
+        },
+    };
+
+    /// Otherwise its experiments are inconclusive instead of skipped.
+    #[tokio::test]
+    async fn a_daemon_set_without_pods_does_not_count_as_kube_proxy() {
+        let found = async |status: Value, static_pods: Value| {
+            let api = MockServer::start().await;
+            let answers = [
+                ("/apis/apps/v1/namespaces/kube-system/daemonsets/kube-proxy", json!({ "status": status })),
+                ("/api/v1/namespaces/kube-system/pods", json!({ "items": static_pods })),
+            ];
+            for (at, body) in answers {
+                let answer = ResponseTemplate::new(200).set_body_json(body);
+                Mock::given(path(at)).respond_with(answer).mount(&api).await;
+            }
+            has_kube_proxy(&server(&api.uri())).await.unwrap()
+        };
+        let none = json!({ "desiredNumberScheduled": 0, "observedGeneration": 2 });
+        assert!(!found(none.clone(), json!([])).await);
+        assert!(found(none, json!([{ "metadata": { "name": "kube-proxy-gke-1" } }])).await);
+        assert!(found(json!({ "desiredNumberScheduled": 3, "observedGeneration": 2 }), json!([])).await);
+        assert!(found(json!({ "desiredNumberScheduled": 0 }), json!([])).await, "not counted yet");
+        let without = MockServer::start().await;
+        assert!(!has_kube_proxy(&server(&without.uri())).await.unwrap(), "there is no DaemonSet");
+    }
+
+    /// Checks a node whose prober never answers; returns the result and the number of deleted pods.
+    async fn check(own: bool) -> (Result<Option<Finding>, ClusterError>, usize) {
+        let api = MockServer::start().await;
+        let pods = json!({ "items": [{ "metadata": { "name": "kube-proxy-abcde" } }] });
+        let pods = ResponseTemplate::new(200).set_body_json(pods);
+        Mock::given(method("GET")).and(path(pods_in("kube-system"))).respond_with(pods).mount(&api).await;
+        Mock::given(method("DELETE")).respond_with(ResponseTemplate::new(200)).mount(&api).await;
+        let cluster = cluster(&api.uri(), own);
+        let service: SocketAddr = ([127, 0, 0, 1], 1).into();
+        let (node, pods) = (&cluster.fingerprint.nodes[0], BTreeSet::from(["workload-x".to_owned()]));
+        let deadline = Instant::now() + Duration::from_secs(1);
+        let found = cluster.check_route(node, &[service], &pods, deadline).await;
+        let requests = api.received_requests().await.unwrap();
+        (found, requests.iter().filter(|request| request.method == "DELETE").count())
+    }
+
+    #[test]
+    fn a_worker_that_may_reach_no_pod_is_not_measured() {
+        let nodes = ["cp1", "w1", "w2", "w3"].map(|name| {
+            let role = if name == "cp1" { NodeRole::ControlPlane } else { NodeRole::Worker };
+            Node { name: name.to_owned(), role, zone: None, address: [10, 0, 0, 1].into() }
+        });
+        let without = |routing| cut_off(&nodes, routing, |node| ["w1", "w2"].contains(&node)).join(" ");
+        assert_eq!([Routing::Local, Routing::External, Routing::Even].map(without), ["w3", "w2", ""]);
+    }
+
+    #[tokio::test]
+    async fn a_kube_proxy_is_replaced_only_on_clusters_that_recoup_created() {
+        let ((found, deleted), (repaired, deleted_own)) = tokio::join!(check(false), check(true));
+        assert_eq!(deleted, 0);
+        let Finding { finding, remedy, left_out } = found.unwrap().unwrap();
+        assert!(finding.starts_with("the Service's route on c-worker was not updated"), "{finding}");
+        assert!(
+            left_out && remedy.contains("kube-proxy on c-worker does not apply changes of Services"),
+            "{remedy}"
+        );
+        assert!(remedy.contains("`kubectl -n kube-system delete pod kube-proxy-abcde`"), "{remedy}");
+        // The mock never removes the pod, so the repair fails.
+        assert!(deleted_own > 0 && repaired.is_err());
+    }
+
+    /// A node whose kube-proxy has used that percentage of a core since a moment.
+    struct Proxy(u32, Instant);
+
+    #[async_trait]
+    impl Nodes for Proxy {
+        async fn act(&self, _: &str, _: &NodeAction) -> Result<ActionReport, ClusterError> {
+            let work = ProxyWork { cpu: Span(self.1.elapsed() * self.0 / 100), ..ProxyWork::default() };
+            Ok(ActionReport { proxy: Some(work), ..ActionReport::default() })
+        }
+    }
+
+    #[async_trait]
+    impl Hosts for Proxy {
+        async fn shell(&self, _: &str, _: &str) -> Result<String, ClusterError> {
+            unreachable!("a route's check runs no script")
+        }
+
+        async fn configuration(&self) -> Result<Configuration, ClusterError> {
+            unreachable!("a route's check reads no settings")
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_kube_proxy_is_not_deleted_for_being_slow() {
+        let check = async |percent| {
+            let (began, pods) = (Instant::now(), BTreeSet::from(["workload-x".to_owned()]));
+            let mut cluster = cluster("http://127.0.0.1:1", true);
+            cluster.hosts = Some(Arc::new(Proxy(percent, began)));
+            let (node, service) = (&cluster.fingerprint.nodes[0], ([127, 0, 0, 1], 1).into());
+            let found = cluster.check_route(node, &[service], &pods, began + Duration::from_secs(120)).await;
+            (found, began.elapsed().as_secs())
+        };
+        let (slow, waited) = check(10).await;
+        assert!(slow.unwrap().unwrap().remedy.starts_with("kube-proxy is slow") && waited >= 80, "{waited}");
+        // There is no API server to delete it.
+        let (stuck, waited) = check(1).await;
+        assert!(stuck.err().unwrap().to_string().contains("replace kube-proxy") && waited < 30, "{waited}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn kube_proxy_may_take_ten_seconds_to_sync_on_clusters_that_recoup_did_not_create() {
+        let cluster = cluster("http://127.0.0.1:1", false);
+        let service: SocketAddr = ([127, 0, 0, 1], 1).into();
+        let (began, pods) = (Instant::now(), BTreeSet::from(["workload-x".to_owned()]));
+        let deadline = began + Duration::from_secs(100);
+        let found = cluster.check_route(&cluster.fingerprint.nodes[0], &[service], &pods, deadline).await;
+        assert!(found.unwrap().unwrap().left_out && began.elapsed() > Duration::from_secs(20));
+    }
+}

@@ -1,0 +1,103 @@
+//! Undoes faults at the end of their duration.
+
+use std::time::Duration;
+
+use futures::future::{join, join_all};
+use recoup_clusters::ClusterError;
+use recoup_model::{
+    action::NodeAction,
+    faults::{Compare, DEADLINE_GRACE, EvidenceCheck},
+};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+
+use super::evidence::Expected;
+use crate::{context::StepContext, error::ExperimentError, undo_log::Entry};
+
+/// How long before the end of a fault the last readings begin, so that the undo is on time: a reading is a
+/// `docker exec` of 0.1 to 0.3 s.
+const LAST_READINGS: Duration = Duration::from_millis(500);
+/// The time limit for an undo to take effect.
+const OVER_LIMIT: Duration = Duration::from_secs(5);
+
+/// An undo in the undo log. The holder must carry it out; otherwise it is left to the cleanup that reads the undo log.
+#[must_use = "a fault with a registered undo must be undone"]
+pub struct PendingUndo {
+    step: StepContext,
+    entry: Entry,
+}
+
+impl PendingUndo {
+    /// Carries out the undo. If nothing was left to undo, records that the fault ended too early.
+    pub async fn undo(self) -> Result<(), ClusterError> {
+        let PendingUndo { step, entry } = self;
+        let effective = step.context.undo(&entry).await?;
+        let seen = if effective { "there was something to undo" } else { "nothing was left to undo" };
+        step.record_evidence(&entry.node, "the fault lasted until it was undone", effective, seen.to_owned());
+        Ok(())
+    }
+
+    /// Takes the undo out of the undo log: nothing is left to undo.
+    pub(super) async fn settle(self) -> Result<(), ExperimentError> {
+        let PendingUndo { step: StepContext { context, .. }, entry } = self;
+        entry.clear_deadline(&*context.cluster).await?;
+        Ok(context.undo_log.write_within_limit(move |undo_log| undo_log.done(entry.id)).await?)
+    }
+}
+
+impl StepContext {
+    /// Registers the undo of a fault that lasts for `duration` (see [`crate::context::Context::register_undo`]).
+    pub async fn register_undo(
+        &self,
+        node: &str,
+        undo: NodeAction,
+        duration: Duration,
+    ) -> Result<PendingUndo, ExperimentError> {
+        let entry = self.context.register_undo(self.step, node, undo, duration + DEADLINE_GRACE).await?;
+        Ok(PendingUndo { step: self.clone(), entry })
+    }
+
+    /// Undoes a fault in the background, after `duration` or once its milestones are reached. Checks that the fault is
+    /// still in effect just before the undo, and that it is gone afterwards.
+    pub(super) fn undo_after(
+        &self,
+        duration: Duration,
+        pending: Vec<PendingUndo>,
+        last: Vec<Expected>,
+        over: Vec<EvidenceCheck>,
+    ) {
+        let (counters, states): (Vec<Expected>, Vec<Expected>) =
+            last.into_iter().partition(|expected| expected.sign.compare == Compare::Since);
+        for expected in &counters {
+            let (step, expected) = (self.clone(), expected.clone());
+            self.context.spawn(async move {
+                sleep(duration / 2).await;
+                expected.compare_with(step.read(&expected.sign, Duration::ZERO).await?);
+                Ok(())
+            });
+        }
+        let deadline = Instant::now() + duration;
+        let step = self.clone();
+        self.context.spawn(async move {
+            let last_readings = deadline - LAST_READINGS.min(duration / 4);
+            let reached = timeout_at(last_readings, step.context.reached.cancelled()).await.is_ok();
+            // If the fault ends early, a counter may need more time to grow past its reading at the middle of the fault.
+            let left = last_readings.saturating_duration_since(Instant::now());
+            let (grown, lasted) =
+                join(step.gather_all(&counters, left), step.gather_all(&states, Duration::ZERO)).await;
+            if !reached {
+                sleep_until(deadline).await;
+            }
+            let undone = join_all(pending.into_iter().map(PendingUndo::undo)).await;
+            // Check for errors only now, so that a node is undone even if its last reading failed.
+            undone.into_iter().collect::<Result<(), _>>()?;
+            grown.and(lasted)?;
+            let over: Vec<Expected> = over.into_iter().map(Expected::new).collect();
+            Ok(step.gather_all(&over, OVER_LIMIT).await?)
+        });
+    }
+
+    async fn gather_all(&self, checks: &[Expected], within: Duration) -> Result<(), ClusterError> {
+        let gathered = join_all(checks.iter().map(|expected| self.gather(expected, within, None))).await;
+        gathered.into_iter().collect()
+    }
+}
