@@ -4,14 +4,15 @@ use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use recoup_model::{
-    action::Capability,
+    action::{ActionReport, Capability},
+    actions::DriverAction,
     cluster::{
         configuration::Configuration,
         membership::ListedMember,
-        observation::{ContainerState, Endpoint, Failure, FailureClass, Observation, Observed, PodState},
+        observation::{ContainerState, Endpoint, Failure, FailureClass, Observation, Observed},
         topology::Fingerprint,
     },
-    faults::{LoadVerb, PodSelector},
+    faults::LoadVerb,
     figure,
     record::{
         event::{RouteTime, SlowRequests, WatchEvent},
@@ -19,10 +20,9 @@ use recoup_model::{
     },
     remedy::{Remedy, RunOn},
     suite::WorkloadSpec,
-    time::Span,
 };
 
-use crate::Nodes;
+use crate::{Nodes, Objects};
 pub(crate) use recoup_node::LOAD_NAMESPACE;
 
 /// One attempt at an observation.
@@ -154,11 +154,11 @@ pub trait Observer: Send + Sync {
 /// A cluster that exists.
 ///
 /// All methods may be called from many tasks at once. None of them retries. Only [`Cluster::fixture`],
-/// [`Cluster::reuse_address`], [`Cluster::load`], [`Cluster::request_slowly`], [`Cluster::read_back_api`],
+/// [`Cluster::load_image`], [`Cluster::load`], [`Cluster::request_slowly`], [`Cluster::read_back_api`],
 /// [`Cluster::read_back_etcd`] and [`Cluster::health`] may take longer than a few seconds. Unless documented otherwise,
 /// a method fails if there is no response or the API rejects the request.
 #[async_trait]
-pub trait Cluster: Observer + Nodes {
+pub trait Cluster: Observer + Nodes + Objects {
     /// What can be done to its nodes.
     fn capabilities(&self) -> &[Capability];
 
@@ -182,24 +182,16 @@ pub trait Cluster: Observer + Nodes {
         Vec::new()
     }
 
-    /// The pods that match a selector; without a selector, the workload's pods.
-    async fn pods(&self, of: Option<&PodSelector>, timeout: Duration) -> Result<Vec<PodState>, Failure>;
+    /// Copies an image from this machine into every node that does not have it as it is here. False if the nodes cannot be
+    /// reached that way, and must pull it.
+    async fn load_image(&self, _image: &str) -> Result<bool, ClusterError> {
+        Ok(false)
+    }
 
-    /// Deletes selected pods through the API. They keep responding for `grace`, in whole seconds; without it, they get
-    /// no grace period.
-    async fn delete_pods(
-        &self,
-        of: Option<&PodSelector>,
-        names: &[String],
-        grace: Option<Span>,
-        timeout: Duration,
-    ) -> Result<(), Failure>;
-
-    /// Waits until a deleted pod of the workload is replaced, and gives its address to a pod of another Service.
-    ///
-    /// # Errors
-    /// If the other pod does not respond at that address within the limit.
-    async fn reuse_address(&self, pod: &PodState, limit: Duration) -> Result<(), ClusterError>;
+    /// Asks the driver of the cluster's vendor; see [`crate::driver::operate`].
+    async fn operate(&self, action: &DriverAction) -> Result<ActionReport, ClusterError> {
+        crate::driver::operate(action).await
+    }
 
     /// Creates what a request load needs in a namespace of its own, and opens its connections.
     async fn load(&self, wanted: &LoadSettings) -> Result<Arc<dyn LoadTarget>, ClusterError>;
@@ -295,6 +287,9 @@ pub enum ClusterError {
         /// The underlying error, if any.
         source: Option<Box<dyn std::error::Error + Send + Sync>>,
     },
+    /// An action through the API has failed.
+    #[error("{doing}: {}", failure.message.trim_start_matches(|c: char| c.is_ascii_digit()).trim_start())]
+    Api { doing: String, failure: Failure },
     #[error("kubernetes: {doing}: {source}")]
     Kubernetes { doing: String, source: Box<dyn std::error::Error + Send + Sync> },
     #[error(

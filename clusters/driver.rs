@@ -1,10 +1,10 @@
-//! The operations that only a cluster's provider can carry out, through an executable of the provider's own: its driver.
+//! The operations that only a cluster's vendor can carry out, through an executable of the vendor's own: its driver.
 //!
 //! `DRIVER describe` prints the names of its operations. `DRIVER inject NAME` carries one out, `DRIVER evidence NAME`
 //! ends with status 0 while it is in effect, or has been carried out, and `DRIVER undo NAME` ends it. `undo` must do
 //! nothing if there is nothing to undo.
 //!
-//! Suites, undo logs and the notes on nodes can all name a driver, and any of them may come from somebody else. So a
+//! Suites and undo logs can name a driver, and either may come from somebody else. So a
 //! driver is started only in one place, and only after this process has called [`allow`] for it.
 
 use std::{
@@ -17,7 +17,8 @@ use std::{
 };
 
 use recoup_model::{
-    action::{ActionReport, DriverCommand, NodeAction, ProviderOperation},
+    action::ActionReport,
+    actions::{DriverAction, DriverCommand},
     faults::Step,
     plan::Plan,
     remedy::quoted,
@@ -113,18 +114,6 @@ pub fn is_program(file: &Path) -> bool {
     file.metadata().is_ok_and(|file| file.is_file() && file.permissions().mode() & 0o111 != 0)
 }
 
-/// Carries out an action that concerns the provider rather than a reachable node; none for any other action.
-pub async fn act(node: &str, action: &NodeAction) -> Option<Result<ActionReport, ClusterError>> {
-    match action {
-        NodeAction::Operate(operation) => Some(operate(operation).await),
-        // The provider records no pending undos: only this machine can end its operations.
-        NodeAction::DeadlineSet { .. } | NodeAction::DeadlineClear { .. } if node == NodeAction::PROVIDER => {
-            Some(Ok(ActionReport::default()))
-        }
-        _ => None,
-    }
-}
-
 /// The operations that a driver knows: the words that `DRIVER describe` prints.
 ///
 /// # Errors
@@ -134,8 +123,12 @@ pub async fn operations(driver: &str) -> Result<BTreeSet<String>, ClusterError> 
     Ok(String::from_utf8_lossy(&words).split_whitespace().map(str::to_owned).collect())
 }
 
-async fn operate(operation: &ProviderOperation) -> Result<ActionReport, ClusterError> {
-    let ProviderOperation { driver, name, command, within } = operation;
+/// Has a driver carry out a command.
+///
+/// # Errors
+/// As [`operations`], with the action's own time limit.
+pub async fn operate(operation: &DriverAction) -> Result<ActionReport, ClusterError> {
+    let DriverAction { driver, name, command, within } = operation;
     let evidence = ["evidence", name.as_str()];
     let changed = match command {
         DriverCommand::Inject => succeed(driver, &["inject", name], within.0).await.map(|_| true)?,
@@ -196,8 +189,8 @@ esac
         let ask = |name: &str, command| {
             let driver = driver.display().to_string();
             let within = Span::millis(500);
-            let operation = ProviderOperation { driver, name: name.to_owned(), command, within };
-            async move { act(NodeAction::PROVIDER, &NodeAction::Operate(operation)).await.unwrap() }
+            let operation = DriverAction { driver, name: name.to_owned(), command, within };
+            async move { operate(&operation).await }
         };
         let refused = ask("fail-over", DriverCommand::Inject).await.unwrap_err().to_string();
         assert!(refused.contains("does not allow the program") && refused.contains("--driver="), "{refused}");
@@ -214,7 +207,6 @@ esac
         assert!(unknown.contains("inject x") && unknown.contains("no such operation: x"), "{unknown}");
         let hangs = ask("hangs", DriverCommand::Inject).await.unwrap_err();
         assert!(matches!(hangs, ClusterError::TimedOut { .. }), "{hangs}");
-        assert!(act("n", &NodeAction::Snapshot).await.is_none());
         let known = operations(&driver.display().to_string()).await.unwrap();
         assert_eq!(known.into_iter().collect::<Vec<_>>(), ["fail-over", "hangs"]);
     }

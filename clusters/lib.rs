@@ -5,6 +5,7 @@ pub mod driver;
 pub mod existing;
 pub mod kind;
 pub mod kubernetes;
+pub mod manifests;
 pub mod ownership;
 pub mod profile;
 pub mod provider;
@@ -19,4 +20,6 @@ pub use cluster::{
 pub use kubernetes::noting_resends;
 pub use ownership::{ClusterLock, Holder, Note, NotedUndo};
 pub use profile::{LeaderElection, PROFILES, Profile, ProfileNode};
-pub use provider::{ClusterCreation, ClusterRequest, Discarded, ListedCluster, Nodes, Progress, Provider};
+pub use provider::{
+    ClusterCreation, ClusterRequest, Discarded, ListedCluster, Nodes, Objects, Progress, Provider,
+};

@@ -9,7 +9,8 @@ use async_trait::async_trait;
 use futures::{FutureExt, future::BoxFuture};
 use recoup_model::{
     action::{ActionReport, NodeAction},
-    cluster::topology::ProviderKind,
+    actions::{ApiAction, ApiReport},
+    cluster::{observation::Failure, topology::ProviderKind},
 };
 
 use crate::{
@@ -204,6 +205,9 @@ pub trait Provider: Send + Sync {
         })
     }
 
+    /// The API of a cluster, to undo what is left in it. Connects at the first request, if it can wait that long.
+    async fn objects(&self, cluster: &str) -> Result<Arc<dyn Objects>, ClusterError>;
+
     /// The nodes of a cluster, to undo what is left on them without the Kubernetes API.
     async fn nodes(&self, cluster: &str) -> Result<Arc<dyn Nodes>, ClusterError>;
 }
@@ -211,9 +215,19 @@ pub trait Provider: Send + Sync {
 /// Actions on the nodes of a cluster.
 #[async_trait]
 pub trait Nodes: Send + Sync {
-    /// Carries out one action on one node, without the Kubernetes API (except for a load's objects).
+    /// Carries out one action on one node, without the Kubernetes API.
     ///
     /// # Errors
     /// If the node cannot be reached or the action fails; the message has the command and its output.
     async fn act(&self, node: &str, action: &NodeAction) -> Result<ActionReport, ClusterError>;
+}
+
+/// Actions on the objects of a cluster's API.
+#[async_trait]
+pub trait Objects: Send + Sync {
+    /// Carries out one action. A request that fails is not repeated, except by an action that waits.
+    ///
+    /// # Errors
+    /// Why the API did not carry it out, in its own words.
+    async fn request(&self, action: &ApiAction) -> Result<ApiReport, Failure>;
 }

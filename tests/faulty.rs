@@ -5,21 +5,20 @@ use std::{sync::Arc, time::Duration};
 use async_trait::async_trait;
 use recoup_clusters::{
     Attempt, AuditedWrite, Cluster, ClusterError, ClusterLock, ClusterRequest, Discarded, Fixture, Holder,
-    ListedCluster, LoadSettings, LoadTarget, Nodes, NotedUndo, Observer, Progress, Provider, ReadBack,
-    WatchCallback, sim::SimProvider,
+    ListedCluster, LoadSettings, LoadTarget, Nodes, NotedUndo, Objects, Observer, Progress, Provider,
+    ReadBack, WatchCallback, sim::SimProvider,
 };
 use recoup_model::{
     action::{ActionReport, Capability, NodeAction},
+    actions::{ApiAction, ApiReport, DriverAction},
     cluster::{
         configuration::Configuration,
         membership::ListedMember,
-        observation::{ContainerState, Endpoint, Failure, Observation, Observed, PodState},
+        observation::{ContainerState, Endpoint, Failure, Observation, Observed},
         topology::{Fingerprint, ProviderKind},
     },
-    faults::PodSelector,
     record::{event::SlowRequests, processors::Processors},
     suite::WorkloadSpec,
-    time::Span,
 };
 
 /// Intercepts calls from the harness to a cluster. By default, each method forwards the call unchanged.
@@ -44,6 +43,26 @@ pub trait Interceptor: Send + Sync {
         action: &NodeAction,
     ) -> Result<ActionReport, ClusterError> {
         nodes.act(node, action).await
+    }
+
+    /// See [`Objects::request`].
+    ///
+    /// # Errors
+    /// The wrapped call's error, or an injected one.
+    async fn request(&self, api: &dyn Objects, action: &ApiAction) -> Result<ApiReport, Failure> {
+        api.request(action).await
+    }
+
+    /// See [`Cluster::operate`].
+    ///
+    /// # Errors
+    /// The wrapped call's error, or an injected one.
+    async fn operate(
+        &self,
+        cluster: &Arc<dyn Cluster>,
+        action: &DriverAction,
+    ) -> Result<ActionReport, ClusterError> {
+        cluster.operate(action).await
     }
 
     /// See [`Cluster::fixture`].
@@ -271,6 +290,11 @@ impl Provider for FaultyProvider {
         self.inner.remove_leftover_objects(cluster).await
     }
 
+    async fn objects(&self, cluster: &str) -> Result<Arc<dyn Objects>, ClusterError> {
+        let inner = self.inner.objects(cluster).await?;
+        Ok(Arc::new(FaultyObjects { inner, interceptor: Arc::clone(&self.interceptor) }))
+    }
+
     async fn nodes(&self, cluster: &str) -> Result<Arc<dyn Nodes>, ClusterError> {
         let inner = self.inner.nodes(cluster).await?;
         Ok(Arc::new(FaultyNodes { inner, interceptor: Arc::clone(&self.interceptor) }))
@@ -289,6 +313,18 @@ impl Nodes for FaultyNodes {
     }
 }
 
+struct FaultyObjects {
+    inner: Arc<dyn Objects>,
+    interceptor: Arc<dyn Interceptor>,
+}
+
+#[async_trait]
+impl Objects for FaultyObjects {
+    async fn request(&self, action: &ApiAction) -> Result<ApiReport, Failure> {
+        self.interceptor.request(&*self.inner, action).await
+    }
+}
+
 struct Faulty {
     inner: Arc<dyn Cluster>,
     interceptor: Arc<dyn Interceptor>,
@@ -299,6 +335,13 @@ impl Nodes for Faulty {
     async fn act(&self, node: &str, action: &NodeAction) -> Result<ActionReport, ClusterError> {
         let nodes: Arc<dyn Nodes> = Arc::<dyn Cluster>::clone(&self.inner);
         self.interceptor.act(&nodes, node, action).await
+    }
+}
+
+#[async_trait]
+impl Objects for Faulty {
+    async fn request(&self, action: &ApiAction) -> Result<ApiReport, Failure> {
+        self.interceptor.request(&*self.inner, action).await
     }
 }
 
@@ -331,22 +374,12 @@ impl Cluster for Faulty {
         self.interceptor.stopping_containers(&self.inner).await
     }
 
-    async fn pods(&self, of: Option<&PodSelector>, timeout: Duration) -> Result<Vec<PodState>, Failure> {
-        self.inner.pods(of, timeout).await
+    async fn load_image(&self, image: &str) -> Result<bool, ClusterError> {
+        self.inner.load_image(image).await
     }
 
-    async fn delete_pods(
-        &self,
-        of: Option<&PodSelector>,
-        names: &[String],
-        grace: Option<Span>,
-        timeout: Duration,
-    ) -> Result<(), Failure> {
-        self.inner.delete_pods(of, names, grace, timeout).await
-    }
-
-    async fn reuse_address(&self, pod: &PodState, limit: Duration) -> Result<(), ClusterError> {
-        self.inner.reuse_address(pod, limit).await
+    async fn operate(&self, action: &DriverAction) -> Result<ActionReport, ClusterError> {
+        self.interceptor.operate(&self.inner, action).await
     }
 
     async fn load(&self, wanted: &LoadSettings) -> Result<Arc<dyn LoadTarget>, ClusterError> {

@@ -21,7 +21,7 @@ use tokio::sync::{Mutex, OnceCell};
 use super::{access, agent::AgentHosts, cluster::ExistingCluster, kubeconfig::KubeconfigOptions, lock};
 use crate::{
     Cluster, ClusterError, ClusterLock, ClusterRequest, Discarded, Holder, ListedCluster, Nodes, NotedUndo,
-    Progress, Provider, driver,
+    Objects, Progress, Provider,
     kubernetes::{
         client::{
             api::{REQUEST_TIMEOUT, Server},
@@ -29,6 +29,7 @@ use crate::{
         },
         host::Hosts,
         objects::{
+            api::ObjectApi,
             diagnosis::check_alarms,
             states::{parse_minor, restrict_dual_stack},
         },
@@ -221,6 +222,8 @@ impl ExistingProvider {
             loaded: Mutex::new(false),
             placed: RwLock::new(None),
             running: RwLock::default(),
+            objects: Default::default(),
+            noted: Default::default(),
             schedule_pod: RwLock::default(),
         })
     }
@@ -327,13 +330,29 @@ impl Provider for ExistingProvider {
         Ok(self.kubeconfig.read().await?.config)
     }
 
+    async fn objects(&self, cluster: &str) -> Result<Arc<dyn Objects>, ClusterError> {
+        // Not `NoSuchCluster`: what is in a cluster is not gone because no kubeconfig is named.
+        self.check_name(cluster).map_err(|_| without_kubeconfig(cluster))?;
+        let client = super::client::ApiClient::for_target(&self.kubeconfig.read().await?).await?;
+        Ok(Arc::new(ObjectApi::of_server(Arc::new(client))))
+    }
+
     async fn nodes(&self, cluster: &str) -> Result<Arc<dyn Nodes>, ClusterError> {
         Ok(Arc::new(ReachableNodes { provider: self.clone(), cluster: cluster.to_owned() }))
     }
 }
 
-/// Access to the nodes for undos. Without agents, only provider operations can be undone; nodes undo
-/// their own faults at their deadlines.
+fn without_kubeconfig(cluster: &str) -> ClusterError {
+    ClusterError::Missing {
+        missing: format!("the kubeconfig of {cluster}"),
+        remedy: format!(
+            "name its context, and its kubeconfig if that is not the default one: `{}`",
+            Remedy::HealContext(cluster.to_owned())
+        ),
+    }
+}
+
+/// Access to the nodes for undos. Without agents, nodes undo their own faults at their deadlines.
 struct ReachableNodes {
     provider: ExistingProvider,
     cluster: String,
@@ -342,22 +361,13 @@ struct ReachableNodes {
 #[async_trait]
 impl Nodes for ReachableNodes {
     async fn act(&self, node: &str, action: &NodeAction) -> Result<ActionReport, ClusterError> {
-        if let Some(done) = driver::act(node, action).await {
-            return done;
-        }
         match self.provider.agents_for_undos(&self.cluster).await {
             Ok(Some(agents)) => agents.act(node, action).await,
             Ok(None) => Err(ClusterError::Missing {
                 missing: format!("an agent on {node}"),
                 remedy: AGENTS_AGAIN.to_owned(),
             }),
-            Err(ClusterError::NoSuchCluster(cluster)) => Err(ClusterError::Missing {
-                missing: format!("the kubeconfig of {cluster}"),
-                remedy: format!(
-                    "name its context, and its kubeconfig if that is not the default one: `{}`",
-                    Remedy::HealContext(cluster)
-                ),
-            }),
+            Err(ClusterError::NoSuchCluster(cluster)) => Err(without_kubeconfig(&cluster)),
             Err(error) => Err(error),
         }
     }

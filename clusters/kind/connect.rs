@@ -89,6 +89,10 @@ impl Hosts for KindHosts {
         copy_image(&self.docker, node, image).await
     }
 
+    async fn load_local_image(&self, node: &str, image: &str) -> Result<bool, ClusterError> {
+        super::local_image::load(&self.docker, node, image).await.map(|()| true)
+    }
+
     async fn remove_image(&self, node: &str) {
         self.image.remove(&self.docker, node).await;
     }
@@ -303,6 +307,8 @@ pub async fn connect(
         loaded: Mutex::new(false),
         placed: RwLock::new(None),
         running: RwLock::default(),
+        objects: Default::default(),
+        noted: Default::default(),
         schedule_pod: RwLock::default(),
     })
 }

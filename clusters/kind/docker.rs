@@ -124,6 +124,14 @@ impl Docker {
         self.engine.info().await.map_err(failed("read its information"))
     }
 
+    /// The id of an image of this machine; none if there is no such image.
+    pub async fn image_id(&self, name: &str) -> Result<Option<String>, ClusterError> {
+        if !self.has_image(name).await? {
+            return Ok(None);
+        }
+        Ok(self.engine.inspect_image(name).await.map_err(failed(format!("inspect the image {name}")))?.id)
+    }
+
     pub async fn has_image(&self, name: &str) -> Result<bool, ClusterError> {
         match self.engine.inspect_image(name).await {
             Ok(_) => Ok(true),

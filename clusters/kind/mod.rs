@@ -16,6 +16,7 @@ mod doctor;
 #[cfg(test)]
 mod example;
 mod first_workload;
+mod local_image;
 mod lock;
 mod name;
 mod network;

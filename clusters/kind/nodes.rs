@@ -15,10 +15,9 @@ use super::{
     deadlines::HostDeadlines,
     docker::{ContainerRun, Docker, EXEC_LIMIT, failed},
 };
-use crate::{ClusterError, Nodes, driver};
+use crate::{ClusterError, Nodes};
 
-/// Time limit for data-heavy actions: writing 256 MiB through three members on one busy machine and defragmenting each,
-/// or deleting thousands of objects of a request load.
+/// Time limit for data-heavy actions: writing 256 MiB through three members on one busy machine and defragmenting each.
 const DATA_LIMIT: Duration = Duration::from_secs(120);
 /// An uptime is read in hundredths of a second.
 const UPTIME_RESOLUTION: Duration = Duration::from_millis(10);
@@ -61,7 +60,7 @@ impl KindNodes {
     async fn ask_agent(&self, node: &str, action: &NodeAction) -> Result<ActionReport, ClusterError> {
         let json = serde_json::to_string(action).map_err(failed(action.name()))?;
         let limit = match action {
-            NodeAction::EtcdFill | NodeAction::EtcdFree | NodeAction::LoadClear => DATA_LIMIT,
+            NodeAction::EtcdFill | NodeAction::EtcdFree => DATA_LIMIT,
             _ => EXEC_LIMIT,
         };
         let asked = uptime();
@@ -159,9 +158,6 @@ fn widen(answer: &mut Answer, asked: Option<Duration>, answered: Option<Duration
 #[async_trait]
 impl Nodes for KindNodes {
     async fn act(&self, node: &str, action: &NodeAction) -> Result<ActionReport, ClusterError> {
-        if let Some(report) = driver::act(node, action).await {
-            return report;
-        }
         if !self.names.contains(node) {
             return Err(ClusterError::NoSuchNode(node.to_owned()));
         }

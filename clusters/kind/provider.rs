@@ -204,6 +204,15 @@ impl Provider for KindProvider {
         super::connect::client_config(&Docker::connect().await?, cluster).await
     }
 
+    async fn objects(&self, cluster: &str) -> Result<Arc<dyn crate::Objects>, ClusterError> {
+        let docker = Docker::connect().await?;
+        if docker.containers(cluster).await?.is_empty() {
+            return Err(ClusterError::NoSuchCluster(cluster.to_owned()));
+        }
+        let (lb, _) = connect::open_api(&docker, cluster).await?;
+        Ok(Arc::new(crate::kubernetes::objects::api::ObjectApi::new(&lb)))
+    }
+
     async fn nodes(&self, cluster: &str) -> Result<Arc<dyn Nodes>, ClusterError> {
         Ok(Arc::new(KindNodes::connect(Docker::connect().await?, cluster).await?))
     }

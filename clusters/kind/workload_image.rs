@@ -71,7 +71,7 @@ async fn is_loaded(docker: &Docker, node: &str, name: &str) -> bool {
     String::from_utf8_lossy(&found).lines().any(|line| line == name)
 }
 
-async fn import(docker: &Docker, node: &str, archive: Stdin) -> Result<(), ClusterError> {
+pub(super) async fn import(docker: &Docker, node: &str, archive: Stdin) -> Result<(), ClusterError> {
     // containerd unpacks it for the first pod, with the snapshotter that its pods use.
     let import = ["ctr", "--namespace=k8s.io", "images", "import", "--no-unpack", "-"];
     let output = docker.exec(node, &import, archive, IMPORT_LIMIT).await?;

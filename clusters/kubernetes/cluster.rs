@@ -4,19 +4,17 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use futures::future::try_join_all;
-use k8s_openapi::api::core::v1::Pod;
 use recoup_model::{
     action::{ActionReport, Capability, NodeAction},
+    actions::{ApiAction, ApiReport},
     cluster::{
         configuration::Configuration,
         membership::ListedMember,
-        observation::{ContainerState, Endpoint, Failure, Observation, Observed, PodState},
+        observation::{ContainerState, Endpoint, Failure, Observation, Observed},
         topology::{Fingerprint, NodeRole},
     },
-    faults::PodSelector,
     record::{event::SlowRequests, processors::Processors},
     suite::WorkloadSpec,
-    time::Span,
 };
 
 use super::{
@@ -26,23 +24,19 @@ use super::{
     },
     etcd::list_members,
     load::requests::ApiLoad,
-    objects::api::ObjectApi,
-    objects::states::{pod_state, running_containers},
+    objects::api::{ObjectApi, refusal},
+    objects::states::running_containers,
     observe::{watch, writes},
     state::KubernetesCluster,
-    workload::manifests::{core, pods_in, workload_pods},
 };
 use crate::{
-    Attempt, AuditedWrite, Cluster, ClusterError, Fixture, LoadSettings, LoadTarget, Nodes, Observer,
-    ReadBack, WatchCallback, driver,
+    Attempt, AuditedWrite, Cluster, ClusterError, Fixture, LoadSettings, LoadTarget, Nodes, Objects,
+    Observer, ReadBack, WatchCallback,
 };
 
 #[async_trait]
 impl Nodes for KubernetesCluster {
     async fn act(&self, node: &str, action: &NodeAction) -> Result<ActionReport, ClusterError> {
-        if let Some(report) = driver::act(node, action).await {
-            return report;
-        }
         match &self.hosts {
             Some(hosts) => hosts.act(node, action).await,
             // Without access to the node, recoup cannot have left anything there.
@@ -51,6 +45,25 @@ impl Nodes for KubernetesCluster {
                 missing: format!("access to the machine of {node}"),
                 remedy: "run this experiment on a cluster whose nodes are reachable".to_owned(),
             }),
+        }
+    }
+}
+
+#[async_trait]
+impl Objects for KubernetesCluster {
+    async fn request(&self, action: &ApiAction) -> Result<ApiReport, Failure> {
+        let objects = self.objects.get_or_init(|| ObjectApi::new(&self.api.lb));
+        match action {
+            ApiAction::ReuseAddress { pod, within } => {
+                self.give_address(pod, within.0).await.map_err(|error| refusal(408, error))?;
+                Ok(ApiReport::of_change(true))
+            }
+            ApiAction::Note(_) => {
+                // `recoup heal` leaves a cluster alone that has no trace of recoup on its nodes.
+                self.noted.get_or_init(|| self.note_objects()).await;
+                objects.request(action).await
+            }
+            _ => objects.request(action).await,
         }
     }
 }
@@ -103,30 +116,10 @@ impl Cluster for KubernetesCluster {
         self.find_closed_workers().await
     }
 
-    async fn pods(&self, of: Option<&PodSelector>, timeout: Duration) -> Result<Vec<PodState>, Failure> {
-        let pods = match of {
-            Some(of) => ObjectApi::new(&self.api.lb).pods(of, timeout).await?,
-            None => self.api.lb.list::<Pod>(workload_pods(), timeout).await?,
-        };
-        Ok(pods.iter().map(pod_state).collect())
-    }
-
-    async fn delete_pods(
-        &self,
-        of: Option<&PodSelector>,
-        names: &[String],
-        grace: Option<Span>,
-        timeout: Duration,
-    ) -> Result<(), Failure> {
-        let pods = of.map_or_else(|| core("pods"), |of| pods_in(&of.namespace));
-        // With 0, the objects are removed at once, while the pods still serve.
-        let grace = grace.map_or(0, |grace| u32::try_from(grace.0.as_secs()).unwrap_or(u32::MAX).max(1));
-        let deletions = names.iter().map(|name| self.api.lb.delete_pod(&pods, name, grace, timeout));
-        try_join_all(deletions).await.map(drop)
-    }
-
-    async fn reuse_address(&self, pod: &PodState, limit: Duration) -> Result<(), ClusterError> {
-        self.give_address(pod, limit).await
+    async fn load_image(&self, image: &str) -> Result<bool, ClusterError> {
+        let Some(hosts) = &self.hosts else { return Ok(false) };
+        let loads = self.fingerprint.nodes.iter().map(|node| hosts.load_local_image(&node.name, image));
+        Ok(try_join_all(loads).await?.into_iter().all(|loaded| loaded))
     }
 
     async fn load(&self, wanted: &LoadSettings) -> Result<Arc<dyn LoadTarget>, ClusterError> {
@@ -213,10 +206,7 @@ impl Cluster for KubernetesCluster {
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
-    use wiremock::{
-        Mock, MockServer, ResponseTemplate,
-        matchers::{path, query_param},
-    };
+    use wiremock::{Mock, MockServer, ResponseTemplate, matchers::path};
 
     use super::*;
     use crate::kubernetes::{
@@ -255,14 +245,5 @@ mod tests {
         let problems = cluster.health().await.join("; ");
         let expected = "node new is not ready (Ready is Unknown); the API server on c-worker is not ready";
         assert!(problems.starts_with(expected), "{problems}");
-    }
-
-    #[tokio::test]
-    async fn pods_have_at_least_a_second_to_end() {
-        let api = MockServer::start().await;
-        let deletion = Mock::given(query_param("gracePeriodSeconds", "1"));
-        deletion.respond_with(ResponseTemplate::new(200)).expect(1).mount(&api).await;
-        let cluster = example::cluster(&api.uri(), true);
-        cluster.delete_pods(None, &["a".to_owned()], Some(Span::millis(500)), REQUEST_TIMEOUT).await.unwrap();
     }
 }

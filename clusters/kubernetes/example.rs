@@ -64,6 +64,8 @@ pub fn cluster(api: &str, own: bool) -> KubernetesCluster {
         loaded: Mutex::new(true),
         placed: RwLock::new(None),
         running: RwLock::default(),
+        objects: Default::default(),
+        noted: Default::default(),
         schedule_pod: RwLock::default(),
     }
 }

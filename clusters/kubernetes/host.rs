@@ -29,6 +29,11 @@ pub trait Hosts: Nodes + Sync {
         Ok(())
     }
 
+    /// See [`crate::Cluster::load_image`].
+    async fn load_local_image(&self, _node: &str, _image: &str) -> Result<bool, ClusterError> {
+        Ok(false)
+    }
+
     /// Removes the workload's image from a node into which it was put.
     async fn remove_image(&self, _node: &str) {}
 

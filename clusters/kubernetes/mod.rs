@@ -19,5 +19,6 @@ pub use client::{
     resend::noting_resends,
     target::{HttpLoad, HttpTarget},
 };
+pub use objects::api::is_refusal;
 pub use observe::node_prober::NodeProber;
 pub use workload::routes;

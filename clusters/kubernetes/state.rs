@@ -61,6 +61,10 @@ pub struct KubernetesCluster {
     pub left_out: LeftOut,
     pub configuration: Configuration,
     pub api: Arc<Api>,
+    /// The client of actions on objects, from its first use on.
+    pub objects: OnceLock<super::objects::api::ObjectApi>,
+    /// Set once a node says that the API has notes of undos.
+    pub noted: tokio::sync::OnceCell<()>,
     /// TLS as the cluster's administrator; none if that takes more than a client certificate.
     pub tls: Option<ClientConfig>,
     pub members: Vec<Member>,

@@ -11,10 +11,9 @@ use recoup_model::{
     cluster::{
         configuration::Configuration,
         membership::ListedMember,
-        observation::{ContainerState, Endpoint, Failure, Observation, Observed, PodState},
+        observation::{ContainerState, Endpoint, Failure, Observation, Observed},
         topology::{Fingerprint, Node, NodeRole, ProviderKind},
     },
-    faults::PodSelector,
     record::{event::WatchEvent, processors::Processors},
     suite::WorkloadSpec,
     time::Span,
@@ -223,37 +222,6 @@ impl Cluster for SimCluster {
 
     async fn fixture(&self, workload: &WorkloadSpec) -> Result<Fixture, ClusterError> {
         self.deploy(workload).await
-    }
-
-    /// The model has no other pods than the workload's.
-    async fn pods(&self, _of: Option<&PodSelector>, limit: Duration) -> Result<Vec<PodState>, Failure> {
-        self.read_pods(None, limit).await
-    }
-
-    async fn delete_pods(
-        &self,
-        _of: Option<&PodSelector>,
-        names: &[String],
-        grace: Option<Span>,
-        limit: Duration,
-    ) -> Result<(), Failure> {
-        // Without a longer grace period, the kubelet stops the pod after the default delay.
-        let longer = grace.filter(|grace| *grace > Span::seconds(1));
-        self.change(limit, |world| {
-            for pod in world.pods.iter_mut().filter(|pod| names.contains(&pod.name)) {
-                pod.deleting = true;
-                pod.container.removed_at = longer.map(|grace| world.now + grace.0);
-            }
-        })
-        .await
-    }
-
-    async fn reuse_address(&self, pod: &PodState, limit: Duration) -> Result<(), ClusterError> {
-        self.give_address(pod, limit).await.map_err(|failure| ClusterError::TimedOut {
-            waited: limit,
-            what: format!("the address of {}", pod.name),
-            last: failure.to_string(),
-        })
     }
 
     async fn load(&self, _: &LoadSettings) -> Result<Arc<dyn LoadTarget>, ClusterError> {

@@ -13,6 +13,7 @@ mod etcd;
 mod load;
 mod model;
 mod nodes;
+mod objects;
 mod provider;
 mod workload;
 

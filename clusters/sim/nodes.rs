@@ -183,7 +183,6 @@ pub(super) fn act(world: &mut World, node: usize, action: &NodeAction) -> Result
         NodeAction::DeadlineClear { id } => {
             report.changed = world.nodes[node].deadlines.remove(id).is_some();
         }
-        NodeAction::LoadClear => report.changed = std::mem::take(&mut world.load_objects) > 0,
         other => return Err(format!("the simulation does not have this: {}", other.name())),
     }
     report.paused = world.nodes[node].paused;

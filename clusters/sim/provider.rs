@@ -206,6 +206,10 @@ impl Provider for SimProvider {
         Ok(None)
     }
 
+    async fn objects(&self, cluster: &str) -> Result<Arc<dyn crate::Objects>, ClusterError> {
+        Ok(self.find(cluster)?)
+    }
+
     async fn nodes(&self, cluster: &str) -> Result<Arc<dyn Nodes>, ClusterError> {
         Ok(self.find(cluster)?)
     }

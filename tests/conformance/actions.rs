@@ -5,9 +5,10 @@ use std::{sync::Arc, time::Duration};
 use recoup_clusters::{Attempt, Cluster, ClusterError, Nodes, Provider};
 use recoup_model::{
     action::{
-        ActionReport, Capability, DropRule, HoldMethod, KubeProxyMode, NodeAction, Process, ProcessId,
-        Signal, StaticPod, Unit,
+        ActionReport, Capability, DropRule, HoldMethod, NodeAction, Process, ProcessId, Signal, StaticPod,
+        Unit,
     },
+    actions::ApiAction,
     await_process::{ProcessChange, ProcessWait},
     cluster::{
         observation::{Observation, Observed},
@@ -85,24 +86,8 @@ pub async fn check_actions_and_undos(provider: &Arc<dyn Provider>, cluster: Arc<
             limits::a_full_etcd(&plane, &*cluster).await;
             healthy(&*cluster).await;
         }
-        if capabilities.contains(&Capability::ProxyMode) && cluster.configuration().minor >= 33 {
-            proxy_mode(&plane).await;
-            healthy(&*cluster).await;
-        }
     }
     pods(&*cluster, &nodes).await;
-}
-
-async fn proxy_mode(handle: &NodeHandle) {
-    let poll = || async { handle.try_act(NodeAction::ReadProxyStatus).await.ok()?.proxy?.mode };
-    let before = until("the mode of kube-proxy", poll, Option::is_some).await;
-    let mode = KubeProxyMode::Nftables;
-    assert!(handle.act(NodeAction::ProxyModeSet { mode }).await.changed);
-    until("its nftables mode", poll, |now| now.as_deref() == Some("nftables")).await;
-    let restore = NodeAction::ProxyModeRestore { mode };
-    assert!(handle.act(restore.clone()).await.changed);
-    assert!(!handle.act(restore).await.changed, "restored twice");
-    until("its own mode", poll, |now| *now == before).await;
 }
 
 async fn signals(handle: &NodeHandle) {
@@ -279,10 +264,15 @@ async fn pods(cluster: &dyn Cluster, nodes: &Arc<dyn Nodes>) {
     let restarted = |answer: &Result<Observed, _>| matches!(answer, Ok(Observed::Pods(pods)) if pods.iter().any(|now| now.name == pod.name && now.ready && now.restarts > pod.restarts));
     drop(until("a restarted container", poll, restarted).await);
     let gone = [before[1].name.clone()];
-    cluster.delete_pods(None, &gone, Some(Span::seconds(1)), Duration::from_secs(5)).await.unwrap();
+    let deletion =
+        ApiAction::DeletePods { pods: vec![before[1].clone().into()], grace: Some(Span::seconds(1)) };
+    cluster.request(&deletion).await.unwrap();
     let replaced = |answer: &Result<Observed, _>| matches!(answer, Ok(Observed::Pods(pods)) if pods.iter().all(|now| now.name != gone[0]) && pods.iter().filter(|now| now.serves()).count() == 2);
     drop(until("a replaced pod", poll, replaced).await);
     if cluster.capabilities().contains(&Capability::PodAddresses) {
-        cluster.reuse_address(&before[1], Duration::from_secs(30)).await.unwrap();
+        cluster
+            .request(&ApiAction::ReuseAddress { pod: before[1].clone(), within: Span::seconds(30) })
+            .await
+            .unwrap();
     }
 }

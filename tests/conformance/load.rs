@@ -12,6 +12,7 @@ use recoup_engine::{
 };
 use recoup_model::{
     action::NodeAction,
+    actions::ApiAction,
     cluster::topology::NodeRole,
     faults::{LoadStep, LoadVerb},
     plan::load_schedule::Schedule,
@@ -74,7 +75,7 @@ pub async fn requests_of_every_kind_are_answered_and_leave_nothing(cluster: &dyn
     let (created, deleted) = (verbs[&LoadVerb::Create].answered, verbs[&LoadVerb::Delete].answered);
     assert!((32 + created - deleted.min(created)..=32 + created).contains(&left), "{left} of {created} made");
     let node = cluster.fingerprint().with_role(NodeRole::ControlPlane).next().unwrap().name.clone();
-    let clear = async || cluster.act(&node, &NodeAction::LoadClear).await.unwrap().changed;
+    let clear = async || cluster.request(&ApiAction::RemoveLoad).await.unwrap().changed;
     let shows = async || {
         let snapshot = cluster.act(&node, &NodeAction::Snapshot).await.unwrap().snapshot;
         snapshot.iter().any(|line| line.starts_with(NAMESPACE))

@@ -119,7 +119,7 @@ type Lie = fn(&NodeAction) -> bool;
 /// The checks must detect each action that is reported as successful but was skipped.
 #[tokio::test(start_paused = true)]
 async fn a_provider_that_lies_does_not_conform() {
-    let lies: [(&str, Lie); 23] = [
+    let lies: [(&str, Lie); 22] = [
         ("signal", |action| matches!(action, NodeAction::Signal { signal: Signal::Kill, .. })),
         ("thaw", |action| matches!(action, NodeAction::Signal { signal: Signal::Cont, .. })),
         ("hold", |action| matches!(action, NodeAction::StaticPodHold { .. })),
@@ -142,7 +142,6 @@ async fn a_provider_that_lies_does_not_conform() {
         ("called-off deadline", |action| matches!(action, NodeAction::DeadlineClear { .. })),
         ("snapshot", |action| matches!(action, NodeAction::Snapshot)),
         ("look at flags", |action| matches!(action, NodeAction::RunsWith { .. })),
-        ("removal of a load's objects", |action| matches!(action, NodeAction::LoadClear)),
     ];
     // An honest provider must pass first, or an unrelated failure would look like a detection.
     let honest: Arc<dyn Provider> =

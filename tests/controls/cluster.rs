@@ -7,7 +7,7 @@ use std::{
 
 use anyhow::{Context, Result};
 use async_trait::async_trait;
-use recoup_clusters::{Cluster, ClusterError, Fixture, Nodes};
+use recoup_clusters::{Cluster, ClusterError, Fixture, LoadSettings, LoadTarget, Nodes};
 use recoup_engine::undo_log::UndoLog;
 use recoup_model::{
     action::{ActionReport, NodeAction, Signal},
@@ -265,6 +265,19 @@ impl Interceptor for ClusterControl {
                 nodes.act(node, action).await
             }
         }
+    }
+
+    /// A load has no action on a node, so its preparation marks the injection.
+    async fn load(
+        &self,
+        cluster: &Arc<dyn Cluster>,
+        wanted: &LoadSettings,
+    ) -> Result<Arc<dyn LoadTarget>, ClusterError> {
+        if self.defect.from == Onset::Fault && !matches!(self.defect.what, NodeDefect::Flapping(_)) {
+            let first = cluster.fingerprint().nodes.first().map(|node| node.name.as_str());
+            self.apply_defect(first).await.map_err(|error| failed(&error))?;
+        }
+        cluster.load(wanted).await
     }
 
     /// Removes a defect that began with the fault. Otherwise the harness would report it as a leftover.

@@ -36,8 +36,6 @@ pub fn injects(action: &NodeAction) -> bool {
         | NodeAction::LimitSet { .. }
         | NodeAction::CertificateExpire { .. }
         | NodeAction::EtcdFill => true,
-        // A load has no node action of its own, so its cleanup deadline marks the injection.
-        NodeAction::DeadlineSet { undo, .. } => **undo == NodeAction::LoadClear,
         _ => false,
     }
 }
@@ -78,7 +76,6 @@ pub fn undoes(action: &NodeAction) -> bool {
             | NodeAction::LimitClear { .. }
             | NodeAction::CertificateRestore { .. }
             | NodeAction::EtcdFree
-            | NodeAction::LoadClear
     )
 }
 
@@ -182,7 +179,9 @@ pub fn register_undo(undo_log: &UndoLog, cluster: &dyn Cluster, node: &str, undo
 /// Runs all pending undos in the control's own undo log, latest first.
 pub async fn undo_all(undo_log: &UndoLog, cluster: &dyn Cluster) -> Result<(), ClusterError> {
     for entry in undo_log.pending() {
-        cluster.act(&entry.node, &entry.undo).await?;
+        if let recoup_model::actions::Action::Node(undo) = &entry.undo {
+            cluster.act(&entry.node, undo).await?;
+        }
         // Undos are idempotent, so a failed undo log write is harmless.
         undo_log.done(entry.id).ok();
     }

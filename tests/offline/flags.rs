@@ -7,14 +7,15 @@ use std::{
 };
 
 use async_trait::async_trait;
-use recoup_clusters::{Attempt, Cluster, ClusterError, Nodes, Observer};
+use recoup_clusters::{Attempt, Cluster, ClusterError, Nodes, Objects, Observer};
 use recoup_engine::{
     EngineError, FLAGS_LIFE,
     undo_log::{find, peek},
 };
 use recoup_model::{
     action::{ActionReport, KubeProxyMode, NodeAction, ProxyWork, Signal, StaticPod},
-    cluster::observation::{Observation, Observed, holder_node},
+    actions::{ApiAction, ApiReport},
+    cluster::observation::{Failure, Observation, Observed, holder_node},
     faults::{Step, Wait},
     impairment::EtcdSpace,
     plan::Plan,
@@ -26,6 +27,7 @@ use recoup_tests::{
     faulty::{FaultyProvider, Interceptor},
     offline::{FinishedRun, Lab, plan},
 };
+use serde_json::json;
 
 const CLUSTER: &str = "recoup-ha";
 
@@ -74,7 +76,10 @@ impl Interceptor for Changes {
             let dirs = std::fs::read_dir(&self.runs).unwrap();
             let pending: Vec<_> = dirs.flat_map(|dir| peek(&dir.unwrap().path()).unwrap()).collect();
             let undo = NodeAction::ManifestRestore { pod: *pod };
-            assert!(pending.iter().any(|one| one.node == node && one.undo == undo), "not in the undo log");
+            assert!(
+                pending.iter().any(|one| one.node == node && one.undo == undo.clone().into()),
+                "not in the undo log"
+            );
             if self.refuses.is_some_and(|name| node.ends_with(name)) {
                 return Err(ClusterError::NoSuchNode(node.to_owned()));
             }
@@ -227,11 +232,9 @@ struct Proxies(Mutex<Option<KubeProxyMode>>);
 
 impl Proxies {
     fn answer(&self, action: &NodeAction) -> Option<ActionReport> {
-        let mut changed = self.0.lock().unwrap();
+        let changed = self.0.lock().unwrap();
         let mut report = ActionReport { changed: true, ..ActionReport::default() };
         match action {
-            NodeAction::ProxyModeSet { mode } => *changed = Some(*mode),
-            NodeAction::ProxyModeRestore { .. } => report.changed = changed.take().is_some(),
             NodeAction::ReadProxyStatus => {
                 let mode = Some(changed.map_or("iptables".to_owned(), |mode| mode.to_string()));
                 let synced = Some(Span::default());
@@ -249,6 +252,34 @@ impl Proxies {
 
 #[async_trait]
 impl Interceptor for Proxies {
+    async fn request(&self, api: &dyn Objects, action: &ApiAction) -> Result<ApiReport, Failure> {
+        let reading = |name: &str| {
+            let volumes = json!([{ "name": "kube-proxy", "configMap": { "name": name } }]);
+            Some(json!({ "spec": { "template": { "spec": { "volumes": volumes } } } }))
+        };
+        let mut report = ApiReport::of_change(true);
+        match action {
+            ApiAction::Get { .. } => {
+                report.found.now = Some(json!({ "data": { "config.conf": "mode: iptables\n" } }))
+            }
+            ApiAction::Patch { dry_run: true, .. } => {
+                (report.found.now, report.found.after) =
+                    (reading("kube-proxy"), reading("recoup-kube-proxy"));
+            }
+            ApiAction::Create { manifest, .. } => {
+                assert_eq!(manifest["data"]["config.conf"], "\nmode: nftables\n")
+            }
+            ApiAction::Patch { .. } => *self.0.lock().unwrap() = Some(KubeProxyMode::Nftables),
+            ApiAction::Restore { .. } => report.changed = self.0.lock().unwrap().take().is_some(),
+            ApiAction::Remove { .. } => {
+                assert!(self.0.lock().unwrap().is_none(), "kube-proxy still reads the copy")
+            }
+            ApiAction::AwaitReady { .. } => {}
+            _ => return api.request(action).await,
+        }
+        Ok(report)
+    }
+
     async fn act(
         &self,
         nodes: &Arc<dyn Nodes>,

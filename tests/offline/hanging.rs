@@ -60,6 +60,10 @@ impl Provider for Hanging {
         pending().await
     }
 
+    async fn objects(&self, _: &str) -> Result<Arc<dyn recoup_clusters::Objects>, ClusterError> {
+        pending().await
+    }
+
     async fn nodes(&self, _: &str) -> Result<Arc<dyn Nodes>, ClusterError> {
         pending().await
     }

@@ -12,11 +12,11 @@ use std::{
 
 use async_trait::async_trait;
 use recoup_clusters::{
-    Cluster, ClusterError, LoadRequest, LoadSettings, LoadTarget, Nodes, Provider, ServiceTarget,
+    Cluster, ClusterError, LoadRequest, LoadSettings, LoadTarget, Objects, Provider, ServiceTarget,
 };
 use recoup_engine::undo_log::find;
 use recoup_model::{
-    action::{ActionReport, NodeAction},
+    actions::{ApiAction, ApiReport},
     cluster::observation::{Failure, FailureClass},
     faults::{Ramp, Step},
     plan::Plan,
@@ -69,16 +69,11 @@ impl LoadTarget for LimitedTarget {
 
 #[async_trait]
 impl Interceptor for Limited {
-    async fn act(
-        &self,
-        nodes: &Arc<dyn Nodes>,
-        node: &str,
-        action: &NodeAction,
-    ) -> Result<ActionReport, ClusterError> {
-        if *action == NodeAction::LoadClear && self.refuses.swap(false, Ordering::Relaxed) {
-            return Err(ClusterError::NoSuchNode(node.to_owned()));
+    async fn request(&self, api: &dyn Objects, action: &ApiAction) -> Result<ApiReport, Failure> {
+        if *action == ApiAction::RemoveLoad && self.refuses.swap(false, Ordering::Relaxed) {
+            return Err(Failure::new(FailureClass::Rejected, "403 not now"));
         }
-        nodes.act(node, action).await
+        api.request(action).await
     }
 
     async fn load(

@@ -10,14 +10,15 @@ use std::{
 };
 
 use async_trait::async_trait;
-use recoup_clusters::{ClusterError, Nodes, Provider};
+use recoup_clusters::{Cluster, ClusterError, Nodes, Provider};
 use recoup_engine::{
     EngineError,
     heal::heal,
     undo_log::{find, peek},
 };
 use recoup_model::{
-    action::{ActionReport, DriverCommand, NodeAction, Process},
+    action::{ActionReport, NodeAction, Process},
+    actions::{DriverAction, DriverCommand},
     cluster::topology::NodeRole,
     faults::Step,
     plan::{Plan, from_suite::load},
@@ -206,16 +207,11 @@ struct OperatingProvider {
 
 #[async_trait]
 impl Interceptor for OperatingProvider {
-    async fn act(
+    async fn operate(
         &self,
-        nodes: &Arc<dyn Nodes>,
-        node: &str,
-        action: &NodeAction,
+        _: &Arc<dyn Cluster>,
+        operation: &DriverAction,
     ) -> Result<ActionReport, ClusterError> {
-        if node != NodeAction::PROVIDER {
-            return nodes.act(node, action).await;
-        }
-        let NodeAction::Operate(operation) = action else { return Ok(ActionReport::default()) };
         let command = operation.command;
         if command == DriverCommand::Inject && self.then == Then::Lasts {
             self.cancel.cancel();

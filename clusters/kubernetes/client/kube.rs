@@ -7,7 +7,10 @@ use hyper::{
     header::{ACCEPT, CONTENT_TYPE, HeaderName},
 };
 use kube::{client::Body, core::discovery::v2::ACCEPT_AGGREGATED_DISCOVERY_V2};
-use recoup_model::cluster::observation::{Conn, Failure, FailureClass};
+use recoup_model::{
+    cluster::observation::{Conn, Failure, FailureClass},
+    judge::BLOCKED,
+};
 
 use super::{
     api::Requests,
@@ -52,10 +55,14 @@ async fn to_call(request: Request<Body>) -> Result<Call, Failure> {
 /// missing at their end.
 pub fn from_kube(error: kube::Error) -> Failure {
     match error {
-        kube::Error::Api(status) => Failure {
-            message: format!("{} {}", status.code, status.message),
-            ..from_status(status.code, b"")
-        },
+        kube::Error::Api(status) => {
+            let mut causes = status.details.iter().flat_map(|details| &details.causes);
+            let message = match causes.find(|cause| cause.reason == "DisruptionBudget") {
+                Some(budget) => format!("{} {BLOCKED}: {}", status.code, budget.message),
+                None => format!("{} {}", status.code, status.message),
+            };
+            Failure { message, ..from_status(status.code, b"") }
+        }
         kube::Error::Service(error) => error
             .downcast::<Failure>()
             .map_or_else(|other| super::failure::from_chain(&*other), |failure| *failure),

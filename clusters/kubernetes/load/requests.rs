@@ -1,6 +1,6 @@
 //! A request load: the connection of each request, what it asks for, and the objects that it creates.
 //!
-//! Everything is in a namespace of its own, so that two requests empty and remove it (`NodeAction::LoadClear`).
+//! Everything is in a namespace of its own, so that two requests empty and remove it (`ApiAction::RemoveLoad`).
 
 use std::{
     collections::VecDeque,

@@ -32,6 +32,17 @@ pub struct ObjectApi {
     resources: Mutex<Arc<Resources>>,
 }
 
+/// A failure with an HTTP status and a message of any length, for what recoup itself finds wrong.
+pub fn refusal(status: u16, why: impl std::fmt::Display) -> Failure {
+    Failure { class: FailureClass::Rejected, message: format!("{status} {why}") }
+}
+
+/// True if the API has answered, and would answer the same again.
+pub fn is_refusal(failure: &Failure) -> bool {
+    // A new API server knows no roles for a moment.
+    failure.class == FailureClass::Rejected && !failure.message.contains("RBAC: ")
+}
+
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -39,7 +50,11 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl ObjectApi {
     /// Connects at the first request.
     pub fn new(server: &Server) -> ObjectApi {
-        let server = Arc::clone(&server.requests);
+        ObjectApi::of_server(Arc::clone(&server.requests))
+    }
+
+    /// The same for the requests to a server.
+    pub fn of_server(server: Arc<dyn Requests>) -> ObjectApi {
         ObjectApi { server, client: Mutex::default(), resources: Mutex::default() }
     }
 

@@ -1,9 +1,16 @@
 //! Objects in the API: their states, waits for them, why they do not become ready, and their removal.
 
+mod actions;
 pub mod api;
+mod changes;
 pub mod diagnosis;
 mod discovery;
 pub mod namespace;
+mod notes;
 pub mod own_objects;
+mod pods;
+mod readiness;
 pub mod states;
+#[cfg(test)]
+mod tests;
 pub mod waiting;

@@ -36,6 +36,13 @@ impl KubernetesCluster {
 
     /// See [`crate::Cluster::remove_own_objects`]; regardless of who created the cluster.
     pub async fn delete_own_objects(&self) -> Vec<String> {
+        let notes = super::api::ObjectApi::new(&self.api.lb).notes().await.unwrap_or_default();
+        if !notes.is_empty() {
+            let (count, heal) = (notes.len(), recoup_model::remedy::Remedy::Heal(None));
+            return vec![format!(
+                "the namespace {NAMESPACE} stays, because it notes {count} undos: see `{heal}`"
+            )];
+        }
         let deadline = Instant::now() + LIMIT;
         *self.placed.write().unwrap_or_else(PoisonError::into_inner) = None;
         let namespaces = join_all([NAMESPACE, LOAD_NAMESPACE].map(|name| async move {

@@ -97,7 +97,7 @@ impl KubernetesCluster {
         deadline: Instant,
     ) -> Result<Fixture, ClusterError> {
         let lb = &self.api.lb;
-        self.load_image().await?;
+        self.load_workload_image().await?;
         namespace::manifest(NAMESPACE).apply(lb, deadline).await?;
         // No pod is admitted without the default ServiceAccount; a controller creates it shortly after the namespace.
         let account = format!("{}/default", core("serviceaccounts"));
@@ -190,7 +190,7 @@ impl KubernetesCluster {
         Ok(())
     }
 
-    async fn load_image(&self) -> Result<(), ClusterError> {
+    async fn load_workload_image(&self) -> Result<(), ClusterError> {
         let mut loaded = self.loaded.lock().await;
         if let Some(hosts) = self.hosts.as_ref().filter(|_| !*loaded) {
             let nodes = self.fingerprint.nodes.iter();

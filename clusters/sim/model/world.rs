@@ -107,6 +107,8 @@ pub struct World {
     pub toleration: Duration,
     /// The number of objects that load generators have created and not removed.
     pub load_objects: u64,
+    /// The undos that are noted in the API, by name.
+    pub notes: BTreeMap<String, recoup_model::actions::ApiNote>,
     /// The two components' writes, except for leader election, as API servers log them, with their time.
     pub writes: Vec<(Duration, AuditedWrite)>,
     /// Members that etcd lists and that do not exist.

@@ -260,50 +260,22 @@ pub enum NodeAction {
     CertificateRestore { process: Process },
     /// Reads only: whether a client of the node's API server or etcd member finds its certificate expired.
     CertificateCheck { process: Process },
-    /// Removes everything that a request load created. One node does this for the cluster.
+    /// An undo in the undo logs and notes of release 0.1.0. The harness carries it out through the API.
     LoadClear,
     /// Reads only: kube-proxy's own metrics and its CPU time.
     #[serde(rename = "proxyLook")]
     ReadProxyStatus,
-    /// Changes kube-proxy's mode on all nodes, where its pods restart one after the other. One node does this for the
-    /// cluster.
-    ProxyModeSet { mode: KubeProxyMode },
-    /// Gives kube-proxy its own settings back, after a change to this mode.
+    /// An undo in the undo logs and notes of release 0.1.0. The harness carries it out through the API.
     ProxyModeRestore { mode: KubeProxyMode },
-    /// Asks the cluster's provider, on [`NodeAction::PROVIDER`].
-    Operate(ProviderOperation),
-}
-
-/// A request to the driver of a cluster's provider.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct ProviderOperation {
-    /// The driver's path.
-    pub driver: String,
-    /// The operation's name.
-    pub name: String,
-    /// What to do about it.
-    pub command: DriverCommand,
-    /// Time limit of `inject` and `undo`.
-    pub within: Span,
-}
-
-/// The command for the driver.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum DriverCommand {
-    /// Carry the operation out.
-    Inject,
-    /// Say whether it is in effect or has been carried out.
-    Evidence,
-    /// End it.
-    Undo,
+    /// Signals the processes of a pod's containers, by the containers' ids. TERM goes to the first process of each alone.
+    SignalContainers { pod: String, containers: Vec<String>, signal: Signal },
+    /// Reads only: the processes of these containers.
+    InspectContainers { containers: Vec<String> },
+    /// Carries out an action in the network of the container with that id, or in an empty one if it has ended.
+    InContainer { container: String, action: Box<NodeAction> },
 }
 
 impl NodeAction {
-    /// The node name for actions on the cluster's provider itself.
-    pub const PROVIDER: &'static str = "provider";
-
     /// A description for people, as in `stopping kubelet.service`.
     pub fn name(&self) -> String {
         match self {
@@ -354,13 +326,10 @@ impl NodeAction {
             NodeAction::CertificateCheck { process } => format!("checking the certificate of {process}"),
             NodeAction::LoadClear => "removing what a request load created".into(),
             NodeAction::ReadProxyStatus => "reading kube-proxy's metrics".into(),
-            NodeAction::ProxyModeSet { mode } => format!("changing the mode of kube-proxy to {mode}"),
             NodeAction::ProxyModeRestore { .. } => "restoring the mode of kube-proxy".into(),
-            NodeAction::Operate(operation) => match operation.command {
-                DriverCommand::Inject => format!("operation {} of the provider", operation.name),
-                DriverCommand::Evidence => format!("reading the state of operation {}", operation.name),
-                DriverCommand::Undo => format!("ending operation {}", operation.name),
-            },
+            NodeAction::SignalContainers { pod, signal, .. } => format!("{signal} to pod {pod}"),
+            NodeAction::InspectContainers { .. } => "reading the processes of containers".into(),
+            NodeAction::InContainer { action, .. } => format!("{} in a pod", action.name()),
         }
     }
 }

@@ -50,6 +50,8 @@ pub fn heal(args: &args::Heal) -> Result<Exit> {
             left += usize::from(healed.outcome.is_err());
             text += &format!("{}: {healed}\n", healed.run);
         }
+        all_checked &= report.unchecked.is_empty();
+        text.extend(report.unchecked.iter().map(|why| format!("not checked: {why}\n")));
         text.extend(report.in_use.iter().map(|why| format!("left alone: {why}\n")));
         // The undo logs are the same for every provider.
         unreadable = report.unreadable;

@@ -111,7 +111,7 @@ impl Narrator {
             Event::ProcessBack { node, seen, process, .. } => {
                 format!("a new process ({}) runs on {node} since {seen}", process.id.pid)
             }
-            Event::Undone { node, action, .. } => format!("undone: {} on {node}", action.name()),
+            Event::Undone { node, action, .. } => format!("undone: {}", action.name_on(node)),
             Event::LoadStarted { step, .. } => format!("step {step}: the load begins"),
             Event::LoadEnded { step, .. } => format!("step {step}: the load is over"),
             Event::DeletionAnswered { pods, refused, .. } => {

@@ -148,7 +148,10 @@ fn evidence_that_does_not_hold_stands_out() {
     scenario.add(5, evidence(true));
     scenario.add(5, evidence(false));
     let action = NodeAction::StaticPodRestore { pod: StaticPod::Etcd };
-    scenario.add(6, Event::Undone { step: 1, node: "cp1".into(), action, began: at(5), ended: at(6) });
+    scenario.add(
+        6,
+        Event::Undone { step: 1, node: "cp1".into(), action: action.into(), began: at(5), ended: at(6) },
+    );
     assert_eq!(
         scenario.lines,
         [

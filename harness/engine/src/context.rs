@@ -11,7 +11,8 @@ use futures::future::join_all;
 use rand::{Rng, SeedableRng, rngs::StdRng, seq::SliceRandom};
 use recoup_clusters::{Cluster, ClusterError, ClusterLock};
 use recoup_model::{
-    action::{ActionReport, NodeAction},
+    action::ActionReport,
+    actions::{Action, Outcome},
     cluster::topology::NodeRole,
     record::event::Event,
 };
@@ -25,6 +26,7 @@ use tracing::Instrument as _;
 use crate::{
     error::ExperimentError,
     in_flight::{ANSWER_LIMIT, InFlight, answer_limit},
+    perform::{BRIEFLY, insist, is_unanswered, perform},
     probes::Latest,
     recorder::Recorder,
     sync::lock,
@@ -106,11 +108,6 @@ impl Context {
         self.cluster.fingerprint().with_role(role).map(|node| node.name.clone()).collect()
     }
 
-    /// A control plane node, for actions that can run on any of them.
-    pub fn any_control_plane(&self) -> String {
-        self.nodes(NodeRole::ControlPlane).into_iter().next().unwrap_or_default()
-    }
-
     /// Waits for a limited time until the cluster is healthy. Returns the remaining problems.
     pub async fn wait_until_healthy(&self) -> Vec<String> {
         let began = Instant::now();
@@ -177,7 +174,7 @@ impl Context {
         StepContext { context: self.clone(), step }
     }
 
-    /// Writes an undo to the undo log and to the node, before the change that it undoes. The node runs the undo by itself
+    /// Writes an undo to the undo log and to the cluster, before the change that it undoes. A node runs the undo by itself
     /// `after` this time, unless the deadline is cleared first.
     ///
     /// # Errors
@@ -186,9 +183,10 @@ impl Context {
         &self,
         step: u32,
         node: &str,
-        undo: NodeAction,
+        undo: impl Into<Action>,
         after: Duration,
     ) -> Result<Entry, ExperimentError> {
+        let undo = undo.into();
         let Context { cluster, undo_log, in_flight, .. } = self.clone();
         let to = node.to_owned();
         // Tracked as an in-flight change, so that a delayed request cannot set the deadline after it was cleared.
@@ -198,11 +196,14 @@ impl Context {
             let register_undo =
                 move |undo_log: &UndoLog| undo_log.register_undo(provider, &name, &on, step, undo);
             let entry = undo_log.write_within_limit(register_undo).await?;
-            if let Some(set) = entry.deadline_action(after) {
-                let answer = cluster.act(&to, &set).await;
+            if let Some(note) = entry.note(after) {
+                let answer = match &note {
+                    Action::Api(note) => insist(&*cluster, note, BRIEFLY).await.map(Outcome::from),
+                    Action::Node(_) | Action::Driver(_) => perform(&cluster, &to, &note).await,
+                };
                 in_flight.note_answer(&to, step, &answer);
-                let report = answer.map_err(ExperimentError::DeadlineNotSet)?;
-                tracing::debug!(node = to, how = ?report.how, "{}", set.name());
+                let report = answer.map_err(ExperimentError::UndoNotNoted)?.report;
+                tracing::debug!(node = to, how = ?report.how, "{}", note.name());
             }
             Ok(entry)
         });
@@ -220,16 +221,19 @@ impl Context {
     pub async fn undo_all(&self) -> Vec<String> {
         // Wait first: an undo that is still being registered is not in the undo log yet.
         self.in_flight.settle().await;
-        let mut by_node: BTreeMap<String, Vec<Entry>> = BTreeMap::new();
+        let mut lanes: BTreeMap<_, Vec<Entry>> = BTreeMap::new();
         // Flags are restored when the steps are over (see `flags`).
         for entry in self.undo_log.pending().into_iter().filter(|entry| entry.step != SETUP) {
-            by_node.entry(entry.node.clone()).or_default().push(entry);
+            lanes.entry(entry.lane()).or_default().push(entry);
         }
-        let nodes = by_node.into_values().map(|entries| async move {
+        let nodes = lanes.into_values().map(|entries| async move {
             let mut problems = Vec::new();
             for entry in entries {
                 if let Err(error) = self.undo(&entry).await {
-                    problems.push(format!("{} on {} was not undone: {error}", entry.undo.name(), entry.node));
+                    problems.push(format!("{} was not undone: {error}", entry.undo.name_on(&entry.node)));
+                    if is_unanswered(&error) {
+                        break;
+                    }
                 }
             }
             problems
@@ -258,18 +262,23 @@ pub struct StepContext {
 impl StepContext {
     /// Carries out an action that is part of a fault. Records it even if the caller stops waiting.
     #[tracing::instrument(skip_all, fields(node = node, action = action.name()))]
-    pub async fn inject(&self, node: &str, action: NodeAction) -> Result<ActionReport, ClusterError> {
+    pub async fn inject(&self, node: &str, action: Action) -> Result<ActionReport, ClusterError> {
         let Context { cluster, recorder, in_flight, .. } = self.context.clone();
         let (step, to, limit) = (self.step, node.to_owned(), answer_limit(&action));
         let experiment = recorder.experiment_number();
         let injecting = self.context.in_flight.change(node, step, limit, async move {
             let began = recorder.clock().now();
-            let answer = cluster.act(&to, &action).await;
+            let answer = perform(&cluster, &to, &action).await;
             in_flight.note_answer(&to, step, &answer);
-            let report = answer?;
+            let report = answer?.report;
             let (ended, recorded) = (recorder.clock().now(), Box::new(report.clone()));
-            let injected = Event::Injected { step, node: to, action, began, ended, report: recorded };
-            recorder.record_in(experiment, injected);
+            if step != SETUP {
+                let action = action.redacted();
+                recorder.record_in(
+                    experiment,
+                    Event::Injected { step, node: to, action, began, ended, report: recorded },
+                );
+            }
             Ok(report)
         });
         injecting.await

@@ -45,10 +45,12 @@ pub enum ExperimentError {
     Cluster(#[from] ClusterError),
     #[error("nothing was injected, because the undo log cannot be written: {0}")]
     UndoLog(#[from] UndoLogError),
-    #[error("nothing was injected, because its undo could not be written to the node: {0}")]
-    DeadlineNotSet(ClusterError),
+    #[error("nothing was injected, because its undo could not be noted on the cluster: {0}")]
+    UndoNotNoted(ClusterError),
     #[error("flags: {0}")]
     Flags(String),
+    #[error("set-up: {0}")]
+    Setup(String),
     /// No node has the role that a step names.
     #[error("no target: {0}")]
     NoTarget(String),

@@ -39,8 +39,9 @@ use crate::{
     leftovers::{self, Snapshots, take_snapshots},
     overhead, probes,
     set_up_failures::is_plain,
+    setup,
     signals::unless_cancelled,
-    steps,
+    steps::{self, Next},
     watchers::Watchers,
     writer::FLUSH_PERIOD,
 };
@@ -71,8 +72,9 @@ pub async fn run(context: &Context, plan: &Plan) -> Result<ExperimentResult, Eng
     let Context { cluster, recorder, cancel, .. } = context;
     recorder.progress(format!("{}: preparing the workload", plan.id));
     let _deadlines = flags::extend_deadlines(context);
+    let mut plan = plan.clone();
     let Prepared { backoffs, configuration, refused, ready } =
-        match unless_cancelled(cancel, prepare(context, plan)).await {
+        match unless_cancelled(cancel, prepare(context, &mut plan)).await {
             Ok(prepared) => prepared,
             Err(interrupted) => {
                 if let Err(error) = flags::restore(context).await {
@@ -82,7 +84,7 @@ pub async fn run(context: &Context, plan: &Plan) -> Result<ExperimentResult, Eng
             }
         };
     let ready = match ready {
-        Err(ExperimentError::Cluster(error @ ClusterError::Blocked { .. })) if is_plain(plan) => {
+        Err(ExperimentError::Cluster(error @ ClusterError::Blocked { .. })) if is_plain(&plan) => {
             return Err(error.into());
         }
         ready => ready,
@@ -155,7 +157,7 @@ struct Prepared {
     ready: Result<(Fixture, Option<Snapshots>), ExperimentError>,
 }
 
-async fn prepare(context: &Context, plan: &Plan) -> Prepared {
+async fn prepare(context: &Context, plan: &mut Plan) -> Prepared {
     let Context { cluster, .. } = context;
     // The kubelets first: their restart has settled by the time that the workload serves.
     let backoffs = backoff::clear(cluster, &context.in_flight).await;
@@ -165,6 +167,15 @@ async fn prepare(context: &Context, plan: &Plan) -> Prepared {
         refused: None,
         ready: Ok((Fixture::default(), None)),
     };
+    if let Err(error) = async {
+        setup::prepare(context, plan).await?;
+        setup::put(context, plan).await
+    }
+    .await
+    {
+        prepared.ready = Err(error);
+        return prepared;
+    }
     let mut snapshots = None;
     if !plan.flags.is_empty() || plan.kube_proxy_mode.is_some() {
         // Changed flags restart etcd's members one after the other, which needs a majority.
@@ -313,7 +324,9 @@ async fn inject_and_recover(context: Context, plan: Plan) -> Result<(), Experime
         }
         context.recorder.record(Event::PhaseStarted { phase: Phase::Fault });
         for (number, step) in (1..).zip(&plan.steps) {
-            steps::begin(&context, number, step).await?;
+            if steps::begin(&context, &plan, number, step).await? == Next::Recovery {
+                break;
+            }
         }
         recover(&context, &plan).await
     };
@@ -417,7 +430,25 @@ async fn record_processes(context: &Context, plan: &Plan) -> Result<(), Experime
             Effect::Ends { process, .. } | Effect::StaysDown { process, .. } | Effect::Hangs { process } => {
                 Some(process)
             }
-            _ => None,
+            Effect::Disconnected { .. }
+            | Effect::NodeHangs
+            | Effect::NodeStops
+            | Effect::ContainerEnds
+            | Effect::PodUnready
+            | Effect::PodsEnd
+            | Effect::Unreachable { .. }
+            | Effect::Partitioned
+            | Effect::Impaired { .. }
+            | Effect::Short { .. }
+            | Effect::Untrusted
+            | Effect::EtcdFull
+            | Effect::RequestLoad
+            | Effect::Operation
+            | Effect::Objects
+            | Effect::Cordoned
+            | Effect::Drained
+            | Effect::PodsHang
+            | Effect::Declared(_) => None,
         });
         let Some(process) = process else { continue };
         let hit = context.recorder.experiment().into_iter().filter_map(|record| match record.event {

@@ -1,5 +1,5 @@
 //! Flags of static pods that an experiment changes on every control plane (`flags:`), and the mode of kube-proxy. They are
-//! set before the baseline and restored at the end.
+//! set before the baseline, and restored at the end together with the rest of the set-up.
 //!
 //! etcd members and API servers restart one at a time, so that the API stays available. Instances that share a lease may
 //! restart together: only one of them works at any time, and its lease has to expire either way.
@@ -9,10 +9,11 @@ use std::{collections::BTreeMap, time::Duration};
 use futures::future::join_all;
 use recoup_clusters::ClusterError;
 use recoup_model::{
-    action::{KubeProxyMode, NodeAction, ProcessId, ProxyWork, StaticPod},
+    action::{NodeAction, ProcessId, StaticPod},
+    actions::{Action, ApiAction},
     await_process::ProcessChange,
     cluster::{configuration::Configuration, observation::LEASES, topology::NodeRole},
-    faults::Target,
+    faults::{ProxyModeChange, Target},
     plan::Plan,
     time::Span,
 };
@@ -25,7 +26,10 @@ use crate::{
     await_process::Awaited,
     context::Context,
     error::ExperimentError,
+    perform::{insist, is_unanswered},
+    setup::in_setup,
     signals::unless_cancelled,
+    steps::put_in_place,
     undo_log::{Entry, SETUP},
 };
 
@@ -36,8 +40,6 @@ const RESTART_LIMIT_CANCELLED: Duration = Duration::from_secs(30);
 /// A node restores its flags by itself if the harness has not extended the deadline for this long.
 pub const FLAGS_LIFE: Duration = Duration::from_secs(180);
 const EXTEND_PERIOD: Duration = Duration::from_secs(45);
-/// Time limit for each node's kube-proxy to work in another mode.
-const PROXY_LIMIT: Duration = Duration::from_secs(30);
 
 /// Extends the nodes' deadlines for changed flags until the returned task is dropped.
 pub(crate) fn extend_deadlines(context: &Context) -> JoinSet<()> {
@@ -55,7 +57,7 @@ pub(crate) fn extend_deadlines(context: &Context) -> JoinSet<()> {
 }
 
 async fn extend_deadline(context: &Context, entry: Entry) {
-    let Some(set) = entry.deadline_action(FLAGS_LIFE) else { return };
+    let Some(Action::Node(set)) = entry.note(FLAGS_LIFE) else { return };
     if let Err(error) = context.in_flight.act(&context.cluster, SETUP, &entry.node, set).await {
         context.recorder.note(format!("{} may restore its flags too early: {error}", entry.node));
     }
@@ -87,14 +89,9 @@ pub(crate) async fn set(context: &Context, plan: &Plan) -> Result<Configuration,
             require_health(context).await?;
         }
     }
-    if let Some(mode) = plan.kube_proxy_mode
-        && !proxies_work(context, mode, true).await
-    {
+    if let Some(mode) = plan.kube_proxy_mode {
         context.recorder.progress(format!("{}: changing the mode of kube-proxy to {mode}", plan.id));
-        let node = context.any_control_plane();
-        context.register_undo(SETUP, &node, NodeAction::ProxyModeRestore { mode }, FLAGS_LIFE).await?;
-        context.in_flight.act(&context.cluster, SETUP, &node, NodeAction::ProxyModeSet { mode }).await?;
-        await_proxies(context, mode, true).await?;
+        put_in_place(context, &ProxyModeChange(mode)).await.map_err(in_setup)?;
         require_health(context).await?;
     }
     Ok(context.cluster.configuration_now().await?)
@@ -109,8 +106,8 @@ fn split_into_batches(pod: StaticPod, nodes: &[String]) -> impl Iterator<Item = 
 }
 
 /// True if both undos restart instances that share a lease.
-fn may_restore_together(a: &NodeAction, b: &NodeAction) -> bool {
-    a == b && matches!(a, NodeAction::ManifestRestore { pod } if lease_of(*pod).is_some())
+fn may_restore_together(a: &Action, b: &Action) -> bool {
+    a == b && matches!(a, Action::Node(NodeAction::ManifestRestore { pod }) if lease_of(*pod).is_some())
 }
 
 /// The lease that the instances of this pod share, if any.
@@ -121,34 +118,6 @@ fn lease_of(pod: StaticPod) -> Option<&'static str> {
 /// The node whose instance of this pod holds the lease. It is not restarted first, so that the lease moves only once.
 async fn lease_holder(context: &Context, pod: StaticPod) -> Option<String> {
     context.targets(&Target::LeaseHolder(lease_of(pod)?.to_owned()), 1).await.ok()?.pop()
-}
-
-/// True if every kube-proxy has synced its rules, in this mode or, if not `wanted`, in another one.
-async fn proxies_work(context: &Context, mode: KubeProxyMode, wanted: bool) -> bool {
-    let works = |work: ProxyWork| {
-        work.synced.is_some() && work.mode.is_some_and(|now| (now == mode.to_string()) == wanted)
-    };
-    let asked = context.cluster.fingerprint().nodes.iter().map(|node| async move {
-        // A kube-proxy that is restarting does not answer.
-        context.cluster.act(&node.name, &NodeAction::ReadProxyStatus).await.ok()?.proxy
-    });
-    join_all(asked).await.into_iter().all(|work| work.is_some_and(works))
-}
-
-async fn await_proxies(context: &Context, mode: KubeProxyMode, wanted: bool) -> Result<(), ClusterError> {
-    let began = Instant::now();
-    // They restart one after the other.
-    let limit: Duration = context.cluster.fingerprint().nodes.iter().map(|_| PROXY_LIMIT).sum();
-    while !proxies_work(context, mode, wanted).await {
-        if began.elapsed() > limit {
-            let verb = if wanted { "work in" } else { "leave" };
-            let what = format!("every kube-proxy to {verb} {mode} mode");
-            let last = "see the logs of its pods in kube-system".to_owned();
-            return Err(ClusterError::TimedOut { waited: limit, what, last });
-        }
-        sleep(Duration::from_secs(1)).await;
-    }
-    Ok(())
 }
 
 /// The process with its flags, as in `etcd --quota-backend-bytes=67108864`.
@@ -220,13 +189,21 @@ pub(crate) async fn restore(context: &Context) -> Result<(), ExperimentError> {
     if entries.is_empty() {
         return Ok(());
     }
-    if let Err(error) = require_health(context).await {
+    let has_flags = entries.iter().any(|entry| matches!(entry.undo, Action::Node(_)));
+    if has_flags && let Err(error) = require_health(context).await {
         // The flags are restored all the same.
         context.recorder.note(error.to_string());
     }
     let batches: Vec<&[Entry]> = entries.chunk_by(|a, b| may_restore_together(&a.undo, &b.undo)).collect();
-    let mut outcome = Ok(());
+    let (mut outcome, mut is_api_away) = (Ok(()), false);
     for (left, batch) in (0..batches.len()).rev().zip(batches) {
+        if let [entry @ Entry { undo: Action::Api(undo), .. }] = batch {
+            if !is_api_away && let Err(error) = restore_object(context, entry, undo).await {
+                is_api_away = is_unanswered(&error);
+                outcome = outcome.and(Err(in_setup(error.into())));
+            }
+            continue;
+        }
         let restored = join_all(batch.iter().map(|entry| restore_on_node(context, entry, left == 0))).await;
         outcome = restored.into_iter().fold(outcome, Result::and);
     }
@@ -234,11 +211,7 @@ pub(crate) async fn restore(context: &Context) -> Result<(), ExperimentError> {
 }
 
 async fn restore_on_node(context: &Context, entry: &Entry, is_last: bool) -> Result<(), ExperimentError> {
-    let pod = match entry.undo {
-        NodeAction::ManifestRestore { pod } => pod,
-        NodeAction::ProxyModeRestore { mode } => return restore_proxy_mode(context, entry, mode).await,
-        _ => return Ok(()),
-    };
+    let Action::Node(NodeAction::ManifestRestore { pod }) = entry.undo else { return Ok(()) };
     let node = &entry.node;
     context.recorder.progress(format!("restoring the flags of {} on {node}", pod.process()));
     let held = context.flag_deadlines.lock().await;
@@ -252,18 +225,19 @@ async fn restore_on_node(context: &Context, entry: &Entry, is_last: bool) -> Res
     if is_last { unless_cancelled(&context.cancel, recovering).await? } else { recovering.await }
 }
 
-async fn restore_proxy_mode(
-    context: &Context,
-    entry: &Entry,
-    mode: KubeProxyMode,
-) -> Result<(), ExperimentError> {
-    context.recorder.progress("restoring the mode of kube-proxy".to_owned());
-    let held = context.flag_deadlines.lock().await;
-    if !context.in_flight.undo(&context.cluster, &context.undo_log, entry, None).await? {
-        return Err(ExperimentError::Flags("kube-proxy had lost its changed mode".to_owned()));
+/// Undoes a change to an object. Pods that are restarted for that are waited for, unless the run is cancelled.
+async fn restore_object(context: &Context, entry: &Entry, undo: &ApiAction) -> Result<(), ClusterError> {
+    let changed = context.in_flight.undo(&context.cluster, &context.undo_log, entry, None).await?;
+    if let (ApiAction::Restore { object, change, .. }, true) = (undo, changed)
+        && !change.after["spec"]["template"].is_null()
+    {
+        let ready = ApiAction::AwaitReady { objects: vec![object.clone()], within: Span(RESTART_LIMIT) };
+        context
+            .cancel
+            .run_until_cancelled(insist(&*context.cluster, &ready, Duration::ZERO))
+            .await
+            .transpose()?;
     }
-    drop(held);
-    unless_cancelled(&context.cancel, await_proxies(context, mode, false)).await??;
     Ok(())
 }
 
@@ -329,7 +303,7 @@ mod tests {
     fn only_instances_that_share_a_lease_restart_together() {
         let nodes = ["cp1", "cp2", "cp3"].map(str::to_owned);
         let sizes = |pod| split_into_batches(pod, &nodes).map(<[String]>::len).collect::<Vec<_>>();
-        let undo = |pod| NodeAction::ManifestRestore { pod };
+        let undo = |pod| Action::Node(NodeAction::ManifestRestore { pod });
         for pod in [StaticPod::Etcd, StaticPod::KubeApiserver] {
             assert_eq!(sizes(pod), [1, 1, 1]);
             assert!(!may_restore_together(&undo(pod), &undo(pod)));

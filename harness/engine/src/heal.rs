@@ -1,5 +1,5 @@
-//! Undoes the faults of dead runs, as listed in their undo logs and on the clusters' nodes. Works while the
-//! Kubernetes API is down, except for the objects of a request load and the mode of kube-proxy.
+//! Undoes the faults of dead runs, as listed in their undo logs and on the clusters. What is on nodes
+//! is undone first, and without the Kubernetes API.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -9,12 +9,18 @@ use std::{
     time::Duration,
 };
 
-use recoup_clusters::{ClusterError, ClusterLock, Discarded, Holder, Progress, Provider, ownership::Role};
-use recoup_model::cluster::topology::ProviderKind;
+use recoup_clusters::{
+    ClusterError, ClusterLock, Discarded, Holder, Objects, Progress, Provider, ownership::Role,
+};
+use recoup_model::{
+    actions::{ApiAction, ApiNote},
+    cluster::topology::ProviderKind,
+};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::{
     EngineError,
+    perform::{PATIENTLY, insist},
     undo::{IN_FLIGHT, undo_all},
     undo_log::{self, CreatedCluster, Entry, UndoLog, Unreadable},
 };
@@ -56,6 +62,8 @@ pub struct Report {
     pub healed: Vec<Healed>,
     /// For each cluster that was skipped, a message about the process that uses it.
     pub in_use: Vec<String>,
+    /// For each cluster whose API did not say what is noted in it, a message.
+    pub unchecked: Vec<String>,
     /// Undo logs that this version cannot read.
     pub unreadable: Vec<Unreadable>,
 }
@@ -102,6 +110,7 @@ pub async fn heal(runs: &Path, provider: &dyn Provider) -> Result<Report, Engine
     }
     let undo_logs = found.unhealed.iter().flat_map(|(_, undo_log)| undo_log.open_clusters());
     clusters.extend(undo_logs.filter(|(kind, _)| *kind == provider.kind()).map(|(_, cluster)| cluster));
+    let mut unchecked = Vec::new();
     let is_existing = provider.kind() == ProviderKind::Existing;
     for cluster in clusters {
         let held = match lock(provider, &cluster, &holder).await {
@@ -121,15 +130,16 @@ pub async fn heal(runs: &Path, provider: &dyn Provider) -> Result<Report, Engine
                 continue;
             }
         };
-        let done = heal_locked(&found.unhealed, provider, &cluster, held.as_deref(), false).await?;
-        // recoup's objects include the lock of a run that may be active, and the agents that the next attempt needs.
-        let needs_objects = is_existing && (held.is_none() || done.iter().any(|one| one.outcome.is_err()));
+        let done =
+            heal_locked(&found.unhealed, provider, &cluster, held.as_deref(), false, &mut unchecked).await?;
+        // recoup's objects include the lock of a run that may be active, and the agents and notes that the next try needs.
+        let needs_objects = (is_existing && held.is_none()) || done.iter().any(|one| one.outcome.is_err());
         healed.extend(done);
         if !needs_objects {
             healed.extend(remove_objects(provider, &cluster).await);
         }
     }
-    Ok(Report { healed, in_use, unreadable: found.unreadable })
+    Ok(Report { healed, in_use, unchecked, unreadable: found.unreadable })
 }
 
 /// Like [`heal`] for one cluster, called by the run that holds its lock. An `adopted` cluster is never deleted, even if
@@ -150,7 +160,7 @@ pub async fn heal_cluster(
         unreadable.check(provider.kind(), cluster)?;
         sentences.push(format!("ignored, because it lists nothing to undo on {cluster}: {}", unreadable.why));
     }
-    for healed in heal_locked(&found.unhealed, provider, cluster, held, adopted).await? {
+    for healed in heal_locked(&found.unhealed, provider, cluster, held, adopted, &mut Vec::new()).await? {
         sentences.push(format!("left by run {}: {healed}", healed.run));
         healed.outcome?;
     }
@@ -164,6 +174,7 @@ async fn heal_locked(
     cluster: &str,
     held: Option<&dyn ClusterLock>,
     adopted: bool,
+    unchecked: &mut Vec<String>,
 ) -> Result<Vec<Healed>, EngineError> {
     let log = |message: String| tracing::info!("{message}");
     let mut healed = Vec::new();
@@ -185,6 +196,17 @@ async fn heal_locked(
         return Ok(healed);
     }
     healed.extend(heal_from_nodes(provider, cluster).await);
+    // The API may need some time after an undo on a node. If it stays away, the next experiment looks again.
+    let patience =
+        if healed.iter().any(|one| matches!(one.outcome, Ok(true))) { PATIENTLY } else { Duration::ZERO };
+    if let Ok(api) = provider.objects(cluster).await {
+        match insist(&*api, &ApiAction::Notes, patience).await {
+            Ok(listed) => healed.extend(undo_notes(&*api, cluster, listed.notes).await),
+            Err(error) => {
+                unchecked.push(format!("{cluster}: objects may be left to restore or remove: {error}"))
+            }
+        }
+    }
     if adopted {
         return Ok(healed);
     }
@@ -292,7 +314,7 @@ async fn heal_from_nodes(provider: &dyn Provider, cluster: &str) -> Vec<Healed> 
             cluster: cluster.to_owned(),
             node: undo.node,
             step: note.step,
-            undo: note.undo,
+            undo: note.undo.into(),
             deadline: Some(undo.id),
         });
     }
@@ -300,6 +322,47 @@ async fn heal_from_nodes(provider: &dyn Provider, cluster: &str) -> Vec<Healed> 
     for (entry, outcome) in undo_all(None, provider, entries, true).await {
         let run = runs.remove(&entry.id).unwrap_or_default();
         healed.push(Healed { run, what: entry.to_string(), outcome });
+    }
+    healed
+}
+
+/// Undoes what is noted in a cluster's API, if that answers. The caller holds the cluster's lock, and has nothing to undo.
+pub(crate) async fn heal_from_api(cluster: &dyn recoup_clusters::Cluster) -> Vec<Healed> {
+    let notes = cluster.request(&ApiAction::Notes).await.map(|listed| listed.notes).unwrap_or_default();
+    undo_notes(cluster, &cluster.fingerprint().cluster, notes).await
+}
+
+/// Carries out the undos of notes, the latest first, and then all of them once more: a request of the dead run may have
+/// been under way. Only then are the notes removed.
+async fn undo_notes(
+    api: &dyn Objects,
+    cluster: &str,
+    mut notes: Vec<(String, Option<ApiNote>)>,
+) -> Vec<Healed> {
+    let split =
+        |id: &str| id.rsplit_once('-').map(|(run, number)| (run.to_owned(), number.parse::<u64>().ok()));
+    notes.sort_by_key(|(id, _)| std::cmp::Reverse(split(id)));
+    let (began, mut healed) = (Instant::now(), Vec::new());
+    for (id, note) in &notes {
+        let undo = note.as_ref().map(|note| &note.undo).filter(|undo| undo.is_undo());
+        let outcome = match undo {
+            Some(undo) => insist(api, undo, PATIENTLY).await.map(|report| report.changed),
+            None => Err(ClusterError::Missing {
+                missing: format!("the note {id} has no undo that this version of recoup knows"),
+                remedy: "heal the cluster with the version that wrote it".to_owned(),
+            }),
+        };
+        let what = format!("{} in {cluster}", undo.map_or_else(|| format!("undo {id}"), ApiAction::name));
+        healed.push(Healed { run: split(id).map(|(run, _)| run).unwrap_or_default(), what, outcome });
+    }
+    for ((id, note), Healed { outcome, .. }) in notes.iter().zip(&mut healed) {
+        let (Some(note), Ok(changed)) = (note, &outcome) else { continue };
+        sleep_until(began + IN_FLIGHT).await;
+        let again = async {
+            let again = insist(api, &note.undo, PATIENTLY).await?.changed;
+            insist(api, &ApiAction::ClearNote { id: id.clone() }, PATIENTLY).await.map(|_| *changed || again)
+        };
+        *outcome = again.await;
     }
     healed
 }

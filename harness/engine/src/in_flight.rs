@@ -12,7 +12,8 @@ use std::{
 
 use recoup_clusters::{Cluster, ClusterError};
 use recoup_model::{
-    action::{ActionReport, NodeAction},
+    action::NodeAction,
+    actions::{Action, ApiAction, Outcome},
     record::event::Event,
 };
 use tokio::{
@@ -23,6 +24,7 @@ use tokio::{
 use tracing::Instrument as _;
 
 use crate::{
+    perform::{PATIENTLY, insist, is_unanswered, perform},
     recorder::Recorder,
     sync::{join, lock},
     undo::{IN_FLIGHT, PASSES, unsettled},
@@ -98,11 +100,12 @@ impl InFlight {
         cluster: &Arc<dyn Cluster>,
         step: u32,
         node: &str,
-        action: NodeAction,
-    ) -> Result<ActionReport, ClusterError> {
+        action: impl Into<Action>,
+    ) -> Result<Outcome, ClusterError> {
+        let action = action.into();
         let (this, cluster, to) = (self.clone(), Arc::clone(cluster), node.to_owned());
         self.change(node, step, answer_limit(&action), async move {
-            let answer = cluster.act(&to, &action).await;
+            let answer = perform(&cluster, &to, &action).await;
             this.note_answer(&to, step, &answer);
             answer
         })
@@ -234,7 +237,7 @@ struct Undo {
 
 impl Undo {
     async fn carry_out(self) -> Result<bool, ClusterError> {
-        let Undo { in_flight, cluster, undo_log, entry, .. } = &self;
+        let Undo { in_flight, undo_log, entry, .. } = &self;
         let (node, step) = (entry.node.as_str(), entry.step);
         in_flight.settle_matching(|sent| sent.is_change(node, step)).await;
         let mut changed = self.undo_once(true).await?;
@@ -251,7 +254,9 @@ impl Undo {
             passes += 1;
             may_return = again || in_flight.is_changing(node, step);
         }
-        entry.clear_deadline(&**cluster).await?;
+        if let Some(clearing) = entry.clearing() {
+            self.send(&clearing).await?;
+        }
         let id = entry.id;
         if let Err(error) = undo_log.write_within_limit(move |undo_log| undo_log.done(id)).await {
             tracing::warn!(%error, "an undo was carried out but could not be recorded");
@@ -259,16 +264,23 @@ impl Undo {
         Ok(changed)
     }
 
+    async fn send(&self, action: &Action) -> Result<Outcome, ClusterError> {
+        match action {
+            Action::Api(action) => insist(&*self.cluster, action, PATIENTLY).await.map(Outcome::from),
+            Action::Node(_) | Action::Driver(_) => perform(&self.cluster, &self.entry.node, action).await,
+        }
+    }
+
     /// Sends the undo. Records it if it is the `first` one or if it changed something.
     async fn undo_once(&self, first: bool) -> Result<bool, ClusterError> {
         let Entry { node, step, undo, .. } = &self.entry;
         let began = self.recorder.as_ref().map(|(recorder, _)| recorder.clock().now());
-        let changed = self.cluster.act(node, undo).await?.changed;
+        let changed = self.send(undo).await?.report.changed;
         if let (Some((recorder, experiment)), Some(began)) = (&self.recorder, began)
             && (first || changed)
         {
             let ended = recorder.clock().now();
-            let (step, node, action) = (*step, node.clone(), undo.clone());
+            let (step, node, action) = (*step, node.clone(), undo.redacted());
             recorder.record_in(*experiment, Event::Undone { step, node, action, began, ended });
         }
         Ok(changed)
@@ -276,24 +288,26 @@ impl Undo {
 }
 
 /// How long to wait for the answer to an action.
-pub(crate) fn answer_limit(action: &NodeAction) -> Duration {
+pub(crate) fn answer_limit(action: &Action) -> Duration {
     match action {
-        NodeAction::EtcdFill | NodeAction::EtcdFree | NodeAction::LoadClear => DATA_LIMIT,
-        // The provider's driver is killed after its own limit.
-        NodeAction::Operate(operation) => operation.within.0 + ANSWER_LIMIT,
-        _ => ANSWER_LIMIT,
+        Action::Node(NodeAction::EtcdFill | NodeAction::EtcdFree) => DATA_LIMIT,
+        Action::Api(ApiAction::Create { within, .. }) => within.0 + ANSWER_LIMIT,
+        // A driver is killed after its own limit.
+        Action::Driver(operation) => operation.within.0 + ANSWER_LIMIT,
+        Action::Node(_) | Action::Api(_) => ANSWER_LIMIT,
     }
 }
 
 /// True for errors after which it is unknown whether the action was or will be carried out.
 fn is_lost(error: &ClusterError) -> bool {
-    matches!(
-        error,
-        ClusterError::TimedOut { .. }
-            | ClusterError::Docker { .. }
-            | ClusterError::Kubernetes { .. }
-            | ClusterError::Missing { .. }
-    )
+    is_unanswered(error)
+        || matches!(
+            error,
+            ClusterError::TimedOut { .. }
+                | ClusterError::Docker { .. }
+                | ClusterError::Kubernetes { .. }
+                | ClusterError::Missing { .. }
+        )
 }
 
 #[cfg(test)]

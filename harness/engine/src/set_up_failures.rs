@@ -16,7 +16,7 @@ const IN_A_ROW: u32 = 2;
 /// for reasons of its own, which must not end the run.
 pub(crate) fn is_plain(plan: &Plan) -> bool {
     let is_exposed = plan.workload.ingress.is_some() || plan.workload.routing == Routing::External;
-    !is_exposed && plan.flags.is_empty() && plan.kube_proxy_mode.is_none()
+    !is_exposed && plan.setup.is_empty() && plan.flags.is_empty() && plan.kube_proxy_mode.is_none()
 }
 
 /// The failures to set up experiments on one cluster.

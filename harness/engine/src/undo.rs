@@ -2,15 +2,22 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    sync::Arc,
     time::Duration,
 };
 
 use futures::future::join_all;
-use recoup_clusters::{ClusterError, Nodes, Provider};
-use recoup_model::action::{DriverCommand, NodeAction};
-use tokio::time::{Instant, sleep};
+use recoup_clusters::{ClusterError, Nodes, Objects, Provider, driver};
+use recoup_model::actions::{Action, ApiAction, DriverCommand};
+use tokio::{
+    sync::OnceCell,
+    time::{Instant, sleep},
+};
 
-use crate::undo_log::{Entry, SETUP, UndoLog};
+use crate::{
+    perform::{PATIENTLY, insist, is_unanswered},
+    undo_log::{Entry, SETUP, UndoLog},
+};
 
 /// A command that a dead harness has sent may still be on its way to the node, so undos are repeated after this long.
 /// A `docker exec` takes 0.1 s, and seconds on a busy machine.
@@ -74,10 +81,10 @@ pub(crate) async fn undo_all(
 }
 
 /// The error for an undo that still changes something after [`PASSES`] passes.
-pub(crate) fn unsettled(undo: &NodeAction, node: &str) -> ClusterError {
+pub(crate) fn unsettled(undo: &Action, node: &str) -> ClusterError {
     ClusterError::TimedOut {
         waited: IN_FLIGHT * (PASSES - 1),
-        what: format!("{} on {node} to find nothing left to undo", undo.name()),
+        what: format!("{} to find nothing left to undo", undo.name_on(node)),
         last: "the last attempt still undid something, so commands sent before may still arrive".to_owned(),
     }
 }
@@ -89,50 +96,98 @@ async fn undo_once(
     entries: &[Entry],
     is_final: impl Fn(bool) -> bool,
 ) -> BTreeMap<u64, Result<bool, ClusterError>> {
-    let mut by_node: BTreeMap<(&str, &str), Vec<&Entry>> = BTreeMap::new();
+    let mut lanes: BTreeMap<_, Vec<&Entry>> = BTreeMap::new();
     for entry in entries {
-        by_node.entry((&entry.cluster, &entry.node)).or_default().push(entry);
+        lanes.entry((&entry.cluster, entry.lane())).or_default().push(entry);
     }
     let is_final = &is_final;
-    let nodes = by_node.into_iter().map(|((cluster, _), entries)| async move {
-        let nodes = provider.nodes(cluster).await;
-        let mut outcomes = Vec::new();
+    let lanes = lanes.into_iter().map(|((cluster, _), entries)| async move {
+        let access = Access { provider, cluster, nodes: OnceCell::new(), api: OnceCell::new() };
+        let (mut outcomes, mut patience) = (Vec::new(), PATIENTLY);
         for entry in entries {
-            let outcome = match &nodes {
-                Ok(nodes) => undo_on(&**nodes, entry, is_final).await,
-                Err(ClusterError::NoSuchCluster(_)) => Ok(false),
-                Err(error) => Err(ClusterError::Command {
-                    command: entry.to_string(),
-                    status: "the nodes could not be reached".into(),
-                    output: error.to_string(),
-                }),
+            let outcome = match access.undo(entry, patience, is_final).await {
+                // The fault is gone if its node is.
+                Err(ClusterError::NoSuchCluster(_) | ClusterError::NoSuchNode(_)) => Ok(false),
+                outcome => outcome,
             };
-            // The fault is gone if its node is.
-            let outcome =
-                if matches!(outcome, Err(ClusterError::NoSuchNode(_))) { Ok(false) } else { outcome };
+            if outcome.as_ref().is_err_and(is_unanswered) {
+                patience = Duration::ZERO;
+            }
             outcomes.push((entry.id, outcome));
         }
         outcomes
     });
-    join_all(nodes).await.into_iter().flatten().collect()
+    join_all(lanes).await.into_iter().flatten().collect()
 }
 
-async fn undo_on(
-    nodes: &dyn Nodes,
-    entry: &Entry,
-    is_final: impl Fn(bool) -> bool,
-) -> Result<bool, ClusterError> {
-    // The consent to a driver's undos is none to the operations that somebody else's file asks of it.
-    if let NodeAction::Operate(operation) = &entry.undo
-        && operation.command != DriverCommand::Undo
-    {
-        let missing = format!("{entry} is listed as an undo, but would start or query an operation");
-        let remedy = "recoup writes no such entry; remove it".to_owned();
-        return Err(ClusterError::Missing { missing, remedy });
+/// The ways into a cluster, each opened when an undo first needs it.
+struct Access<'a> {
+    provider: &'a dyn Provider,
+    cluster: &'a str,
+    nodes: OnceCell<Arc<dyn Nodes>>,
+    api: OnceCell<Arc<dyn Objects>>,
+}
+
+impl Access<'_> {
+    async fn undo(
+        &self,
+        entry: &Entry,
+        patience: Duration,
+        is_final: impl Fn(bool) -> bool,
+    ) -> Result<bool, ClusterError> {
+        // Somebody else's file must not use an undo's rights for anything else.
+        let (is_undo, former) = match &entry.undo {
+            Action::Node(undo) => (true, ApiAction::in_place_of(undo)),
+            Action::Api(undo) => (undo.is_undo(), None),
+            Action::Driver(operation) => (operation.command == DriverCommand::Undo, None),
+        };
+        if !is_undo {
+            let missing = format!("{entry} is listed as an undo, but would start or query an operation");
+            let remedy = "recoup writes no such entry; remove it".to_owned();
+            return Err(ClusterError::Missing { missing, remedy });
+        }
+        let mut changed = false;
+        for action in
+            former.map_or_else(|| vec![entry.undo.clone()], |all| all.into_iter().map(Action::Api).collect())
+        {
+            changed |= self.perform(entry, &action, patience).await?;
+        }
+        if let Some(clearing) = entry.clearing().filter(|_| is_final(changed)) {
+            self.perform(entry, &clearing, patience).await?;
+        }
+        Ok(changed)
     }
-    let changed = nodes.act(&entry.node, &entry.undo).await?.changed;
-    if is_final(changed) {
-        entry.clear_deadline(nodes).await?;
+
+    async fn perform(
+        &self,
+        entry: &Entry,
+        action: &Action,
+        patience: Duration,
+    ) -> Result<bool, ClusterError> {
+        let Access { provider, cluster, nodes, api } = self;
+        let unreached = |what: &str, error| match error {
+            ClusterError::NoSuchCluster(_) => error,
+            error => {
+                let status = format!("{what} could not be reached");
+                ClusterError::Command { command: entry.to_string(), status, output: error.to_string() }
+            }
+        };
+        match action {
+            Action::Node(action) => {
+                let nodes = nodes.get_or_try_init(|| provider.nodes(cluster)).await;
+                Ok(nodes
+                    .map_err(|error| unreached("the nodes", error))?
+                    .act(&entry.node, action)
+                    .await?
+                    .changed)
+            }
+            Action::Api(action) => {
+                let api = api.get_or_try_init(|| provider.objects(cluster)).await;
+                Ok(insist(&**api.map_err(|error| unreached("the API", error))?, action, patience)
+                    .await?
+                    .changed)
+            }
+            Action::Driver(action) => Ok(driver::operate(action).await?.changed),
+        }
     }
-    Ok(changed)
 }

@@ -2,7 +2,7 @@
 //!
 //! `ledger.jsonl` has one line for each registered undo and one for each completed undo, and lists the clusters that
 //! the run creates. The file is locked while its run is alive, which is how `recoup heal` detects dead runs. Each undo
-//! is also stored on its node (`NodeAction::DeadlineSet`), in case this file is lost.
+//! is also noted on its node (`NodeAction::DeadlineSet`) or in the API (`ApiAction::Note`), in case this file is lost.
 //!
 //! The first line names the format. An undo log of another version is ignored, unless it may list an undo for the cluster
 //! that is about to be used.
@@ -12,13 +12,18 @@ use std::{
     fmt,
     fs::{File, OpenOptions, TryLockError},
     io::{self, Read, Write},
+    os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
     sync::{Arc, Mutex},
     time::Duration,
 };
 
-use recoup_clusters::{ClusterError, Nodes};
-use recoup_model::{action::NodeAction, cluster::topology::ProviderKind, time::Span};
+use recoup_model::{
+    action::NodeAction,
+    actions::{Action, ApiAction, ApiNote},
+    cluster::topology::ProviderKind,
+    time::Span,
+};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
@@ -40,37 +45,55 @@ pub struct Entry {
     pub provider: ProviderKind,
     /// The cluster.
     pub cluster: String,
-    /// The node.
+    /// The node that it is carried out on, or that it is about; empty if there is none.
     pub node: String,
     /// The step that it undoes, from 1; or [`SETUP`].
     pub step: u32,
     /// The action that undoes it.
-    pub undo: NodeAction,
-    /// The name of the node's own deadline for it (see `NodeAction::DeadlineSet`).
+    pub undo: Action,
+    /// The name of its note on the cluster (see `NodeAction::DeadlineSet`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deadline: Option<String>,
 }
 
 impl fmt::Display for Entry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} on {} of {}", self.undo.name(), self.node, self.cluster)
+        let of = if matches!(self.undo, Action::Node(_)) { "of" } else { "in" };
+        write!(f, "{} {of} {}", self.undo.name_on(&self.node), self.cluster)
     }
 }
 
 impl Entry {
-    /// The action that makes the node carry out this undo by itself after a delay.
-    pub(crate) fn deadline_action(&self, after: Duration) -> Option<NodeAction> {
-        let id = self.deadline.clone()?;
-        let (after, undo) = (Span(after), Box::new(self.undo.clone()));
-        Some(NodeAction::DeadlineSet { id, after, undo, step: self.step })
+    /// The action that notes this undo on the cluster. A node carries it out by itself after the delay; nothing in the API
+    /// can. A driver's undo is noted nowhere: a cluster must not name a program on this machine.
+    pub(crate) fn note(&self, after: Duration) -> Option<Action> {
+        let (id, step) = (self.deadline.clone()?, self.step);
+        match self.undo.clone() {
+            Action::Node(undo) => {
+                Some(NodeAction::DeadlineSet { id, after: Span(after), undo: Box::new(undo), step }.into())
+            }
+            Action::Api(undo) => Some(ApiAction::Note(Box::new(ApiNote { id, step, undo })).into()),
+            Action::Driver(_) => None,
+        }
     }
 
-    /// Clears the node's own deadline, which would otherwise interfere with a later fault.
-    pub(crate) async fn clear_deadline(&self, nodes: &dyn Nodes) -> Result<(), ClusterError> {
-        if let Some(id) = &self.deadline {
-            nodes.act(&self.node, &NodeAction::DeadlineClear { id: id.clone() }).await?;
+    /// The action that removes that note. A node's deadline would otherwise interfere with a later fault.
+    pub(crate) fn clearing(&self) -> Option<Action> {
+        let id = self.deadline.clone()?;
+        match self.undo {
+            Action::Node(_) => Some(NodeAction::DeadlineClear { id }.into()),
+            Action::Api(_) => Some(ApiAction::ClearNote { id }.into()),
+            Action::Driver(_) => None,
         }
-        Ok(())
+    }
+
+    /// Undos of the same lane are carried out one after the other: those of each node, those of the API, and a driver's.
+    pub(crate) fn lane(&self) -> (u8, String) {
+        match self.undo {
+            Action::Node(_) => (0, self.node.clone()),
+            Action::Api(_) => (1, String::new()),
+            Action::Driver(_) => (2, String::new()),
+        }
     }
 }
 
@@ -95,8 +118,8 @@ pub struct CreatedCluster {
 /// The time limit for a write. A disk that takes longer is treated as failed.
 pub(crate) const DISK_LIMIT: Duration = Duration::from_secs(30);
 
-/// The format that this version writes. Version 1 had no format line.
-const FORMAT: u32 = 2;
+/// The format that this version writes. Format 1 has no format line, and format 2 no undos through the API.
+const FORMAT: u32 = 3;
 
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -238,7 +261,14 @@ impl UndoLog {
     pub fn open(dir: &Path) -> Result<UndoLog, UndoLogError> {
         let path = dir.join(FILE);
         let failed = |source| UndoLogError::File(path.clone(), source);
-        let file = OpenOptions::new().create(true).read(true).append(true).open(&path).map_err(failed)?;
+        // It may contain a Secret that a step has deleted.
+        let file = OpenOptions::new()
+            .create(true)
+            .read(true)
+            .append(true)
+            .mode(0o600)
+            .open(&path)
+            .map_err(failed)?;
         match file.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => return Err(UndoLogError::Busy(path)),
@@ -283,8 +313,9 @@ impl UndoLog {
         cluster: &str,
         node: &str,
         step: u32,
-        undo: NodeAction,
+        undo: impl Into<Action>,
     ) -> Result<Entry, UndoLogError> {
+        let undo = undo.into();
         let mut file = lock(&self.file);
         let id = lock(&self.state).last_id + 1;
         let deadline = Some(self.deadline(id));
@@ -297,6 +328,14 @@ impl UndoLog {
     fn deadline(&self, id: u64) -> String {
         let run = self.run().replace(|c: char| !c.is_ascii_alphanumeric(), "-");
         format!("{run}-{id}")
+    }
+
+    /// A label's value that no other step of any run has: a hash of the run's folder, the step and its first undo.
+    pub(crate) fn mark(&self, step: u32) -> String {
+        use std::hash::{DefaultHasher, Hash, Hasher};
+        let mut hasher = DefaultHasher::new();
+        (&*self.path, std::process::id(), step, lock(&self.state).last_id).hash(&mut hasher);
+        format!("{:08x}", hasher.finish() >> 32)
     }
 
     /// The run's name, which is that of its directory.

@@ -2,6 +2,7 @@
 //! verdict.
 
 pub mod acceptance;
+pub mod actions;
 pub mod analysis;
 pub mod cluster;
 mod defaults;

@@ -8,6 +8,8 @@ use crate::{
 
 /// Bytes of a suite, acceptance or budgets file. The largest built-in one has about 4 KiB.
 pub const FILE_BYTES: u64 = 1 << 20;
+/// Bytes of a file of manifests, or of what a program renders. Some operators have 4 MiB of definitions.
+pub const MANIFEST_BYTES: u64 = 16 << 20;
 /// Lists and mappings inside each other.
 pub const NESTING: usize = 64;
 /// Keys and values of a YAML file, each alias counted as what it stands for.
@@ -49,6 +51,7 @@ pub const PROBLEMS: usize = 100;
 pub fn all() -> Vec<(&'static str, String)> {
     vec![
         ("size of a suite, acceptance or budgets file", figure::bytes(FILE_BYTES)),
+        ("size of a file of manifests", figure::bytes(MANIFEST_BYTES)),
         ("lists and mappings inside each other", NESTING.to_string()),
         ("keys and values of a file, with aliases written out", VALUES.to_string()),
         ("their size, with aliases written out", figure::bytes(EXPANDED_BYTES)),

@@ -3,6 +3,7 @@
 mod bad_suites;
 mod judgement;
 mod limits;
+mod object_steps;
 mod outages;
 mod predictions;
 mod record;

@@ -116,7 +116,11 @@ impl Node {
             let (container, id) = log.strip_suffix(".log")?.rsplit_once('-')?;
             names.contains(&container.rsplit_once('_')?.1).then(|| id.to_owned())
         };
-        let ids: Vec<String> = logs.iter().filter_map(id_of).collect();
+        self.find_in_containers(&logs.iter().filter_map(id_of).collect::<Vec<_>>())
+    }
+
+    /// Finds the processes in the containers with these ids, which the names of their control groups contain.
+    pub fn find_in_containers(&self, ids: &[String]) -> Vec<ProcessState> {
         let is_inside = |pid: &u32| {
             let groups = self.text(&format!("/proc/{pid}/cgroup")).unwrap_or_default();
             ids.iter().any(|id| groups.contains(id.as_str()))

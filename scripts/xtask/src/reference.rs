@@ -5,11 +5,12 @@ use std::fmt::Write as _;
 use anyhow::{Context as _, Result, bail};
 use recoup_model::{
     cluster::metrics::{CATALOGUE, Kind, Metric},
-    faults::{Step, Target},
+    faults::{Declared, Helm, PodSelector, Step, Target},
     limits,
     probes::{ProbeSpecs, RateSpec},
     suite::{
-        Assertion, ContainerRestarts, Expected, ExperimentSpec, Milestone, Since, Variant, When, WorkloadSpec,
+        Assertion, ContainerRestarts, Expected, ExperimentSpec, Milestone, SetupStep, Since, Variant, When,
+        WorkloadSpec,
     },
 };
 use schemars::{JsonSchema, schema_for};
@@ -34,12 +35,21 @@ pub fn page(exit_rs: &str) -> Result<String> {
     let key = ["key", "what it is"];
     part("Experiment", "The fields of `spec`.", key, fields::<ExperimentSpec>()?);
     part("Variants", "The fields of each of `variants`.", key, fields::<Variant>()?);
+    part(
+        "Set-up",
+        "Each of `setup` is one of these. `apply` has the fields of the step.",
+        key,
+        words::<SetupStep>()?,
+    );
     part("Workload", "The fields of `workload`.", key, fields::<WorkloadSpec>()?);
     part("Steps", "Each of `steps` is one of these.", key, words::<Step>()?);
     for (name, rows) in step_fields()? {
         part(&format!("Step `{name}`"), "", key, rows);
     }
     part("Targets", "The values of `on`, found when the step begins.", key, words::<Target>()?);
+    part("Pods", "The fields of `of` and `nodeOf`.", key, fields::<PodSelector>()?);
+    part("Charts", "The fields of `helm`.", key, fields::<Helm>()?);
+    part("Declared effects", "Each of a step's `effects` is one of these.", key, words::<Declared>()?);
     part("Probes", "The fields of `probes`.", key, fields::<ProbeSpecs>()?);
     part("Rates", "The fields of each probe.", key, fields::<RateSpec>()?);
     part("Milestones", "The fields of each of `milestones`.", key, fields::<Milestone>()?);

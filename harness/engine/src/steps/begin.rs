@@ -8,14 +8,14 @@ use recoup_model::{
     await_process::ProcessChange,
     cluster::observation::{Observation, Observed, PodState},
     faults::{Effect, Step},
+    plan::Plan,
     record::event::Event,
 };
 use tokio::time::sleep;
 
 use super::{
-    delete_pods,
     inject::{Hit, inject},
-    kill_pods, load, services, slow_requests,
+    load, services, slow_requests, wait_for,
 };
 use crate::{
     context::{Context, StepContext},
@@ -26,36 +26,59 @@ use crate::{
 /// A static pod's restart back-off grows to five minutes.
 const RESTART_LIMIT: Duration = Duration::from_secs(330);
 
+/// What comes after a step.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Next {
+    /// The next step, if there is one.
+    Step,
+    /// No further step: the cluster is not in the state that they are meant for.
+    Recovery,
+}
+
 /// Begins a step. The rest of the step, such as its undo, runs in the background.
 #[tracing::instrument(name = "step", skip_all, fields(number = number, key = step.key()))]
-pub async fn begin(context: &Context, number: u32, step: &Step) -> Result<(), ExperimentError> {
+pub async fn begin(
+    context: &Context,
+    plan: &Plan,
+    number: u32,
+    step: &Step,
+) -> Result<Next, ExperimentError> {
     match step {
-        Step::DeletePods(settings) => return delete_pods::delete(context, number, settings).await,
-        Step::KillPods(settings) => return kill_pods::kill(context, number, settings).await,
-        Step::Load(settings) => return load::run(context, number, settings).await,
-        Step::Services(settings) => return services::run(context, number, *settings).await,
-        Step::SlowRequests(settings) => return slow_requests::run(context, number, *settings).await,
-        Step::Wait(wait) => {
-            sleep(wait.0.0).await;
-            return Ok(());
-        }
-        _ => {}
+        Step::Load(settings) => load::run(context, number, settings).await?,
+        Step::Services(settings) => services::run(context, number, *settings).await?,
+        Step::SlowRequests(settings) => slow_requests::run(context, number, *settings).await?,
+        Step::Wait(wait) => sleep(wait.0.0).await,
+        Step::WaitFor(wait) => return Ok(wait_for::wait(context, plan, number, wait).await),
+        _ => begin_fault(context, number, step).await?,
     }
-    let fault = step.fault();
-    let Some(target) = fault.on() else { return Ok(()) };
-    let nodes = context.targets(target, fault.count()).await?;
-    let description = fault.describe(&format!("{} ({target})", nodes.join(", ")));
-    let running = context.begin_step(number, step.key(), &nodes, description);
-    let mut hits = inject(&running, fault, &nodes).await?;
-    let ends = fault.effects().into_iter().find_map(|effect| match effect {
-        Effect::Ends { process, times, every, .. } => Some((process, times, every)),
-        _ => None,
-    });
+    Ok(Next::Step)
+}
+
+async fn begin_fault(context: &Context, number: u32, step: &Step) -> Result<(), ExperimentError> {
+    let (fault, mut nodes) = (step.fault(), Vec::new());
+    if let Some(target) = fault.on() {
+        nodes = context.targets(target, fault.count()).await?;
+        context.begin_step(
+            number,
+            step.key(),
+            &nodes,
+            fault.describe(&format!("{} ({target})", nodes.join(", "))),
+        );
+    }
+    let announce = |chosen: Vec<String>| {
+        if fault.on().is_none() {
+            let chosen = if chosen.is_empty() { String::new() } else { format!(": {}", chosen.join(", ")) };
+            context.begin_step(number, step.key(), &[], format!("{}{chosen}", fault.describe("")));
+        }
+    };
+    let running = StepContext { context: context.clone(), step: number };
+    let mut hits = inject(&running, fault, &nodes, announce).await?;
+    let ends = fault.effects().iter().find_map(Effect::restarts);
     let Some((process, times, every)) = ends else { return Ok(()) };
     for _ in 1..times {
         try_join_all(hits.iter().map(|hit| record_restart(&running, process, hit))).await?;
         sleep(every.0).await;
-        hits = inject(&running, fault, &nodes).await?;
+        hits = inject(&running, fault, &nodes, |_| ()).await?;
     }
     context.spawn(async move {
         try_join_all(hits.iter().map(|hit| record_restart(&running, process, hit))).await.map(drop)

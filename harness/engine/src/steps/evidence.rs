@@ -8,12 +8,13 @@ use std::{
 use recoup_clusters::ClusterError;
 use recoup_model::{
     action::{ActionReport, NodeAction},
+    actions::{Action, Outcome},
     faults::{Compare, EvidenceCheck, Reading},
     record::event::Event,
 };
 use tokio::time::{Instant, sleep};
 
-use crate::{context::StepContext, sync::lock};
+use crate::{context::StepContext, perform::perform, sync::lock, undo_log::SETUP};
 
 /// Time between the first two readings; it doubles up to [`LONGEST_PERIOD`]. Each reading starts a process on the node, and
 /// many of them would disturb the measurement. (For processes that start or end, the node itself waits.)
@@ -51,13 +52,16 @@ impl StepContext {
     /// Takes one reading. If it is about a process that starts or ends, the node waits for that.
     pub(super) async fn read(&self, sign: &EvidenceCheck, within: Duration) -> Result<Reading, ClusterError> {
         let EvidenceCheck { node, read, .. } = sign;
-        let report = match read {
-            NodeAction::AwaitProcess(wait) => {
-                self.context.await_process(node, wait.process, wait.change.clone(), within).await?.report
-            }
-            read => self.context.cluster.act(node, read).await?,
+        let Outcome { report, api } = match read {
+            Action::Node(NodeAction::AwaitProcess(wait)) => self
+                .context
+                .await_process(node, wait.process, wait.change.clone(), within)
+                .await?
+                .report
+                .into(),
+            read => perform(&self.context.cluster, node, read).await?,
         };
-        Ok(Reading { at: self.context.recorder.clock().now(), report })
+        Ok(Reading { at: self.context.recorder.clock().now(), report, api })
     }
 
     /// Takes readings until the check succeeds or times out, and records the outcome. `how` names the mechanism that
@@ -72,23 +76,49 @@ impl StepContext {
         let (deadline, mut period) = (Instant::now() + within, FIRST_PERIOD);
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
-            let reading = self.read(sign, left).await?;
+            let reading = match self.read(sign, left).await {
+                // The fault itself may have taken the API away, and a component that is restarted does not answer.
+                Err(error) if self.step == SETUP || matches!(sign.read, Action::Api(_)) => {
+                    Err(error.to_string())
+                }
+                reading => Ok(reading?),
+            };
             let earlier = lock(&expected.earlier).clone();
-            let shown = (sign.shows)(earlier.as_ref(), &reading);
+            let shown =
+                reading.as_ref().map_err(Clone::clone).and_then(|now| (sign.shows)(earlier.as_ref(), now));
             if shown.is_ok() || Instant::now() >= deadline {
                 let details = shown.as_ref().map_or_else(Clone::clone, Clone::clone);
                 let by = how.map(|how| format!("by {how}")).unwrap_or_default();
-                let mut seen = vec![details, describe(&sign.read, &reading.report), by];
+                let read = reading.map(|reading| describe(&sign.read, &reading.report)).unwrap_or_default();
+                let mut seen = vec![details, read, by];
                 seen.retain(|part| !part.is_empty());
-                self.record_evidence(&sign.node, &sign.check, shown.is_ok(), seen.join("; "));
-                return Ok(());
+                return self.conclude(sign, shown.is_ok(), seen.join("; "), within);
             }
-            if sign.compare == Compare::Since && earlier.is_none() {
+            if let Some(reading) =
+                reading.ok().filter(|_| sign.compare == Compare::Since && earlier.is_none())
+            {
                 expected.compare_with(reading);
             }
             sleep(period).await;
             period = (period * 2).min(LONGEST_PERIOD);
         }
+    }
+
+    /// Records the outcome of a check. The set-up is not judged, so a check of it that fails is an error.
+    fn conclude(
+        &self,
+        sign: &EvidenceCheck,
+        shown: bool,
+        seen: String,
+        waited: Duration,
+    ) -> Result<(), ClusterError> {
+        if self.step != SETUP {
+            self.record_evidence(&sign.node, &sign.check, shown, seen);
+        } else if !shown {
+            let last = if seen.is_empty() { "it is not so".to_owned() } else { seen };
+            return Err(ClusterError::TimedOut { waited, what: format!("this: {}", sign.check), last });
+        }
+        Ok(())
     }
 
     pub(super) fn record_evidence(&self, node: &str, check: &str, effective: bool, seen: String) {
@@ -97,7 +127,8 @@ impl StepContext {
     }
 }
 
-fn describe(read: &NodeAction, report: &ActionReport) -> String {
+fn describe(read: &Action, report: &ActionReport) -> String {
+    let Action::Node(read) = read else { return String::new() };
     let processes = report.processes.iter();
     let mut parts: Vec<String> = processes
         .map(|p| format!("process {} (started at tick {}, state {})", p.id.pid, p.id.started, p.state))

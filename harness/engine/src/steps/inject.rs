@@ -1,14 +1,22 @@
-//! Injects a fault into its nodes.
+//! Injects a fault: at each of its nodes, or once if it has none.
+
+use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
 use recoup_model::{
     action::{NodeAction, ProcessId},
+    actions::Action,
     faults::{Fault, Injection, Site},
     time::Offset,
 };
 
-use super::{evidence::Expected, undo::PendingUndo};
-use crate::{context::StepContext, error::ExperimentError};
+use super::{deletion, evidence::Expected, undo::PendingUndo};
+use crate::{
+    context::{Context, StepContext},
+    error::ExperimentError,
+    perform::{BRIEFLY, insist, perform},
+    undo_log::SETUP,
+};
 
 /// What a fault hit on one node.
 pub(super) struct Hit {
@@ -28,56 +36,105 @@ struct Prepared {
     final_checks: Vec<Expected>,
 }
 
-/// Injects a fault into all of its nodes at once, and gathers the evidence.
+/// Makes a change of the set-up. It is not recorded, and its undo waits for the end of the experiment.
+pub async fn put_in_place(context: &Context, change: &dyn Fault) -> Result<(), ExperimentError> {
+    inject(&StepContext { context: context.clone(), step: SETUP }, change, &[], |_| ()).await.map(drop)
+}
+
+/// Injects a fault phase by phase, each into all of its nodes at once, and gathers the evidence. `announce` gets the
+/// pods that the fault has chosen, before anything is changed.
 pub(super) async fn inject(
     step: &StepContext,
     fault: &dyn Fault,
     nodes: &[String],
+    announce: impl FnOnce(Vec<String>),
 ) -> Result<Vec<Hit>, ExperimentError> {
-    let prepared = try_join_all(nodes.iter().map(|node| prepare(step, fault, node, nodes))).await?;
     let duration = fault.duration().unwrap_or_default().0;
-    let deadline = duration + fault.set_up().0;
-    let pending = prepared.iter().flat_map(|on| {
-        on.injection.undo.iter().map(|undo| step.register_undo(&on.node, undo.clone(), deadline))
-    });
-    let mut pending = try_join_all(pending).await?;
-    let since = step.context.recorder.clock().now();
-    let injected = join_all(prepared.iter().map(|on| async {
-        let mut processes = on.processes.clone();
-        let mut how = None;
-        for action in &on.injection.actions {
-            let report = step.inject(&on.node, action.clone()).await?;
-            processes.extend(report.processes.into_iter().map(|process| process.id));
-            how = report.how.or(how);
+    let mark = step.context.undo_log.mark(step.step);
+    let sites = if nodes.is_empty() { &[String::new()] } else { nodes };
+    let (mut announce, mut pending, mut hits) = (Some(announce), Vec::new(), Vec::new());
+    let (mut last, mut over) = (Vec::new(), Vec::new());
+    for phase in 0..fault.phases() {
+        let prepared =
+            try_join_all(sites.iter().map(|node| prepare(step, fault, node, nodes, phase, &mark))).await?;
+        let prepared: Vec<Prepared> = prepared.into_iter().flatten().collect();
+        if let Some(announce) = announce.take() {
+            announce(prepared.iter().flat_map(|on| on.injection.chosen.clone()).collect());
         }
-        processes.sort();
-        processes.dedup();
-        Ok::<_, ExperimentError>((Hit { node: on.node.clone(), since, processes }, how))
-    }))
-    .await;
-    if fault.duration().is_some() && !pending.is_empty() {
-        let last = prepared.iter().flat_map(|on| on.final_checks.clone()).collect();
-        let over = prepared.iter().flat_map(|on| on.injection.undo_checks.clone()).collect();
-        step.undo_after(duration, std::mem::take(&mut pending), last, over);
+        let registering = prepared.iter().map(|on| register(step, on, duration + fault.set_up().0));
+        pending.extend(try_join_all(registering).await?.into_iter().flatten());
+        let since = step.context.recorder.clock().now();
+        let injected = join_all(prepared.iter().map(|on| act(step, on, since))).await;
+        last.extend(prepared.iter().flat_map(|on| on.final_checks.clone()));
+        over.extend(prepared.iter().flat_map(|on| on.injection.undo_checks.clone()));
+        if phase + 1 == fault.phases() && fault.duration().is_some() && !pending.is_empty() {
+            let (pending, last, over) = (pending.split_off(0), last.split_off(0), over.split_off(0));
+            step.undo_after(duration, pending, last, over);
+        }
+        // Check for errors only now, so that undos are scheduled even if one node failed.
+        let injected = injected.into_iter().collect::<Result<Vec<_>, _>>()?;
+        let evidence = prepared.iter().zip(&injected).flat_map(|(on, (_, how))| {
+            on.checks.iter().map(move |sign| step.gather(sign, sign.sign.within, how.as_deref()))
+        });
+        try_join_all(evidence).await?;
+        for check in prepared.into_iter().filter_map(|on| on.injection.replacement) {
+            deletion::await_replacement(step, check, since);
+        }
+        hits.extend(injected.into_iter().map(|(hit, _)| hit));
     }
-    // Check for errors only now, so that undos are scheduled even if one node failed.
-    let injected = injected.into_iter().collect::<Result<Vec<_>, _>>()?;
-    let evidence = prepared.iter().zip(&injected).flat_map(|(on, (_, how))| {
-        on.checks.iter().map(move |sign| step.gather(sign, sign.sign.within, how.as_deref()))
-    });
-    try_join_all(evidence).await?;
-    // A fault without a duration is complete now. Its undo was only needed in case the injection failed.
+    // A fault without a duration is complete now.
     try_join_all(pending.into_iter().map(PendingUndo::settle)).await?;
-    Ok(injected.into_iter().map(|(hit, _)| hit).collect())
+    Ok(hits)
 }
 
-/// Decides what to do to a node, and takes the readings that its evidence is compared with.
+/// Registers the undos of an injection one after the other, because their order is that of the undo log.
+async fn register(
+    step: &StepContext,
+    on: &Prepared,
+    lasts: Duration,
+) -> Result<Vec<PendingUndo>, ExperimentError> {
+    let mut pending = Vec::new();
+    for undo in &on.injection.undo {
+        pending.push(step.register_undo(&on.node, undo.clone(), lasts).await?);
+    }
+    Ok(pending)
+}
+
+/// Carries out the actions of an injection. Also returns the mechanism that the node has used.
+async fn act(
+    step: &StepContext,
+    on: &Prepared,
+    since: Offset,
+) -> Result<(Hit, Option<String>), ExperimentError> {
+    let (mut processes, mut how) = (on.processes.clone(), None);
+    for action in &on.injection.actions {
+        let report = match action {
+            // Nothing has to wait for its answer, so Ctrl-C ends it.
+            Action::Api(read) if read.only_reads() => {
+                perform(&step.context.cluster, &on.node, action).await?.report
+            }
+            _ => step.inject(&on.node, action.clone()).await?,
+        };
+        processes.extend(report.processes.into_iter().map(|process| process.id));
+        how = report.how.or(how);
+    }
+    if let Some(wanted) = &on.injection.deletion {
+        deletion::request(step, wanted.clone()).await?;
+    }
+    processes.sort();
+    processes.dedup();
+    Ok((Hit { node: on.node.clone(), since, processes }, how))
+}
+
+/// Decides what to do at a site, and takes the readings that its evidence is compared with.
 async fn prepare(
     step: &StepContext,
     fault: &dyn Fault,
     node: &str,
     nodes: &[String],
-) -> Result<Prepared, ExperimentError> {
+    phase: u32,
+    mark: &str,
+) -> Result<Vec<Prepared>, ExperimentError> {
     let context = &step.context;
     let processes = match fault.component() {
         Some(process) => {
@@ -91,6 +148,11 @@ async fn prepare(
     let fingerprint = context.cluster.fingerprint();
     let site = Site {
         node,
+        phase,
+        found: &[],
+        mark,
+        is_setup: step.step == SETUP,
+        hit_earlier: &context.all_hit(),
         hit: nodes,
         nodes: &fingerprint.nodes,
         tag: &format!("{}-{}", fingerprint.cluster, step.step),
@@ -98,8 +160,19 @@ async fn prepare(
         processes: &processes,
         pods: &pods,
     };
-    let injection = fault.injection(&site).map_err(ExperimentError::NoTarget)?;
-    let checks = try_join_all(injection.checks.iter().map(|sign| step.expect(sign))).await?;
-    let final_checks = try_join_all(injection.final_checks.iter().map(|sign| step.expect(sign))).await?;
-    Ok(Prepared { node: node.to_owned(), processes, injection, checks, final_checks })
+    let mut found = Vec::new();
+    for read in fault.reads(&site) {
+        let mut answer = insist(&*context.cluster, &read, BRIEFLY).await?;
+        context.shuffle(&mut answer.pods);
+        found.push(answer);
+    }
+    let mut prepared = Vec::new();
+    for (node, injection) in
+        fault.injections(&Site { found: &found, ..site }).map_err(ExperimentError::NoTarget)?
+    {
+        let checks = try_join_all(injection.checks.iter().map(|sign| step.expect(sign))).await?;
+        let final_checks = try_join_all(injection.final_checks.iter().map(|sign| step.expect(sign))).await?;
+        prepared.push(Prepared { node, processes: processes.clone(), injection, checks, final_checks });
+    }
+    Ok(prepared)
 }

@@ -10,7 +10,7 @@ use std::{
 
 use recoup_clusters::{LOAD_SETUP_TIMEOUT, LoadSettings, LoadTarget};
 use recoup_model::{
-    action::NodeAction,
+    actions::ApiAction,
     faults::{Fault, LoadStep},
     judge::LiveJudge,
     plan::load_schedule::Schedule,
@@ -38,15 +38,12 @@ const NOTICE: Duration = Duration::from_millis(100);
 /// Registers the removal of a load's objects, then creates the objects that it needs.
 pub(super) async fn prepare(
     step: &StepContext,
-    load: &dyn Fault,
     wanted: LoadSettings,
 ) -> Result<(PendingUndo, Arc<dyn LoadTarget>), ExperimentError> {
     let StepContext { context, step: number } = step;
     let number = *number;
-    let node = context.any_control_plane();
-    // The node's own deadline must not expire before the load ends.
-    let lasts = load.set_up().0 + load.duration().unwrap_or_default().0;
-    let pending = step.register_undo(&node, NodeAction::LoadClear, lasts).await?;
+    let node = String::new();
+    let pending = step.register_undo(&node, ApiAction::RemoveLoad, Duration::ZERO).await?;
     let (preparing, on) = (context.clone(), node.clone());
     // If the caller stops waiting, the objects are still created, and then removed.
     let preparing = context.in_flight.change(&node, number, LOAD_SETUP_TIMEOUT, async move {
@@ -76,7 +73,7 @@ pub(super) async fn run(context: &Context, number: u32, load: &LoadStep) -> Resu
     let step = context.begin_step(number, "load", &[], load.describe(""));
     let clock = context.recorder.clock();
     let wanted = LoadSettings { connections: load.connections, size: load.size.0 };
-    let (pending, target) = prepare(&step, load, wanted).await?;
+    let (pending, target) = prepare(&step, wanted).await?;
     let schedule = Schedule::new(load, context.draw());
     let end = Arc::new(AtomicUsize::new(usize::MAX));
     let generator = Generator {

@@ -2,14 +2,15 @@
 //! `recoup_model::faults`. The order is always the same: register the undo, inject the fault, gather the evidence.
 
 mod begin;
-mod delete_pods;
+mod deletion;
 mod evidence;
 mod inject;
-mod kill_pods;
 mod load;
 mod services;
 mod slow_requests;
 mod targets;
 mod undo;
+mod wait_for;
 
-pub use begin::begin;
+pub use begin::{Next, begin};
+pub use inject::put_in_place;

@@ -4,15 +4,19 @@ use std::time::Duration;
 
 use recoup_clusters::Attempt;
 use recoup_model::{
-    action::NodeAction,
+    actions::ApiAction,
     cluster::{
-        observation::{Observation, Observed, holder_node},
+        observation::{Observation, Observed, PodState, holder_node},
         topology::NodeRole,
     },
     faults::Target,
 };
 
-use crate::{context::Context, error::ExperimentError};
+use crate::{
+    context::Context,
+    error::ExperimentError,
+    perform::{BRIEFLY, insist},
+};
 
 /// The timeout of a query. While the API is down, the probes' last answer is used.
 const ATTEMPT: Attempt = Attempt { number: 0, timeout: Duration::from_secs(2) };
@@ -37,7 +41,11 @@ impl Context {
                 known.then(|| name.clone()).into_iter().collect()
             }
             Target::SameAs(step) => self.hit(*step),
-            Target::Provider => vec![NodeAction::PROVIDER.to_owned()],
+            Target::NodeOf(pods) => {
+                let listing = ApiAction::Pods { of: Some(pods.clone()) };
+                let pods = insist(&*self.cluster, &listing, BRIEFLY).await?.pods;
+                self.nodes_of(pods.into_iter().map(|pod| pod.state))
+            }
         };
         let wanted = if target.is_all() { found.len() } else { count as usize };
         if found.len() < wanted || found.is_empty() {
@@ -100,7 +108,12 @@ impl Context {
     /// Workers with a ready pod of the workload.
     async fn workload_nodes(&self) -> Vec<String> {
         let Some(Observed::Pods(pods)) = self.ask(&Observation::Pods).await else { return Vec::new() };
-        let ready = pods.into_iter().filter(|pod| pod.serves());
+        self.nodes_of(pods.into_iter())
+    }
+
+    /// The nodes of those pods that are ready, in an order that the seed gives.
+    fn nodes_of(&self, pods: impl Iterator<Item = PodState>) -> Vec<String> {
+        let ready = pods.filter(|pod| pod.serves());
         let mut nodes: Vec<String> = ready.filter_map(|pod| pod.node).collect();
         nodes.sort();
         nodes.dedup();

@@ -5,13 +5,13 @@ use std::time::Duration;
 use futures::future::{join, join_all};
 use recoup_clusters::ClusterError;
 use recoup_model::{
-    action::NodeAction,
+    actions::Action,
     faults::{Compare, DEADLINE_GRACE, EvidenceCheck},
 };
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::evidence::Expected;
-use crate::{context::StepContext, error::ExperimentError, undo_log::Entry};
+use crate::{context::StepContext, error::ExperimentError, perform::perform, undo_log::Entry};
 
 /// How long before the end of a fault the last readings begin, so that the undo is on time: a reading is a
 /// `docker exec` of 0.1 to 0.3 s.
@@ -27,6 +27,10 @@ pub struct PendingUndo {
 }
 
 impl PendingUndo {
+    fn is_of_object(&self) -> bool {
+        matches!(self.entry.undo, Action::Api(_))
+    }
+
     /// Carries out the undo. If nothing was left to undo, records that the fault ended too early.
     pub async fn undo(self) -> Result<(), ClusterError> {
         let PendingUndo { step, entry } = self;
@@ -36,10 +40,17 @@ impl PendingUndo {
         Ok(())
     }
 
-    /// Takes the undo out of the undo log: nothing is left to undo.
+    /// Takes the undo of a fault without a duration out of the undo log: nothing is left to undo. One through the API stays
+    /// until the end of the experiment.
     pub(super) async fn settle(self) -> Result<(), ExperimentError> {
+        let is_of_object = self.is_of_object();
         let PendingUndo { step: StepContext { context, .. }, entry } = self;
-        entry.clear_deadline(&*context.cluster).await?;
+        if is_of_object {
+            return Ok(());
+        }
+        if let Some(clearing) = entry.clearing() {
+            perform(&context.cluster, &entry.node, &clearing).await?;
+        }
         Ok(context.undo_log.write_within_limit(move |undo_log| undo_log.done(entry.id)).await?)
     }
 }
@@ -49,7 +60,7 @@ impl StepContext {
     pub async fn register_undo(
         &self,
         node: &str,
-        undo: NodeAction,
+        undo: impl Into<Action>,
         duration: Duration,
     ) -> Result<PendingUndo, ExperimentError> {
         let entry = self.context.register_undo(self.step, node, undo, duration + DEADLINE_GRACE).await?;
@@ -87,7 +98,12 @@ impl StepContext {
             if !reached {
                 sleep_until(deadline).await;
             }
-            let undone = join_all(pending.into_iter().map(PendingUndo::undo)).await;
+            let (objects, others): (Vec<_>, Vec<_>) =
+                pending.into_iter().partition(PendingUndo::is_of_object);
+            let mut undone = join_all(others.into_iter().map(PendingUndo::undo)).await;
+            for pending in objects.into_iter().rev() {
+                undone.push(pending.undo().await);
+            }
             // Check for errors only now, so that a node is undone even if its last reading failed.
             undone.into_iter().collect::<Result<(), _>>()?;
             grown.and(lasted)?;

@@ -33,7 +33,7 @@ pub(crate) fn push(snapshots: &mut ByNode, event: &Event) {
             };
             *which = Some(lines.clone());
         }
-        Event::Injected { node, action: NodeAction::StopNode, .. } => {
+        Event::Injected { node, action: crate::actions::Action::Node(NodeAction::StopNode), .. } => {
             snapshots.entry(node.clone()).or_default().restarted = true;
         }
         _ => {}
@@ -176,7 +176,7 @@ mod tests {
         let restarted = Event::Injected {
             step: 1,
             node: "cp1".into(),
-            action: NodeAction::StopNode,
+            action: NodeAction::StopNode.into(),
             began: Offset(0),
             ended: Offset(0),
             report: Box::default(),

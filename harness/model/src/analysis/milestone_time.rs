@@ -221,13 +221,16 @@ fn stale_gone(timeline: &Timeline, step: u32, fault: BoundedTime) -> Result<Mile
 }
 
 fn deleted(timeline: &Timeline, step: u32) -> Result<MilestoneOutcome, String> {
-    let attempts: Vec<&(Offset, Offset, bool)> =
-        timeline.steps.range(step..).flat_map(|(_, trace)| &trace.deletions).collect();
-    if attempts.is_empty() {
-        return Err("no deletion was requested".into());
-    }
-    let granted = attempts.into_iter().find(|(_, _, granted)| *granted);
-    Ok(granted.map_or(MilestoneOutcome::Never, |(sent, answered, _)| {
-        MilestoneOutcome::At(BoundedTime { low: *sent, at: *answered })
-    }))
+    let kills = |n: u32| {
+        matches!(
+            timeline.plan.steps.get((n as usize).wrapping_sub(1)),
+            Some(crate::faults::Step::KillPods(_))
+        )
+    };
+    let mut traces = timeline.steps.range(step..).filter(|(n, _)| !kills(**n)).map(|(_, trace)| trace);
+    let trace = traces.find(|trace| !trace.deletions.is_empty()).ok_or("no deletion was requested")?;
+    let granted = trace.deletions.values().map(|answers| answers.iter().find(|one| one.refused.is_none()));
+    let last =
+        granted.collect::<Option<Vec<_>>>().and_then(|all| all.into_iter().max_by_key(|one| one.time.at));
+    Ok(last.map_or(MilestoneOutcome::Never, |answer| MilestoneOutcome::At(answer.time)))
 }

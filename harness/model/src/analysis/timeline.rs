@@ -9,6 +9,7 @@ use super::{
 };
 use crate::{
     action::{NodeAction, ProcessId, ProcessState, ProxyWork},
+    actions::Action,
     cluster::{
         membership::Membership,
         observation::{ContainerState, Failure, FailureClass, Observation, Observed},
@@ -113,13 +114,21 @@ pub(crate) struct Injection {
     pub(crate) node: String,
     /// Just before the action.
     pub(crate) began: Offset,
-    /// When it had taken effect: just after the action, but an operation of the provider has effects while it is carried
+    /// When it had taken effect: just after the action, but an operation of the vendor has effects while it is carried
     /// out.
     pub(crate) ended: Offset,
     /// Just after the action.
     pub(crate) done: Offset,
     /// The affected processes.
     pub(crate) processes: Vec<ProcessId>,
+}
+
+/// The answer to a request to delete or evict pods.
+#[derive(Clone, Debug)]
+pub(crate) struct DeletionAnswer {
+    /// From the request to the answer.
+    pub(crate) time: BoundedTime,
+    pub(crate) refused: Option<Failure>,
 }
 
 /// A step as it was carried out.
@@ -137,8 +146,8 @@ pub(crate) struct Trace {
     pub(crate) undone: Vec<(String, Offset, Offset)>,
     /// The component's processes at the end, by node.
     pub(crate) processes_after: Vec<(String, Vec<ProcessState>)>,
-    /// Requests to delete a pod: when it was sent, when it was answered, and whether it was granted.
-    pub(crate) deletions: Vec<(Offset, Offset, bool)>,
+    /// The answers to its requests to delete or evict pods, by these pods.
+    pub(crate) deletions: BTreeMap<Vec<String>, Vec<DeletionAnswer>>,
     /// When killed pods had been replaced.
     pub(crate) replaced: Option<BoundedTime>,
     /// The number of seconds that a request load ran, if it ended early.
@@ -192,6 +201,10 @@ pub struct Timeline {
     pub(crate) snapshots: leftovers::ByNode,
     /// The containers before the baseline and after the undo, if they were listed.
     pub(crate) containers: (Option<Vec<ContainerState>>, Option<Vec<ContainerState>>),
+    /// The pods whose containers a fault has signalled.
+    pub(crate) signalled: Vec<String>,
+    /// The `waitFor` step that reached its time limit. The plan has no steps after it.
+    pub(crate) expired_wait: Option<u32>,
     /// What the cluster lacks for the experiment.
     pub(crate) unmet: Option<String>,
     /// By the stream's name: the attempts with a request that was sent once more.
@@ -292,19 +305,24 @@ impl Timeline {
             Event::Injected { step, node, action, began, ended, report } => {
                 let only_reads = matches!(
                     action,
-                    NodeAction::Inspect { .. }
-                        | NodeAction::DropCount { .. }
-                        | NodeAction::InspectNode
-                        | NodeAction::Snapshot
-                        | NodeAction::RunsWith { .. }
-                        | NodeAction::LimitCount { .. }
-                        | NodeAction::ReadEtcdSpace
+                    Action::Node(
+                        NodeAction::Inspect { .. }
+                            | NodeAction::DropCount { .. }
+                            | NodeAction::InspectNode
+                            | NodeAction::Snapshot
+                            | NodeAction::RunsWith { .. }
+                            | NodeAction::LimitCount { .. }
+                            | NodeAction::ReadEtcdSpace
+                    )
                 );
+                if let Action::Node(NodeAction::SignalContainers { pod, .. }) = action {
+                    self.signalled.push(pod.clone());
+                }
                 if !only_reads {
                     self.trace(*step).injected.push(Injection {
                         node: node.clone(),
                         began: *began,
-                        ended: if matches!(action, NodeAction::Operate(_)) { *began } else { *ended },
+                        ended: if matches!(action, Action::Driver(_)) { *began } else { *ended },
                         done: *ended,
                         processes: report.processes.iter().map(|process| process.id.clone()).collect(),
                     });
@@ -332,13 +350,19 @@ impl Timeline {
             Event::ProcessesAfterFault { step, node, processes } => {
                 self.trace(*step).processes_after.push((node.clone(), processes.clone()));
             }
-            Event::DeletionAnswered { step, sent, refused, .. } => {
+            Event::DeletionAnswered { step, pods, sent, refused } => {
                 let trace = self.trace(*step);
-                trace.deletions.push((*sent, at, refused.is_none()));
+                let answer =
+                    DeletionAnswer { time: BoundedTime { low: *sent, at }, refused: refused.clone() };
+                trace.deletions.entry(pods.clone()).or_default().push(answer);
                 if refused.is_none() {
                     let (node, processes) = (String::new(), Vec::new());
                     trace.injected.push(Injection { node, began: *sent, ended: at, done: at, processes });
                 }
+            }
+            Event::WaitExpired { step } => {
+                self.expired_wait = Some(*step);
+                self.plan.steps.truncate(*step as usize);
             }
             Event::PodsReplaced { step, missing, seen } => {
                 self.trace(*step).replaced = Some(BoundedTime { low: *missing, at: *seen });
@@ -351,7 +375,7 @@ impl Timeline {
         self.steps.entry(step).or_default()
     }
 
-    /// True if a fault is an operation of the cluster's provider.
+    /// True if a fault is an operation of the cluster's vendor.
     pub(crate) fn has_operation(&self) -> bool {
         self.faults().any(|(_, step, _)| step.has(|effect| *effect == Effect::Operation))
     }
@@ -462,7 +486,27 @@ impl Timeline {
             let effects = step.fault().effects();
             let times = effects.iter().filter_map(|effect| match effect {
                 Effect::Ends { times, .. } => usize::try_from(*times).ok(),
-                _ => None,
+                Effect::StaysDown { .. }
+                | Effect::Hangs { .. }
+                | Effect::Disconnected { .. }
+                | Effect::NodeHangs
+                | Effect::NodeStops
+                | Effect::ContainerEnds
+                | Effect::PodUnready
+                | Effect::PodsEnd
+                | Effect::Unreachable { .. }
+                | Effect::Partitioned
+                | Effect::Impaired { .. }
+                | Effect::Short { .. }
+                | Effect::Untrusted
+                | Effect::EtcdFull
+                | Effect::RequestLoad
+                | Effect::Operation
+                | Effect::Objects
+                | Effect::Cordoned
+                | Effect::Drained
+                | Effect::PodsHang
+                | Effect::Declared(_) => None,
             });
             if trace.injected.len() < trace.targets.len().max(1).saturating_mul(times.max().unwrap_or(1)) {
                 return None;

@@ -1,7 +1,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Effect, Fault, Injection, Site, Target, capability_of, static_pod::down_signs};
+use super::{Effect, Fault, Injection, Site, Target, all, capability_of, static_pod::down_signs};
 use crate::{
     action::{Capability, NodeAction, Process},
     time::Span,
@@ -49,8 +49,8 @@ impl Fault for ContainerDown {
         let process = self.process;
         let [first, last] = down_signs(site, process, self.duration);
         Ok(Injection {
-            undo: vec![NodeAction::ContainerRelease { process }],
-            actions: vec![NodeAction::ContainerHold { process }],
+            undo: all([NodeAction::ContainerRelease { process }]),
+            actions: all([NodeAction::ContainerHold { process }]),
             checks: vec![first],
             final_checks: vec![last],
             ..Injection::default()

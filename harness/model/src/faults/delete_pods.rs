@@ -1,9 +1,10 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Effect, Fault};
+use super::{Deletion, Effect, Fault, Injection, Site};
 use crate::{
     action::Capability,
+    actions::{ApiAction, Pod},
     defaults::{is_one, number, seconds},
     time::Span,
 };
@@ -49,5 +50,20 @@ impl Fault for DeletePods {
     fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
         refuse(self.count == 0, ".count", "must be at least 1");
         refuse(self.within.0.is_zero(), ".within", "must be longer than 0 s");
+    }
+
+    /// Goes by the pods that the probes have last seen: the API may be down.
+    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
+        let mut pods: Vec<Pod> =
+            site.pods.iter().filter(|pod| pod.serves()).cloned().map(Pod::from).collect();
+        // Prefer pods on nodes that no earlier step has hit.
+        pods.sort_by_key(|pod| pod.state.node.as_ref().is_some_and(|node| site.hit_earlier.contains(node)));
+        pods.truncate(self.count as usize);
+        let first = pods.first().ok_or("no ready pod of the workload to delete")?.state.clone();
+        let then = self.reuse_address.then_some(ApiAction::ReuseAddress { pod: first, within: self.within });
+        let chosen = Pod::names(&pods);
+        let request = ApiAction::DeletePods { pods, grace: Some(self.grace) };
+        let deletion = Some(Deletion { pods: chosen.clone(), request, within: self.within, then });
+        Ok(Injection { chosen, deletion, ..Injection::default() })
     }
 }

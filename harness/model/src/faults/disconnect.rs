@@ -3,7 +3,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Effect, EvidenceCheck, Fault, Injection, Site, Target, capability_of};
+use super::{Effect, EvidenceCheck, Fault, Injection, Site, Target, all, capability_of};
 use crate::{
     action::{Capability, NodeAction, Process},
     time::Span,
@@ -61,8 +61,8 @@ impl Fault for Disconnect {
             |seen| seen.packets > 0,
         );
         Ok(Injection {
-            undo: vec![NodeAction::DropRemove { tag: tag.clone() }],
-            actions: vec![NodeAction::Disconnect { process, tag }],
+            undo: all([NodeAction::DropRemove { tag: tag.clone() }]),
+            actions: all([NodeAction::Disconnect { process, tag }]),
             final_checks: vec![dropped],
             ..Injection::default()
         })

@@ -3,7 +3,9 @@ use std::{sync::Arc, time::Duration};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::{Compare, Effect, EvidenceCheck, Fault, Injection, Peers, Site, Target, describe_packets, shown};
+use super::{
+    Compare, Effect, EvidenceCheck, Fault, Injection, Peers, Site, Target, all, describe_packets, shown,
+};
 use crate::{
     action::{Capability, Direction, DropRule, NodeAction},
     time::Span,
@@ -115,7 +117,7 @@ impl Fault for DropFault {
         let dropped = (only != Some(Direction::Incoming)).then(|| EvidenceCheck {
             node: site.node.to_owned(),
             check: "the rules dropped packets".into(),
-            read: NodeAction::DropCount { tag: tag.clone() },
+            read: NodeAction::DropCount { tag: tag.clone() }.into(),
             within: TRAFFIC_LIMIT.min(self.duration.0),
             compare: Compare::Since,
             // The counter must grow, which shows that nobody has removed the rules.
@@ -127,8 +129,8 @@ impl Fault for DropFault {
         let last =
             last.map(|sign| sign.again("the rules also dropped packets in the second half of the fault"));
         Ok(Injection {
-            undo: vec![NodeAction::DropRemove { tag }],
-            actions: vec![NodeAction::DropAdd { rule }],
+            undo: all([NodeAction::DropRemove { tag }]),
+            actions: all([NodeAction::DropAdd { rule }]),
             checks: dropped.into_iter().collect(),
             final_checks: last.into_iter().collect(),
             ..Injection::default()

@@ -1,4 +1,11 @@
-//! The effects of a fault on a node.
+//! The effects of a fault.
+//!
+//! Every `match` on an effect names all of them, so that the compiler finds each place that a new one concerns.
+
+#![deny(clippy::wildcard_enum_match_arm)]
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
 use super::Peers;
 use crate::{action::Process, time::Span};
@@ -45,11 +52,37 @@ pub enum Effect {
     EtcdFull,
     /// The API servers or the ingress controller get more requests.
     RequestLoad,
-    /// The unspecified effects of an operation of the cluster's provider.
+    /// The unspecified effects of an operation of the cluster's vendor.
     Operation,
+    /// Objects in the API are created, changed or deleted. What follows from that is unknown.
+    Objects,
+    /// The node takes no new pods.
+    Cordoned,
+    /// The node's pods are evicted.
+    Drained,
+    /// The processes of pods are frozen.
+    PodsHang,
+    /// What the suite says about a step whose effects recoup cannot know.
+    Declared(Declared),
+}
+
+/// An effect that recoup cannot know, and that would otherwise fail the experiment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum Declared {
+    /// Writes that are acknowledged from the start of this step to its end may be lost, as in a restore from a snapshot.
+    /// Earlier and later ones must still be there. Watches are not checked.
+    WritesLost,
+    /// etcd members may be other ones afterwards, so elections and restarts of etcd belong to the fault.
+    MembersReplaced,
 }
 
 impl Effect {
+    /// This effect and the declared ones.
+    pub(super) fn with(self, declared: &[Declared]) -> Vec<Effect> {
+        std::iter::once(self).chain(declared.iter().copied().map(Effect::Declared)).collect()
+    }
+
     /// The affected component; none if the effect is on a node, a network or the whole cluster.
     pub fn process(&self) -> Option<Process> {
         match self {
@@ -58,19 +91,110 @@ impl Effect {
             | Effect::Hangs { process }
             | Effect::Disconnected { process }
             | Effect::Short { process } => Some(*process),
-            _ => None,
+            Effect::NodeHangs
+            | Effect::NodeStops
+            | Effect::ContainerEnds
+            | Effect::PodUnready
+            | Effect::PodsEnd
+            | Effect::Unreachable { .. }
+            | Effect::Partitioned
+            | Effect::Impaired { .. }
+            | Effect::Untrusted
+            | Effect::EtcdFull
+            | Effect::RequestLoad
+            | Effect::Operation
+            | Effect::Objects
+            | Effect::Cordoned
+            | Effect::Drained
+            | Effect::PodsHang
+            | Effect::Declared(_) => None,
         }
     }
 
-    /// True if it hits the program with that name on the node, or everything there.
+    /// True if it hits the program with that name on the step's nodes, or everything there.
     pub fn hits(&self, program: &str) -> bool {
         match self {
             Effect::ContainerEnds => program == "workload",
             Effect::NodeHangs | Effect::NodeStops => true,
             Effect::Unreachable { .. } | Effect::Partitioned | Effect::Impaired { .. } => true,
-            // These affect all nodes alike.
-            Effect::EtcdFull | Effect::RequestLoad | Effect::PodsEnd | Effect::Operation => false,
-            _ => self.process().is_some_and(|process| process.is_named(program)),
+            Effect::Ends { process, .. }
+            | Effect::StaysDown { process, .. }
+            | Effect::Hangs { process }
+            | Effect::Disconnected { process }
+            | Effect::Short { process } => process.is_named(program),
+            Effect::Declared(Declared::MembersReplaced) => Process::Etcd.is_named(program),
+            Effect::PodUnready
+            | Effect::PodsEnd
+            | Effect::Untrusted
+            | Effect::EtcdFull
+            | Effect::RequestLoad
+            | Effect::Operation
+            | Effect::Objects
+            | Effect::Cordoned
+            | Effect::Drained
+            | Effect::PodsHang
+            | Effect::Declared(_) => false,
+        }
+    }
+
+    /// The process that it ends and that is started again, how often, and the pause after each return.
+    pub fn restarts(&self) -> Option<(Process, u32, Span)> {
+        if let Effect::Ends { process, times, every, .. } = self {
+            Some((*process, *times, *every))
+        } else {
+            None
+        }
+    }
+
+    /// True if what it hits keeps its old knowledge, and acts on that afterwards.
+    pub fn freezes(&self) -> bool {
+        match self {
+            Effect::Hangs { .. } | Effect::Disconnected { .. } | Effect::NodeHangs => true,
+            Effect::Ends { .. }
+            | Effect::StaysDown { .. }
+            | Effect::NodeStops
+            | Effect::ContainerEnds
+            | Effect::PodUnready
+            | Effect::PodsEnd
+            | Effect::Unreachable { .. }
+            | Effect::Partitioned
+            | Effect::Impaired { .. }
+            | Effect::Short { .. }
+            | Effect::Untrusted
+            | Effect::EtcdFull
+            | Effect::RequestLoad
+            | Effect::Operation
+            | Effect::Objects
+            | Effect::Cordoned
+            | Effect::Drained
+            | Effect::PodsHang
+            | Effect::Declared(_) => false,
+        }
+    }
+
+    /// True if the other nodes lose the node as a whole.
+    pub fn takes_node(&self) -> bool {
+        match self {
+            Effect::NodeHangs | Effect::NodeStops | Effect::Partitioned => true,
+            Effect::Ends { .. }
+            | Effect::StaysDown { .. }
+            | Effect::Hangs { .. }
+            | Effect::Disconnected { .. }
+            | Effect::ContainerEnds
+            | Effect::PodUnready
+            | Effect::PodsEnd
+            | Effect::Unreachable { .. }
+            | Effect::Impaired { .. }
+            | Effect::Short { .. }
+            | Effect::Untrusted
+            | Effect::EtcdFull
+            | Effect::RequestLoad
+            | Effect::Operation
+            | Effect::Objects
+            | Effect::Cordoned
+            | Effect::Drained
+            | Effect::PodsHang
+            | Effect::Declared(_) => false,
         }
     }
 }

@@ -86,6 +86,12 @@ impl Fault for ExpireCertificate {
                 .push(expired.again("it still presents an expired certificate at the end of the fault"));
             checks.push(expired);
         }
-        Ok(Injection { undo, actions, checks, final_checks, ..Injection::default() })
+        Ok(Injection {
+            undo: super::all(undo),
+            actions: super::all(actions),
+            checks,
+            final_checks,
+            ..Injection::default()
+        })
     }
 }

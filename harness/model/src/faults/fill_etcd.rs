@@ -1,7 +1,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{AT_ONCE, Effect, EvidenceCheck, Fault, Injection, Site, Target};
+use super::{AT_ONCE, Effect, EvidenceCheck, Fault, Injection, Site, Target, all};
 use crate::{
     action::{Capability, NodeAction},
     time::Span,
@@ -53,11 +53,12 @@ impl Fault for FillEtcd {
             })
         };
         Ok(Injection {
-            undo: vec![NodeAction::EtcdFree],
-            actions: vec![NodeAction::EtcdFill],
+            undo: all([NodeAction::EtcdFree]),
+            actions: all([NodeAction::EtcdFill]),
             checks: vec![alarm("the alarm NOSPACE is raised", true)],
             final_checks: vec![alarm("the alarm NOSPACE is still raised at the end of the fault", true)],
             undo_checks: vec![alarm("no alarm is raised after etcd was freed", false)],
+            ..Injection::default()
         })
     }
 }

@@ -1,16 +1,17 @@
-//! How a fault is injected into a node, verified there and undone, as data for the engine.
+//! How a fault is injected, verified and undone, as data for the engine.
 
 use std::{sync::Arc, time::Duration};
 
 use super::Peers;
 use crate::{
     action::{ActionReport, NodeAction, Process, ProcessId},
+    actions::{Action, ApiAction, ApiReport},
     await_process::{LONGEST_WAIT, ProcessChange, ProcessWait},
     cluster::{
         observation::PodState,
         topology::{Node, NodeRole},
     },
-    time::Offset,
+    time::{Offset, Span},
 };
 
 /// A node undoes a fault by itself this long after the harness should have done it. Undos take seconds on a busy
@@ -21,10 +22,20 @@ pub const DEADLINE_GRACE: Duration = Duration::from_secs(15);
 pub(super) const AT_ONCE: Duration = Duration::from_secs(5);
 
 /// The node into which a fault is injected, with what its injection depends on.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Site<'a> {
-    /// The node.
+    /// The node; empty for a fault without a target.
     pub node: &'a str,
+    /// The number of the [phase](super::Fault::phases), from 0.
+    pub phase: u32,
+    /// The answers to [`super::Fault::reads`], with pods in an order that the run's seed gives.
+    pub found: &'a [ApiReport],
+    /// The value of the label [`crate::actions::MARK`] on objects that the step creates.
+    pub mark: &'a str,
+    /// It is part of the set-up, which is neither measured nor judged.
+    pub is_setup: bool,
+    /// The nodes that earlier steps have hit.
+    pub hit_earlier: &'a [String],
     /// All nodes that the step hits, this one included.
     pub hit: &'a [String],
     /// All nodes of the cluster.
@@ -40,6 +51,11 @@ pub struct Site<'a> {
 }
 
 impl Site<'_> {
+    /// The answer to the only one of [`super::Fault::reads`].
+    pub fn answer(&self) -> Result<&ApiReport, String> {
+        self.found.first().ok_or_else(|| "nothing was read from the API".to_owned())
+    }
+
     /// Evidence that the component's earlier processes are gone.
     pub fn gone(&self, process: Process, check: impl Into<String>, within: Duration) -> EvidenceCheck {
         let change = ProcessChange::Gone(self.processes.to_vec());
@@ -69,14 +85,21 @@ impl Site<'_> {
     }
 }
 
-/// A fault on one node: its actions, undo and evidence.
+/// A fault on one node, or on the cluster as a whole: its actions, undo and evidence.
 #[derive(Clone, Default)]
 pub struct Injection {
-    /// The undo. It is written to the undo log and to the node before anything is done. A fault without a duration needs
-    /// it only if its injection fails.
-    pub undo: Vec<NodeAction>,
+    /// The pods or objects that it has chosen, for people.
+    pub chosen: Vec<String>,
+    /// The undo, which is carried out in reverse order. It is written to the undo log and to the cluster before
+    /// anything is done. Without a duration, API objects are restored at the end of the experiment, and other undos are
+    /// needed only if the injection fails.
+    pub undo: Vec<Action>,
     /// The actions, in order.
-    pub actions: Vec<NodeAction>,
+    pub actions: Vec<Action>,
+    /// A deletion of pods after the actions.
+    pub deletion: Option<Deletion>,
+    /// What shows that the pods that it has ended are replaced.
+    pub replacement: Option<EvidenceCheck>,
     /// Evidence that the fault took effect.
     pub checks: Vec<EvidenceCheck>,
     /// Evidence just before the undo that it still lasts.
@@ -85,15 +108,34 @@ pub struct Injection {
     pub undo_checks: Vec<EvidenceCheck>,
 }
 
-/// A piece of evidence: something that a reading from a node must show.
+/// A request to delete or evict pods, which the API may refuse. It is repeated beside the next steps, and every answer
+/// is recorded.
+#[derive(Clone)]
+pub struct Deletion {
+    /// The pods' names.
+    pub pods: Vec<String>,
+    /// The request.
+    pub request: ApiAction,
+    /// Time limit of the repetitions. If it is zero, the step waits for the one answer.
+    pub within: Span,
+    /// What is done once the API has agreed.
+    pub then: Option<ApiAction>,
+}
+
+/// Actions of one kind.
+pub(super) fn all<A: Into<Action>>(actions: impl IntoIterator<Item = A>) -> Vec<Action> {
+    actions.into_iter().map(Into::into).collect()
+}
+
+/// A piece of evidence: something that a reading must show.
 #[derive(Clone)]
 pub struct EvidenceCheck {
-    /// The node that is read, not always the one that is hit.
+    /// The node that is read, not always the one that is hit; for the API or a driver, the node that it is about, if any.
     pub node: String,
     /// The condition, as a sentence.
     pub check: String,
     /// The action that reads.
-    pub read: NodeAction,
+    pub read: Action,
     /// The reading is repeated until it shows the condition, for at most this long.
     pub within: Duration,
     /// The earlier reading for comparison.
@@ -116,13 +158,15 @@ pub enum Compare {
     Since,
 }
 
-/// A reading from a node.
-#[derive(Clone, Debug)]
+/// A reading from a node, the API or a driver.
+#[derive(Clone, Debug, Default)]
 pub struct Reading {
     /// Its time.
     pub at: Offset,
     /// Its result.
     pub report: ActionReport,
+    /// What the API has shown.
+    pub api: ApiReport,
 }
 
 /// A result of [`EvidenceCheck::shows`] without details.
@@ -135,18 +179,30 @@ impl EvidenceCheck {
     pub fn new(
         node: &str,
         check: impl Into<String>,
-        read: NodeAction,
+        read: impl Into<Action>,
         within: Duration,
         shows: impl Fn(&ActionReport) -> bool + Send + Sync + 'static,
     ) -> EvidenceCheck {
         EvidenceCheck {
             node: node.to_owned(),
             check: check.into(),
-            read,
+            read: read.into(),
             within,
             compare: Compare::Nothing,
             shows: Arc::new(move |_, now| shown(shows(&now.report))),
         }
+    }
+
+    /// A check of what the API shows. `shows` may give details either way.
+    pub fn of_api(
+        node: &str,
+        check: impl Into<String>,
+        read: ApiAction,
+        within: Duration,
+        shows: impl Fn(&ApiReport) -> Result<String, String> + Send + Sync + 'static,
+    ) -> EvidenceCheck {
+        let shows = Arc::new(move |_: Option<&Reading>, now: &Reading| shows(&now.api));
+        EvidenceCheck { shows, ..EvidenceCheck::new(node, check, read, within, |_| true) }
     }
 
     /// The same check with a different description.

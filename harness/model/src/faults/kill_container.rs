@@ -3,7 +3,7 @@ use std::sync::Arc;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{AT_ONCE, Compare, Effect, EvidenceCheck, Fault, Injection, Reading, Site, Target, shown};
+use super::{AT_ONCE, Compare, Effect, EvidenceCheck, Fault, Injection, Reading, Site, Target, all, shown};
 use crate::action::{Capability, NodeAction, ProcessId, Signal};
 
 /// `killContainer:` sends SIGKILL to the workload's process in one of its pods, on the node and without the API.
@@ -41,7 +41,7 @@ impl Fault for KillContainer {
             node: site.node.to_owned(),
             check: "the container's process has ended".into(),
             // SIGCONT does not affect a running process, so it only reads which processes there are.
-            read: signal(Signal::Cont),
+            read: signal(Signal::Cont).into(),
             within: AT_ONCE,
             compare: Compare::Before,
             shows: Arc::new(move |before, now| {
@@ -49,6 +49,6 @@ impl Fault for KillContainer {
                 shown(!before.is_empty() && before.iter().all(|id| !now.contains(id)))
             }),
         };
-        Ok(Injection { actions: vec![signal(Signal::Kill)], checks: vec![gone], ..Injection::default() })
+        Ok(Injection { actions: all([signal(Signal::Kill)]), checks: vec![gone], ..Injection::default() })
     }
 }

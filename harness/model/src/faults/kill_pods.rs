@@ -1,23 +1,49 @@
+use std::{sync::Arc, time::Duration};
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Effect, Fault, PodSelector};
-use crate::quantity::Percent;
+use super::{
+    AT_ONCE, Compare, Deletion, Effect, EvidenceCheck, Fault, Injection, PodSelector, Reading, Site, all,
+    shown,
+};
+use crate::{
+    action::{Capability, NodeAction, Signal},
+    actions::{ApiAction, Pod},
+    quantity::Percent,
+    time::Span,
+};
 
-/// `killPods:` deletes some of the selected pods at once, without a grace period. The milestone `when: replaced` is then
-/// reached when as many of them are ready as before.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+/// The restart back-off of a crash-looping replacement grows to five minutes.
+const REPLACED_LIMIT: Duration = Duration::from_secs(330);
+/// The default grace period of a pod.
+const TERM_LIMIT: Duration = Duration::from_secs(30);
+
+/// `killPods:` deletes some of the selected pods at once, or signals their containers. The milestone `when: replaced` is
+/// then reached when as many of them are ready as before.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct KillPods {
-    /// The selected pods, by namespace and labels (default the workload's).
+    /// The selected pods (default the workload's).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub of: Option<PodSelector>,
-    /// Number of ready pods to delete, chosen by the run's seed. Give either this or `share`.
+    /// Number of ready pods to delete, chosen by the run's seed. Give either this or `share`, or neither
+    /// with `holderOf`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub count: Option<u32>,
     /// Share of the ready pods to delete, rounded up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub share: Option<Percent>,
+    /// Their grace period, in whole seconds (default none: the API removes them at once).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub grace: Option<Span>,
+    /// A signal to their containers, in place of the deletion: `KILL`, `TERM`, or `STOP` with `for`. It needs access to
+    /// the nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub signal: Option<Signal>,
+    /// How long `STOP` freezes them.
+    #[serde(default, rename = "for", skip_serializing_if = "Option::is_none")]
+    pub duration: Option<Span>,
 }
 
 /// 100 % as a [`Percent`].
@@ -26,29 +52,154 @@ const ALL: u64 = 1_000_000;
 impl KillPods {
     /// How many of the `ready` pods it deletes.
     pub fn count_of(&self, ready: usize) -> usize {
-        let share = self.share.map_or(0, |share| (ready as u64 * u64::from(share.0)).div_ceil(ALL));
+        let share = self.share.map_or(1, |share| (ready as u64 * u64::from(share.0)).div_ceil(ALL));
         let count = self.count.map_or(share, u64::from);
         usize::try_from(count).unwrap_or(usize::MAX)
     }
+
+    /// True if its pods are the workload's and are removed at once: only for those does recoup know how soon they return.
+    pub(crate) fn is_predictable(&self) -> bool {
+        self.of.is_none() && self.grace.is_none() && self.signal.is_none()
+    }
+
+    fn hits_holder(&self) -> bool {
+        self.of.as_ref().is_some_and(|of| of.holder_of.is_some())
+    }
+
+    fn selected(&self) -> String {
+        self.of.as_ref().map_or_else(|| "the workload's pods".to_owned(), ToString::to_string)
+    }
+
+    fn list(&self) -> ApiAction {
+        ApiAction::Pods { of: self.of.clone() }
+    }
+
+    /// Shows as many ready pods as before. The API shows a signalled one as ready until its kubelet notices.
+    fn replacement(&self, hit: &[Pod], before: usize) -> EvidenceCheck {
+        let hit = hit.to_vec();
+        EvidenceCheck::of_api(
+            "",
+            "as many pods are ready as before",
+            self.list(),
+            REPLACED_LIMIT,
+            move |seen| {
+                let is_old =
+                    |pod: &Pod| hit.iter().any(|old| old.is(pod) && pod.state.restarts <= old.state.restarts);
+                shown(seen.pods.iter().filter(|pod| pod.state.serves() && !is_old(pod)).count() >= before)
+            },
+        )
+    }
+
+    fn delete(&self, pods: Vec<Pod>, before: usize) -> Injection {
+        let (hit, has_grace) = (pods.clone(), self.grace.is_some());
+        let check = if has_grace { "the killed pods are being deleted" } else { "the killed pods are gone" };
+        let gone = EvidenceCheck::of_api("", check, self.list(), AT_ONCE, move |seen| {
+            let stays = |pod: &&Pod| hit.iter().any(|old| old.is(pod)) && !(has_grace && pod.state.deleting);
+            let left = seen.pods.iter().filter(stays).count();
+            let seen = format!("{} of {}, of {before} that were ready", hit.len() - left, hit.len());
+            if left == 0 { Ok(seen) } else { Err(seen) }
+        });
+        let (chosen, request) = (Pod::names(&pods), ApiAction::DeletePods { pods, grace: self.grace });
+        let deletion = Some(Deletion { pods: chosen.clone(), request, within: Span::default(), then: None });
+        Injection { chosen, deletion, checks: vec![gone], ..Injection::default() }
+    }
+}
+
+/// The signal to a pod's containers, on its node.
+fn send(signal: Signal, pod: &Pod) -> (String, Injection) {
+    let (node, name) = (pod.state.node.clone().unwrap_or_default(), &pod.state.name);
+    let containers = pod.containers.clone();
+    let action =
+        |signal| NodeAction::SignalContainers { pod: name.clone(), containers: containers.clone(), signal };
+    let is_stop = signal == Signal::Stop;
+    let shows = move |before: Option<&Reading>, now: &Reading| {
+        let (had_some, now) =
+            (before.is_some_and(|one| !one.report.processes.is_empty()), &now.report.processes);
+        let is_frozen = !now.is_empty() && now.iter().all(|process| process.state == 'T');
+        shown(had_some && if is_stop { is_frozen } else { now.is_empty() })
+    };
+    let check = EvidenceCheck {
+        node: node.clone(),
+        check: format!("the processes of {name} {}", if is_stop { "are frozen" } else { "have ended" }),
+        read: NodeAction::InspectContainers { containers: containers.clone() }.into(),
+        within: if signal == Signal::Term { TERM_LIMIT } else { AT_ONCE },
+        compare: Compare::Before,
+        shows: Arc::new(shows),
+    };
+    let injection = Injection {
+        chosen: vec![name.clone()],
+        undo: all(is_stop.then(|| action(Signal::Cont))),
+        actions: all([action(signal)]),
+        checks: vec![check],
+        ..Injection::default()
+    };
+    (node, injection)
 }
 
 impl Fault for KillPods {
+    fn duration(&self) -> Option<Span> {
+        self.duration
+    }
+
     fn effects(&self) -> Vec<Effect> {
-        vec![Effect::PodsEnd]
+        vec![if self.signal == Some(Signal::Stop) { Effect::PodsHang } else { Effect::PodsEnd }]
+    }
+
+    fn needs(&self) -> Vec<Capability> {
+        self.signal.map(|_| Capability::Signal).into_iter().collect()
+    }
+
+    fn needs_real(&self) -> Option<&'static str> {
+        let signals = self.signal.map(|_| "the containers of pods");
+        self.of.as_ref().map(|_| "pods other than recoup's own").or(signals)
     }
 
     fn describe(&self, _nodes: &str) -> String {
-        let of = self.of.as_ref().map_or_else(|| "the workload's pods".to_owned(), ToString::to_string);
         let count = self.count.map(|count| count.to_string()).or(self.share.map(|share| share.to_string()));
-        format!("{} of {of} killed", count.unwrap_or_else(|| "none".into()))
+        let pods =
+            format!("{}{}", count.map(|count| format!("{count} of ")).unwrap_or_default(), self.selected());
+        match (self.signal, self.grace) {
+            (Some(signal), _) => format!("{signal} to {pods}{}", super::lasting(self.duration)),
+            (None, Some(grace)) => format!("{pods} deleted with a grace period of {grace}"),
+            (None, None) => format!("{pods} killed"),
+        }
     }
 
     fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
-        refuse(self.count.is_some() == self.share.is_some(), "", "one of `count` and `share` is needed");
+        let given = usize::from(self.count.is_some()) + usize::from(self.share.is_some());
+        refuse(given == 2 || (given == 0 && !self.hits_holder()), "", "one of `count` and `share` is needed");
         refuse(self.count == Some(0), ".count", "must be at least 1");
         let outside = self.share.is_some_and(|share| share.0 == 0 || u64::from(share.0) > ALL);
         refuse(outside, ".share", "must be above 0% and at most 100%");
         self.of.iter().for_each(|of| of.check(".of", refuse));
+        refuse(
+            self.signal.is_some() && self.grace.is_some(),
+            ".grace",
+            "is for a deletion, not for a `signal`",
+        );
+        refuse(self.signal == Some(Signal::Cont), ".signal", "must be KILL, TERM or STOP");
+        let is_stop = self.signal == Some(Signal::Stop);
+        refuse(is_stop && self.duration.is_none(), "", "STOP needs `for`, the duration of the fault");
+        refuse(!is_stop && self.duration.is_some(), ".for", "is only for `signal: STOP`");
+    }
+
+    fn reads(&self, _site: &Site<'_>) -> Vec<ApiAction> {
+        vec![self.list()]
+    }
+
+    fn injections(&self, site: &Site<'_>) -> Result<Vec<(String, Injection)>, String> {
+        let mut pods: Vec<Pod> =
+            site.answer()?.pods.iter().filter(|pod| pod.state.serves()).cloned().collect();
+        let before = pods.len();
+        pods.truncate(self.count_of(before));
+        let replacement = self.duration.is_none().then(|| self.replacement(&pods, before));
+        let mut injections = match self.signal {
+            _ if pods.is_empty() => return Err(format!("{}: none is ready", self.selected())),
+            Some(signal) => pods.iter().map(|pod| send(signal, pod)).collect(),
+            None => vec![(String::new(), self.delete(pods, before))],
+        };
+        injections[0].1.replacement = replacement;
+        Ok(injections)
     }
 }
 
@@ -58,7 +209,7 @@ mod tests {
 
     #[test]
     fn a_share_is_rounded_up_so_that_it_kills_at_least_one() {
-        let of_five = |count, share| KillPods { of: None, count, share }.count_of(5);
+        let of_five = |count, share| KillPods { count, share, ..KillPods::default() }.count_of(5);
         assert_eq!(of_five(None, Some(Percent(500_000))), 3);
         assert_eq!(of_five(None, Some(Percent(10_000))), 1);
         assert_eq!(of_five(Some(2), None), 2);

@@ -3,7 +3,7 @@ use std::{sync::Arc, time::Duration};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Compare, Effect, EvidenceCheck, Fault, Injection, Reading, Site, Target};
+use super::{Compare, Effect, EvidenceCheck, Fault, Injection, Reading, Site, Target, all};
 use crate::{
     action::{Capability, NodeAction, Process},
     impairment::Limit,
@@ -79,7 +79,7 @@ impl Fault for LimitFault {
         let bites = EvidenceCheck {
             node: site.node.to_owned(),
             check: format!("the limit slows {process}"),
-            read: NodeAction::LimitCount { process },
+            read: NodeAction::LimitCount { process }.into(),
             within: BITES_LIMIT.min(self.duration.0.mul_f64(0.6)),
             compare: Compare::Since,
             shows: Arc::new(move |earlier, now| match earlier {
@@ -88,8 +88,8 @@ impl Fault for LimitFault {
             }),
         };
         Ok(Injection {
-            undo: vec![NodeAction::LimitClear { process }],
-            actions: vec![NodeAction::LimitSet { process, limit }],
+            undo: all([NodeAction::LimitClear { process }]),
+            actions: all([NodeAction::LimitSet { process, limit }]),
             final_checks: vec![
                 bites.again(format!("the limit still slows {process} at the end of the fault")),
             ],
@@ -148,6 +148,7 @@ mod tests {
 
     fn after(seconds: u64, limit: Limit, now: Limited) -> Result<String, String> {
         let reading = |at, limited| Reading {
+            api: Default::default(),
             at: Offset(at * 1_000_000),
             report: ActionReport { limited: Some(limited), ..ActionReport::default() },
         };

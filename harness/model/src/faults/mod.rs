@@ -17,9 +17,14 @@ macro_rules! target_and_duration {
     };
 }
 
+mod apply;
+mod clone;
 mod container_down;
+mod cordon;
+mod delete;
 mod delete_pods;
 mod disconnect;
+mod drain;
 mod drop;
 mod effect;
 mod expire_certificate;
@@ -29,8 +34,12 @@ mod kill_container;
 mod kill_pods;
 mod limit;
 mod load;
+mod manifests;
 mod operation;
+mod patch;
 mod pause;
+mod proxy_mode;
+mod scale;
 mod services;
 mod signal;
 mod slow;
@@ -41,24 +50,34 @@ mod target;
 mod unit;
 mod unready;
 mod wait;
+mod wait_for;
 
 pub use crate::cluster::objects::PodSelector;
+pub use apply::{Apply, Helm};
+pub use clone::CloneStep;
 pub use container_down::ContainerDown;
+pub use cordon::Cordon;
+pub use delete::Delete;
 pub use delete_pods::DeletePods;
 pub use disconnect::Disconnect;
+pub use drain::Drain;
 pub use drop::DropFault;
-pub use effect::Effect;
 pub(crate) use effect::{API_PORT, ETCD_CLIENT_PORT, ETCD_PEER_PORT};
+pub use effect::{Declared, Effect};
 pub use expire_certificate::ExpireCertificate;
 pub use fill_etcd::FillEtcd;
-use injection::{AT_ONCE, shown};
-pub use injection::{Compare, DEADLINE_GRACE, EvidenceCheck, Injection, Reading, Shows, Site};
+use injection::{AT_ONCE, all, shown};
+pub use injection::{Compare, DEADLINE_GRACE, Deletion, EvidenceCheck, Injection, Reading, Shows, Site};
 pub use kill_container::KillContainer;
 pub use kill_pods::KillPods;
 pub use limit::LimitFault;
 pub use load::{LoadStep, LoadVerb, Ramp};
+pub use manifests::validate_manifest;
 pub use operation::Operation;
+pub use patch::{KeepField, Patch};
 pub use pause::PauseFault;
+pub use proxy_mode::ProxyModeChange;
+pub use scale::Scale;
 pub use services::{ANSWER_LIMIT, ServicesStep};
 pub use signal::SignalFault;
 pub use slow::SlowFault;
@@ -69,12 +88,14 @@ pub use target::{Count, Majority, Peers, Target};
 pub use unit::UnitFault;
 pub use unready::Unready;
 pub use wait::Wait;
+pub use wait_for::WaitFor;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{
     action::{Capability, Process},
+    actions::ApiAction,
     time::Span,
 };
 
@@ -130,7 +151,7 @@ steps! {
     disconnect: Disconnect(Disconnect),
     /// Kills a container of the workload.
     killContainer: KillContainer(KillContainer),
-    /// Deletes pods through the API without a grace period.
+    /// Deletes pods through the API, or signals their containers.
     killPods: KillPods(KillPods),
     /// Deletes pods of the workload through the API.
     deletePods: DeletePods(DeletePods),
@@ -150,10 +171,26 @@ steps! {
     services: Services(ServicesStep),
     /// Sends requests that the workload answers later than the ingress controller waits.
     slowRequests: SlowRequests(SlowRequestsStep),
-    /// Asks the cluster's provider for an operation of its own.
+    /// Creates objects from manifests.
+    apply: Apply(Apply),
+    /// Changes fields of an object.
+    patch: Patch(Patch),
+    /// Deletes an object.
+    delete: Delete(Delete),
+    /// Changes the number of an object's replicas.
+    scale: Scale(Scale),
+    /// Closes a node for new pods.
+    cordon: Cordon(Cordon),
+    /// Cordons a node and evicts its pods.
+    drain: Drain(Drain),
+    /// Adds slow pods to a Deployment's Service.
+    clone: Clone(CloneStep),
+    /// Asks the cluster's vendor for an operation of its own.
     operation: Operation(Operation),
     /// Delays the next step.
     wait: Wait(Wait),
+    /// Delays the next step until a milestone is reached.
+    waitFor: WaitFor(WaitFor),
 }
 
 /// The common interface of all steps.
@@ -207,9 +244,35 @@ pub trait Fault: Sync {
         None
     }
 
-    /// Its injection into a node; empty for steps with their own code in the engine.
+    /// What it acts on that only a real cluster has, if anything.
+    fn needs_real(&self) -> Option<&'static str> {
+        None
+    }
+
+    /// The number of its phases. Each is injected on all nodes, and shown to have taken effect, before the next begins.
+    fn phases(&self) -> u32 {
+        1
+    }
+
+    /// What must be read from the API for [`Fault::injection`]. The site has no answers yet.
+    fn reads(&self, _site: &Site<'_>) -> Vec<ApiAction> {
+        Vec::new()
+    }
+
+    /// Its injection at a site; empty for waits and request loads, which the engine carries out by itself.
+    ///
+    /// # Errors
+    /// Why there is nothing to inject it into.
     fn injection(&self, _site: &Site<'_>) -> Result<Injection, String> {
         Ok(Injection::default())
+    }
+
+    /// Its injections by node, for a fault that finds its nodes by what it has read.
+    ///
+    /// # Errors
+    /// As [`Fault::injection`].
+    fn injections(&self, site: &Site<'_>) -> Result<Vec<(String, Injection)>, String> {
+        Ok(vec![(site.node.to_owned(), self.injection(site)?)])
     }
 }
 
@@ -229,6 +292,24 @@ impl Step {
         self.fault().effects().iter().any(wanted)
     }
 
+    /// True for a step that only delays the next.
+    pub fn waits(&self) -> bool {
+        matches!(self, Step::Wait(_) | Step::WaitFor(_))
+    }
+
+    /// Its selectors of pods.
+    pub fn selectors(&self) -> Vec<&PodSelector> {
+        let of = match self {
+            Step::KillPods(KillPods { of, .. }) | Step::Drain(Drain { of, .. }) => of.as_ref(),
+            _ => None,
+        };
+        let on = match self.on() {
+            Some(Target::NodeOf(pods)) => Some(pods),
+            _ => None,
+        };
+        of.into_iter().chain(on).collect()
+    }
+
     /// See [`Fault::on`].
     pub fn on(&self) -> Option<&Target> {
         self.fault().on()
@@ -243,6 +324,14 @@ impl Step {
 /// True for steps from which times are counted: faults, and request load if nothing else is broken.
 pub fn counts(steps: &[Step], step: &Step) -> bool {
     step.breaks() || (step.is_fault() && !steps.iter().any(Step::breaks))
+}
+
+/// What the simulation lacks for steps on objects.
+const OBJECTS: &str = "objects other than recoup's own";
+
+/// ` for 30s`; nothing for a fault without a duration.
+fn lasting(duration: Option<Span>) -> String {
+    duration.map(|duration| format!(" for {duration}")).unwrap_or_default()
 }
 
 /// The capability that recoup needs to find this component.

@@ -3,14 +3,14 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Effect, EvidenceCheck, Fault, Injection, Site, Target};
+use super::{Declared, Effect, EvidenceCheck, Fault, Injection, Site, all};
 use crate::{
-    action::{DriverCommand, NodeAction, ProviderOperation},
+    actions::{DriverAction, DriverCommand},
     defaults::seconds,
     time::Span,
 };
 
-/// `operation:` asks the cluster's provider for something that only it can do, as a failover of etcd. The provider's driver
+/// `operation:` asks the cluster's vendor for something that only it can do, as a failover of etcd. The vendor's driver
 /// carries it out (docs/acceptance.md).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -23,16 +23,15 @@ pub struct Operation {
     /// Time limit for carrying it out (default 2m).
     #[serde(default = "seconds::<120>")]
     pub within: Span,
+    /// What it does that recoup cannot know.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub effects: Vec<Declared>,
     /// The driver's path; recoup fills it in from its command line.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub driver: Option<String>,
 }
 
 impl Fault for Operation {
-    fn on(&self) -> Option<&Target> {
-        Some(&Target::Provider)
-    }
-
     fn duration(&self) -> Option<Span> {
         self.duration
     }
@@ -42,28 +41,32 @@ impl Fault for Operation {
     }
 
     fn effects(&self) -> Vec<Effect> {
-        vec![Effect::Operation]
+        Effect::Operation.with(&self.effects)
+    }
+
+    fn needs_real(&self) -> Option<&'static str> {
+        Some("a vendor's operations")
     }
 
     fn describe(&self, _nodes: &str) -> String {
-        let duration = self.duration.map(|duration| format!(" for {duration}")).unwrap_or_default();
-        format!("operation {} of the provider{duration}", self.name)
+        let duration = super::lasting(self.duration);
+        format!("operation {} of the vendor{duration}", self.name)
     }
 
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
-        let driver = self.driver.clone().ok_or("no driver of the provider is given (--driver)")?;
+        let driver = self.driver.clone().ok_or("no driver of the vendor is given (--driver)")?;
         let ask = |command| {
             let (driver, name, within) = (driver.clone(), self.name.clone(), self.within);
-            NodeAction::Operate(ProviderOperation { driver, name, command, within })
+            DriverAction { driver, name, command, within }
         };
         let shows = |check: &str, within| {
             EvidenceCheck::new(site.node, check, ask(DriverCommand::Evidence), within, |seen| seen.changed)
         };
-        let last = shows("the provider's driver says that it still lasts", Duration::ZERO);
+        let last = shows("the vendor's driver says that it still lasts", Duration::ZERO);
         Ok(Injection {
-            undo: vec![ask(DriverCommand::Undo)],
-            actions: vec![ask(DriverCommand::Inject)],
-            checks: vec![shows("the provider's driver says that it took effect", self.within.0)],
+            undo: all([ask(DriverCommand::Undo)]),
+            actions: all([ask(DriverCommand::Inject)]),
+            checks: vec![shows("the vendor's driver says that it took effect", self.within.0)],
             final_checks: self.duration.map(|_| last).into_iter().collect(),
             ..Injection::default()
         })

@@ -1,7 +1,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{AT_ONCE, Effect, EvidenceCheck, Fault, Injection, Site, Target};
+use super::{AT_ONCE, Effect, EvidenceCheck, Fault, Injection, Site, Target, all};
 use crate::{
     action::{Capability, NodeAction},
     time::Span,
@@ -38,8 +38,8 @@ impl Fault for PauseFault {
         let paused =
             EvidenceCheck::new(site.node, check, NodeAction::InspectNode, AT_ONCE, |seen| seen.paused);
         Ok(Injection {
-            undo: vec![NodeAction::Unpause],
-            actions: vec![NodeAction::Pause],
+            undo: all([NodeAction::Unpause]),
+            actions: all([NodeAction::Pause]),
             final_checks: vec![paused.again("the node is still paused at the end of the fault")],
             checks: vec![paused],
             ..Injection::default()

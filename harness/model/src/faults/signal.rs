@@ -60,7 +60,9 @@ impl SignalFault {
         let is_container = !process.containers().is_empty();
         let only: Vec<_> = if is_container { vec![None] } else { hit.iter().cloned().map(Some).collect() };
         let each = |signal| {
-            only.iter().map(|only| NodeAction::Signal { process, signal, only: only.clone() }).collect()
+            only.iter()
+                .map(|only| NodeAction::Signal { process, signal, only: only.clone() }.into())
+                .collect()
         };
         let (undo, actions) = (each(Signal::Cont), each(Signal::Stop));
         let oldest = hit.iter().map(|id| id.started).min();
@@ -156,7 +158,7 @@ impl Fault for SignalFault {
         // Wait for the earlier processes to end: they would still run if the signal had hit the wrong process.
         let within = if signal == Signal::Term { TERM_LIMIT } else { AT_ONCE };
         let gone = site.gone(process, format!("the {process} that received {signal} has ended"), within);
-        let actions = vec![NodeAction::Signal { process, signal, only: None }];
+        let actions = vec![NodeAction::Signal { process, signal, only: None }.into()];
         Ok(Injection { actions, checks: vec![gone], ..Injection::default() })
     }
 }
@@ -171,13 +173,13 @@ mod tests {
         let id = |pid: u32| ProcessId { pid, started: pid.into() };
         let fault = r#"{"process": "pod-network-daemon", "on": "worker", "signal": "STOP", "for": "30s"}"#;
         let fault: SignalFault = serde_json::from_str(fault).unwrap();
-        let site =
-            Site { node: "w", hit: &[], nodes: &[], tag: "", seed: 0, processes: &[id(2), id(1)], pods: &[] };
+        let site = Site { node: "w", processes: &[id(2), id(1)], ..Site::default() };
         let injection = fault.injection(&site).unwrap();
         let shows = |states: &[(u32, char)]| {
             let processes = states.iter().map(|&(pid, state)| ProcessState { id: id(pid), state }).collect();
             let report = ActionReport { processes, ..ActionReport::default() };
-            (injection.checks[0].shows)(None, &Reading { at: Offset(0), report }).is_ok()
+            (injection.checks[0].shows)(None, &Reading { api: Default::default(), at: Offset(0), report })
+                .is_ok()
         };
         assert!(shows(&[(1, 'T')]));
         assert!(!shows(&[(1, 'T'), (2, 'S')]), "a part of the daemon still runs");

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     API_PORT, Compare, DEADLINE_GRACE, ETCD_CLIENT_PORT, ETCD_PEER_PORT, Effect, EvidenceCheck, Fault,
-    Injection, Peers, Reading, Site, Target, describe_packets, shown,
+    Injection, Peers, Reading, Site, Target, all, describe_packets, shown,
 };
 use crate::{
     action::{ActionReport, Capability, NodeAction},
@@ -137,8 +137,8 @@ impl Fault for SlowFault {
         let tag = rule.tag.clone();
         let life = Span(self.duration.0 + DEADLINE_GRACE);
         Ok(Injection {
-            undo: vec![NodeAction::SlowRemove { tag }],
-            actions: vec![NodeAction::SlowAdd { rule, life, seed: site.seed, by: None }],
+            undo: all([NodeAction::SlowRemove { tag }]),
+            actions: all([NodeAction::SlowAdd { rule, life, seed: site.seed, by: None }]),
             checks,
             final_checks,
             ..Injection::default()
@@ -152,7 +152,7 @@ fn handshakes_late(path: &Path, rule: &SlowRule, within: Duration) -> EvidenceCh
     EvidenceCheck {
         node: path.from.clone(),
         check: format!("handshakes of {} with {} are late", path.from, path.to),
-        read: path.handshakes(rule, HANDSHAKES_TAKE),
+        read: path.handshakes(rule, HANDSHAKES_TAKE).into(),
         within,
         compare: Compare::Before,
         shows: Arc::new(move |before, now| {
@@ -170,7 +170,7 @@ fn handshakes_still_late(path: &Path, rule: &SlowRule) -> EvidenceCheck {
     let least = path.delay(rule.delay.0).saturating_sub(path.tolerance(rule));
     EvidenceCheck {
         check: format!("handshakes with {} are still late at the end of the fault", path.to),
-        read: path.handshakes(rule, LAST_HANDSHAKES_TAKE),
+        read: path.handshakes(rule, LAST_HANDSHAKES_TAKE).into(),
         shows: Arc::new(move |before, now| {
             let (before, now) = medians(before, now)?;
             shown(now.saturating_sub(before) >= least)
@@ -199,7 +199,7 @@ fn counter(node: &str, rule: &SlowRule, handshakes: bool, half: Duration) -> Opt
     Some(EvidenceCheck {
         node: node.to_owned(),
         check: check.into(),
-        read: NodeAction::SlowCount { tag: rule.tag.clone() },
+        read: NodeAction::SlowCount { tag: rule.tag.clone() }.into(),
         within: TRAFFIC_LIMIT.min(half),
         compare: Compare::Since,
         shows: Arc::new(move |earlier, now| {
@@ -326,6 +326,7 @@ mod tests {
     fn handshakes_must_be_late_by_about_the_delay() {
         let rule = rule(&[1], &[2380]);
         let reading = |millis: u64| Reading {
+            api: Default::default(),
             at: Offset(0),
             report: ActionReport { round_trips: vec![Span::millis(millis)], ..ActionReport::default() },
         };

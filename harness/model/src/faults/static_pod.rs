@@ -3,7 +3,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Count, Effect, EvidenceCheck, Fault, Injection, Site, Target};
+use super::{Count, Effect, EvidenceCheck, Fault, Injection, Site, Target, all};
 use crate::{
     action::{Capability, HoldMethod, NodeAction, Process, StaticPod},
     await_process::{LONGEST_WAIT, ProcessChange, ProcessWait},
@@ -81,8 +81,8 @@ impl StaticPodFault {
         let (pod, process) = (self.pod, self.pod.process());
         let [first, last] = down_signs(site, process, self.duration);
         Injection {
-            undo: vec![NodeAction::StaticPodRestore { pod }],
-            actions: vec![NodeAction::StaticPodHold { pod, kill: self.kill, by }],
+            undo: all([NodeAction::StaticPodRestore { pod }]),
+            actions: all([NodeAction::StaticPodHold { pod, kill: self.kill, by }]),
             checks: vec![first],
             final_checks: vec![last],
             ..Injection::default()

@@ -1,7 +1,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{AT_ONCE, Effect, EvidenceCheck, Fault, Injection, Site, Target};
+use super::{AT_ONCE, Effect, EvidenceCheck, Fault, Injection, Site, Target, all};
 use crate::{
     action::{Capability, NodeAction},
     time::Span,
@@ -38,8 +38,8 @@ impl Fault for StopNode {
         let stopped =
             EvidenceCheck::new(site.node, check, NodeAction::InspectNode, AT_ONCE, |seen| seen.stopped);
         Ok(Injection {
-            undo: vec![NodeAction::StartNode],
-            actions: vec![NodeAction::StopNode],
+            undo: all([NodeAction::StartNode]),
+            actions: all([NodeAction::StopNode]),
             final_checks: vec![stopped.again("the node is still off at the end of the fault")],
             checks: vec![stopped],
             ..Injection::default()

@@ -5,7 +5,10 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::topology::{Node, NodeRole};
+use crate::cluster::{
+    objects::PodSelector,
+    topology::{Node, NodeRole},
+};
 
 /// The nodes that a step hits. They are determined when the step begins.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -34,9 +37,8 @@ pub enum Target {
     Node(String),
     /// The nodes that an earlier step of this variant hit, counted from 1.
     SameAs(u32),
-    /// No node, but the provider's own side of the cluster.
-    #[serde(skip)]
-    Provider,
+    /// A node that runs one of these pods while it is ready, chosen by the run's seed.
+    NodeOf(PodSelector),
 }
 
 impl Target {
@@ -49,7 +51,7 @@ impl Target {
     pub fn has_control_plane(&self, nodes: &[Node]) -> bool {
         let mut planes = nodes.iter().filter(|node| node.role == NodeRole::ControlPlane);
         match self {
-            Target::Worker | Target::WorkloadNode | Target::SameAs(_) | Target::Provider => false,
+            Target::Worker | Target::WorkloadNode | Target::SameAs(_) => false,
             Target::WorkloadZone => planes.any(|plane| plane.zone.is_some()),
             Target::Zones(zones) => planes.any(|plane| plane.is_in(zones)),
             Target::Node(name) => planes.any(|plane| plane.name == *name),
@@ -72,7 +74,7 @@ impl fmt::Display for Target {
             Target::Zones([one, other]) => write!(f, "all nodes of {one} and {other}"),
             Target::Node(name) => write!(f, "the node {name}"),
             Target::SameAs(step) => write!(f, "the nodes of step {step}"),
-            Target::Provider => f.write_str("the cluster's provider"),
+            Target::NodeOf(pods) => write!(f, "the node of {pods}"),
         }
     }
 }

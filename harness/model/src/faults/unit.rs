@@ -3,7 +3,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Effect, EvidenceCheck, Fault, Injection, Site, Target};
+use super::{Effect, EvidenceCheck, Fault, Injection, Site, Target, all};
 use crate::{
     action::{Capability, NodeAction, Unit},
     time::Span,
@@ -46,8 +46,8 @@ impl Fault for UnitFault {
         let stopped =
             EvidenceCheck::new(site.node, check, read, GONE_LIMIT, |seen| seen.processes.is_empty());
         Ok(Injection {
-            undo: vec![NodeAction::UnitStart { unit }],
-            actions: vec![NodeAction::UnitStop { unit }],
+            undo: all([NodeAction::UnitStart { unit }]),
+            actions: all([NodeAction::UnitStop { unit }]),
             final_checks: vec![stopped.again(format!("still no {process} runs at the end of the fault"))],
             checks: vec![stopped],
             ..Injection::default()

@@ -3,7 +3,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Effect, EvidenceCheck, Fault, Injection, Site, Target};
+use super::{Effect, EvidenceCheck, Fault, Injection, Site, Target, all};
 use crate::{
     action::{Capability, Direction, DropRule, NodeAction},
     time::Span,
@@ -53,8 +53,8 @@ impl Fault for Unready {
             |seen| seen.packets > 0,
         );
         Ok(Injection {
-            undo: vec![NodeAction::DropRemove { tag }],
-            actions: vec![NodeAction::DropAdd { rule }],
+            undo: all([NodeAction::DropRemove { tag }]),
+            actions: all([NodeAction::DropAdd { rule }]),
             checks: vec![dropped],
             ..Injection::default()
         })

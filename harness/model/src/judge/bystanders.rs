@@ -14,7 +14,7 @@ use crate::{
         metrics::readings,
         outage::outages,
         states::{lease_holders, leases, member_node, member_nodes, members, node_lists, pod_lists},
-        timeline::{BoundedTime, Series, Timeline, answers},
+        timeline::{BoundedTime, Series, Timeline, Trace, answers},
     },
     cluster::observation::{ContainerState, Observation, Observed, holder_node},
     faults::Effect,
@@ -100,7 +100,10 @@ impl Seen {
 /// True if an effect of a fault on the node matches.
 fn affected(timeline: &Timeline, node: &str, effect: impl Fn(&Effect) -> bool) -> bool {
     timeline.faults().any(|(_, step, trace)| {
-        trace.is_some_and(|trace| trace.targets.iter().any(|target| target == node)) && step.has(&effect)
+        let is_target = |trace: &Trace| trace.targets.iter().any(|target| target == node);
+        // A declared effect concerns the cluster as a whole.
+        let is_declared = |one: &Effect| matches!(one, Effect::Declared(_));
+        trace.is_some_and(|trace| step.has(|one| effect(one) && (is_target(trace) || is_declared(one))))
     })
 }
 
@@ -143,7 +146,7 @@ fn nodes(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
                 format!("node {node} was not ready from {} {lasted}", after(timeline, from, fault));
             let is_brief = to.is_some_and(|to| to.since(from) <= REPORTED);
             let excuse = if is_operation && timeline.control_planes.contains(node) {
-                Some("the provider's operation may restart it")
+                Some("the vendor's operation may restart it")
             } else if has_left && to.is_none() && !is_operation && !targets.contains(node) {
                 // For example by an autoscaler. This spoils the experiment, but a retry may reach a verdict.
                 Some("it was removed from the cluster")
@@ -235,7 +238,9 @@ fn restarts(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
     let mut counts: BTreeMap<&str, u32> = BTreeMap::new();
     for (_, done, pods) in pod_lists(timeline) {
         for pod in pods {
-            let Some(node) = &pod.node else { continue };
+            let Some(node) = pod.node.as_ref().filter(|_| !timeline.signalled.contains(&pod.name)) else {
+                continue;
+            };
             let before = counts.insert(&pod.name, pod.restarts);
             if before.is_some_and(|before| pod.restarts > before) && done > fault.low {
                 let description = format!(
@@ -255,7 +260,7 @@ fn restarts(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
         for ContainerState { node, pod, name, id } in after {
             let old = before.iter().find(|old| old.pod == *pod && old.name == *name);
             let known = all.iter().any(|one| one.node == *node && one.container.as_ref() == Some(name));
-            if old.is_some_and(|old| old.id != *id) && !known {
+            if old.is_some_and(|old| old.id != *id) && !known && !timeline.signalled.contains(pod) {
                 let description = format!("the container {name} of {pod} on {node} was replaced");
                 // client-go's default renew deadline is 10 s, and the last renewal may have been 5 s earlier (the retry
                 // period of CSI's controllers). For kube-vip, it is 3 s and 1 s.

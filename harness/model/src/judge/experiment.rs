@@ -33,7 +33,7 @@ use crate::{
         AssertionResult, Bystander, Cause, ExperimentResult, FaultWindow, LoadResult, MachineUse,
         StreamResult, Verdict, WindowSpan,
     },
-    suite::{Assertion, Milestone, Since, Window},
+    suite::{Assertion, Milestone, Since, When, Window},
     time::{Offset, Span},
     trials::repetition::UNCLEAR,
 };
@@ -140,6 +140,17 @@ impl LiveJudge {
         now >= half && latest().is_some_and(|latest| now >= latest.plus(plan.stable.0))
     }
 
+    /// True if the milestone of that name is reached, or there has been no outage to recover from for some time after
+    /// `from`.
+    pub fn has_reached(&self, milestone: &str, from: Offset, now: Offset) -> bool {
+        let named = self.timeline.plan.milestones.iter().find(|one| one.name == milestone);
+        // A failure that has not happened is still awaited.
+        if let Some(one) = named.filter(|one| !matches!(one.when, When::Succeeds(_) | When::Stable(_))) {
+            return matches!(milestone_time::find(&self.timeline, one), Ok(MilestoneOutcome::At(_)));
+        }
+        self.last_milestone(from, now, |one| one.name == milestone).is_some()
+    }
+
     /// When the last of these milestones was reached, or `from` if that is later; none while one is still pending.
     fn last_milestone(
         &self,
@@ -202,7 +213,7 @@ impl LiveJudge {
             ended: timeline.ended(),
             faults: fault_windows(timeline, &evidence),
             milestones: milestones.map(|one| excuse_milestone(one, contention)).collect(),
-            assertions: assertions.collect(),
+            assertions: assertions.chain(super::steps::conditions(timeline)).collect(),
             invariants: invariants(timeline),
             bystanders: bystanders(timeline, contention),
             streams: timeline.series.iter().map(|one| stream_result(timeline, one, &windows)).collect(),
@@ -304,7 +315,8 @@ fn decide(result: &mut ExperimentResult, timeline: &Timeline, contention: Option
     // If none of its own conditions could be tested, the experiment shows nothing.
     let milestones = result.milestones.iter().filter(|one| one.milestone.decides());
     let own = milestones.map(|one| (one.verdict, one.reason()));
-    let own = own.chain(result.assertions.iter().map(|one| (one.verdict, one.reason())));
+    let asserted = result.assertions.iter().take(timeline.plan.assertions.len());
+    let own = own.chain(asserted.map(|one| (one.verdict, one.reason())));
     let own: Vec<(Verdict, String)> = own.collect();
     let untested = !own.is_empty() && own.iter().all(|(verdict, _)| *verdict == Verdict::Skipped);
     if untested && result.verdict == Verdict::Pass {
@@ -316,11 +328,8 @@ fn decide(result: &mut ExperimentResult, timeline: &Timeline, contention: Option
 /// False if recoup's own error may explain a failed invariant. A lease holder may write for a while after its thaw, and
 /// the time of that is unknown if a freeze ended by itself or its undo is not recorded.
 fn is_certain(invariant: &AssertionResult, timeline: &Timeline) -> bool {
-    let freezes = |effect: &Effect| {
-        matches!(effect, Effect::Hangs { .. } | Effect::Disconnected { .. } | Effect::NodeHangs)
-    };
     let mut frozen =
-        timeline.faults().filter(|(_, step, _)| step.has(freezes)).filter_map(|(.., trace)| trace);
+        timeline.faults().filter(|(_, step, _)| step.has(Effect::freezes)).filter_map(|(.., trace)| trace);
     !invariant.name.starts_with("leadership ")
         || frozen.all(|trace| {
             let is_undone = |node: &String| trace.undone.iter().any(|(other, ..)| other == node);
@@ -334,9 +343,9 @@ fn fail_by_invariants(result: &mut ExperimentResult, timeline: &Timeline, broken
     let unclear = result.reasons.iter().map(|reason| format!("{UNCLEAR}{reason}"));
     result.reasons = broken.iter().cloned().chain(unclear).collect();
     result.findings.splice(..0, broken.iter().cloned());
-    let assertions = result.assertions.iter_mut().zip(&timeline.plan.assertions);
-    let assertions = assertions.filter(|(_, assertion)| !matches!(assertion, Assertion::NoLostWrites(_)));
-    let verdicts = assertions.map(|(one, _)| &mut one.verdict);
+    let is_invariant = |n: usize| matches!(timeline.plan.assertions.get(n), Some(Assertion::NoLostWrites(_)));
+    let assertions = result.assertions.iter_mut().enumerate().filter(|(n, _)| !is_invariant(*n));
+    let verdicts = assertions.map(|(_, one)| &mut one.verdict);
     let verdicts = verdicts.chain(result.milestones.iter_mut().map(|one| &mut one.verdict));
     for verdict in verdicts.chain(result.bystanders.iter_mut().map(|one| &mut one.verdict)) {
         *verdict = Verdict::Inconclusive.min(*verdict);

@@ -69,7 +69,27 @@ fn longest_delay(timeline: &Timeline) -> Option<f64> {
     let effects = timeline.plan.steps.iter().flat_map(|step| step.fault().effects());
     let delays = effects.filter_map(|effect| match effect {
         Effect::Impaired { delay, .. } => Some(delay.0),
-        _ => None,
+        Effect::Ends { .. }
+        | Effect::StaysDown { .. }
+        | Effect::Hangs { .. }
+        | Effect::Disconnected { .. }
+        | Effect::NodeHangs
+        | Effect::NodeStops
+        | Effect::ContainerEnds
+        | Effect::PodUnready
+        | Effect::PodsEnd
+        | Effect::Unreachable { .. }
+        | Effect::Partitioned
+        | Effect::Short { .. }
+        | Effect::Untrusted
+        | Effect::EtcdFull
+        | Effect::RequestLoad
+        | Effect::Operation
+        | Effect::Objects
+        | Effect::Cordoned
+        | Effect::Drained
+        | Effect::PodsHang
+        | Effect::Declared(_) => None,
     });
     delays.max().filter(|delay| !delay.is_zero()).map(|delay| delay.as_secs_f64())
 }

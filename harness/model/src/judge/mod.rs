@@ -18,5 +18,7 @@ mod precondition;
 mod process_return;
 pub mod run;
 mod slowdown;
+mod steps;
 
 pub use experiment::{LiveJudge, judge};
+pub use steps::BLOCKED;

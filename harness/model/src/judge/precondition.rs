@@ -182,7 +182,7 @@ fn leadership(timeline: &Timeline, reasons: &mut Vec<String>) {
     }
 }
 
-/// Nodes that joined, left or were cordoned during the experiment. An operation of the cluster's provider may replace nodes,
+/// Nodes that joined, left or were cordoned during the experiment. An operation of the cluster's vendor may replace nodes,
 /// but not leave fewer, and a cloud removes one that is switched off. Kubernetes itself cordons no node: somebody drains it.
 pub(crate) fn nodes_changed(timeline: &Timeline, reasons: &mut Vec<String>) {
     let lists = node_lists(timeline);
@@ -236,9 +236,8 @@ fn effect(timeline: &Timeline, reasons: &mut Vec<String>) {
         };
         for (node, check, effective, seen) in &trace.evidence {
             if !effective {
-                reasons.push(format!(
-                    "step {n} ({key}) had no effect on {node}; expected: {check}; found: {seen}"
-                ));
+                let on = if node.is_empty() { String::new() } else { format!(" on {node}") };
+                reasons.push(format!("step {n} ({key}) had no effect{on}; expected: {check}; found: {seen}"));
             }
         }
         let shown = |node: &&String| trace.evidence.iter().any(|(other, ..)| other == *node);

@@ -16,6 +16,8 @@ use crate::{
 /// Fields with texts that may look like a duration or a rate.
 const NAMES: [&str; 9] =
     ["name", "hypothesis", "flags", "labels", "annotations", "namespace", "node", "between", "cpu"];
+/// Fields with manifests and patches.
+const CONTENTS: [&str; 2] = ["objects", "with"];
 /// Fields with a number of things that recoup creates or does.
 const COUNTS: [&str; 6] = ["count", "times", "parts", "endpoints", "connections", "steps"];
 
@@ -39,6 +41,8 @@ pub(super) fn check(read: &ExperimentFile, found: &mut Findings<'_>) {
 /// Checks the value of the field `key`, which is at the path `at`.
 fn value(given: &Value, key: &str, at: &str, found: &mut Findings<'_>) {
     let exceeded = match given {
+        // The content of objects is the API server's to check.
+        _ if CONTENTS.contains(&key) => None,
         Value::Object(fields) => {
             for (name, field) in fields {
                 value(field, if NAMES.contains(&key) { key } else { name }, &format!("{at}.{name}"), found);

@@ -8,12 +8,12 @@ use crate::{
         observation::LEASES,
         topology::{Node, NodeRole},
     },
-    faults::{Effect, LoadStep, Step, Target, counts},
+    faults::{Effect, LoadStep, Step, Target, WaitFor, counts},
     probes::Stream,
     similar::choices,
     suite::{
-        Assertion, ExperimentSpec, Flags, HoldsUpTo, Mesh, MeshChange, Milestone, Pattern, Since, Variant,
-        When, Window, Within, variant_key, yaml::Findings,
+        Assertion, ExperimentSpec, Flags, HoldsUpTo, Mesh, MeshChange, Milestone, Pattern, SetupStep, Since,
+        Variant, When, Window, Within, variant_key, yaml::Findings,
     },
     time::Span,
 };
@@ -62,6 +62,47 @@ pub(crate) fn flags(flags: &Flags, at: &str, found: &mut Findings<'_>) {
     }
 }
 
+/// The set-up of an experiment or of a variant.
+pub(crate) fn setup(steps: &[SetupStep], at: &str, found: &mut Findings<'_>) {
+    for (n, step) in steps.iter().enumerate() {
+        step.check(&mut |condition, field, message| {
+            found.refuse(condition, format!("{at}.setup[{n}]{field}"), message)
+        });
+    }
+}
+
+/// The milestone that the step with this index waits for exists, and can be reached by then.
+fn awaited(
+    wait: &WaitFor,
+    index: usize,
+    spec: &ExperimentSpec,
+    variant: &Variant,
+    at: &str,
+    found: &mut Findings<'_>,
+) {
+    let (all, name) = (variant.milestones.iter().chain(&spec.milestones), &wait.milestone);
+    let field = format!("{at}.milestone");
+    let Some(milestone) = all.clone().find(|one| one.name == *name) else {
+        let names: Vec<&str> = all.map(|one| one.name.as_str()).collect();
+        return found.add(field, format!("unknown milestone {name:?}; {}", choices(name, &names)));
+    };
+    let is_earlier = match milestone.since {
+        Since::Fault => variant.steps[..index].iter().any(Step::is_fault),
+        Since::Step(number) => number as usize <= index,
+        Since::Undo => false,
+    };
+    found.refuse(
+        !is_earlier,
+        &field,
+        format!("{name:?} must count from an earlier step: write `since: {{step: N}}`"),
+    );
+    if let Some(Within::Span(budget)) = milestone.within {
+        let message = format!("{} is shorter than the milestone's budget, {budget}", wait.within);
+        found.refuse(wait.within < budget, format!("{at}.within"), message);
+    }
+    found.refuse(spec.until_reached, at, "cannot be used with `untilReached`, which ends all faults at once");
+}
+
 /// Steps, milestones and assertions of a variant.
 pub(crate) fn variant(spec: &ExperimentSpec, variant: &Variant, at: &str, found: &mut Findings<'_>) {
     // A variant with only `wait` steps observes the undisturbed cluster.
@@ -70,13 +111,17 @@ pub(crate) fn variant(spec: &ExperimentSpec, variant: &Variant, at: &str, found:
         && !variant.steps.is_empty()
         && variant.steps.iter().all(|step| matches!(step, Step::Wait(_)));
     if !observes && !variant.steps.iter().any(Step::is_fault) {
-        let keys = Step::KEYS.iter().filter(|key| !["deletePods", "wait"].contains(key));
+        let keys = Step::KEYS.iter().filter(|key| !["deletePods", "wait", "waitFor"].contains(key));
         let keys = keys.copied().collect::<Vec<_>>().join(", ");
         found.add(format!("{at}.steps"), format!("a variant needs one of {keys}"));
     }
     for (n, one) in variant.steps.iter().enumerate() {
         step(one, &variant.steps[..n], &format!("{at}.steps[{n}]"), found);
+        if let Step::WaitFor(wait) = one {
+            awaited(wait, n, spec, variant, &format!("{at}.steps[{n}].waitFor"), found);
+        }
     }
+    setup(&variant.setup, at, found);
     let none = variant.workload.is_some_and(|own| own.replicas == 0);
     found.refuse(none, format!("{at}.workload.replicas"), "must be at least 1");
     let without = variant.workload.unwrap_or(spec.workload).ingress.is_none();
@@ -124,6 +169,9 @@ fn step(step: &Step, earlier: &[Step], at: &str, found: &mut Findings<'_>) {
             let message = format!("step {number} is no earlier fault (steps are counted from 1)");
             found.refuse(!same.is_some_and(Step::is_fault), format!("{at}.on.sameAs"), message);
         }
+        Some(Target::NodeOf(pods)) => pods.check(".on.nodeOf", &mut |condition, field, message| {
+            found.refuse(condition, format!("{at}{field}"), message);
+        }),
         Some(Target::LeaseHolder(lease)) => known_lease(lease, &format!("{at}.on.leaseHolder"), found),
         _ => {}
     }
@@ -139,13 +187,14 @@ fn milestone(one: &Milestone, spec: &ExperimentSpec, variant: &Variant, at: &str
         let step = (number as usize).checked_sub(1).and_then(|index| variant.steps.get(index));
         let name = &variant.name;
         let message = format!("step {number} of the variant {name:?} is no fault (steps are counted from 1)");
-        found.refuse(!step.is_some_and(Step::is_fault), format!("{at}.since.step"), message);
+        let acts = |step: &Step| step.is_fault() || matches!(step, Step::DeletePods(_));
+        found.refuse(!step.is_some_and(acts), format!("{at}.since.step"), message);
         let message = "cannot be used with `untilReached`, which may undo the faults before this step";
         found.refuse(spec.until_reached, format!("{at}.since.step"), message);
     }
     let at = format!("{at}.when");
-    let deletes = variant.steps.iter().any(|step| matches!(step, Step::DeletePods(_)));
-    let message = format!("the variant {:?} has no step `deletePods`", variant.name);
+    let deletes = variant.steps.iter().any(|step| matches!(step, Step::DeletePods(_) | Step::Drain(_)));
+    let message = format!("the variant {:?} has no step `deletePods` or `drain`", variant.name);
     found.refuse(one.when == When::Deleted && !deletes, &at, message);
     if let Some(pattern) = one.pattern() {
         matches_something(&pattern, spec, &at, found);

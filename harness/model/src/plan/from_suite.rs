@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{Plan, bounds, check, predict};
 use crate::{
     cluster::{configuration::Configuration, topology::PROFILES},
-    faults::{Step, Target},
+    faults::{Apply, Step, Target},
     limits,
     probes::ProbeSpecs,
     similar::choices,
@@ -49,6 +49,9 @@ pub fn load(file: &str, text: &str) -> Result<Vec<Plan>, SuiteError> {
 fn with_paths(mut plan: Plan, file: &str) -> Plan {
     if suite::is_kind_config(&plan.profile) {
         plan.profile = suite::beside(file, &plan.profile);
+    }
+    for path in plan.applies_mut().flat_map(Apply::paths_mut) {
+        *path = suite::beside(file, path);
     }
     plan
 }
@@ -119,6 +122,7 @@ fn check_parts(document: &Document<'_>, problems: &mut Vec<Problem>) {
             return;
         }
         problems.extend(document.check::<WorkloadSpec>(&format!("{at}.workload")));
+        list::<suite::SetupStep>(document, &format!("{at}.setup"), problems);
         list::<Step>(document, &format!("{at}.steps"), problems);
         list::<Milestone>(document, &format!("{at}.milestones"), problems);
         list::<Assertion>(document, &format!("{at}.assertions"), problems);
@@ -146,6 +150,7 @@ fn check_spec(read: &ExperimentFile, found: &mut Findings<'_>) {
     for (field, span) in [("stable", spec.stable), ("observe", spec.observe)] {
         found.refuse(span.0.is_zero(), format!("spec.{field}"), "must be longer than 0 s");
     }
+    check::setup(&spec.setup, "spec", found);
     check::flags(&spec.flags, "spec.flags", found);
     suite::check(&[], &spec.expects, "spec.expects", found);
     check::probes(spec, found);
@@ -175,8 +180,11 @@ fn check_predicted(read: &ExperimentFile, variant: &Variant, at: &str, found: &m
 /// Sets missing budgets to `predicted` if there is a prediction with default settings.
 fn with_budgets(mut plan: Plan) -> Plan {
     let usual = predict::predict(&plan, &Configuration::documented(predict::DEFAULT_MINOR, 3));
+    let is_foreign = |step: &Step| matches!(step, Step::KillPods(kill) if !kill.is_predictable());
+    let kills_others = plan.steps.iter().any(is_foreign);
     for milestone in &mut plan.milestones {
         milestone.within = match milestone.within {
+            None if kills_others && milestone.when == When::Replaced => None,
             None if usual.contains_key(&milestone.name) => Some(Within::Predicted),
             None | Some(Within::Unlimited) => None,
             given => given,
@@ -198,6 +206,7 @@ fn plan(read: &ExperimentFile, variant: &Variant) -> Plan {
         hypothesis: spec.hypothesis.trim().to_owned(),
         smoke: variant.smoke,
         profile: spec.profile.clone(),
+        setup: spec.setup.iter().chain(&variant.setup).cloned().collect(),
         workload: variant.workload.unwrap_or(spec.workload),
         probes: spec.probes,
         flags: merged_flags(&spec.flags, &variant.flags),

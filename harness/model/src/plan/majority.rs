@@ -7,7 +7,7 @@ use crate::{
         membership::{Membership, findings},
         topology::Node,
     },
-    faults::{ETCD_CLIENT_PORT, ETCD_PEER_PORT, Effect, Target},
+    faults::{Declared, ETCD_CLIENT_PORT, ETCD_PEER_PORT, Effect, Target},
     suite::When,
 };
 
@@ -30,12 +30,27 @@ fn hits_members(plan: &Plan, index: usize, nodes: &[Node]) -> bool {
         ports.is_empty() || ports.contains(&ETCD_CLIENT_PORT) || ports.contains(&ETCD_PEER_PORT)
     };
     plan.steps[index].has(|effect| match effect {
-        Effect::EtcdFull => true,
+        Effect::EtcdFull | Effect::Declared(Declared::MembersReplaced) => true,
         Effect::NodeHangs | Effect::NodeStops | Effect::Partitioned => on_control_plane(plan, index, nodes),
         Effect::Unreachable { ports, .. } | Effect::Impaired { ports, .. } => {
             etcds(ports) && on_control_plane(plan, index, nodes)
         }
-        other => other.process() == Some(Process::Etcd),
+        Effect::Ends { process, .. }
+        | Effect::StaysDown { process, .. }
+        | Effect::Hangs { process }
+        | Effect::Disconnected { process }
+        | Effect::Short { process } => *process == Process::Etcd,
+        Effect::ContainerEnds
+        | Effect::PodUnready
+        | Effect::PodsEnd
+        | Effect::Untrusted
+        | Effect::RequestLoad
+        | Effect::Operation
+        | Effect::Objects
+        | Effect::Cordoned
+        | Effect::Drained
+        | Effect::PodsHang
+        | Effect::Declared(_) => false,
     })
 }
 

@@ -19,10 +19,10 @@ use serde::{Deserialize, Serialize};
 use crate::{
     action::KubeProxyMode,
     defaults::{is_one, number},
-    faults::{Count, ManifestFault, Step},
+    faults::{Apply, Count, ManifestFault, Step},
     plan::predict::Prediction,
     probes::{ProbeSpecs, Stream},
-    suite::{Assertion, Expected, Flags, Milestone, Within, WorkloadSpec},
+    suite::{Assertion, Expected, Flags, Milestone, SetupStep, Within, WorkloadSpec},
     time::{Offset, Span},
 };
 
@@ -42,6 +42,8 @@ pub struct Plan {
     pub earlier: Vec<EarlierTry>,
     pub smoke: bool,
     pub profile: String,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub setup: Vec<SetupStep>,
     pub workload: WorkloadSpec,
     /// Changes to the default probes; `streams` has the result.
     #[serde(default)]
@@ -93,6 +95,18 @@ impl Plan {
             }
         }
         plan
+    }
+
+    /// Every `apply` of its set-up and its steps.
+    pub fn applies_mut(&mut self) -> impl Iterator<Item = &mut Apply> {
+        let setup = self.setup.iter_mut().filter_map(|step| match step {
+            SetupStep::Apply(apply) => Some(&mut **apply),
+            SetupStep::LoadImage(_) => None,
+        });
+        setup.chain(self.steps.iter_mut().filter_map(|step| match step {
+            Step::Apply(apply) => Some(apply),
+            _ => None,
+        }))
     }
 
     /// Maximum observation after the last undo: `observe`, or longer if a prediction needs it.

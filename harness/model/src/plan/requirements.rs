@@ -72,11 +72,8 @@ pub fn requirements(plan: &Plan) -> Requirements {
         if matches!(fault.on(), Some(Target::RaftLeader | Target::RaftFollower)) {
             needs.capabilities.push(Capability::EtcdAccess);
         }
-        match step {
-            Step::Operation(_) => needs.real = Some("a provider to operate"),
-            Step::KillPods(KillPods { of: Some(_), .. }) => needs.real = Some("pods other than recoup's own"),
-            _ => {}
-        }
+        let selects = matches!(fault.on(), Some(Target::NodeOf(_))).then_some("pods other than recoup's own");
+        needs.real = needs.real.or(fault.needs_real()).or(selects);
         needs.workload |= matches!(
             step,
             Step::DeletePods(_)
@@ -86,6 +83,9 @@ pub fn requirements(plan: &Plan) -> Requirements {
                 | Step::SlowRequests(_)
                 | Step::KillPods(KillPods { of: None, .. })
         ) || matches!(fault.on(), Some(Target::WorkloadNode | Target::WorkloadZone));
+    }
+    if !plan.setup.is_empty() {
+        needs.real = Some("images and objects of a set-up");
     }
     if plan.workload.routing == Routing::Local {
         // `internalTrafficPolicy` is on by default from this version on.
@@ -141,10 +141,7 @@ pub fn requirements(plan: &Plan) -> Requirements {
             needs.workers = needs.workers.max(if hits_workers(plan) { 2 } else { 1 });
         } else if others(&pattern.0, "api/") || others(&pattern.0, "etcd/") {
             // With two members, the loss of one leaves no majority.
-            let stops = |effect: &Effect| {
-                effect.process() == Some(Process::Etcd)
-                    || matches!(effect, Effect::NodeHangs | Effect::NodeStops | Effect::Partitioned)
-            };
+            let stops = |effect: &Effect| effect.process() == Some(Process::Etcd) || effect.takes_node();
             let count = if plan.steps.iter().any(|step| step.has(stops)) { 3 } else { 2 };
             needs.control_planes = needs.control_planes.max(count);
         }

@@ -6,7 +6,8 @@ use serde::{Deserialize, Deserializer, Serialize, de::Error};
 
 use super::{load_slice::Slice, processors::Processors};
 use crate::{
-    action::{ActionReport, NodeAction, ProcessState, ProxyWork},
+    action::{ActionReport, ProcessState, ProxyWork},
+    actions::Action,
     cluster::{
         configuration::Configuration,
         membership::Membership,
@@ -19,7 +20,7 @@ use crate::{
 };
 
 /// The version of the record's format. A reader supports this one and all earlier ones.
-pub const FORMAT: u32 = 9;
+pub const FORMAT: u32 = 10;
 
 /// A line of a run's record.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -101,11 +102,12 @@ pub enum Event {
         /// As in `SIGKILL to kube-controller-manager on cp2 (holder of kube-controller-manager)`.
         description: String,
     },
-    /// An action of a step was carried out. It took effect between `began` and `ended`.
+    /// An action of a step was carried out. It took effect between `began` and `ended`. `node` is empty if the action
+    /// concerns none.
     Injected {
         step: u32,
         node: String,
-        action: NodeAction,
+        action: Action,
         began: Offset,
         ended: Offset,
         report: Box<ActionReport>,
@@ -133,7 +135,7 @@ pub enum Event {
         process: ProcessState,
     },
     /// An undo was carried out.
-    Undone { step: u32, node: String, action: NodeAction, began: Offset, ended: Offset },
+    Undone { step: u32, node: String, action: Action, began: Offset, ended: Offset },
     /// The response to a requested deletion of pods.
     DeletionAnswered {
         step: u32,
@@ -143,6 +145,8 @@ pub enum Event {
         /// None if the API accepted it.
         refused: Option<Failure>,
     },
+    /// A `waitFor` step has reached its time limit, so the later steps are left out.
+    WaitExpired { step: u32 },
     /// As many pods are ready again as before a step killed some of them.
     PodsReplaced {
         step: u32,
@@ -216,7 +220,7 @@ pub enum Event {
         /// Why some logs could not be read.
         failure: Option<Failure>,
     },
-    /// A snapshot of a node: the lines of [`NodeAction::Snapshot`].
+    /// A snapshot of a node: the lines of [`crate::action::NodeAction::Snapshot`].
     #[serde(rename = "surveyed")]
     SnapshotTaken { stage: Stage, node: String, lines: Vec<String> },
     /// The containers of the control plane and of the workload, which show restarts.

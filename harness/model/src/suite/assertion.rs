@@ -204,7 +204,7 @@ pub enum When {
     StaleGone,
     /// The etcd member on a target node has applied all entries that the others had applied.
     CaughtUp,
-    /// The API accepted the deletion of a `deletePods` step.
+    /// The API accepted the deletion of a `deletePods` step, or the last eviction of a `drain`.
     Deleted,
 }
 

@@ -2,6 +2,7 @@
 
 mod assertion;
 mod expects;
+mod setup;
 pub mod yaml;
 
 pub use assertion::{
@@ -10,6 +11,7 @@ pub use assertion::{
 };
 pub(crate) use expects::check;
 pub use expects::{CONTAINERS, ContainerRestarts, Expected};
+pub use setup::SetupStep;
 
 use std::{
     collections::BTreeMap,
@@ -86,6 +88,9 @@ pub struct ExperimentSpec {
     /// The cluster: a profile of clusters/profiles, as in `ha`, or a kind configuration, as in `./kind.yaml`. Paths in a
     /// suite are relative to its file.
     pub profile: String,
+    /// Images and objects that are put in place before the baseline. The objects are removed afterwards.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub setup: Vec<SetupStep>,
     /// The workload.
     #[serde(default)]
     pub workload: WorkloadSpec,
@@ -195,6 +200,9 @@ pub struct Variant {
     /// Belongs to the quick set.
     #[serde(default)]
     pub smoke: bool,
+    /// Its own set-up, after the common one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub setup: Vec<SetupStep>,
     /// Its own workload, in place of the common one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workload: Option<WorkloadSpec>,

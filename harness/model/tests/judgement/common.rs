@@ -192,7 +192,7 @@ impl Scenario {
                 let injected = Event::Injected {
                     step: n,
                     node: node.clone(),
-                    action: action.clone(),
+                    action: action.clone().into(),
                     began,
                     ended,
                     report: Box::new(report),
@@ -211,7 +211,7 @@ impl Scenario {
                 }
                 if let (Some(undo), true) = (self.undo, step.duration().is_some()) {
                     let (began, ended) = (at(undo - 0.1), at(undo));
-                    all.push((undo, Event::Undone { step: n, node, action, began, ended }));
+                    all.push((undo, Event::Undone { step: n, node, action: action.into(), began, ended }));
                 }
             }
         }

@@ -2,7 +2,7 @@
 
 use super::common::{FAULT, Scenario, at, cluster, healthy_answer, nodes, pod, process, status};
 use recoup_model::{
-    action::{DriverCommand, NodeAction, ProviderOperation},
+    actions::{Action, DriverAction, DriverCommand},
     cluster::observation::{ContainerState, FailureClass, Observation, Observed},
     judge::{LiveJudge, judge},
     plan::{from_suite::load, predict::Prediction},
@@ -497,11 +497,11 @@ fn an_explicit_budget_overrides_a_prediction() {
 /// Judges a story whose operation of the provider is carried out for this long.
 fn carried_out(scenario: &Scenario, seconds: f64) -> ExperimentResult {
     let (driver, name, within) = ("/driver".to_owned(), "roll".to_owned(), Span::seconds(120));
-    let operation = ProviderOperation { driver, name, command: DriverCommand::Inject, within };
+    let operation = DriverAction { driver, name, command: DriverCommand::Inject, within };
     let mut records = scenario.records();
     for record in &mut records {
         if let Event::Injected { action, ended, .. } = &mut record.event {
-            (*action, *ended) = (NodeAction::Operate(operation.clone()), at(FAULT + seconds));
+            (*action, *ended) = (Action::Driver(operation.clone()), at(FAULT + seconds));
         }
     }
     judge(&scenario.plan, &cluster(), &records)

@@ -4,13 +4,13 @@ pub mod audit;
 mod await_process;
 pub mod capabilities;
 mod certificate;
+mod container;
 pub mod deadline;
 mod disconnect;
 mod drop_packets;
 mod etcd_quota;
 mod limit;
 pub mod lock;
-mod proxy_mode;
 mod proxy_work;
 mod request_load;
 mod round_trips;
@@ -74,17 +74,20 @@ pub fn act(node: &Node, action: &NodeAction) -> Result<ActionReport> {
         NodeAction::CertificateExpire { process } => certificate::expire(node, *process),
         NodeAction::CertificateRestore { process } => certificate::restore(node, *process),
         NodeAction::CertificateCheck { process } => Ok(certificate::check(node, *process)),
-        NodeAction::LoadClear => request_load::clear(node),
         NodeAction::ReadProxyStatus => proxy_work::read(node, proxy_work::PORT),
-        NodeAction::ProxyModeSet { mode } => proxy_mode::set(node, *mode),
-        NodeAction::ProxyModeRestore { .. } => proxy_mode::restore(node),
+        NodeAction::SignalContainers { containers, signal, .. } => {
+            Ok(container::signal(node, containers, *signal))
+        }
+        NodeAction::InspectContainers { containers } => Ok(container::inspect(node, containers)),
+        NodeAction::InContainer { container, action } => container::act_in(node, container, action),
         NodeAction::DeadlineSet { id, after, undo, step } => deadline::set(node, id, *after, undo, *step),
         NodeAction::DeadlineClear { id } => deadline::clear(node, id),
         NodeAction::Snapshot => snapshot::take(node),
         NodeAction::Pause
         | NodeAction::Unpause
         | NodeAction::StopNode
-        | NodeAction::Operate(_)
+        | NodeAction::LoadClear
+        | NodeAction::ProxyModeRestore { .. }
         | NodeAction::StartNode
         | NodeAction::InspectNode => Err(format!("{} cannot be done by the node itself", action.name())),
     }

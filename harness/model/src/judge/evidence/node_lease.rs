@@ -35,7 +35,23 @@ fn stops_renewal(effect: &Effect, control_plane: bool) -> bool {
         Effect::Unreachable { peers: None, ports } => {
             !control_plane && (ports.is_empty() || ports.contains(&API_PORT))
         }
-        _ => false,
+        Effect::Ends { .. }
+        | Effect::ContainerEnds
+        | Effect::PodUnready
+        | Effect::PodsEnd
+        | Effect::Unreachable { .. }
+        | Effect::Partitioned
+        | Effect::Impaired { .. }
+        | Effect::Short { .. }
+        | Effect::Untrusted
+        | Effect::EtcdFull
+        | Effect::RequestLoad
+        | Effect::Operation
+        | Effect::Objects
+        | Effect::Cordoned
+        | Effect::Drained
+        | Effect::PodsHang
+        | Effect::Declared(_) => false,
     }
 }
 

@@ -38,7 +38,23 @@ fn takes_member(effect: &Effect, control_plane: bool) -> bool {
         Effect::Unreachable { ports, .. } => {
             control_plane && (ports.is_empty() || ports.contains(&ETCD_PEER_PORT))
         }
-        _ => false,
+        Effect::Ends { .. }
+        | Effect::Disconnected { .. }
+        | Effect::ContainerEnds
+        | Effect::PodUnready
+        | Effect::PodsEnd
+        | Effect::Partitioned
+        | Effect::Impaired { .. }
+        | Effect::Short { .. }
+        | Effect::Untrusted
+        | Effect::EtcdFull
+        | Effect::RequestLoad
+        | Effect::Operation
+        | Effect::Objects
+        | Effect::Cordoned
+        | Effect::Drained
+        | Effect::PodsHang
+        | Effect::Declared(_) => false,
     }
 }
 

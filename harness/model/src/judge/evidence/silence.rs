@@ -53,7 +53,23 @@ fn silenced(step: &Step) -> Vec<Silenced> {
             let cut = both.into_iter().filter(|(_, port)| ports.is_empty() || ports.contains(port));
             cut.map(|(process, _)| of(process, true, hold)).collect()
         }
-        _ => Vec::new(),
+        Effect::Disconnected { .. }
+        | Effect::ContainerEnds
+        | Effect::PodUnready
+        | Effect::PodsEnd
+        | Effect::Unreachable { .. }
+        | Effect::Partitioned
+        | Effect::Impaired { .. }
+        | Effect::Short { .. }
+        | Effect::Untrusted
+        | Effect::EtcdFull
+        | Effect::RequestLoad
+        | Effect::Operation
+        | Effect::Objects
+        | Effect::Cordoned
+        | Effect::Drained
+        | Effect::PodsHang
+        | Effect::Declared(_) => Vec::new(),
     };
     step.fault().effects().iter().flat_map(each).collect()
 }

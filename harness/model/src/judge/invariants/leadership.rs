@@ -146,7 +146,25 @@ fn last_thaw(timeline: &Timeline, matches: impl Fn(&Thaw, Option<&str>) -> bool)
             // Writes of a disconnected holder wait in its connections.
             Effect::Hangs { process } | Effect::Disconnected { process } => Some(Some(process.program())),
             Effect::NodeHangs => Some(None),
-            _ => None,
+            Effect::Ends { .. }
+            | Effect::StaysDown { .. }
+            | Effect::NodeStops
+            | Effect::ContainerEnds
+            | Effect::PodUnready
+            | Effect::PodsEnd
+            | Effect::Unreachable { .. }
+            | Effect::Partitioned
+            | Effect::Impaired { .. }
+            | Effect::Short { .. }
+            | Effect::Untrusted
+            | Effect::EtcdFull
+            | Effect::RequestLoad
+            | Effect::Operation
+            | Effect::Objects
+            | Effect::Cordoned
+            | Effect::Drained
+            | Effect::PodsHang
+            | Effect::Declared(_) => None,
         });
         Some((program?, trace?))
     });

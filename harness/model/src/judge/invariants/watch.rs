@@ -25,6 +25,12 @@ pub(crate) fn invariants(timeline: &Timeline) -> Vec<(String, Judged)> {
     if timeline.watched.is_empty() {
         return vec![("watch".to_owned(), Err("no watcher was opened".into()))];
     }
+    if !super::writes::declared_losses(timeline).is_empty() {
+        return vec![(
+            "watch".to_owned(),
+            Err("a step declares lost writes, whose revisions are used again".into()),
+        )];
+    }
     let written = written(timeline);
     let each = timeline.watched.iter().map(|(through, news)| {
         let mut watcher = Watcher::default();

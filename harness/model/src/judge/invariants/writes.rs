@@ -12,6 +12,7 @@ use crate::{
         timeline::{Timeline, answers},
     },
     cluster::observation::{Endpoint, Observation, Observed, SLOTS},
+    faults::{Declared, Effect},
     judge::outcome::{Judged, fail, inconclusive, pass},
     record::event::read_back_name,
     time::Offset,
@@ -74,6 +75,7 @@ struct Kind<'t> {
 /// may have been carried out. A put to etcd has its own key, which must exist.
 pub(crate) fn check(timeline: &Timeline) -> Judged {
     let (during, word) = disruption(timeline);
+    let may_be_lost = declared_losses(timeline);
     let [mut api, mut etcd] = [Kind::default(), Kind::default()];
     for series in &timeline.series {
         let (kind, through, slot): (_, _, fn(u64) -> u64) = match &series.stream.observation {
@@ -83,8 +85,10 @@ pub(crate) fn check(timeline: &Timeline) -> Judged {
         };
         kind.through.insert(through);
         let slots = kind.slots.entry(series.stream.name.as_str()).or_default();
-        for (_, done, answer) in answers(series) {
-            if let Observed::Acknowledged { number, .. } = answer {
+        for (sent, done, answer) in answers(series) {
+            if let Observed::Acknowledged { number, .. } = answer
+                && !may_be_lost.iter().any(|(from, to)| done >= *from && sent <= *to)
+            {
                 slots.entry(slot(*number)).or_default().add(*number, during.0 <= done && done <= during.1);
             }
         }
@@ -146,6 +150,19 @@ pub(crate) fn check(timeline: &Timeline) -> Judged {
         "{} of {all} acknowledged writes, {} of them {word}, are there through {endpoints} endpoints; {overwritten}",
         there.all, there.during
     ))
+}
+
+/// The times of the steps that declare `writesLost`: from the start to the end of the undo, or else of the injection.
+pub(super) fn declared_losses(timeline: &Timeline) -> Vec<(Offset, Offset)> {
+    let declared = timeline
+        .faults()
+        .filter(|(_, step, _)| step.has(|one| *one == Effect::Declared(Declared::WritesLost)));
+    let lasted = declared.filter_map(|(.., trace)| trace).map(|trace| {
+        let ends =
+            trace.undone.iter().map(|(.., ended)| *ended).chain(trace.injected.iter().map(|one| one.done));
+        (trace.started, ends.max().unwrap_or(timeline.ended()))
+    });
+    lasted.collect()
 }
 
 /// From the first injection to the last undo, or to the end if there was no undo.

@@ -73,6 +73,9 @@ impl<'a> PredictionContext<'a> {
         let first = steps.iter().position(Step::breaks)?;
         let at = steps.iter().position(wanted).filter(|at| *at > first)?;
         let between = &steps[first..at];
+        if between.iter().any(|step| matches!(step, Step::WaitFor(_))) {
+            return None;
+        }
         let waited =
             between.iter().map(|step| if let Step::Wait(wait) = step { wait.0.0 } else { Duration::ZERO });
         let acts = between.iter().map(|step| match step {
@@ -110,7 +113,25 @@ fn impact(step: &Step) -> Option<(Process, FaultImpact<'_>)> {
             let how = if *manifest_removed { How::Removed(duration) } else { How::Held(duration) };
             Some((*process, how, 1, Duration::ZERO))
         }
-        _ => None,
+        Effect::Disconnected { .. }
+        | Effect::NodeHangs
+        | Effect::NodeStops
+        | Effect::ContainerEnds
+        | Effect::PodUnready
+        | Effect::PodsEnd
+        | Effect::Unreachable { .. }
+        | Effect::Partitioned
+        | Effect::Impaired { .. }
+        | Effect::Short { .. }
+        | Effect::Untrusted
+        | Effect::EtcdFull
+        | Effect::RequestLoad
+        | Effect::Operation
+        | Effect::Objects
+        | Effect::Cordoned
+        | Effect::Drained
+        | Effect::PodsHang
+        | Effect::Declared(_) => None,
     })?;
     Some((process, FaultImpact { how, on: fault.on()?, times, every, count: fault.count() }))
 }

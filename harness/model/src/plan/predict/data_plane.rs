@@ -60,6 +60,10 @@ pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
         When::Deleted => Ok(asked(context)?.allow(&CONTROLLER)),
         When::Replaced if context.counts_from_undo() => after_quorum(context),
         When::Replaced if context.plan.steps.iter().any(kills) && !delays_replacement(context) => {
+            let mut earlier = context.plan.steps.iter().take_while(|step| !kills(step));
+            if earlier.any(|step| matches!(step, Step::WaitFor(_))) {
+                return Err(Missing::Formula);
+            }
             let killed = until(context, kills).unwrap_or_default();
             Ok(killed.allow(&CONTROLLER).allow(&CONTROLLER).allow(&POD_START))
         }

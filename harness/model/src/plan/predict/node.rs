@@ -45,7 +45,26 @@ fn silence(context: &PredictionContext<'_>) -> Option<Silence> {
         Effect::Unreachable { peers: None, ports } if ports.is_empty() || ports.contains(&API_PORT) => {
             Some(&RESUME)
         }
-        _ => None,
+        Effect::Ends { .. }
+        | Effect::StaysDown { .. }
+        | Effect::Hangs { .. }
+        | Effect::Disconnected { .. }
+        | Effect::ContainerEnds
+        | Effect::PodUnready
+        | Effect::PodsEnd
+        | Effect::Unreachable { .. }
+        | Effect::Partitioned
+        | Effect::Impaired { .. }
+        | Effect::Short { .. }
+        | Effect::Untrusted
+        | Effect::EtcdFull
+        | Effect::RequestLoad
+        | Effect::Operation
+        | Effect::Objects
+        | Effect::Cordoned
+        | Effect::Drained
+        | Effect::PodsHang
+        | Effect::Declared(_) => None,
     })?;
     Some(Silence { duration, back })
 }

@@ -22,6 +22,38 @@ pub fn parse<T: DeserializeOwned>(file: &str, text: &str) -> Result<T, SuiteErro
     Ok(only_document(file, text)?.read()?)
 }
 
+/// Reads the documents of a file of manifests, and passes each to `check`. The limits on values hold for each document
+/// by itself, and `0644` is octal, as for kubectl.
+pub fn parse_manifests(
+    file: &str,
+    text: &str,
+    check: impl Fn(&serde_json::Value) -> Result<(), String>,
+) -> Result<Vec<serde_json::Value>, SuiteError> {
+    let (mut all, mut total) = (Vec::new(), 0);
+    for (lines_before, written) in text::split(text) {
+        let mut document =
+            Document { file, lines_before, text: written.clone(), written, ..Document::default() };
+        let mut weight = Weight::default();
+        document.scan(&mut weight).map_err(|problem| document.cause().unwrap_or(problem))?;
+        total += weight.bytes;
+        if total > 2 * limits::MANIFEST_BYTES {
+            return Err(document.problem("", "the file is too large with its aliases written out").into());
+        }
+        if document.nodes.first().is_none_or(|root| root.shape == Shape::Empty) {
+            continue;
+        }
+        let value: serde_json::Value =
+            deserialize_as(&document.text, true).map_err(|error| document.explain(&error, place(&error)))?;
+        let is_list = value["kind"].as_str().is_some_and(|kind| kind.ends_with("List"));
+        let items = value["items"].as_array().filter(|_| is_list).cloned();
+        for manifest in items.unwrap_or_else(|| vec![value]) {
+            check(&manifest).map_err(|why| document.problem("", why))?;
+            all.push(manifest);
+        }
+    }
+    Ok(all)
+}
+
 /// The document of a file that must not have several.
 pub(crate) fn only_document<'a>(file: &'a str, text: &str) -> Result<Document<'a>, SuiteError> {
     let mut all = documents(file, text)?;
@@ -243,6 +275,10 @@ impl Document<'_> {
 }
 
 fn deserialize<T: DeserializeOwned>(text: &str) -> Result<T, Error> {
+    deserialize_as(text, false)
+}
+
+fn deserialize_as<T: DeserializeOwned>(text: &str, octal: bool) -> Result<T, Error> {
     // The scan has applied recoup's own limits; the library's must not be lower.
     let budget = serde_yaml::budget! {
         max_depth: limits::NESTING,
@@ -251,7 +287,7 @@ fn deserialize<T: DeserializeOwned>(text: &str) -> Result<T, Error> {
         max_merge_keys: limits::VALUES,
         enforce_alias_anchor_ratio: false,
     };
-    let options = serde_yaml::options! { with_snippet: false, emit_comments: false, budget: budget };
+    let options = serde_yaml::options! { with_snippet: false, emit_comments: false, budget: budget, legacy_octal_numbers: octal };
     serde_yaml::from_str_with_options(text, options)
 }
 

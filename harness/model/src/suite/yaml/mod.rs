@@ -9,8 +9,8 @@ mod scan;
 mod text;
 mod wording;
 
-pub use document::parse;
 pub(crate) use document::{Document, documents, only_document};
+pub use document::{parse, parse_manifests};
 pub(crate) use findings::Findings;
 pub use problem::{Problem, SuiteError};
 pub use text::decode;

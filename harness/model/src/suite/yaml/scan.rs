@@ -43,7 +43,7 @@ pub(super) enum Shape {
 #[derive(Clone, Copy, Default)]
 pub(super) struct Weight {
     values: usize,
-    bytes: u64,
+    pub bytes: u64,
 }
 
 impl Weight {

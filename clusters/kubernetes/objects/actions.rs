@@ -1,0 +1,170 @@
+//! Carries out an [`ApiAction`], and reads objects for it.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use kube::{
+    Api,
+    api::{DynamicObject, Patch, PatchParams},
+};
+use recoup_model::{
+    actions::{ApiAction, ApiReport, Found, Part},
+    cluster::{objects::ObjectRef, observation::Failure},
+};
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+
+use super::{
+    api::{ObjectApi, refusal},
+    waiting::PERIOD,
+};
+use crate::{
+    Objects,
+    kubernetes::{
+        client::{api::REQUEST_TIMEOUT, failure::status},
+        load::removal,
+    },
+};
+
+/// Time limit of a request that changes something. An admission webhook has 10 s by default.
+pub const WRITE_TIMEOUT: Duration = Duration::from_secs(15);
+/// The name of recoup in `managedFields`.
+pub const MANAGER: &str = "recoup";
+/// An object is gone within this time after its deletion: pods have a grace period of 30 s by default, and their
+/// namespace goes after them.
+pub const GONE_LIMIT: Duration = Duration::from_secs(90);
+
+#[async_trait]
+impl Objects for ObjectApi {
+    async fn request(&self, action: &ApiAction) -> Result<ApiReport, Failure> {
+        let found = |found| ApiReport { found, ..ApiReport::default() };
+        let pods = |pods| ApiReport { pods, ..ApiReport::default() };
+        let changed = match action {
+            ApiAction::Get { object, part } => {
+                let now = self.get(&self.of(object, None, REQUEST_TIMEOUT).await?, object, *part).await?;
+                return Ok(found(Found { now, ..Found::default() }));
+            }
+            ApiAction::Find { manifest, namespace } => {
+                return self.find(manifest, namespace).await.map(found);
+            }
+            ApiAction::Patch { object, part, patch, kind, dry_run: true } => {
+                return self.try_patch(object, *part, patch, *kind).await.map(found);
+            }
+            ApiAction::Pods { of } => return self.list_pods(of.as_ref()).await.map(pods),
+            ApiAction::PodsOn { node } => return self.pods_on(node).await.map(pods),
+            ApiAction::Notes => return Ok(ApiReport { notes: self.notes().await?, ..ApiReport::default() }),
+            ApiAction::AwaitReady { objects, within } => {
+                self.await_ready(objects, within.0).await.map(|()| false)
+            }
+            ApiAction::Create { object, manifest, within } => self.create(object, manifest, within.0).await,
+            ApiAction::Patch { object, part, patch, kind, dry_run: false } => {
+                self.patch(object, *part, patch, *kind, false).await.map(|_| true)
+            }
+            ApiAction::Delete { object, uid } => self.delete(object, uid, false).await,
+            ApiAction::DeletePods { pods, grace } => self.delete_pods(pods, *grace).await,
+            ApiAction::Evict { pods } => self.evict(pods).await,
+            ApiAction::Remove { object, mark, with_dependents } => {
+                self.remove(object, mark.as_deref(), *with_dependents).await
+            }
+            ApiAction::Restore { object, part, uid, change } => {
+                self.restore(object, *part, uid.as_deref(), change).await
+            }
+            ApiAction::Recreate { object, manifest } => self.recreate(object, manifest).await,
+            ApiAction::RemoveLoad => removal::remove(self).await,
+            ApiAction::Note(note) => self.note(note).await,
+            ApiAction::ClearNote { id } => self.clear_note(id).await,
+            ApiAction::ReuseAddress { .. } => Err(refusal(400, "that needs access to the nodes")),
+        };
+        changed.map(ApiReport::of_change)
+    }
+}
+
+/// None in place of a failure with the status 404.
+pub fn unless_missing<T>(answer: Result<T, Failure>) -> Result<Option<T>, Failure> {
+    match answer {
+        Err(failure) if status(&failure) == Some(404) => Ok(None),
+        answer => answer.map(Some),
+    }
+}
+
+/// The version in a manifest's `apiVersion`.
+pub fn version(manifest: &Value) -> Option<&str> {
+    manifest["apiVersion"].as_str()?.rsplit('/').next()
+}
+
+pub fn is_deleted(object: &Value) -> bool {
+    !object["metadata"]["deletionTimestamp"].is_null()
+}
+
+impl ObjectApi {
+    /// Reads an object of a collection; none if it does not exist.
+    pub(super) async fn get(
+        &self,
+        api: &Api<DynamicObject>,
+        object: &ObjectRef,
+        part: Part,
+    ) -> Result<Option<Value>, Failure> {
+        let answer = match part {
+            Part::Whole => self.within(REQUEST_TIMEOUT, api.get(&object.name)).await,
+            Part::Scale => self.within(REQUEST_TIMEOUT, api.get_subresource("scale", &object.name)).await,
+        };
+        Ok(unless_missing(answer)?.map(|found| json!(found)))
+    }
+
+    /// Reads an object once it is not being deleted; none if it does not exist then.
+    ///
+    /// # Errors
+    /// With what keeps it, if it is still being deleted after [`GONE_LIMIT`].
+    pub(super) async fn settled(
+        &self,
+        api: &Api<DynamicObject>,
+        object: &ObjectRef,
+    ) -> Result<Option<Value>, Failure> {
+        let deadline = Instant::now() + GONE_LIMIT;
+        loop {
+            match self.get(api, object, Part::Whole).await? {
+                Some(now) if is_deleted(&now) && Instant::now() >= deadline => {
+                    return Err(refusal(423, format!("it is deleted, but {}", what_keeps(&now))));
+                }
+                Some(now) if is_deleted(&now) => sleep(PERIOD).await,
+                settled => return Ok(settled),
+            }
+        }
+    }
+
+    async fn find(&self, manifest: &Value, namespace: &str) -> Result<Found, Failure> {
+        let kind = ObjectRef::of_manifest(manifest, None).kind;
+        let Some(resource) = unless_missing(self.resource(&kind, version(manifest), REQUEST_TIMEOUT).await)?
+        else {
+            return Ok(Found::default());
+        };
+        let object = ObjectRef::of_manifest(manifest, resource.namespaced.then_some(namespace));
+        let api = self.of(&object, version(manifest), REQUEST_TIMEOUT).await?;
+        let now = self.settled(&api, &object).await?;
+        let mut after = None;
+        if now.as_ref().is_some_and(|now| !contains(now, manifest)) {
+            // The server knows that `0.5` is `500m`.
+            let (tried, applied) = (PatchParams::apply(MANAGER).force().dry_run(), Patch::Apply(manifest));
+            after = Some(json!(self.within(WRITE_TIMEOUT, api.patch(&object.name, &tried, &applied)).await?));
+        }
+        Ok(Found { namespaced: Some(resource.namespaced), now, after })
+    }
+}
+
+/// True if the object has every field of the manifest, with the same value.
+fn contains(object: &Value, manifest: &Value) -> bool {
+    match manifest.as_object() {
+        Some(fields) => fields.iter().all(|(key, wanted)| contains(&object[key], wanted)),
+        None => manifest.is_null() || object == manifest,
+    }
+}
+
+fn what_keeps(object: &Value) -> String {
+    let conditions = object["status"]["conditions"].as_array().into_iter().flatten();
+    let raised = conditions.filter(|one| object["kind"] == "Namespace" && one["status"] == "True");
+    let why: Vec<&str> = raised.filter_map(|one| one["message"].as_str()).collect();
+    match why[..] {
+        [] => format!("its finalizers {} keep it", object["metadata"]["finalizers"]),
+        _ => format!("it stays: {}", why.join("; ")),
+    }
+}

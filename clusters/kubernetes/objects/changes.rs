@@ -1,0 +1,212 @@
+//! Creates, patches and deletes objects, and undoes each.
+
+use std::time::Duration;
+
+use kube::{
+    api::{DeleteParams, DynamicObject, PatchParams, PostParams, Preconditions, PropagationPolicy},
+    core::{Request, params::Patch},
+};
+use recoup_model::{
+    actions::{Change, Found, MARK, Part, PatchKind, merge_patch},
+    cluster::{objects::ObjectRef, observation::Failure},
+};
+use serde_json::Value;
+use tokio::time::{Instant, sleep};
+
+use super::{
+    actions::{MANAGER, WRITE_TIMEOUT, is_deleted, unless_missing, version},
+    api::{ObjectApi, refusal},
+    waiting::PERIOD,
+};
+use crate::kubernetes::client::{
+    api::REQUEST_TIMEOUT,
+    failure::{is_final, observer, status},
+    http::MERGE,
+};
+
+/// How often an undo reads an object again that somebody else has just changed.
+const CONFLICTS: u32 = 10;
+/// A new CustomResourceDefinition is served, and a new namespace known to every API server, within this time.
+const KNOWN_LIMIT: Duration = Duration::from_secs(10);
+
+impl ObjectApi {
+    async fn post(&self, object: &ObjectRef, manifest: &Value) -> Result<(), Failure> {
+        let api = self.of(object, version(manifest), REQUEST_TIMEOUT).await?;
+        // Without `Strict`, the API server drops a misspelt field.
+        let path = format!("{}?fieldManager={MANAGER}&fieldValidation=Strict", api.resource_url());
+        let mut request = Request::new(api.resource_url())
+            .create(&PostParams::default(), manifest.to_string().into_bytes())
+            .map_err(observer)?;
+        *request.uri_mut() = path.parse().map_err(observer)?;
+        self.within(WRITE_TIMEOUT, self.client().request_text(request)).await.map(drop)
+    }
+
+    pub(super) async fn create(
+        &self,
+        object: &ObjectRef,
+        manifest: &Value,
+        within: Duration,
+    ) -> Result<bool, Failure> {
+        let began = Instant::now();
+        loop {
+            let Err(failure) = self.post(object, manifest).await else { return Ok(true) };
+            let limit = match status(&failure) {
+                // An earlier request, whose answer was lost, may have created it.
+                Some(409) => {
+                    let api = self.of(object, version(manifest), REQUEST_TIMEOUT).await?;
+                    let mark = |object: &Value| object["metadata"]["labels"][MARK].clone();
+                    let is_ours = self
+                        .get(&api, object, Part::Whole)
+                        .await?
+                        .is_some_and(|now| mark(&now) == mark(manifest));
+                    return if is_ours { Ok(true) } else { Err(failure) };
+                }
+                Some(404) => KNOWN_LIMIT.min(within),
+                // A new namespace gets its default ServiceAccount a moment later.
+                _ if is_final(&failure) && !failure.message.contains("serviceaccount") => Duration::ZERO,
+                _ => within,
+            };
+            if began.elapsed() >= limit {
+                return Err(failure);
+            }
+            sleep(PERIOD).await;
+        }
+    }
+
+    /// Patches an object, and returns it as it is then.
+    pub(super) async fn patch(
+        &self,
+        object: &ObjectRef,
+        part: Part,
+        patch: &Value,
+        kind: PatchKind,
+        dry_run: bool,
+    ) -> Result<Value, Failure> {
+        let api = self.of(object, None, REQUEST_TIMEOUT).await?;
+        let settings =
+            PatchParams { dry_run, field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
+        let (settings, collection) = (settings.validation_strict(), Request::new(api.resource_url()));
+        let send = async |media_type: &'static str| {
+            let request = match part {
+                Part::Whole => collection.patch(&object.name, &settings, &Patch::Merge(patch)),
+                Part::Scale => {
+                    collection.patch_subresource("scale", &object.name, &settings, &Patch::Merge(patch))
+                }
+            };
+            let mut request = request.map_err(observer)?;
+            request.headers_mut().insert(hyper::header::CONTENT_TYPE, media_type.parse().map_err(observer)?);
+            let patched: DynamicObject = self.within(WRITE_TIMEOUT, self.client().request(request)).await?;
+            Ok(serde_json::json!(patched))
+        };
+        match kind {
+            PatchKind::Merge => send(MERGE).await,
+            PatchKind::Json => send("application/json-patch+json").await,
+            PatchKind::Strategic => match send("application/strategic-merge-patch+json").await {
+                // Custom resources know no strategies.
+                Err(failure) if status(&failure) == Some(415) => send(MERGE).await,
+                answer => answer,
+            },
+        }
+    }
+
+    /// The object before and after a patch that is not carried out.
+    pub(super) async fn try_patch(
+        &self,
+        object: &ObjectRef,
+        part: Part,
+        patch: &Value,
+        kind: PatchKind,
+    ) -> Result<Found, Failure> {
+        let api = self.of(object, None, REQUEST_TIMEOUT).await?;
+        let mut found = Found::default();
+        for _ in 0..CONFLICTS {
+            let Some(now) = self.get(&api, object, part).await? else { return Ok(Found::default()) };
+            let after = self.patch(object, part, patch, kind, true).await?;
+            // Otherwise the difference may contain somebody else's change, which the undo would take back.
+            let is_same = now["metadata"]["resourceVersion"] == after["metadata"]["resourceVersion"];
+            found = Found { now: Some(now), after: Some(after), ..found };
+            if is_same {
+                return Ok(found);
+            }
+        }
+        Err(refusal(409, "it changes too often to tell the patch from other changes"))
+    }
+
+    pub(super) async fn restore(
+        &self,
+        object: &ObjectRef,
+        part: Part,
+        uid: Option<&str>,
+        change: &Change,
+    ) -> Result<bool, Failure> {
+        let Some(api) = unless_missing(self.of(object, None, REQUEST_TIMEOUT).await)? else {
+            return Ok(false);
+        };
+        let mut conflicts = 0;
+        loop {
+            let now = self.get(&api, object, part).await?;
+            let is_same = |now: &Value| uid.is_none_or(|uid| now["metadata"]["uid"] == uid);
+            let Some(now) = now.filter(is_same).filter(|now| change.is_in(now)) else { return Ok(false) };
+            let mut patch = merge_patch(&now, &change.revert(&now));
+            patch["metadata"]["resourceVersion"] = now["metadata"]["resourceVersion"].clone();
+            match self.patch(object, part, &patch, PatchKind::Merge, false).await {
+                Err(failure) if status(&failure) == Some(409) && conflicts < CONFLICTS => conflicts += 1,
+                answer => return answer.map(|_| true),
+            }
+        }
+    }
+
+    /// Deletes the object if it has that `uid`; false if there is none such.
+    pub(super) async fn delete(
+        &self,
+        object: &ObjectRef,
+        uid: &str,
+        with_dependents: bool,
+    ) -> Result<bool, Failure> {
+        let api = self.of(object, None, REQUEST_TIMEOUT).await?;
+        let policy =
+            if with_dependents { PropagationPolicy::Foreground } else { PropagationPolicy::Background };
+        let settings = DeleteParams {
+            propagation_policy: Some(policy),
+            preconditions: Some(Preconditions { uid: Some(uid.to_owned()), resource_version: None }),
+            ..DeleteParams::default()
+        };
+        let request = Request::new(api.resource_url()).delete(&object.name, &settings).map_err(observer)?;
+        match self.within(WRITE_TIMEOUT, self.client().request_text(request)).await {
+            Err(failure) if matches!(status(&failure), Some(404 | 409)) => Ok(false),
+            answer => answer.map(|_| true),
+        }
+    }
+
+    pub(super) async fn remove(
+        &self,
+        object: &ObjectRef,
+        mark: Option<&str>,
+        with_dependents: bool,
+    ) -> Result<bool, Failure> {
+        let Some(api) = unless_missing(self.of(object, None, REQUEST_TIMEOUT).await)? else {
+            return Ok(false);
+        };
+        let is_ours = |now: &Value| mark.is_none_or(|mark| now["metadata"]["labels"][MARK] == mark);
+        let Some(now) = self.get(&api, object, Part::Whole).await?.filter(is_ours) else { return Ok(false) };
+        let uid = now["metadata"]["uid"].as_str().unwrap_or_default();
+        // The garbage collector learns of a new kind only after half a minute, and other kinds have no pods.
+        let has_pods = ["apps/v1", "batch/v1"].iter().any(|group| now["apiVersion"] == *group);
+        let changed = !is_deleted(&now) && self.delete(object, uid, with_dependents && has_pods).await?;
+        self.settled(&api, object).await.map(|_| changed)
+    }
+
+    pub(super) async fn recreate(&self, object: &ObjectRef, manifest: &Value) -> Result<bool, Failure> {
+        let Some(api) = unless_missing(self.of(object, version(manifest), REQUEST_TIMEOUT).await)? else {
+            return Ok(false);
+        };
+        if self.settled(&api, object).await?.is_some() {
+            return Ok(false);
+        }
+        match self.post(object, manifest).await {
+            // Somebody else was quicker, or its namespace is gone.
+            Err(failure) if matches!(status(&failure), Some(404 | 409)) => Ok(false),
+            answer => answer.map(|()| true),
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! The notes of pending undos in the API: one Secret each in recoup's namespace, because an undo may contain a deleted
+//! Secret. With them, `recoup heal` needs no undo log.
+
+use k8s_openapi::{
+    ByteString,
+    api::core::v1::{Namespace, Secret},
+};
+use kube::{
+    Api,
+    api::{DeleteParams, ListParams, ObjectMeta, PostParams},
+};
+use recoup_model::{actions::ApiNote, cluster::observation::Failure};
+use tokio::time::{Instant, sleep};
+
+use super::{
+    actions::{GONE_LIMIT, WRITE_TIMEOUT, unless_missing},
+    api::{ObjectApi, refusal},
+    namespace,
+    states::{deleting, label},
+    waiting::PERIOD,
+};
+use crate::kubernetes::{
+    client::{
+        api::REQUEST_TIMEOUT,
+        failure::{observer, status},
+    },
+    workload::manifests::{MANAGED_BY, NAMESPACE},
+};
+
+/// The label of notes.
+const LABEL: &str = "recoup.dev/undo";
+const PREFIX: &str = "undo-";
+const KEY: &str = "note.json";
+
+fn name(id: &str) -> String {
+    format!("{PREFIX}{}", id.to_lowercase())
+}
+
+impl ObjectApi {
+    fn secrets(&self) -> Api<Secret> {
+        Api::namespaced(self.client(), NAMESPACE)
+    }
+
+    /// Creates recoup's namespace unless it exists. Somebody else's of that name gets no notes.
+    async fn claim_namespace(&self) -> Result<(), Failure> {
+        let (all, deadline) = (Api::<Namespace>::all(self.client()), Instant::now() + GONE_LIMIT);
+        loop {
+            match self.within(REQUEST_TIMEOUT, all.get_opt(NAMESPACE)).await? {
+                Some(found) if deleting(&found.metadata) && Instant::now() < deadline => sleep(PERIOD).await,
+                Some(found) if label(&found.metadata, MANAGED_BY.0) == Some(MANAGED_BY.1) => return Ok(()),
+                Some(_) => {
+                    return Err(refusal(403, format!("recoup did not create the namespace {NAMESPACE}")));
+                }
+                None => {
+                    let wanted =
+                        serde_json::from_value(namespace::manifest(NAMESPACE).object).map_err(observer)?;
+                    match self.within(WRITE_TIMEOUT, all.create(&PostParams::default(), &wanted)).await {
+                        Err(failure) if status(&failure) != Some(409) => return Err(failure),
+                        _ => return Ok(()),
+                    }
+                }
+            }
+        }
+    }
+
+    pub(super) async fn note(&self, note: &ApiNote) -> Result<bool, Failure> {
+        self.claim_namespace().await?;
+        let labels = [(LABEL.to_owned(), String::new())].into();
+        let secret = Secret {
+            metadata: ObjectMeta {
+                name: Some(name(&note.id)),
+                labels: Some(labels),
+                ..ObjectMeta::default()
+            },
+            data: Some([(KEY.to_owned(), ByteString(serde_json::to_vec(note).map_err(observer)?))].into()),
+            ..Secret::default()
+        };
+        match self.within(WRITE_TIMEOUT, self.secrets().create(&PostParams::default(), &secret)).await {
+            Err(failure) if status(&failure) == Some(409) => Ok(false),
+            answer => answer.map(|_| true),
+        }
+    }
+
+    pub(super) async fn clear_note(&self, id: &str) -> Result<bool, Failure> {
+        let deleted =
+            self.within(WRITE_TIMEOUT, self.secrets().delete(&name(id), &DeleteParams::default())).await;
+        match unless_missing(deleted) {
+            // Who may not delete it could not create it either.
+            Err(failure) if status(&failure) == Some(403) => Ok(false),
+            answer => answer.map(|found| found.is_some()),
+        }
+    }
+
+    /// All notes by their ids. None are taken from a namespace that recoup did not create.
+    pub(super) async fn notes(&self) -> Result<Vec<(String, Option<ApiNote>)>, Failure> {
+        let listed =
+            self.within(REQUEST_TIMEOUT, self.secrets().list(&ListParams::default().labels(LABEL))).await;
+        let secrets = match listed {
+            Err(failure) if matches!(status(&failure), Some(403 | 404)) => Vec::new(),
+            listed => listed?.items,
+        };
+        if !secrets.is_empty() {
+            self.claim_namespace().await?;
+        }
+        let read = |secret: Secret| {
+            let note = secret
+                .data
+                .as_ref()
+                .and_then(|data| serde_json::from_slice::<ApiNote>(&data.get(KEY)?.0).ok());
+            let name = secret.metadata.name.unwrap_or_default();
+            (
+                note.as_ref()
+                    .map_or_else(|| name.trim_start_matches(PREFIX).to_owned(), |note| note.id.clone()),
+                note,
+            )
+        };
+        Ok(secrets.into_iter().map(read).collect())
+    }
+}

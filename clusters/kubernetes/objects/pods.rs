@@ -1,0 +1,106 @@
+//! Lists, deletes and evicts pods.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use k8s_openapi::api::core::v1::Pod as ApiPod;
+use kube::{
+    Api,
+    api::{DeleteParams, ListParams, PostParams, Preconditions},
+};
+use recoup_model::{
+    actions::Pod,
+    cluster::{objects::PodSelector, observation::Failure},
+    judge::BLOCKED,
+    time::Span,
+};
+use serde_json::{Value, json};
+
+use super::{
+    api::ObjectApi,
+    states::{containers, pod_state},
+};
+use crate::kubernetes::{
+    client::{api::REQUEST_TIMEOUT, failure::status},
+    workload::manifests::{NAMESPACE, WORKLOAD},
+};
+
+/// The engine repeats a deletion at this interval.
+const DELETE_TIMEOUT: Duration = Duration::from_secs(2);
+
+fn read(pod: &ApiPod) -> Pod {
+    let mut owners = pod.metadata.owner_references.iter().flatten();
+    let running =
+        containers(pod).iter().filter(|one| one.state.as_ref().is_some_and(|state| state.running.is_some()));
+    let ids = running.filter_map(|one| Some(one.container_id.as_ref()?.rsplit('/').next()?.to_owned()));
+    Pod {
+        namespace: pod.metadata.namespace.clone(),
+        uid: pod.metadata.uid.clone(),
+        controller: owners.find(|owner| owner.controller == Some(true)).map(|owner| owner.kind.clone()),
+        containers: ids.collect(),
+        state: pod_state(pod),
+    }
+}
+
+/// Succeeds also if the pod is gone, or another one has its name.
+fn unless_gone<T>(answer: Result<T, Failure>) -> Result<(), Failure> {
+    match answer {
+        Err(failure) if status(&failure) == Some(404) => Ok(()),
+        Err(failure) if status(&failure) == Some(409) && failure.message.contains("UID") => Ok(()),
+        answer => answer.map(drop),
+    }
+}
+
+impl ObjectApi {
+    fn collection_of(&self, pod: &Pod) -> Api<ApiPod> {
+        Api::namespaced(self.client(), pod.namespace.as_deref().unwrap_or(NAMESPACE))
+    }
+
+    pub(super) async fn list_pods(&self, of: Option<&PodSelector>) -> Result<Vec<Pod>, Failure> {
+        let selector = Some(format!("app={WORKLOAD}"));
+        let workload = PodSelector { namespace: NAMESPACE.to_owned(), selector, ..PodSelector::default() };
+        Ok(self.pods(of.unwrap_or(&workload), REQUEST_TIMEOUT).await?.iter().map(read).collect())
+    }
+
+    pub(super) async fn pods_on(&self, node: &str) -> Result<Vec<Pod>, Failure> {
+        let (all, there) = (
+            Api::<ApiPod>::all(self.client()),
+            ListParams::default().fields(&format!("spec.nodeName={node}")),
+        );
+        Ok(self.within(REQUEST_TIMEOUT, all.list(&there)).await?.iter().map(read).collect())
+    }
+
+    pub(super) async fn delete_pods(&self, pods: &[Pod], grace: Option<Span>) -> Result<bool, Failure> {
+        // With 0, the objects are removed at once, while the pods still serve.
+        let grace = grace.map_or(0, |grace| u32::try_from(grace.0.as_secs()).unwrap_or(u32::MAX).max(1));
+        let deletions = pods.iter().map(|pod| async move {
+            let preconditions = Preconditions { uid: pod.uid.clone(), resource_version: None };
+            let (api, settings) = (self.collection_of(pod), DeleteParams::default().grace_period(grace));
+            let settings = settings.preconditions(preconditions);
+            unless_gone(self.within(DELETE_TIMEOUT, api.delete(&pod.state.name, &settings)).await)
+        });
+        join_all(deletions).await.into_iter().collect::<Result<(), _>>().map(|()| true)
+    }
+
+    pub(super) async fn evict(&self, pods: &[Pod]) -> Result<bool, Failure> {
+        let evictions = pods.iter().map(|pod| async move {
+            let (api, name, settings) = (self.collection_of(pod), &pod.state.name, PostParams::default());
+            let eviction = json!({
+                "apiVersion": "policy/v1",
+                "kind": "Eviction",
+                "metadata": { "name": name },
+                "deleteOptions": { "preconditions": { "uid": pod.uid } },
+            });
+            let evicting = api.create_subresource::<Value, Value>("eviction", name, &settings, &eviction);
+            unless_gone(self.within(REQUEST_TIMEOUT, evicting).await).map_err(|failure| {
+                let blocked = format!(
+                    "{BLOCKED} the eviction of {}/{name}",
+                    pod.namespace.as_deref().unwrap_or(NAMESPACE)
+                );
+                Failure { message: failure.message.replacen(BLOCKED, &blocked, 1), ..failure }
+            })
+        });
+        let failures = join_all(evictions).await.into_iter().filter_map(Result::err);
+        failures.max_by_key(|failure| failure.message.contains(BLOCKED)).map_or(Ok(true), Err)
+    }
+}

@@ -1,0 +1,135 @@
+//! Actions on objects never touch what is somebody else's. The API server has one ConfigMap, `shop/a`.
+
+use recoup_model::{
+    actions::{ApiAction, Change, MARK, Part},
+    cluster::objects::{ObjectRef, PodSelector},
+    time::Span,
+};
+use serde_json::{Value, json};
+use wiremock::{
+    Mock, MockServer, ResponseTemplate,
+    matchers::{method, path},
+};
+
+use super::{
+    api::ObjectApi,
+    readiness::{judge, judge_pod},
+};
+use crate::{Objects, kubernetes::example::server};
+
+const MAPS: &str = "/api/v1/namespaces/shop/configmaps";
+
+async fn answer(mock: &MockServer, verb: &str, at: &str, status: u16, body: Value) {
+    let answer = ResponseTemplate::new(status).set_body_json(body);
+    Mock::given(method(verb)).and(path(at)).respond_with(answer).mount(mock).await;
+}
+
+fn map(mark: &str) -> Value {
+    let metadata = json!({ "name": "a", "uid": "1", "resourceVersion": "7", "labels": { MARK: mark } });
+    json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": { "key": "new" } })
+}
+
+/// Carries out an action, and returns whether it changed something, with the requests that might have.
+async fn request(
+    action: impl FnOnce(ObjectRef) -> ApiAction,
+) -> (Result<bool, String>, Vec<(String, Value)>) {
+    let mock = MockServer::start().await;
+    let maps = json!({
+        "resource": "configmaps", "responseKind": { "kind": "ConfigMap" }, "scope": "Namespaced", "shortNames": ["cm"],
+    });
+    let core = json!({ "items": [{ "versions": [{ "version": "v1", "resources": [maps] }] }] });
+    answer(&mock, "GET", "/api", 200, core).await;
+    answer(&mock, "GET", "/apis", 200, json!({ "items": [] })).await;
+    for verb in ["GET", "PATCH"] {
+        answer(&mock, verb, &format!("{MAPS}/a"), 200, map("theirs")).await;
+    }
+    let exists = json!({ "kind": "Status", "status": "Failure", "code": 409, "message": "it exists" });
+    answer(&mock, "POST", MAPS, 409, exists).await;
+    let done =
+        ObjectApi::new(&server(&mock.uri())).request(&action(ObjectRef::namespaced("shop", "cm", "a"))).await;
+    let sent = mock.received_requests().await.unwrap().into_iter().filter(|one| one.method != "GET");
+    let sent = sent.map(|one| (one.method.to_string(), one.body_json().unwrap_or_default())).collect();
+    (done.map(|report| report.changed).map_err(|failure| failure.message), sent)
+}
+
+#[tokio::test]
+async fn an_object_with_another_mark_is_neither_overwritten_nor_removed() {
+    let create = |object| ApiAction::Create { object, manifest: map("ours"), within: Span::seconds(1) };
+    let (created, sent) = request(create).await;
+    assert_eq!((created, sent.len(), &*sent[0].0), (Err("409 it exists".into()), 1, "POST"));
+    let remove = |object| ApiAction::Remove { object, mark: Some("ours".into()), with_dependents: false };
+    assert_eq!(request(remove).await, (Ok(false), Vec::new()));
+    assert_eq!(
+        request(|object| ApiAction::Recreate { object, manifest: map("old") }).await,
+        (Ok(false), Vec::new())
+    );
+}
+
+#[tokio::test]
+async fn only_the_patched_object_is_restored_and_only_in_the_version_that_was_read() {
+    let restore = |uid: &'static str| {
+        let change =
+            Change::between(&json!({ "data": { "key": "old" } }), &json!({ "data": { "key": "new" } }));
+        move |object| ApiAction::Restore { object, part: Part::Whole, uid: Some(uid.into()), change }
+    };
+    assert_eq!(request(restore("2")).await, (Ok(false), Vec::new()));
+    let patch = json!({ "data": { "key": "old" }, "metadata": { "resourceVersion": "7" } });
+    assert_eq!(request(restore("1")).await, (Ok(true), vec![("PATCH".to_owned(), patch)]));
+}
+
+#[tokio::test]
+async fn a_wrong_kind_or_a_missing_namespace_is_explained() {
+    let get = async |text: &str| {
+        request(|_| ApiAction::Get { object: text.parse().unwrap(), part: Part::Whole }).await.0
+    };
+    assert!(get("shop/confmap/a").await.unwrap_err().contains("has no kind confmap"));
+    assert!(get("configmaps/a").await.unwrap_err().contains("NAMESPACE/configmaps/a"));
+}
+
+#[tokio::test]
+async fn the_holder_of_a_lease_is_the_pod_with_the_longest_matching_name() {
+    let mock = MockServer::start().await;
+    let lease = json!({ "metadata": {}, "spec": { "holderIdentity": "web-10_8f2c" } });
+    answer(&mock, "GET", "/apis/coordination.k8s.io/v1/namespaces/shop/leases/web", 200, lease).await;
+    let pods = ["web", "web-10", "web-1"].map(|name| json!({ "metadata": { "name": name } }));
+    answer(&mock, "GET", "/api/v1/namespaces/shop/pods", 200, json!({ "metadata": {}, "items": pods })).await;
+    let of = Some(PodSelector { holder_of: Some("shop/web".into()), ..PodSelector::default() });
+    let listed = ObjectApi::new(&server(&mock.uri())).request(&ApiAction::Pods { of }).await.unwrap();
+    assert_eq!(recoup_model::actions::Pod::names(&listed.pods), ["web-10"]);
+}
+
+#[test]
+fn an_object_is_ready_only_when_its_controller_says_so() {
+    let why = |version: &str, kind: &str, status: Value| {
+        let (metadata, spec) = (json!({ "generation": 1 }), json!({ "replicas": 2 }));
+        let object = json!({ "apiVersion": version, "kind": kind, "metadata": metadata, "spec": spec, "status": status });
+        judge(&object).map(|unready| unready.why).unwrap_or_default()
+    };
+    assert_eq!(why("apps/v1", "DaemonSet", json!({})), "its controller has not seen it yet");
+    let ready = |count: u32| json!({ "observedGeneration": 1, "readyReplicas": count });
+    assert_eq!(why("apps/v1", "Deployment", ready(1)), "1 of 2 pods are ready");
+    assert_eq!(why("apps/v1", "Deployment", ready(2)), "");
+    assert_eq!(
+        why("apiextensions.k8s.io/v1", "CustomResourceDefinition", json!({})),
+        "it is not Established"
+    );
+    let conditions = json!({ "conditions": [{ "type": "Ready", "status": "False", "reason": "Busy" }] });
+    assert_eq!(why("example.com/v1", "Widget", conditions), "it is not Ready: Busy");
+    assert_eq!(why("example.com/v1", "Deployment", json!({})), "");
+}
+
+#[test]
+fn a_missing_image_ends_the_wait_and_a_first_crash_does_not() {
+    let is_stuck = |mut container: Value| {
+        for (field, value) in
+            [("name", json!("c")), ("image", json!("i")), ("imageID", json!("")), ("ready", json!(false))]
+        {
+            container[field] = value;
+        }
+        let pod = serde_json::from_value(json!({ "status": { "containerStatuses": [container] } })).unwrap();
+        judge_pod(&pod).unwrap().is_stuck
+    };
+    assert!(is_stuck(json!({ "restartCount": 0, "state": { "waiting": { "reason": "ImagePullBackOff" } } })));
+    let crashed = |count: u32| json!({ "restartCount": count, "state": {}, "lastState": { "terminated": { "exitCode": 1 } } });
+    assert!(!is_stuck(crashed(1)) && is_stuck(crashed(4)));
+}

@@ -1,0 +1,24 @@
+apiVersion: recoup/v1
+kind: Experiment
+metadata: {name: shop/quorum-loss}
+spec:
+  hypothesis: The shop answers, and its name resolves, while etcd has no quorum.
+  profile: ha
+  setup:
+    - loadImage: shop:dev
+    - apply: {files: [deploy/]}
+  streams:
+    shop: {http: {service: shop/web, port: 80, path: /healthz, expect: {status: 200}}}
+    names: {dns: web.shop.svc.cluster.local}
+  assertions:
+    - gap: {of: shop/*, max: 1s}
+    - gap: {of: names/*, max: 1s}
+  # Without etcd, the controller-manager and the scheduler cannot renew their Leases, and exit.
+  expects:
+    - leaseMoves: any
+    - leaderMoves: others
+    - containerRestarts: {of: [kube-controller-manager, kube-scheduler], on: any}
+  variants:
+    - name: default
+      steps:
+        - staticPod: {pod: etcd, on: raftFollower, count: majority, for: 20s}

@@ -1,0 +1,36 @@
+//! `waitFor:` waits until the record so far shows a milestone.
+
+use std::time::Duration;
+
+use recoup_model::{
+    faults::{Fault as _, WaitFor},
+    judge::LiveJudge,
+    plan::Plan,
+    record::event::Event,
+};
+use tokio::time::{Instant, sleep};
+
+use super::Next;
+use crate::context::Context;
+
+const PERIOD: Duration = Duration::from_millis(250);
+
+pub(super) async fn wait(context: &Context, plan: &Plan, step: u32, wanted: &WaitFor) -> Next {
+    let recorder = &context.recorder;
+    context.begin_step(step, "waitFor", &[], wanted.describe(""));
+    let (began, deadline) = (recorder.clock().now(), Instant::now() + wanted.within.0 + plan.stable.0);
+    let (mut live, mut read) = (LiveJudge::new(plan, context.cluster.fingerprint()), 0);
+    loop {
+        let records = recorder.experiment_from(read);
+        read += records.len();
+        records.iter().for_each(|record| live.push(record));
+        if live.has_reached(&wanted.milestone, began, recorder.clock().now()) {
+            return Next::Step;
+        }
+        if Instant::now() >= deadline {
+            recorder.record(Event::WaitExpired { step });
+            return Next::Recovery;
+        }
+        sleep(PERIOD).await;
+    }
+}

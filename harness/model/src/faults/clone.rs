@@ -1,0 +1,182 @@
+use std::{net::SocketAddr, sync::Arc, time::Duration};
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::{
+    AT_ONCE, Compare, DEADLINE_GRACE, Effect, EvidenceCheck, Fault, Injection, PodSelector, Reading, Site,
+    all,
+    apply::{create, exists},
+};
+use crate::{
+    action::{Capability, NodeAction},
+    actions::{ApiAction, MARK, Part, Pod},
+    cluster::objects::{ObjectRef, is_name},
+    defaults::{number, seconds},
+    figure,
+    impairment::SlowRule,
+    quantity::Percent,
+    time::Span,
+};
+
+/// A handshake that takes longer is repeated, so that its time would say nothing.
+const LONGEST_DELAY: Span = Span::millis(900);
+
+/// `clone:` creates a copy of a Deployment, whose pods join its Services and answer late on a port.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct CloneStep {
+    /// The Deployment, as `NAMESPACE/NAME`.
+    pub deployment: String,
+    /// The number of the copy's pods (default 1).
+    #[serde(default = "number::<1>")]
+    pub replicas: u32,
+    /// The containers' TCP port.
+    pub port: u16,
+    /// The delay of each round trip to that port.
+    pub delay: Span,
+    /// Time limit for the pods to become ready (default 2m).
+    #[serde(default = "seconds::<120>")]
+    pub within: Span,
+    /// Duration of the fault, from when the pods are slow.
+    #[serde(rename = "for")]
+    pub duration: Span,
+}
+
+impl CloneStep {
+    fn original(&self) -> ObjectRef {
+        let (namespace, name) = self.deployment.split_once('/').unwrap_or_default();
+        ObjectRef::namespaced(namespace, "Deployment.apps", name)
+    }
+
+    fn copy(&self, site: &Site<'_>) -> Result<Injection, String> {
+        let original = self.original();
+        let found = site.answer()?.found.now.as_ref().ok_or_else(|| format!("there is no {original}"))?;
+        let mut spec = found["spec"].clone();
+        if spec["template"]["spec"]["hostNetwork"] == true {
+            return Err(format!(
+                "the pods of {original} use their nodes' network, which would be slow as a whole"
+            ));
+        }
+        (spec["replicas"], spec["paused"]) = (self.replicas.into(), false.into());
+        spec["selector"]["matchLabels"][MARK] = site.mark.into();
+        spec["template"]["metadata"]["labels"][MARK] = site.mark.into();
+        let object = ObjectRef { name: format!("{}-{}", original.name, site.mark), ..original };
+        // Without the original's own labels and owner, no operator takes the copy for one of its objects.
+        let manifest = json!({ "apiVersion": "apps/v1", "kind": "Deployment", "metadata": { "name": object.name }, "spec": spec });
+        let (creation, undo) = create(site, &object, &manifest, self.within);
+        let ready = ApiAction::AwaitReady { objects: vec![object.clone()], within: self.within };
+        let checks = vec![exists(site, &object)];
+        Ok(Injection {
+            undo: vec![undo],
+            actions: vec![creation, ready.into()],
+            checks,
+            ..Injection::default()
+        })
+    }
+
+    fn slow_down(&self, site: &Site<'_>, number: usize, pod: &Pod) -> Option<(String, Injection)> {
+        let (node, container) = (pod.state.node.clone()?, pod.containers.first()?);
+        let inside =
+            |action| NodeAction::InContainer { container: container.clone(), action: Box::new(action) };
+        let tag = format!("{}-{number}", site.tag);
+        let rule = SlowRule {
+            tag: tag.clone(),
+            peers: Vec::new(),
+            ports: vec![self.port],
+            delay: self.delay,
+            jitter: Span::default(),
+            loss: Percent(0),
+            bandwidth: None,
+        };
+        let life = Span(self.duration.0 + DEADLINE_GRACE.saturating_mul(2));
+        let address = SocketAddr::new(pod.state.ip.as_ref()?.parse().ok()?, self.port);
+        let late = self.is_late(&node, &pod.state.name, address);
+        let injection = Injection {
+            undo: all([inside(NodeAction::SlowRemove { tag })]),
+            actions: all([inside(NodeAction::SlowAdd { rule, life, seed: site.seed, by: None })]),
+            checks: vec![late],
+            ..Injection::default()
+        };
+        Some((node, injection))
+    }
+
+    fn is_late(&self, node: &str, pod: &str, address: SocketAddr) -> EvidenceCheck {
+        let delay = self.delay;
+        let shows = move |_: Option<&Reading>, now: &Reading| match now.report.round_trips.first() {
+            Some(shortest) if *shortest >= delay => Ok(String::new()),
+            Some(shortest) => Err(format!("one took {}", figure::duration(shortest.0))),
+            None => Err(format!("nothing answers at {address}: is it the container's port?")),
+        };
+        EvidenceCheck {
+            node: node.to_owned(),
+            check: format!("handshakes with {pod} take at least {delay}"),
+            read: NodeAction::RoundTrips { to: address.to_string(), times: 2 }.into(),
+            within: AT_ONCE.min(self.duration.0 / 2).max(Duration::from_secs(1)),
+            compare: Compare::Nothing,
+            shows: Arc::new(shows),
+        }
+    }
+}
+
+impl Fault for CloneStep {
+    fn duration(&self) -> Option<Span> {
+        Some(self.duration)
+    }
+
+    fn needs_real(&self) -> Option<&'static str> {
+        Some(super::OBJECTS)
+    }
+
+    fn set_up(&self) -> Span {
+        self.within
+    }
+
+    fn effects(&self) -> Vec<Effect> {
+        vec![Effect::Objects]
+    }
+
+    fn needs(&self) -> Vec<Capability> {
+        vec![Capability::SlowNetwork]
+    }
+
+    fn describe(&self, _nodes: &str) -> String {
+        let CloneStep { deployment, port, delay, duration, .. } = self;
+        format!("a copy of Deployment {deployment} that is late by {delay} on port {port} for {duration}")
+    }
+
+    fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
+        let is_named =
+            self.deployment.split_once('/').is_some_and(|(space, name)| is_name(space) && is_name(name));
+        refuse(!is_named, ".deployment", "must have the form NAMESPACE/NAME, as in shop/web");
+        refuse(self.replicas == 0, ".replicas", "must be at least 1");
+        refuse(self.delay.0.is_zero(), ".delay", "must be longer than 0 s");
+        let message = format!("must be at most {LONGEST_DELAY}: TCP takes a slower handshake for a lost one");
+        refuse(self.delay > LONGEST_DELAY, ".delay", &message);
+        refuse(self.within.0.is_zero(), ".within", "must be longer than 0 s");
+    }
+
+    fn phases(&self) -> u32 {
+        2
+    }
+
+    fn reads(&self, site: &Site<'_>) -> Vec<ApiAction> {
+        let object = self.original();
+        if site.phase == 0 {
+            return vec![ApiAction::Get { object, part: Part::Whole }];
+        }
+        let (namespace, selector) =
+            (object.namespace.unwrap_or_default(), Some(format!("{MARK}={}", site.mark)));
+        vec![ApiAction::Pods { of: Some(PodSelector { namespace, selector, ..PodSelector::default() }) }]
+    }
+
+    fn injections(&self, site: &Site<'_>) -> Result<Vec<(String, Injection)>, String> {
+        if site.phase == 0 {
+            return Ok(vec![(site.node.to_owned(), self.copy(site)?)]);
+        }
+        let pods = site.answer()?.pods.iter().enumerate();
+        let slowed: Option<Vec<_>> = pods.map(|(number, pod)| self.slow_down(site, number, pod)).collect();
+        slowed.filter(|all| !all.is_empty()).ok_or_else(|| "a pod of the copy has stopped running".to_owned())
+    }
+}

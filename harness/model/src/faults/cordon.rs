@@ -1,0 +1,57 @@
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::{Effect, Fault, Injection, Site, Target, patch::Patching};
+use crate::{
+    actions::{ApiAction, Part, PatchKind},
+    cluster::objects::ObjectRef,
+    time::Span,
+};
+
+/// `cordon:` closes a node for new pods, and opens it afterwards.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Cordon {
+    /// The node.
+    pub on: Target,
+    /// Duration of the fault (default: to the end of the experiment).
+    #[serde(default, rename = "for", skip_serializing_if = "Option::is_none")]
+    pub duration: Option<Span>,
+}
+
+pub(super) fn cordoning(site: &Site<'_>) -> Patching {
+    let (object, patch) =
+        (ObjectRef::global("Node", site.node), json!({ "spec": { "unschedulable": true } }));
+    Patching { object, part: Part::Whole, patch, kind: PatchKind::Merge }
+}
+
+impl Fault for Cordon {
+    fn on(&self) -> Option<&Target> {
+        Some(&self.on)
+    }
+
+    fn duration(&self) -> Option<Span> {
+        self.duration
+    }
+
+    fn needs_real(&self) -> Option<&'static str> {
+        Some(super::OBJECTS)
+    }
+
+    fn effects(&self) -> Vec<Effect> {
+        vec![Effect::Cordoned]
+    }
+
+    fn describe(&self, nodes: &str) -> String {
+        format!("{nodes} cordoned{}", super::lasting(self.duration))
+    }
+
+    fn reads(&self, site: &Site<'_>) -> Vec<ApiAction> {
+        vec![cordoning(site).dry_run()]
+    }
+
+    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
+        cordoning(site).injection(site, site.answer()?, "cordoned")
+    }
+}

@@ -1,0 +1,96 @@
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{AT_ONCE, Declared, Effect, EvidenceCheck, Fault, Injection, Site, all, patch::uid, shown};
+use crate::{
+    actions::{ApiAction, Change, Part},
+    cluster::objects::ObjectRef,
+    time::Span,
+};
+
+/// Kinds whose deletion takes other objects or data with it, which no undo brings back.
+const FOR_GOOD: [&str; 4] =
+    ["Namespace", "CustomResourceDefinition", "PersistentVolumeClaim", "PersistentVolume"];
+
+/// `delete:` deletes an object, and creates it again afterwards unless somebody else has. It is then another object,
+/// with a new `uid` and no status. Namespaces, CustomResourceDefinitions and volumes are refused.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Delete {
+    /// The object.
+    pub object: ObjectRef,
+    /// Duration of the fault (default: to the end of the experiment). Leave it out if a controller is to create the
+    /// object again.
+    #[serde(default, rename = "for", skip_serializing_if = "Option::is_none")]
+    pub duration: Option<Span>,
+    /// What it does that recoup cannot know.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub effects: Vec<Declared>,
+}
+
+impl Fault for Delete {
+    fn duration(&self) -> Option<Span> {
+        self.duration
+    }
+
+    fn needs_real(&self) -> Option<&'static str> {
+        Some(super::OBJECTS)
+    }
+
+    fn effects(&self) -> Vec<Effect> {
+        Effect::Objects.with(&self.effects)
+    }
+
+    fn describe(&self, _nodes: &str) -> String {
+        format!("{} deleted{}", self.object, super::lasting(self.duration))
+    }
+
+    fn reads(&self, _site: &Site<'_>) -> Vec<ApiAction> {
+        vec![ApiAction::Get { object: self.object.clone(), part: Part::Whole }]
+    }
+
+    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
+        let object = self.object.clone();
+        let now = site.answer()?.found.now.as_ref().ok_or_else(|| format!("there is no {object}"))?;
+        let kind = now["kind"].as_str().unwrap_or_default();
+        if FOR_GOOD.contains(&kind) {
+            return Err(format!(
+                "{object}: what is deleted with a {kind} cannot be restored, so recoup deletes none"
+            ));
+        }
+        if kind == "Pod" && now["metadata"]["ownerReferences"].is_array() {
+            return Err(format!("{object} has a controller, which replaces it: use `killPods`"));
+        }
+        let old = uid(now);
+        let delete = ApiAction::Delete { object: object.clone(), uid: old.clone().unwrap_or_default() };
+        let read = ApiAction::Get { object: object.clone(), part: Part::Whole };
+        let gone =
+            EvidenceCheck::of_api(site.node, format!("{object} is deleted"), read, AT_ONCE, move |seen| {
+                let stays = |now: &Value| uid(now) == old && now["metadata"]["deletionTimestamp"].is_null();
+                shown(!seen.found.now.as_ref().is_some_and(stays))
+            });
+        Ok(Injection {
+            undo: all([ApiAction::Recreate { object, manifest: to_create_again(now) }]),
+            actions: all([delete]),
+            checks: vec![gone],
+            ..Injection::default()
+        })
+    }
+}
+
+/// The manifest of an object. A Service keeps its address, which its clients know; a Job gets a new selector.
+fn to_create_again(object: &Value) -> Value {
+    let mut manifest = Change::declared(object);
+    if manifest["apiVersion"] == "batch/v1"
+        && manifest["kind"] == "Job"
+        && manifest["spec"]["manualSelector"] != true
+    {
+        manifest["spec"]["selector"] = Value::Null;
+        for labels in ["/metadata/labels", "/spec/template/metadata/labels"] {
+            let labels = manifest.pointer_mut(labels).and_then(Value::as_object_mut);
+            labels.into_iter().for_each(|labels| labels.retain(|key, _| !key.ends_with("controller-uid")));
+        }
+    }
+    manifest
+}

@@ -1,0 +1,145 @@
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{AT_ONCE, Declared, Effect, EvidenceCheck, Fault, Injection, Site, all, shown};
+use crate::{
+    actions::{ApiAction, ApiReport, Change, Found, Part, PatchKind},
+    cluster::objects::ObjectRef,
+    time::Span,
+};
+
+/// `patch:` changes fields of an object, and restores them afterwards. A field that somebody else has changed meanwhile
+/// keeps its new value.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Patch {
+    /// The object.
+    pub object: ObjectRef,
+    /// The patch, as in `{spec: {paused: true}}`.
+    pub with: Value,
+    /// The kind of the patch (default `strategic`).
+    #[serde(default, rename = "type")]
+    pub kind: PatchKind,
+    /// Duration of the fault (default: to the end of the experiment).
+    #[serde(default, rename = "for", skip_serializing_if = "Option::is_none")]
+    pub duration: Option<Span>,
+    /// What it does that recoup cannot know.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub effects: Vec<Declared>,
+}
+
+/// A patch of an object or of its scale, which several steps consist of.
+pub(super) struct Patching {
+    pub object: ObjectRef,
+    pub part: Part,
+    pub patch: Value,
+    pub kind: PatchKind,
+}
+
+impl Patching {
+    fn action(&self, dry_run: bool) -> ApiAction {
+        let Patching { object, part, patch, kind } = self;
+        ApiAction::Patch { object: object.clone(), part: *part, patch: patch.clone(), kind: *kind, dry_run }
+    }
+
+    /// The read from which the undo follows.
+    pub fn dry_run(&self) -> ApiAction {
+        self.action(true)
+    }
+
+    /// The injection, given the answer to the dry run. `state` is what the object is then, as in `cordoned`.
+    pub fn injection(&self, site: &Site<'_>, tried: &ApiReport, state: &str) -> Result<Injection, String> {
+        let (object, part) = (self.object.clone(), self.part);
+        let Found { now: Some(before), after: Some(after), .. } = &tried.found else {
+            return Err(format!("there is no {object}"));
+        };
+        let change = Change::between(before, after);
+        if change.is_empty() {
+            return Err(format!("{object} is {state} already, so the step would change nothing"));
+        }
+        let (read, made) = (ApiAction::Get { object: object.clone(), part }, change.clone());
+        let check =
+            EvidenceCheck::of_api(site.node, format!("{object} is {state}"), read, AT_ONCE, move |seen| {
+                shown(seen.found.now.as_ref().is_some_and(|now| made.is_in(now)))
+            });
+        Ok(Injection {
+            undo: all([ApiAction::Restore { object, part, uid: uid(before), change }]),
+            actions: all([self.action(false)]),
+            checks: vec![check],
+            ..Injection::default()
+        })
+    }
+}
+
+pub(super) fn uid(object: &Value) -> Option<String> {
+    object["metadata"]["uid"].as_str().map(str::to_owned)
+}
+
+impl Patch {
+    fn patching(&self) -> Patching {
+        Patching { object: self.object.clone(), part: Part::Whole, patch: self.with.clone(), kind: self.kind }
+    }
+}
+
+impl Fault for Patch {
+    fn duration(&self) -> Option<Span> {
+        self.duration
+    }
+
+    fn needs_real(&self) -> Option<&'static str> {
+        Some(super::OBJECTS)
+    }
+
+    fn effects(&self) -> Vec<Effect> {
+        Effect::Objects.with(&self.effects)
+    }
+
+    fn describe(&self, _nodes: &str) -> String {
+        format!("{} patched{}", self.object, super::lasting(self.duration))
+    }
+
+    fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
+        let is_list = self.kind == PatchKind::Json;
+        refuse(is_list && !self.with.is_array(), ".with", "must be a list of operations with `type: json`");
+        refuse(!is_list && !self.with.is_object(), ".with", "must be a mapping; a list needs `type: json`");
+    }
+
+    fn reads(&self, _site: &Site<'_>) -> Vec<ApiAction> {
+        vec![self.patching().dry_run()]
+    }
+
+    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
+        self.patching().injection(site, site.answer()?, "as the patch says")
+    }
+}
+
+/// The part of a set-up that gives a field its value back after a stream has changed it.
+pub struct KeepField {
+    /// The object.
+    pub object: ObjectRef,
+    /// The field's JSON pointer.
+    pub field: String,
+}
+
+impl Fault for KeepField {
+    fn effects(&self) -> Vec<Effect> {
+        Vec::new()
+    }
+
+    fn describe(&self, _nodes: &str) -> String {
+        format!("{} of {} noted", self.field, self.object)
+    }
+
+    fn reads(&self, _site: &Site<'_>) -> Vec<ApiAction> {
+        vec![ApiAction::Get { object: self.object.clone(), part: Part::Whole }]
+    }
+
+    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
+        let object = self.object.clone();
+        let now = site.answer()?.found.now.as_ref().ok_or_else(|| format!("there is no {object}"))?;
+        let change = Change::of_field(now, &self.field);
+        let undo = all([ApiAction::Restore { object, part: Part::Whole, uid: uid(now), change }]);
+        Ok(Injection { undo, ..Injection::default() })
+    }
+}

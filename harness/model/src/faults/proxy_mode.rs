@@ -1,0 +1,109 @@
+//! kube-proxy's mode on all nodes. Its DaemonSet reads a changed copy of its settings meanwhile; the settings themselves stay
+//! as they are.
+//!
+//! When kube-proxy starts, it removes its rules of other modes, with one exception: in iptables mode, those of ipvs
+//! stay. So there is no clean undo from ipvs.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::{Effect, EvidenceCheck, Fault, Injection, Site, apply::create, patch::Patching};
+use crate::{
+    action::{KubeProxyMode, NodeAction},
+    actions::{ApiAction, Change, Part, PatchKind},
+    cluster::objects::ObjectRef,
+    time::Span,
+};
+
+/// kubeadm's name for the DaemonSet, its ConfigMap, and the volume with that.
+const OWN: &str = "kube-proxy";
+/// The ConfigMap with the changed settings.
+const CHANGED: &str = "recoup-kube-proxy";
+/// Time limit for each node's kube-proxy to work in another mode. They restart one after the other.
+const LIMIT: Duration = Duration::from_secs(30);
+
+/// The part of a set-up that changes the mode.
+pub struct ProxyModeChange(pub KubeProxyMode);
+
+fn object(kind: &str, name: &str) -> ObjectRef {
+    ObjectRef::namespaced("kube-system", kind, name)
+}
+
+/// The fields of a DaemonSet that reads this ConfigMap.
+fn reading(name: &str) -> Value {
+    json!({ "spec": { "template": { "spec": { "volumes": [{ "name": OWN, "configMap": { "name": name } }] } } } })
+}
+
+fn patching() -> Patching {
+    Patching {
+        object: object("DaemonSet.apps", OWN),
+        part: Part::Whole,
+        patch: reading(CHANGED),
+        kind: PatchKind::Strategic,
+    }
+}
+
+impl ProxyModeChange {
+    /// The undo of a change by release 0.1.0, which noted neither the DaemonSet's state nor a mark.
+    pub(crate) fn former_undo() -> Vec<ApiAction> {
+        let change = Change::between(&reading(OWN), &reading(CHANGED));
+        vec![
+            ApiAction::Restore { object: patching().object, part: Part::Whole, uid: None, change },
+            ApiAction::Remove { object: object("ConfigMap", CHANGED), mark: None, with_dependents: false },
+        ]
+    }
+
+    fn works(&self, site: &Site<'_>) -> Vec<EvidenceCheck> {
+        let within: Duration = site.nodes.iter().map(|_| LIMIT).sum();
+        let check = |node: &str| {
+            let mode = self.0.to_string();
+            let check = format!("kube-proxy on {node} works in {mode} mode");
+            EvidenceCheck::new(node, check, NodeAction::ReadProxyStatus, within, move |seen| {
+                seen.proxy
+                    .as_ref()
+                    .is_some_and(|work| work.synced.is_some() && work.mode.as_ref() == Some(&mode))
+            })
+        };
+        site.nodes.iter().map(|node| check(&node.name)).collect()
+    }
+}
+
+impl Fault for ProxyModeChange {
+    fn effects(&self) -> Vec<Effect> {
+        Vec::new()
+    }
+
+    fn describe(&self, _nodes: &str) -> String {
+        format!("kube-proxy in {} mode", self.0)
+    }
+
+    fn reads(&self, _site: &Site<'_>) -> Vec<ApiAction> {
+        vec![ApiAction::Get { object: object("ConfigMap", OWN), part: Part::Whole }, patching().dry_run()]
+    }
+
+    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
+        let [settings, tried] = site.found else {
+            return Err("kube-proxy's settings were not read".to_owned());
+        };
+        let mut data = settings.found.now.as_ref().map(|map| map["data"].clone()).unwrap_or_default();
+        let config = data["config.conf"].as_str().ok_or("the ConfigMap of kube-proxy has no config.conf")?;
+        let mode = format!("mode: {}", self.0);
+        if config.lines().any(|line| line == mode) {
+            return Ok(Injection { checks: self.works(site), ..Injection::default() });
+        }
+        let reads_own = Change::between(&reading(CHANGED), &reading(OWN));
+        if !tried.found.now.as_ref().is_some_and(|daemons| reads_own.is_in(daemons)) {
+            return Err(format!("the DaemonSet {OWN} does not read its settings from the ConfigMap {OWN}"));
+        }
+        let others: Vec<&str> = config.lines().filter(|line| !line.starts_with("mode:")).collect();
+        data["config.conf"] = format!("{}\n{mode}\n", others.join("\n")).into();
+        let copy =
+            json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": CHANGED }, "data": data });
+        let (creation, removal) = create(site, &object("ConfigMap", CHANGED), &copy, Span(LIMIT));
+        let mut injection = patching().injection(site, tried, "changed")?;
+        injection.actions.insert(0, creation);
+        injection.undo.insert(0, removal);
+        Ok(Injection { checks: self.works(site), ..injection })
+    }
+}

@@ -1,0 +1,59 @@
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::{Declared, Effect, Fault, Injection, Site, patch::Patching};
+use crate::{
+    actions::{ApiAction, Part, PatchKind},
+    cluster::objects::ObjectRef,
+    time::Span,
+};
+
+/// `scale:` changes the number of replicas of anything that `kubectl scale` takes, and restores it afterwards.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Scale {
+    /// The object.
+    pub object: ObjectRef,
+    /// The number of its replicas during the fault.
+    pub replicas: u32,
+    /// Duration of the fault (default: to the end of the experiment).
+    #[serde(default, rename = "for", skip_serializing_if = "Option::is_none")]
+    pub duration: Option<Span>,
+    /// What it does that recoup cannot know.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub effects: Vec<Declared>,
+}
+
+impl Scale {
+    fn patching(&self) -> Patching {
+        let patch = json!({ "spec": { "replicas": self.replicas } });
+        Patching { object: self.object.clone(), part: Part::Scale, patch, kind: PatchKind::Merge }
+    }
+}
+
+impl Fault for Scale {
+    fn duration(&self) -> Option<Span> {
+        self.duration
+    }
+
+    fn needs_real(&self) -> Option<&'static str> {
+        Some(super::OBJECTS)
+    }
+
+    fn effects(&self) -> Vec<Effect> {
+        Effect::Objects.with(&self.effects)
+    }
+
+    fn describe(&self, _nodes: &str) -> String {
+        format!("{} scaled to {}{}", self.object, self.replicas, super::lasting(self.duration))
+    }
+
+    fn reads(&self, _site: &Site<'_>) -> Vec<ApiAction> {
+        vec![self.patching().dry_run()]
+    }
+
+    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
+        self.patching().injection(site, site.answer()?, &format!("scaled to {}", self.replicas))
+    }
+}

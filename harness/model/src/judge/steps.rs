@@ -1,0 +1,59 @@
+//! Conditions that steps bring with them: a drain is not blocked, and a wait ends in time.
+
+use super::outcome::AssertionOutcome;
+use crate::{
+    analysis::timeline::{Timeline, Trace},
+    faults::{Drain, Step},
+    result::{AssertionResult, Verdict},
+};
+
+/// How the failure of an eviction begins after its status, if a budget has refused it.
+pub const BLOCKED: &str = "a PodDisruptionBudget blocks";
+
+/// One result for each `drain` that has asked for evictions, and one for a `waitFor` that has expired.
+pub(super) fn conditions(timeline: &Timeline) -> Vec<AssertionResult> {
+    let mut all = Vec::new();
+    for (number, step) in (1..).zip(&timeline.plan.steps) {
+        match (step, timeline.steps.get(&number)) {
+            (Step::Drain(drain), Some(trace)) if !trace.deletions.is_empty() => {
+                all.push(drained(drain, trace).named(format!("drain of {}", trace.targets.join(", "))));
+            }
+            (Step::WaitFor(wait), _) if timeline.expired_wait == Some(number) => {
+                let detail = format!(
+                    "{:?} was not reached within {}, so the later steps were left out",
+                    wait.milestone, wait.within
+                );
+                all.push(
+                    AssertionOutcome::new(Verdict::Inconclusive, detail)
+                        .named(format!("step {number} (waitFor)")),
+                );
+            }
+            _ => {}
+        }
+    }
+    all
+}
+
+fn drained(drain: &Drain, trace: &Trace) -> AssertionOutcome {
+    let refusals = trace.deletions.values().filter_map(|answers| answers.last()?.refused.as_ref());
+    let (mut blocked, mut others) = (Vec::new(), Vec::new());
+    for refusal in refusals {
+        match refusal.message.find(BLOCKED) {
+            Some(at) => blocked.push(&refusal.message[at..]),
+            None => others.push(refusal.to_string()),
+        }
+    }
+    let after = format!("after {}", drain.limit());
+    if !blocked.is_empty() && (others.is_empty() || !drain.may_block) {
+        let verdict = if drain.may_block { Verdict::Pass } else { Verdict::Fail };
+        AssertionOutcome::new(verdict, format!("{after}, {}", blocked.join("; ")))
+    } else if !others.is_empty() {
+        AssertionOutcome::new(
+            Verdict::Inconclusive,
+            format!("{after}, evictions still failed: {}", others.join("; ")),
+        )
+    } else {
+        let pods = crate::figure::count(trace.deletions.keys().map(Vec::len).sum(), "pod");
+        AssertionOutcome::new(Verdict::Pass, format!("the API accepted the eviction of {pods}"))
+    }
+}

@@ -1,0 +1,130 @@
+//! What steps on objects do with what they find, and what they refuse.
+
+use recoup_model::{
+    action::{KubeProxyMode, NodeAction},
+    actions::{Action, ApiAction, ApiReport, Found, MARK},
+    faults::{Injection, Site, Step},
+    plan::from_suite::load,
+    suite::yaml::parse,
+};
+use serde_json::{Value, json};
+
+use crate::bad_suites::{SOUND, problems};
+
+fn inject(step: &str, found: impl IntoIterator<Item = Found>) -> Result<Injection, String> {
+    let found: Vec<ApiReport> =
+        found.into_iter().map(|found| ApiReport { found, ..ApiReport::default() }).collect();
+    let site = Site { found: &found, mark: "m", ..Site::default() };
+    parse::<Step>("f", step)
+        .map_err(|error| error.to_string())?
+        .fault()
+        .injections(&site)
+        .map(|mut all| all.remove(0).1)
+}
+
+fn found(now: Option<Value>, after: Option<Value>) -> Found {
+    Found { namespaced: Some(true), now, after }
+}
+
+const TWO: &str = "apply: {objects: [{apiVersion: v1, kind: Service, metadata: {name: a}}, \
+                   {apiVersion: v1, kind: Service, metadata: {name: b}}]}";
+
+#[test]
+fn an_object_that_exists_is_used_if_it_matches_and_never_gets_an_undo() {
+    let same = || found(Some(json!({ "spec": 1 })), None);
+    let injection = inject(TWO, [same(), found(None, None)]).unwrap();
+    assert_eq!(injection.undo.iter().map(Action::name).collect::<Vec<_>>(), ["removing default/Service/b"]);
+    let Action::Api(ApiAction::Create { manifest, .. }) = &injection.actions[0] else { panic!() };
+    assert_eq!(manifest["metadata"]["labels"][MARK], "m");
+    assert!(inject(TWO, [same(), same()]).err().unwrap().contains("no fault"));
+    let other = found(Some(json!({ "spec": 1 })), Some(json!({ "spec": 2 })));
+    assert!(
+        inject(TWO, [other, found(None, None)])
+            .err()
+            .unwrap()
+            .contains("default/Service/a exists and differs")
+    );
+}
+
+#[test]
+fn a_custom_resource_follows_its_definition_and_gets_its_scope_from_it() {
+    let widget = "{apiVersion: example.com/v1, kind: Widget, metadata: {name: w}}";
+    let definition = "{apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition, metadata: {name: d}, \
+                      spec: {group: example.com, names: {kind: Widget}, scope: Cluster}}";
+    let global = Found { namespaced: Some(false), ..Found::default() };
+    let injection =
+        inject(&format!("apply: {{objects: [{widget}, {definition}]}}"), [global, Found::default()]);
+    let names: Vec<String> = injection.unwrap().actions.iter().map(Action::name).collect();
+    assert_eq!(
+        names[..2],
+        ["creating CustomResourceDefinition.apiextensions.k8s.io/d", "creating Widget.example.com/w"]
+    );
+    let alone = inject(&format!("apply: {{objects: [{widget}]}}"), [Found::default()]).err().unwrap();
+    assert!(alone.contains("apply its CustomResourceDefinition"), "{alone}");
+}
+
+#[test]
+fn nothing_is_deleted_that_cannot_be_restored() {
+    for kind in ["Namespace", "PersistentVolumeClaim", "CustomResourceDefinition"] {
+        let refused =
+            inject("delete: {object: x/a}", [found(Some(json!({ "kind": kind })), None)]).err().unwrap();
+        assert!(refused.contains("cannot be restored"), "{refused}");
+    }
+}
+
+#[test]
+fn a_step_that_would_change_nothing_is_no_fault() {
+    let two = Some(json!({ "spec": { "replicas": 2 } }));
+    let refused =
+        inject("scale: {object: s/deploy/web, replicas: 2}", [found(two.clone(), two)]).err().unwrap();
+    assert!(refused.contains("scaled to 2 already"), "{refused}");
+}
+
+#[test]
+fn the_mode_of_kube_proxy_that_a_release_changed_is_restored_and_other_settings_stay() {
+    let undo =
+        ApiAction::in_place_of(&NodeAction::ProxyModeRestore { mode: KubeProxyMode::Nftables }).unwrap();
+    let [ApiAction::Restore { change, .. }, ApiAction::Remove { object, .. }] = &undo[..] else {
+        panic!("{undo:?}")
+    };
+    let daemons = |name: &str| {
+        let volumes = json!([{ "name": "kube-proxy", "configMap": { "name": name, "defaultMode": 420 } }, { "name": "lib" }]);
+        json!({ "spec": { "template": { "spec": { "volumes": volumes } } } })
+    };
+    assert_eq!(change.revert(&daemons(&object.name)), daemons("kube-proxy"));
+    assert!(!change.is_in(&daemons("their-own")));
+}
+
+#[test]
+fn only_the_workloads_own_pods_have_a_predicted_replacement() {
+    let has_budget = |settings: &str| {
+        let text = format!(
+            "{}  milestones: [{{name: m, when: replaced}}]\n  variants: [{{name: a, steps: [killPods: {settings}]}}]\n",
+            "apiVersion: recoup/v1\nkind: Experiment\nmetadata: {name: a/b}\nspec:\n  hypothesis: h\n  profile: ha\n"
+        );
+        load("f", &text).unwrap()[0].milestones[0].within.is_some()
+    };
+    assert!(has_budget("{count: 1}") && !has_budget("{count: 1, of: {namespace: shop}}"));
+}
+
+#[test]
+fn paths_are_relative_to_the_suite() {
+    let text = SOUND.replace("  profile:", "  setup: [apply: {files: [deploy/, /etc/a.yaml]}]\n  profile:");
+    let mut plan = load("tests/chaos/a.yaml", &text).unwrap().remove(0);
+    assert_eq!(plan.applies_mut().next().unwrap().files, ["./tests/chaos/deploy", "/etc/a.yaml"]);
+}
+
+#[test]
+fn wrong_steps_are_refused_with_their_field() {
+    for (step, expected) in [
+        ("waitFor: {milestone: nothing}", "waitFor.milestone: unknown milestone"),
+        ("drain: {on: worker, for: 10s, within: 20s}", "drain.within: must not be longer"),
+        ("patch: {object: web, with: {}}", "NAMESPACE/KIND/NAME"),
+        ("killPods: {count: 1, signal: STOP}", "STOP needs `for`"),
+        ("cordon: {on: {nodeOf: {deployment: web}}}", "on.nodeOf: `namespace` is needed"),
+        ("apply: {objects: [{kind: Pod}]}", "objects[0]: this is no manifest"),
+    ] {
+        let found = problems(&[("- signal:", &format!("- {step}\n        - signal:"))]);
+        assert!(found.contains(expected), "{step}: {found}");
+    }
+}

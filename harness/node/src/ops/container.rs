@@ -1,0 +1,68 @@
+//! The containers of any pod, by the ids that the API shows: signals to them, and actions in their network.
+
+use recoup_action::action::{ActionReport, NodeAction, ProcessState, Signal};
+use recoup_node::Answer;
+
+use crate::node::{Node, Result, this_program, to_json};
+
+/// Runtimes write ids with 64 digits. A short one would be part of other containers' control groups.
+const SHORTEST_ID: usize = 32;
+
+fn processes(node: &Node, containers: &[String]) -> Vec<ProcessState> {
+    let ids: Vec<String> = containers.iter().filter(|id| id.len() >= SHORTEST_ID).cloned().collect();
+    node.find_in_containers(&ids)
+}
+
+pub fn inspect(node: &Node, containers: &[String]) -> ActionReport {
+    ActionReport { processes: processes(node, containers), ..ActionReport::default() }
+}
+
+/// Signals all processes, or with TERM only those that the runtime has started, as a kubelet does.
+pub fn signal(node: &Node, containers: &[String], signal: Signal) -> ActionReport {
+    let all = processes(node, containers);
+    let is_child = |process: &ProcessState| {
+        node.stat(process.id.pid).is_some_and(|stat| all.iter().any(|other| other.id.pid == stat.parent))
+    };
+    let chosen = all.iter().filter(|process| signal != Signal::Term || !is_child(process));
+    node.signal(signal, chosen.cloned().collect())
+}
+
+/// Runs this program in the container's network. If the container has ended, an empty network takes its place, so that
+/// an undo removes its files and processes, and nothing of the node's own network.
+pub fn act_in(node: &Node, container: &str, action: &NodeAction) -> Result<ActionReport> {
+    let (enter, network) = match processes(node, &[container.to_owned()]).first() {
+        Some(process) if node.is_in_node_network(process.id.pid) => {
+            return Err("the pod uses the network of its node".to_owned());
+        }
+        Some(process) => ("nsenter", format!("--net=/proc/{}/ns/net", process.id.pid)),
+        None => ("unshare", "--net".to_owned()),
+    };
+    let answer = node.run(enter, &[&network, &this_program()?, "act", &to_json(action)?])?;
+    Ok(serde_json::from_str::<Answer>(&answer).map_err(|error| format!("{error} in {answer}"))?.report)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::node::tests::Lab;
+
+    #[test]
+    fn a_short_id_matches_no_container() {
+        let ids = [String::new(), "/".to_owned(), ":".to_owned()];
+        assert_eq!(inspect(&Node::this(), &ids), ActionReport::default());
+    }
+
+    #[test]
+    fn the_undo_for_a_container_that_has_ended_stays_out_of_the_nodes_network() {
+        let lab = Lab::new();
+        let answer = to_json(&Answer {
+            began: Default::default(),
+            ended: Default::default(),
+            report: ActionReport::default(),
+        })
+        .unwrap();
+        lab.command("unshare", &format!(r#"echo "unshare $1 $3" >> "$LAB/asked"; echo '{answer}'"#));
+        act_in(&lab.node, &"a".repeat(64), &NodeAction::SlowRemove { tag: "t".into() }).unwrap();
+        assert_eq!(lab.asked(), "unshare --net act\n");
+    }
+}
