@@ -13,11 +13,13 @@ use recoup_model::{
     },
     faults::{LoadVerb, PodSelector},
     figure,
+    probes::Stream,
     record::{
         event::{RouteTime, SlowRequests, WatchEvent},
         processors::Processors,
     },
     remedy::{Remedy, RunOn},
+    streams::Streams,
     suite::WorkloadSpec,
     time::Span,
 };
@@ -153,7 +155,7 @@ pub trait Observer: Send + Sync {
 
 /// A cluster that exists.
 ///
-/// All methods may be called from many tasks at once. None of them retries. Only [`Cluster::fixture`],
+/// All methods may be called from many tasks at once. None of them retries. Only [`Cluster::fixture`], [`Cluster::declare`],
 /// [`Cluster::reuse_address`], [`Cluster::load`], [`Cluster::request_slowly`], [`Cluster::read_back_api`],
 /// [`Cluster::read_back_etcd`] and [`Cluster::health`] may take longer than a few seconds. Unless documented otherwise,
 /// a method fails if there is no response or the API rejects the request.
@@ -174,6 +176,16 @@ pub trait Cluster: Observer + Nodes {
     /// Whether an observation is possible on this cluster; asked once the fixture is in place.
     fn observes(&self, _observation: &Observation) -> bool {
         true
+    }
+
+    /// Finds what the declared streams name, and waits until each of them has had an answer. `streams` are the plan's.
+    /// A `reconcile` stream changes its field from now on.
+    ///
+    /// # Errors
+    /// [`ClusterError::Stream`] with the last failure of a stream that does not work, within a minute.
+    async fn declare(&self, declared: &Streams, _streams: &[Stream]) -> Result<(), ClusterError> {
+        let why = "only real clusters have it".to_owned();
+        declared.keys().next().map_or(Ok(()), |name| Err(ClusterError::Stream { name: name.clone(), why }))
     }
 
     /// The workers that take no further pod of the workload, each with the reason; asked once the fixture is in place.
@@ -325,6 +337,9 @@ pub enum ClusterError {
          to allow that): {source}"
     )]
     NotSimulated { source: Box<ClusterError> },
+    /// A stream that the user has declared does not work even without a fault.
+    #[error("the stream {name} does not work: {why}")]
+    Stream { name: String, why: String },
     #[error("there is no cluster {0:?}")]
     NoSuchCluster(String),
     /// An earlier experiment left something on its nodes: measurements on it would be meaningless.

@@ -17,7 +17,9 @@ use recoup_model::{
         topology::{Fingerprint, ProviderKind},
     },
     faults::PodSelector,
+    probes::Stream,
     record::{event::SlowRequests, processors::Processors},
+    streams::Streams,
     suite::WorkloadSpec,
     time::Span,
 };
@@ -321,6 +323,10 @@ impl Cluster for Faulty {
 
     async fn fixture(&self, workload: &WorkloadSpec) -> Result<Fixture, ClusterError> {
         self.interceptor.fixture(&self.inner, workload).await
+    }
+
+    async fn declare(&self, declared: &Streams, streams: &[Stream]) -> Result<(), ClusterError> {
+        self.inner.declare(declared, streams).await
     }
 
     async fn closed_workers(&self) -> Vec<(String, String)> {

@@ -28,7 +28,7 @@ use crate::{
             http::{APPLY, Call, METADATA_LIST, METADATA_ONLY, parse},
         },
         objects::states::{node_state, running_containers},
-        observe::{attempt::read_lease, writes::Versioned},
+        observe::{leases::read_lease, writes::Versioned},
         workload::{left_out::LeftOut, manifests::pods_in},
     },
 };

@@ -216,6 +216,7 @@ impl ExistingProvider {
             members,
             meters: Meters::default(),
             prober: NodeProber::new()?,
+            observer: Default::default(),
             image: self.image.clone().map(|name| Image { name, pulled: true }),
             ingress: None,
             loaded: Mutex::new(false),

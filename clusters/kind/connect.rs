@@ -298,6 +298,7 @@ pub async fn connect(
         members,
         meters,
         prober: NodeProber::new()?,
+        observer: Default::default(),
         image: Some(Image { name, pulled: false }),
         ingress,
         loaded: Mutex::new(false),

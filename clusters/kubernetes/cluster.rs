@@ -14,7 +14,9 @@ use recoup_model::{
         topology::{Fingerprint, NodeRole},
     },
     faults::PodSelector,
+    probes::Stream,
     record::{event::SlowRequests, processors::Processors},
+    streams::Streams,
     suite::WorkloadSpec,
     time::Span,
 };
@@ -91,12 +93,18 @@ impl Cluster for KubernetesCluster {
             Observation::Workload { .. }
             | Observation::Mesh { .. }
             | Observation::PodMesh { .. }
+            | Observation::Declared { from: Some(_), .. }
             | Observation::Health { .. } => self.placed().is_some(),
+            Observation::Declared { from: None, .. } => true,
             Observation::Ingress { .. } => self.placed().is_some_and(|placed| placed.ingress.get().is_some()),
             Observation::Pods | Observation::Converge | Observation::Schedule => self.image.is_some(),
             Observation::Nodes => !self.fingerprint.nodes.is_empty(),
             Observation::Url { .. } | Observation::ApiWatch { .. } | Observation::ControlPlane => false,
         }
+    }
+
+    async fn declare(&self, declared: &Streams, streams: &[Stream]) -> Result<(), ClusterError> {
+        self.open_streams(declared, streams).await
     }
 
     async fn closed_workers(&self) -> Vec<(String, String)> {

@@ -59,6 +59,7 @@ pub fn cluster(api: &str, own: bool) -> KubernetesCluster {
         meters: Meters::default(),
         tls: None,
         prober: NodeProber::new().unwrap(),
+        observer: Default::default(),
         image: Some(Image { name: "image".into(), pulled: false }),
         ingress: None,
         loaded: Mutex::new(true),

@@ -19,5 +19,8 @@ pub use client::{
     resend::noting_resends,
     target::{HttpLoad, HttpTarget},
 };
-pub use observe::node_prober::NodeProber;
+pub use observe::{
+    declared::{DeclaredStream, HttpStream, check_local_inputs},
+    node_prober::NodeProber,
+};
 pub use workload::routes;

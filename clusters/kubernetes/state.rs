@@ -28,7 +28,7 @@ use super::{
     },
     etcd::Member,
     host::Hosts,
-    observe::{metrics::Meters, node_prober::NodeProber},
+    observe::{declared::DeclaredStreams, metrics::Meters, node_prober::NodeProber},
     workload::{
         ingress_class::IngressController,
         left_out::LeftOut,
@@ -46,6 +46,12 @@ pub struct DeployedWorkload {
     pub ingress: OnceLock<SocketAddr>,
     /// The Service's port on every node, if it is requested there instead.
     pub node_port: Option<u16>,
+}
+
+/// What streams keep between their attempts.
+#[derive(Default)]
+pub struct ObserverState {
+    pub declared: DeclaredStreams,
 }
 
 /// A cluster whose API is reachable from this machine.
@@ -66,6 +72,7 @@ pub struct KubernetesCluster {
     pub members: Vec<Member>,
     pub meters: Meters,
     pub prober: NodeProber,
+    pub observer: ObserverState,
     /// The workload's image; without it there is no workload.
     pub image: Option<Image>,
     /// None if nobody serves Ingresses.

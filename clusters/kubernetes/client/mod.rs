@@ -1,6 +1,7 @@
 //! Requests to servers: transports, TLS, and the classes of their failures.
 
 pub mod api;
+pub mod application;
 pub mod failure;
 pub mod h2_connection;
 pub mod http;

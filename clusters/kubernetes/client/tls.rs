@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use hyper_rustls::ConfigBuilderExt as _;
 use k8s_openapi::ByteString;
 use recoup_model::suite::yaml;
 use rustls::{
@@ -67,6 +68,19 @@ pub fn identity(certificate: &[u8], key: &[u8]) -> Result<Arc<SingleCertAndKey>,
 /// TLS that trusts these authorities.
 pub fn trust(authorities: Vec<CertificateDer<'static>>) -> Result<ClientConfig, ClusterError> {
     configure(authorities, None)
+}
+
+/// TLS that trusts this machine's authorities.
+pub fn trust_this_machine() -> Result<ClientConfig, ClusterError> {
+    let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+    let builder = builder.with_safe_default_protocol_versions().map_err(unusable)?.with_native_roots();
+    let builder = builder.map_err(|_| ClusterError::Missing {
+        missing: "this machine has no certificates of authorities".to_owned(),
+        remedy: "install them, or name a file in SSL_CERT_FILE or in the stream's tls.ca".to_owned(),
+    })?;
+    let mut tls = builder.with_no_client_auth();
+    tls.resumption = Resumption::disabled();
+    Ok(tls)
 }
 
 /// TLS that accepts any certificate, for servers that sign their own at every start.

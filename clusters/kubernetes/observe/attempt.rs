@@ -2,76 +2,43 @@
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
-use k8s_openapi::api::{apps::v1::Deployment, coordination::v1::Lease, core::v1::Pod};
+use k8s_openapi::api::{apps::v1::Deployment, core::v1::Pod};
 use recoup_model::{
     cluster::{
         observation::{
             Conn, Failure, FailureClass, Freshness, IngressConn, Observation, Observed, PodState, Route,
         },
-        topology::{self, next_worker},
+        topology::next_worker,
     },
     time::Span,
 };
 use recoup_node::{Fetched, PROBER_PORT};
-use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
-use super::{node_prober::Identity, writes};
+use super::{
+    leases::{read_lease, read_node_lease},
+    node_prober::Identity,
+    wait::{TRY_LIMIT, Wait},
+    writes,
+};
 use crate::{
     Attempt,
     kubernetes::{
         client::{
-            api::{Api, Server},
-            failure::{observer, status, timed_out},
-            http::{Call, MERGE, parse},
+            api::Api,
+            failure::observer,
+            http::{Call, MERGE},
         },
         etcd::observed,
         objects::states::{is_settled, node_of, node_state, pod_state},
         state::{DeployedWorkload, KubernetesCluster},
         workload::{
             ingress::HOST,
-            manifests::{CONVERGE, PROBE, SCHEDULE, WORKLOAD, apps, core, lease_path, workload_pods},
+            manifests::{CONVERGE, PROBE, SCHEDULE, WORKLOAD, apps, core, workload_pods},
         },
     },
 };
-
-/// The polling interval of waits.
-const PERIOD: Duration = Duration::from_millis(75);
-/// One check, or one try at a change, takes at most this long: another API server is asked then.
-const TRY_LIMIT: Duration = Duration::from_secs(1);
-
-/// Who holds a component's Lease, and when it was renewed, as the API writes it.
-pub async fn read_lease(
-    server: &Server,
-    nodes: &[topology::Node],
-    name: &str,
-    timeout: Duration,
-) -> Result<Observed, Failure> {
-    let spec = server.read::<Lease>(lease_path(name), timeout).await?.spec.unwrap_or_default();
-    let renewed = spec.renew_time.map(|time| time.0.strftime("%Y-%m-%dT%H:%M:%S%.6fZ").to_string());
-    let holder = name_node(&spec.holder_identity.unwrap_or_default(), nodes);
-    Ok(Observed::Lease { holder, renewed: renewed.unwrap_or_default() })
-}
-
-/// The holder identity, with the name of its node. A component writes its host name, which may have another domain or
-/// none (as on AWS), and upper-case letters.
-fn name_node(holder: &str, nodes: &[topology::Node]) -> String {
-    let (host, id) = holder.split_once('_').unwrap_or((holder, ""));
-    let short = |name: &str| name.split('.').next().unwrap_or_default().to_lowercase();
-    let mut same = nodes.iter().filter(|node| short(&node.name) == short(host));
-    match (same.next(), same.next()) {
-        (Some(node), None) => format!("{}_{id}", node.name),
-        _ => holder.to_owned(),
-    }
-}
-
-/// The revision at which a node's Lease was last written, as etcd itself gives it.
-async fn read_node_lease(server: &Server, node: &str, timeout: Duration) -> Result<u64, Failure> {
-    let path = format!("/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/{node}");
-    let version = server.read::<Lease>(path, timeout).await?.metadata.resource_version.unwrap_or_default();
-    version.parse().map_err(|_| Failure::new(FailureClass::Malformed, version))
-}
 
 fn connected(fetched: Fetched) -> Result<Observed, Failure> {
     Ok(Observed::Connected { after: Span(Duration::from_micros(fetched.connected)) })
@@ -120,6 +87,11 @@ impl KubernetesCluster {
                 let pods: Vec<PodState> = pods.iter().map(pod_state).collect();
                 self.note_pods(&pods);
                 Ok(Observed::Pods(pods))
+            }
+            Observation::Declared { name, from, .. } => {
+                let prober =
+                    from.as_ref().map(|node| self.node(node).map(|node| node.address)).transpose()?;
+                self.observer.declared.get(name)?.attempt(prober, attempt).await
             }
             Observation::Converge => self.converge(attempt).await,
             Observation::Schedule => self.schedule(attempt).await,
@@ -195,7 +167,9 @@ impl KubernetesCluster {
         let body = json!({ "spec": { "replicas": replicas } }).to_string();
         let changed: Option<Deployment> = wait.change(Call::patch(&path, MERGE, body), None).await?;
         let generation = changed.and_then(|deployment| deployment.metadata.generation).unwrap_or_default();
-        let settled = |deployment: &Deployment| is_settled(deployment, generation, replicas).then_some(());
+        let settled = |deployment: &Deployment| {
+            is_settled(deployment, generation, replicas).then_some(()).ok_or_else(not_yet)
+        };
         wait.until(&path, settled).await?;
         Ok(Observed::Answered)
     }
@@ -210,12 +184,16 @@ impl KubernetesCluster {
         let scheduled = async {
             // A conflict means that an earlier attempt succeeded and its response was lost.
             wait.change::<Value>(Call::post(core("pods"), &pod), Some(409)).await?;
-            wait.until(&path, |pod: &Pod| node_of(pod).map(str::to_owned)).await
+            wait.until(&path, |pod: &Pod| node_of(pod).map(str::to_owned).ok_or_else(not_yet)).await
         };
         let scheduled = scheduled.await;
         tokio::spawn(remove_pod(Arc::clone(&self.api), name));
         scheduled.map(|node| Observed::Scheduled { node })
     }
+}
+
+fn not_yet() -> String {
+    "not yet".to_owned()
 }
 
 /// Tries a few times; the next fixture removes any leftover pod.
@@ -225,67 +203,6 @@ async fn remove_pod(api: Arc<Api>, name: String) {
             return;
         }
         sleep(TRY_LIMIT).await;
-    }
-}
-
-/// Makes changes and waits within one attempt's time limit. API outages are part of the measured time.
-struct Wait<'a> {
-    api: &'a Api,
-    attempt: Attempt,
-    deadline: Instant,
-}
-
-impl<'a> Wait<'a> {
-    fn new(api: &'a Api, attempt: Attempt) -> Wait<'a> {
-        Wait { api, attempt, deadline: Instant::now() + attempt.timeout }
-    }
-
-    fn left(&self) -> Duration {
-        self.deadline.saturating_duration_since(Instant::now())
-    }
-
-    /// Pauses before another try; fails if there is no time for one.
-    async fn pause(&self, last: &str) -> Result<(), Failure> {
-        if self.left() <= PERIOD {
-            let Failure { class, message } = timed_out(self.attempt.timeout);
-            return Err(Failure::new(class, format!("{message}: {last}")));
-        }
-        sleep(PERIOD).await;
-        Ok(())
-    }
-
-    /// Makes a change through the load balancer, with retries. The status `done` means that it was already made.
-    async fn change<T: DeserializeOwned>(&self, call: Call, done: Option<u16>) -> Result<Option<T>, Failure> {
-        loop {
-            let limit = self.left().min(2 * TRY_LIMIT);
-            let answer = self.api.lb.call(Conn::Reused, call.clone(), limit).await;
-            match answer.and_then(|answer| parse(&answer)) {
-                Ok(answer) => return Ok(Some(answer)),
-                Err(failure) if done.is_some() && status(&failure) == done => return Ok(None),
-                Err(failure) => self.pause(&failure.to_string()).await?,
-            }
-        }
-    }
-
-    /// Reads an object through the API servers in turn until `find` finds what it looks for.
-    async fn until<T: DeserializeOwned, R>(
-        &self,
-        path: &str,
-        find: impl Fn(&T) -> Option<R> + Send,
-    ) -> Result<R, Failure> {
-        let mut turn = self.attempt.number;
-        loop {
-            let limit = self.left().min(TRY_LIMIT);
-            let last = match self.api.in_turn(turn).read::<T>(path, limit).await {
-                Ok(object) => match find(&object) {
-                    Some(result) => return Ok(result),
-                    None => "not yet".to_owned(),
-                },
-                Err(failure) => failure.to_string(),
-            };
-            self.pause(&last).await?;
-            turn += 1;
-        }
     }
 }
 
@@ -308,21 +225,6 @@ mod tests {
         let attempt = Attempt { number: 3, timeout: TRY_LIMIT };
         let answer = cluster(&api.uri(), false).attempt(&lease, attempt).await;
         assert_eq!(answer.unwrap(), Observed::Renewed { revision: 42 });
-    }
-
-    /// Otherwise a Lease that moves away from a faulted node would fail the experiment.
-    #[test]
-    fn the_holder_of_a_lease_is_named_as_its_node() {
-        let node = |name: &str| topology::Node {
-            name: name.into(),
-            role: NodeRole::ControlPlane,
-            zone: None,
-            address: [10, 0, 0, 1].into(),
-        };
-        let nodes = ["ip-10-0-0-1.ec2.internal", "cp2", "10.0.0.3", "10.0.0.4"].map(node);
-        let named = ["ip-10-0-0-1_a", "CP2.example_b", "10.0.0.3_c", "elsewhere_d", ""];
-        let named = named.map(|holder| name_node(holder, &nodes));
-        assert_eq!(named, ["ip-10-0-0-1.ec2.internal_a", "cp2_b", "10.0.0.3_c", "elsewhere_d", ""]);
     }
 
     #[test]

@@ -12,11 +12,16 @@ use recoup_model::{
 };
 use recoup_node::{Fetched, PROBER_PORT, hash_token, to_hex};
 use serde::Deserialize;
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    net::TcpStream,
+    time::timeout,
+};
 
 use crate::{
     ClusterError,
     kubernetes::client::{
-        failure::{from_status, observer},
+        failure::{from_status, from_transport, observer, timed_out},
         http::{Http1Client, parse},
         tls::trust,
     },
@@ -84,20 +89,75 @@ impl NodeProber {
         path: &str,
         limit: Duration,
     ) -> Result<Fetched, Failure> {
-        self.ask(from, &format!("addr={target}&path={path}&host={host}"), limit).await
+        self.ask(from, &format!("/fetch?addr={target}&path={path}&host={host}"), limit).await
     }
 
     async fn ask(&self, from: IpAddr, query: &str, limit: Duration) -> Result<Fetched, Failure> {
-        let by_prober = |failure: Failure| observer(format!("prober on {from}: {}", failure.message));
-        let inner = (limit * 9 / 10).as_millis();
-        let request = format!("/fetch?{query}&timeoutMs={inner}&token={}", *TOKEN);
+        let (server, request) = (SocketAddr::new(from, PROBER_PORT), with_limit(query, limit));
         let asked = Instant::now();
-        let answer = self.0.get(SocketAddr::new(from, PROBER_PORT), &request, limit + LATE).await;
-        let fetched = answer.and_then(|body| parse(&body)).map_err(by_prober)?;
-        judge(fetched, asked.elapsed()).map_err(|failure| match failure.class {
-            FailureClass::Observer => by_prober(failure),
-            _ => failure,
-        })
+        let answer = self.0.get(server, &request, limit + LATE).await;
+        read_report(from, answer.and_then(|body| parse(&body)), asked)
+    }
+
+    /// Looks up a name at a DNS server, from the node at `from`.
+    ///
+    /// # Errors
+    /// As [`NodeProber::fetch`]; a name without an address has the status 404.
+    pub async fn look_up(
+        &self,
+        from: IpAddr,
+        server: SocketAddr,
+        name: &str,
+        limit: Duration,
+    ) -> Result<IpAddr, Failure> {
+        let found = self.ask(from, &format!("/dns?addr={server}&name={name}"), limit).await;
+        let found = found.map_err(|failure| Failure {
+            message: format!("DNS: {}", failure.message.trim_start_matches("404 ")),
+            ..failure
+        });
+        found?.body.parse().map_err(observer)
+    }
+
+    /// Opens a TCP connection to `target` from the node at `from`.
+    ///
+    /// # Errors
+    /// As [`NodeProber::fetch`].
+    pub async fn tunnel(
+        &self,
+        from: IpAddr,
+        target: SocketAddr,
+        limit: Duration,
+    ) -> Result<TcpStream, Failure> {
+        let request =
+            format!("GET {} HTTP/1.1\r\n\r\n", with_limit(&format!("/tunnel?addr={target}"), limit));
+        let asked = Instant::now();
+        let opening = async {
+            let mut stream = TcpStream::connect((from, PROBER_PORT)).await?;
+            stream.set_nodelay(true)?;
+            stream.write_all(request.as_bytes()).await?;
+            // The answer is one flat JSON object, and the server behind the tunnel is silent until it is asked.
+            let mut answer = Vec::with_capacity(512);
+            while !answer.ends_with(b"}") && answer.len() < 4096 && stream.read_buf(&mut answer).await? > 0 {}
+            Ok::<_, std::io::Error>((stream, String::from_utf8_lossy(&answer).into_owned()))
+        };
+        let opened = timeout(limit + LATE, opening).await.map_err(|_| timed_out(limit));
+        let (stream, answer) =
+            opened.and_then(|opened| opened.map_err(from_transport)).map_err(by_prober(from))?;
+        let (head, body) = answer.split_once("\r\n\r\n").unwrap_or_default();
+        let report = match head.split(' ').nth(1) {
+            Some("200") => parse(body.as_bytes()),
+            Some("404") => Err(observer("it opens no tunnels: use the image of this version of recoup")),
+            _ => Err(observer(format!("it opens no tunnel: {body}"))),
+        };
+        read_report(from, report, asked).map(|_| stream)
+    }
+
+    /// Checks that the prober itself answers at once.
+    ///
+    /// # Errors
+    /// The observer's failure.
+    pub async fn check_alive(&self, from: IpAddr) -> Result<(), Failure> {
+        self.0.get(SocketAddr::new(from, PROBER_PORT), "/", LATE).await.map(drop).map_err(by_prober(from))
     }
 
     /// Sends GET `/` to `target` from a `pod` of the workload, which runs on the node at `from`.
@@ -138,7 +198,7 @@ impl NodeProber {
         limit: Duration,
     ) -> Result<Identity, Failure> {
         let kept = if conn == Conn::Reused { "&kept=http" } else { "" };
-        let query = format!("addr={target}&path=/&host={host}{kept}");
+        let query = format!("/fetch?addr={target}&path=/&host={host}{kept}");
         parse(self.ask(from, &query, limit).await?.body.as_bytes())
     }
 
@@ -150,8 +210,28 @@ impl NodeProber {
         host: &str,
         limit: Duration,
     ) -> Result<(), Failure> {
-        self.ask(from, &format!("addr={target}&path=/&host={host}&kept=websocket"), limit).await.map(drop)
+        self.ask(from, &format!("/fetch?addr={target}&path=/&host={host}&kept=websocket"), limit)
+            .await
+            .map(drop)
     }
+}
+
+/// The path and query of a request to a prober, with its token and its own time limit.
+fn with_limit(query: &str, limit: Duration) -> String {
+    format!("{query}&timeoutMs={}&token={}", (limit * 9 / 10).as_millis(), *TOKEN)
+}
+
+/// For `map_err`: blames the prober.
+fn by_prober(from: IpAddr) -> impl Fn(Failure) -> Failure {
+    move |failure| observer(format!("prober on {from}: {}", failure.message))
+}
+
+/// What a prober has reported, or why it has not.
+fn read_report(from: IpAddr, report: Result<Fetched, Failure>, asked: Instant) -> Result<Fetched, Failure> {
+    judge(report.map_err(by_prober(from))?, asked.elapsed()).map_err(|failure| match failure.class {
+        FailureClass::Observer => by_prober(from)(failure),
+        _ => failure,
+    })
 }
 
 /// Classifies the result of a request; `took` includes the round trip to the prober.

@@ -113,7 +113,7 @@ fn find_code(cause: &(dyn Error + 'static)) -> Option<Exit> {
         match error {
             ClusterError::Foreign { .. } => Some(Exit::Foreign),
             ClusterError::File { .. } => Some(Exit::Io),
-            ClusterError::Name { .. } => Some(Exit::Usage),
+            ClusterError::Name { .. } | ClusterError::Stream { .. } => Some(Exit::Usage),
             _ => Some(Exit::NoCluster),
         }
     } else if let Some(error) = cause.downcast_ref::<UndoLogError>() {

@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, HashMap, HashSet},
+    streams::is_declared,
     time::Duration,
 };
 
@@ -329,11 +330,11 @@ fn describe_outage(name: &str, out: &Outage) -> String {
     }
 }
 
-/// True for the streams that users notice: the load balancer and the Service. The report has the others.
+/// True for the streams that users notice: the load balancer, the Service and their own. The report has the others.
 fn is_important(stream: &str) -> bool {
     let of_lb = stream.starts_with("api/") && stream.contains("/lb/reused");
     let of_workload = stream.starts_with("workload/service/") || stream.starts_with("url/");
-    of_lb || of_workload || stream == "converge" || stream == "schedule"
+    of_lb || of_workload || stream == "converge" || stream == "schedule" || is_declared(stream)
 }
 
 fn phase_name(phase: Phase) -> String {

@@ -27,6 +27,7 @@ use recoup_model::{
         requirements::requirements,
     },
     remedy::Remedy,
+    streams::Kind,
     suite::{Flags, Milestone, Routing, Within},
     time::Span,
 };
@@ -307,6 +308,10 @@ fn describe_plan(plan: &Plan, settings: &Configuration, cluster: Option<&dyn Clu
         Routing::External => ", externalTrafficPolicy: Local",
     };
     line("workload", count(plan.workload.replicas as usize, "pod") + &tolerations + routing);
+    for (name, stream) in &plan.declared {
+        let what = stream.kind().map(Kind::describe).unwrap_or_default();
+        line("stream", format!("{name}: every {}, {what}", stream.rate().period));
+    }
     let (least, most) = describe::duration(plan);
     line("duration", format!("{} to {}", describe::about(least), describe::about(most)));
     if verbose {

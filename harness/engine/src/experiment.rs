@@ -22,6 +22,7 @@ use recoup_model::{
     },
     record::event::{Event, Phase, Stage, read_back_name},
     result::ExperimentResult,
+    streams,
     suite::Assertion,
     time::Span,
 };
@@ -38,6 +39,7 @@ use crate::{
     flags,
     leftovers::{self, Snapshots, take_snapshots},
     overhead, probes,
+    requirements::unobserved_stream,
     set_up_failures::is_plain,
     signals::unless_cancelled,
     steps,
@@ -99,6 +101,7 @@ pub async fn run(context: &Context, plan: &Plan) -> Result<ExperimentResult, Eng
     let unrouted = ready.as_ref().map(|(fixture, _)| fixture.unrouted.clone()).unwrap_or_default();
     plan.streams = plan.probes.streams(&cluster.fingerprint().nodes, &unrouted);
     plan.streams.retain(|stream| cluster.observes(&stream.observation));
+    plan.streams.extend(streams::streams(&plan.declared, &cluster.fingerprint().nodes, &unrouted));
     plan.baseline = plan.probes.baseline(plan.baseline, &cluster.fingerprint().nodes);
     plan.predictions = predict(&plan, &configuration);
     plan.grace = audit::grace(&configuration);
@@ -203,6 +206,10 @@ async fn measure(
     snapshots: Option<Snapshots>,
 ) -> Result<(), ExperimentError> {
     let Context { cluster, recorder, cancel, .. } = context;
+    if let Some(reason) = unobserved_stream(plan, &**cluster, &fixture) {
+        recorder.record(Event::RequirementUnmet { reason });
+        return Ok(());
+    }
     for (finding, remedy) in fixture.preconditions {
         recorder.record(Event::Precondition { finding, remedy });
     }
@@ -224,6 +231,7 @@ async fn measure(
             return Ok(());
         }
     }
+    unless_cancelled(cancel, cluster.declare(&plan.declared, &plan.streams)).await??;
     let snapshots = match snapshots {
         Some(snapshots) => snapshots,
         None => unless_cancelled(cancel, take_snapshots(cluster)).await?,

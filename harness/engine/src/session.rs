@@ -136,6 +136,9 @@ impl Session {
         experiments: &[Plan],
         listener: Listener,
     ) -> Result<Session, EngineError> {
+        experiments
+            .iter()
+            .try_for_each(|plan| recoup_clusters::kubernetes::check_local_inputs(&plan.declared))?;
         let (dir, recorder) = start_record(&settings.runs, settings.seed, experiments, listener)?;
         let undo_log = UndoLog::open(&dir)?;
         let (mut overhead, mut reaper) = (JoinSet::new(), None);

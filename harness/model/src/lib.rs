@@ -15,6 +15,7 @@ pub mod remedy;
 pub mod result;
 pub mod similar;
 pub mod stats;
+pub mod streams;
 pub mod suite;
 pub mod trials;
 

@@ -240,6 +240,33 @@ fn user_outages(experiment: &ExperimentResult) -> [Option<String>; 2] {
     [api, quiet.map(str::to_owned)]
 }
 
+/// The longest outage of each declared stream since the fault, as clauses, and then one for those that had none.
+pub(crate) fn declared_outages(experiment: &ExperimentResult) -> Vec<String> {
+    let name = |stream: &StreamResult| stream.name.split('/').next().unwrap_or_default().to_owned();
+    let declared: Vec<&StreamResult> =
+        experiment.streams.iter().filter(|one| one.outage_means.is_some()).collect();
+    let (mut clauses, mut calm) = (Vec::new(), Vec::new());
+    for senders in declared.chunk_by(|a, b| name(a) == name(b)) {
+        let outages = senders
+            .iter()
+            .flat_map(|one| outages_since(one, fault_time(experiment)).map(move |outage| (one, outage)));
+        let name = name(senders[0]);
+        match outages.max_by_key(|(_, outage)| outage.length(experiment.ended)) {
+            Some((stream, worst)) => {
+                let what = stream.outage_means.as_deref().unwrap_or_default();
+                clauses.push(format!("stream {name}: {}", describe_outage(experiment, stream, worst, what)));
+            }
+            // As for the verdict, a stream of which more than a tenth is lost shows nothing.
+            None if senders.iter().all(|one| one.lost * 10 >= one.attempts + one.lost) => {
+                clauses.push(format!("stream {name} was not observed throughout"));
+            }
+            None => calm.push(name),
+        }
+    }
+    clauses.extend((!calm.is_empty()).then(|| format!("no outage of {}", calm.join(", "))));
+    clauses
+}
+
 pub(crate) use recoup_model::{figure::duration, trials::simulated};
 
 /// Summarizes an experiment in one sentence.
@@ -276,6 +303,11 @@ pub fn summarize(experiment: &ExperimentResult) -> String {
     let [api, workload] = user_outages(experiment);
     parts.extend(api);
     parts.extend(reached.into_iter().take(2).map(describe_milestone));
+    // A failed `gap` has already named its stream's outage.
+    let said =
+        parts.first().and_then(|first| first.split([':', '/']).next()).map(|stream| format!("{stream}:"));
+    let is_new = |clause: &String| said.as_ref().is_none_or(|said| !clause.starts_with(said));
+    parts.extend(declared_outages(experiment).into_iter().filter(is_new));
     parts.extend(workload);
     if !experiment.earlier.is_empty() {
         parts.push(format!("verdict after {} attempts", experiment.earlier.len() + 1));

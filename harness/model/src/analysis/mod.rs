@@ -9,5 +9,6 @@ pub mod observer_stall;
 pub mod outage;
 pub(crate) mod state_rows;
 pub(crate) mod states;
+pub(crate) mod switched_off;
 pub mod timeline;
 pub(crate) mod windows;

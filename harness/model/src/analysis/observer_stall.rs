@@ -66,6 +66,7 @@ pub(crate) fn prober_node(observation: &Observation) -> Option<&str> {
         | Observation::Mesh { from: node, .. }
         | Observation::PodMesh { from: node, .. }
         | Observation::Health { node, .. } => Some(node),
+        Observation::Declared { from, .. } => from.as_deref(),
         _ => None,
     }
 }

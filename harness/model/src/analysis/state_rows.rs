@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     states::{
-        container_lists, lease_holders, leases, member_node, member_nodes, member_statuses, node_lists,
+        container_lists, declared_leases, lease_holders, leases, member_node, member_nodes, member_statuses,
+        node_lists,
     },
     timeline::{Timeline, answers},
 };
@@ -21,9 +22,9 @@ const ABSENT: &str = "absent";
 /// certificates and containers.
 pub(crate) fn state_rows(timeline: &Timeline) -> Vec<StateRow> {
     let mut rows = vec![state_row("raft leader", leaders(timeline))];
-    for (name, series) in leases(timeline) {
+    for (name, series) in leases(timeline).chain(declared_leases(timeline)) {
         let holders = lease_holders(series);
-        if name.starts_with("apiserver-") {
+        if series.stream.name.starts_with("lease/apiserver-") {
             // An API server that starts again holds the same Lease with another random id.
             let instance = |holder: &str| holder.rsplit(['_', '-']).next().unwrap_or_default().to_owned();
             let values = holders.map(|(_, done, holder)| (done, instance(holder)));

@@ -12,12 +12,18 @@ use crate::{
 /// When an answer was requested, when it arrived, and what it says.
 pub(crate) type Answer<T> = (Offset, Offset, T);
 
-/// The streams that ask for Leases, with the Leases' names.
+/// The streams that ask for the Leases of the control plane, with the Leases' names.
 pub(crate) fn leases(timeline: &Timeline) -> impl Iterator<Item = (&str, &Series)> {
     timeline.series.iter().filter_map(|series| match &series.stream.observation {
         Observation::Lease { name } => Some((name.as_str(), series)),
         _ => None,
     })
+}
+
+/// The declared streams that ask for Leases, with their names.
+pub(crate) fn declared_leases(timeline: &Timeline) -> impl Iterator<Item = (&str, &Series)> {
+    let named = timeline.series.iter().map(|series| (series.stream.name.as_str(), series));
+    named.filter(|(name, _)| timeline.plan.lease_named(name).is_some())
 }
 
 /// The holders of the Lease, according to its stream.
@@ -34,7 +40,8 @@ pub(crate) fn holders<'t>(
     lease: &str,
     fault: BoundedTime,
 ) -> Result<(&'t str, Vec<Answer<&'t str>>), String> {
-    let series = leases(timeline).find(|(name, _)| *name == lease).map(|(_, series)| series);
+    let mut read = leases(timeline).chain(declared_leases(timeline));
+    let series = read.find(|(name, _)| *name == lease).map(|(_, series)| series);
     let all: Vec<Answer<&str>> = series.into_iter().flat_map(lease_holders).collect();
     let before = all.iter().rfind(|(_, done, holder)| *done <= fault.low && !holder.is_empty());
     let (.., before) = *before.ok_or_else(|| format!("no holder of {lease} was seen before the fault"))?;

@@ -6,6 +6,7 @@ use super::{
     attempt::{Attempt, Outcome},
     leftovers,
     observer_stall::{Stalls, prober_node},
+    switched_off,
 };
 use crate::{
     action::{NodeAction, ProcessId, ProcessState, ProxyWork},
@@ -224,6 +225,8 @@ impl Timeline {
         leftovers::push(&mut self.snapshots, &record.event);
         match &record.event {
             Event::Sample(sample) => {
+                let lost = switched_off::as_lost(self, sample);
+                let sample = lost.as_ref().unwrap_or(sample);
                 let series = usize::try_from(sample.stream).ok().and_then(|n| self.series.get_mut(n));
                 series.into_iter().for_each(|series| series.push(sample, &mut self.stalls));
             }
@@ -391,7 +394,9 @@ impl Timeline {
     pub(crate) fn matching_from(&self, pattern: &Pattern, step: u32) -> Vec<&Series> {
         let (hit, targets, mut others) = (self.targets(), self.targets_from(step), self.nodes.clone());
         others.retain(|node| !hit.contains(node));
-        self.series.iter().filter(|series| pattern.fits(&series.stream.name, &targets, &others)).collect()
+        let fitting =
+            self.series.iter().filter(|series| pattern.fits(&series.stream.name, &targets, &others));
+        fitting.filter(|series| !switched_off::is_left_out(self, pattern, series)).collect()
     }
 
     /// Like [`Timeline::matching`], but requires at least one series.

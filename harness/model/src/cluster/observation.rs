@@ -153,12 +153,18 @@ pub enum Observation {
     Url { name: String },
     /// A component's own health check, sent from its node.
     Health { node: String, component: HealthPort },
+    /// An attempt of the stream that a suite declares under this name (see [`crate::streams`]), sent from a node's own
+    /// network or by recoup itself. An `operation` waits for the previous one.
+    Declared { name: String, from: Option<String>, operation: bool },
 }
 
 impl Observation {
     /// True if each attempt waits for the previous one to end, because they work on the same object.
     pub fn is_sequential(&self) -> bool {
-        matches!(self, Observation::Converge | Observation::Schedule)
+        matches!(
+            self,
+            Observation::Converge | Observation::Schedule | Observation::Declared { operation: true, .. }
+        )
     }
 
     /// The stream's name, which patterns in suites match: segments separated by `/`.
@@ -166,7 +172,7 @@ impl Observation {
     /// `api/read/<endpoint>/<conn>`, `api/cached/…`, `api/write/…`, `api/watch/<endpoint>/reused`, `etcd/status/<node>`,
     /// `etcd/put/<node>`, `lease/<name>`, `nodelease/<node>`, `nodes`, `pods`, `control-plane`, `converge`, `schedule`,
     /// `workload/pod/<node>`, `workload/service/<node>`, `ingress/<conn>/<node>`, `mesh/<from>/<to>`, `podmesh/<from>/<to>`,
-    /// `health/<component>/<node>`, `metrics/<component>/<node>`, `url/<name>`.
+    /// `health/<component>/<node>`, `metrics/<component>/<node>`, `url/<name>`; declared ones are `<name>` or `<name>/<node>`.
     pub fn stream(&self) -> String {
         let word = |conn: &Conn| match conn {
             Conn::New => "new",
@@ -201,6 +207,8 @@ impl Observation {
             }
             Observation::Metrics { component, node } => format!("metrics/{}/{node}", component.process()),
             Observation::Url { name } => format!("url/{name}"),
+            Observation::Declared { name, from: None, .. } => name.clone(),
+            Observation::Declared { name, from: Some(node), .. } => format!("{name}/{node}"),
             Observation::Mesh { from, to } => format!("mesh/{from}/{to}"),
             Observation::PodMesh { from, to } => format!("podmesh/{from}/{to}"),
             Observation::Health { node, component } => format!("health/{}/{node}", component.process()),

@@ -201,7 +201,14 @@ fn check_outage(
     let count = if outage.failed == 1 { "1 attempt" } else { &format!("{} attempts", outage.failed) };
     let sent = if before { " sent before the fault" } else { "" };
     let stalled = stalled.map(|stalled| format!("; {stalled}")).unwrap_or_default();
-    let what = describe(observation, reasons == ["slow"]);
+    let is_slow = reasons == ["slow"];
+    let what = match timeline.plan.outage_of(observation) {
+        Some(_) if is_slow && !observation.is_sequential() => {
+            format!("stream {}: answers were slow for", observation.stream())
+        }
+        Some(outage) => format!("stream {}: {outage} for", observation.stream()),
+        None => describe(observation, is_slow),
+    };
     let detail = format!("{what} {measure}, {count} ({}){sent}{stalled}", reasons.join(", "));
     let lasted = Some((outage.from, to));
     (AssertionOutcome { verdict, detail, measure: Some(measure), lasted, cause }, value)

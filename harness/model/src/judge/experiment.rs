@@ -19,6 +19,7 @@ use crate::{
         milestone_time,
         outage::outages,
         state_rows::state_rows,
+        switched_off,
         timeline::{MilestoneOutcome, Series, Timeline},
         windows::{response_times, windows},
     },
@@ -218,6 +219,7 @@ impl LiveJudge {
                 .chain(membership)
                 .chain(timeline.stalls.describe())
                 .chain(describe_resent(timeline))
+                .chain(switched_off::describe(timeline))
                 .chain(readings::describe_silent(timeline))
                 .collect(),
         };
@@ -416,6 +418,7 @@ fn stream_result(timeline: &Timeline, series: &Series, windows: &[WindowSpan]) -
     outages.retain(|outage| outage.to.is_none_or(|to| to > from));
     StreamResult {
         name: series.stream.name.clone(),
+        outage_means: timeline.plan.outage_of(&series.stream.observation).map(str::to_owned),
         period: series.stream.rate.period,
         attempts: good + failed,
         failed,

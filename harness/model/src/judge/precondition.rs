@@ -9,7 +9,7 @@ use crate::{
         attempt::{Attempt, Outcome},
         leftovers::find_leftovers,
         observer_stall::prober_node,
-        states::{lease_holders, leases, members, node_lists},
+        states::{declared_leases, lease_holders, leases, members, node_lists},
         timeline::{Series, Timeline, answers},
     },
     cluster::{
@@ -155,7 +155,10 @@ pub(crate) fn unsteady(timeline: &Timeline) -> Vec<String> {
 fn leadership(timeline: &Timeline, reasons: &mut Vec<String>) {
     let (from, to) = (timeline.started(), timeline.baseline_end());
     let inside = |sent: Offset, done: Offset| sent >= from && done < to;
-    for (name, series) in leases(timeline) {
+    let decisive = decisive(timeline);
+    let declared =
+        declared_leases(timeline).filter(|(name, _)| decisive.iter().any(|one| one.stream.name == *name));
+    for (name, series) in leases(timeline).chain(declared) {
         let holders = lease_holders(series).filter(|(sent, done, _)| inside(*sent, *done));
         let holders: BTreeSet<&str> = holders.map(|(.., holder)| holder).collect();
         if holders.len() > 1 {

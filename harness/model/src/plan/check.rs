@@ -11,6 +11,7 @@ use crate::{
     faults::{Effect, LoadStep, Step, Target, counts},
     probes::Stream,
     similar::choices,
+    streams,
     suite::{
         Assertion, ExperimentSpec, Flags, HoldsUpTo, Mesh, MeshChange, Milestone, Pattern, Since, Variant,
         When, Window, Within, variant_key, yaml::Findings,
@@ -35,9 +36,13 @@ pub(crate) fn probes(spec: &ExperimentSpec, found: &mut Findings<'_>) {
             found.refuse(zero, format!("spec.probes.{}.{field}", probe.key), ZERO);
         }
     }
-    let Some(fastest) =
-        probes.iter().filter_map(|(probe, given)| Some(probe.rate_with(*given)?.period)).min()
-    else {
+    let periods = probes.iter().filter_map(|(probe, given)| Some(probe.rate_with(*given)?.period));
+    for (name, stream) in &spec.streams {
+        let message = format!("is too long for a baseline of {}: it needs three attempts", spec.baseline);
+        let is_long = stream.period.is_some_and(|period| period.0 * 3 > spec.baseline.0);
+        found.refuse(is_long, format!("spec.streams.{name}.period"), message);
+    }
+    let Some(fastest) = periods.chain(spec.streams.values().map(|stream| stream.rate().period)).min() else {
         return found.add("spec.probes", "all probes are off, so nothing can be measured");
     };
     let (baseline, needed) = (spec.baseline, Span(fastest.0 * 30));
@@ -147,6 +152,11 @@ fn milestone(one: &Milestone, spec: &ExperimentSpec, variant: &Variant, at: &str
     let deletes = variant.steps.iter().any(|step| matches!(step, Step::DeletePods(_)));
     let message = format!("the variant {:?} has no step `deletePods`", variant.name);
     found.refuse(one.when == When::Deleted && !deletes, &at, message);
+    if let When::NewHolder(lease) = &one.when
+        && !LEASES.contains(&lease.as_str())
+    {
+        return declared_lease(lease, spec, &at, found);
+    }
     if let Some(pattern) = one.pattern() {
         matches_something(&pattern, spec, &at, found);
     }
@@ -179,6 +189,11 @@ fn assertion(one: &Assertion, spec: &ExperimentSpec, variant: &Variant, at: &str
             let message = format!("{process} has no metric {metric:?}; {}", choices(metric, &names));
             found.refuse(!names.contains(&metric), format!("{at}.metric"), message);
             found.refuse(settings.at_least.0 <= 100, format!("{at}.atLeast"), "must be more than 1x");
+        }
+        Assertion::SameHolder(lease) | Assertion::OldHolderStaysOut(lease)
+            if !LEASES.contains(&lease.as_str()) =>
+        {
+            return declared_lease(lease, spec, &at, found);
         }
         Assertion::NoReplacementDuringFault(_) => found.refuse(!lasts, &at, instant),
         Assertion::Mesh(Mesh { expect: MeshChange::OnlyZones }) => {
@@ -244,6 +259,13 @@ fn known_lease(lease: &str, at: &str, found: &mut Findings<'_>) {
     found.refuse(!LEASES.contains(&lease), at, message);
 }
 
+/// Checks that a `lease` stream has this name.
+fn declared_lease(lease: &str, spec: &ExperimentSpec, at: &str, found: &mut Findings<'_>) {
+    let declared = spec.streams.iter().filter(|(_, stream)| stream.lease.is_some());
+    let known: Vec<&str> = LEASES.into_iter().chain(declared.map(|(name, _)| name.as_str())).collect();
+    found.refuse(!known.contains(&lease), at, format!("unknown lease {lease:?}; {}", choices(lease, &known)));
+}
+
 /// Placeholders for the nodes of any cluster. No real node has such a name.
 const NODES: [(&str, NodeRole); 3] = [
     ("any control plane", NodeRole::ControlPlane),
@@ -261,7 +283,8 @@ fn matches_something(pattern: &Pattern, spec: &ExperimentSpec, at: &str, found: 
     let nodes =
         NODES.map(|(name, role)| Node { name: name.into(), role, zone: None, address: [0, 0, 0, 0].into() });
     let matched = |stream: &Stream| could_match(pattern, &stream.name);
-    if spec.probes.streams(&nodes, &[]).iter().any(matched) {
+    let declared = streams::streams(&spec.streams, &nodes, &[]);
+    if spec.probes.streams(&nodes, &[]).iter().chain(&declared).any(matched) {
         return;
     }
     let every = spec.probes.all_on().streams(&nodes, &[]);
@@ -272,12 +295,15 @@ fn matches_something(pattern: &Pattern, spec: &ExperimentSpec, at: &str, found: 
     // Suggest the names with `*` in place of the node.
     let general =
         |stream: &Stream| NODES.iter().fold(stream.name.clone(), |name, (node, _)| name.replace(node, "*"));
-    let names: BTreeSet<String> = every.iter().map(general).collect();
+    let names: BTreeSet<String> = every.iter().chain(&declared).map(general).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     found.add(at, format!("no stream matches {:?}; {}", pattern.0, choices(&pattern.0, &names)));
 }
 
 fn could_match(pattern: &Pattern, stream: &str) -> bool {
+    if pattern.names_all_of(stream) {
+        return true;
+    }
     let (wanted, given): (Vec<&str>, Vec<&str>) =
         (pattern.0.split('/').collect(), stream.split('/').collect());
     wanted.len() == given.len()

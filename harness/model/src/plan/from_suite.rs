@@ -9,6 +9,7 @@ use crate::{
     limits,
     probes::ProbeSpecs,
     similar::choices,
+    streams::{self, StreamSpec},
     suite::{
         self, Assertion, Expected, ExperimentFile, Flags, Metadata, Milestone, Since, Variant, When, Within,
         WorkloadSpec,
@@ -47,6 +48,7 @@ pub fn load(file: &str, text: &str) -> Result<Vec<Plan>, SuiteError> {
 
 /// Makes the paths in a plan relative to the folder from which its file was named.
 fn with_paths(mut plan: Plan, file: &str) -> Plan {
+    streams::resolve_paths(&mut plan.declared, file);
     if suite::is_kind_config(&plan.profile) {
         plan.profile = suite::beside(file, &plan.profile);
     }
@@ -110,6 +112,8 @@ fn check_parts(document: &Document<'_>, problems: &mut Vec<Problem>) {
     }
     problems.extend(document.check::<Metadata>("metadata"));
     problems.extend(document.check::<ProbeSpecs>("spec.probes"));
+    let streams = document.entries("spec.streams").take(limits::ENTRIES);
+    problems.extend(streams.filter_map(|stream| document.check::<StreamSpec>(stream)));
     for span in ["spec.baseline", "spec.stable", "spec.observe"] {
         problems.extend(document.check::<Span>(span));
     }
@@ -149,6 +153,7 @@ fn check_spec(read: &ExperimentFile, found: &mut Findings<'_>) {
     check::flags(&spec.flags, "spec.flags", found);
     suite::check(&[], &spec.expects, "spec.expects", found);
     check::probes(spec, found);
+    streams::check(&spec.streams, "spec.streams.", found);
     found.refuse(spec.variants.is_empty(), "spec.variants", "at least one variant is needed");
 }
 
@@ -200,6 +205,7 @@ fn plan(read: &ExperimentFile, variant: &Variant) -> Plan {
         profile: spec.profile.clone(),
         workload: variant.workload.unwrap_or(spec.workload),
         probes: spec.probes,
+        declared: spec.streams.clone(),
         flags: merged_flags(&spec.flags, &variant.flags),
         kube_proxy_mode: variant.kube_proxy_mode,
         baseline: spec.baseline,

@@ -22,6 +22,7 @@ use crate::{
     faults::{Count, ManifestFault, Step},
     plan::predict::Prediction,
     probes::{ProbeSpecs, Stream},
+    streams::Streams,
     suite::{Assertion, Expected, Flags, Milestone, Within, WorkloadSpec},
     time::{Offset, Span},
 };
@@ -46,6 +47,9 @@ pub struct Plan {
     /// Changes to the default probes; `streams` has the result.
     #[serde(default)]
     pub probes: ProbeSpecs,
+    /// The suite's `streams`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub declared: Streams,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub flags: Flags,
     #[serde(default, skip_serializing_if = "Option::is_none")]

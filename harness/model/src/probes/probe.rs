@@ -99,11 +99,11 @@ pub struct Rate {
 }
 
 impl Rate {
-    pub(super) const fn millis(period: u64, timeout: u64) -> Rate {
+    pub(crate) const fn millis(period: u64, timeout: u64) -> Rate {
         Rate { period: Span::millis(period), timeout: Span::millis(timeout), slow: None }
     }
 
-    pub(super) const fn slow_after(self, millis: u64) -> Rate {
+    pub(crate) const fn slow_after(self, millis: u64) -> Rate {
         Rate { slow: Some(Span::millis(millis)), ..self }
     }
 

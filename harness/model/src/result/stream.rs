@@ -108,6 +108,9 @@ fn is_zero(number: &u64) -> bool {
 pub struct StreamResult {
     /// The name of the stream.
     pub name: String,
+    /// For a stream that the suite declares: what an outage means, as in `requests failed`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outage_means: Option<String>,
     /// The period of its attempts.
     pub period: Span,
     /// The number of valid attempts.

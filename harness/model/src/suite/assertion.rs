@@ -8,11 +8,12 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
 use crate::{
     action::StaticPod,
     quantity::{Factor, Frequency},
+    streams::is_declared,
     time::Span,
 };
 
 /// Selects streams by name. Names have segments separated by `/`; `*` matches any segment, `@target` a node that a fault hits,
-/// and `@others` a node that none hits.
+/// and `@others` a node that none hits. `NAME` and `NAME/*` both select all of a declared stream.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(transparent)]
 pub struct Pattern(pub String);
@@ -20,6 +21,9 @@ pub struct Pattern(pub String);
 impl Pattern {
     /// True if `stream` matches. `targets` are the nodes that faults hit, `nodes` all nodes of the cluster.
     pub fn fits(&self, stream: &str, targets: &[String], nodes: &[String]) -> bool {
+        if self.names_all_of(stream) {
+            return true;
+        }
         let mut wanted = self.0.split('/');
         let mut given = stream.split('/');
         loop {
@@ -33,6 +37,16 @@ impl Pattern {
                 _ => return false,
             }
         }
+    }
+
+    /// True if the stream is a declared one, and this is `NAME` or `NAME/*` with its name.
+    pub(crate) fn names_all_of(&self, stream: &str) -> bool {
+        stream.split('/').next() == Some(self.0.strip_suffix("/*").unwrap_or(&self.0)) && is_declared(stream)
+    }
+
+    /// The stream that reads a Lease of the control plane, or the declared stream of that name.
+    fn of_lease(lease: &str) -> Pattern {
+        Pattern(if is_declared(lease) { lease.to_owned() } else { format!("lease/{lease}") })
     }
 
     /// True if it selects requests that recoup's pods on the nodes send.
@@ -76,7 +90,7 @@ impl Milestone {
             | When::Succeeds(pattern)
             | When::Stable(pattern)
             | When::LastWrongAnswer(pattern) => return Some(pattern.clone()),
-            When::NewHolder(lease) => &format!("lease/{lease}"),
+            When::NewHolder(lease) => return Some(Pattern::of_lease(lease)),
             When::NewLeader | When::NoLeader | When::CaughtUp => "etcd/status/*",
             When::NotReady | When::Ready | When::Tainted => "nodes",
             When::Evicted | When::Replaced => "pods",
@@ -183,7 +197,8 @@ pub enum When {
     /// The last response of a pod that does not belong to the Service, in any of the streams. It has the address of a
     /// deleted pod.
     LastWrongAnswer(Pattern),
-    /// That Lease has another holder than before the fault.
+    /// That Lease has another holder than before the fault: `kube-controller-manager`, `kube-scheduler`, or the name of a
+    /// `lease` stream.
     NewHolder(String),
     /// A majority of the etcd members follows a leader of a later term than before the fault. This may be the old leader, if it
     /// has returned soon.
@@ -431,7 +446,7 @@ impl Assertion {
             Assertion::SameLeader(_) => vec![pattern("etcd/status/*")],
             Assertion::NoLostWrites(_) => vec![pattern("api/write/*/*"), pattern("etcd/put/*")],
             Assertion::SameHolder(lease) | Assertion::OldHolderStaysOut(lease) => {
-                vec![pattern(&format!("lease/{lease}"))]
+                vec![Pattern::of_lease(lease)]
             }
             Assertion::NoReplacementDuringFault(_) => vec![pattern("pods")],
             Assertion::Slowdown(settings) => vec![settings.of.clone()],

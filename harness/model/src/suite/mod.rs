@@ -24,6 +24,7 @@ use crate::{
     defaults::{number, seconds},
     faults::Step,
     probes::ProbeSpecs,
+    streams::Streams,
     time::Span,
 };
 
@@ -92,6 +93,9 @@ pub struct ExperimentSpec {
     /// Changes to the default probes.
     #[serde(default)]
     pub probes: ProbeSpecs,
+    /// Streams of your own, by their names, as in `shop: {http: {service: shop/web}}`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub streams: Streams,
     /// Flags of static pods that are changed on every control plane during the experiment, as in
     /// `kube-controller-manager: {leader-elect-lease-duration: 30s}`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

@@ -1,4 +1,4 @@
-//! A small HTTP/1.1 server: GET and WebSocket pings only, keep-alive, one thread per connection up to a limit.
+//! A small HTTP/1.1 server: GET, WebSocket pings and tunnels only, keep-alive, one thread per connection up to a limit.
 
 use std::{
     io::{self, BufRead, BufReader, ErrorKind, Read as _, Write as _},
@@ -10,7 +10,7 @@ use std::{
 
 use serde_json::json;
 
-use super::websocket_server::answer_pings;
+use super::{destination, tunnel::relay, websocket_server::answer_pings};
 
 /// The largest head of a message, in bytes. The target of a request may contain a command with the addresses of hundreds of
 /// nodes.
@@ -20,7 +20,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 /// A client that does not read its answer is dropped.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Handlers are shallow, and there may be hundreds of threads.
-const STACK: usize = 256 * 1024;
+pub const STACK: usize = 256 * 1024;
 
 /// The status and the JSON body of an answer.
 pub type Answer = (u16, String);
@@ -55,7 +55,7 @@ pub fn parameter<'a>(query: &'a str, name: &str) -> Option<&'a str> {
 }
 
 /// Serves connections for ever. The handler gets the target of each request, as in `/path?query`. Beyond `limit` connections
-/// at a time, clients get the status 503.
+/// at a time, clients get the status 503. If the handler accepts `/tunnel?…`, the connection becomes a tunnel.
 pub fn serve(
     listener: &TcpListener,
     limit: usize,
@@ -95,7 +95,13 @@ fn serve_connection(stream: &TcpStream, handler: &impl Fn(&str) -> Answer) -> io
         let is_persistent = words.next() == Some("HTTP/1.1");
         let keep_alive = header(&head, "connection")
             .map_or(is_persistent, |connection| !connection.eq_ignore_ascii_case("close"));
-        write_answer(stream, &handler(target), keep_alive)?;
+        let answer = handler(target);
+        if let (200, Some((address, timeout))) =
+            (answer.0, target.strip_prefix("/tunnel?").and_then(destination))
+        {
+            return relay(&mut reader, address, timeout);
+        }
+        write_answer(stream, &answer, keep_alive)?;
         if !keep_alive {
             break;
         }
@@ -104,7 +110,7 @@ fn serve_connection(stream: &TcpStream, handler: &impl Fn(&str) -> Answer) -> io
 }
 
 /// Writes head and body in one segment.
-fn write_answer(mut stream: &TcpStream, (status, body): &Answer, keep_alive: bool) -> io::Result<()> {
+pub fn write_answer(mut stream: &TcpStream, (status, body): &Answer, keep_alive: bool) -> io::Result<()> {
     let reason = match status {
         200 => "OK",
         400 => "Bad Request",

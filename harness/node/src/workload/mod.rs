@@ -2,12 +2,15 @@
 //!
 //! The workload (`serve`) answers with its identity. The `prober` runs in the network of its node and makes one HTTP
 //! request for each request that it gets, so that the harness sees a route as the node sees it. The workload's pods do
-//! the same for the pod network. Both relay only requests with the token of the run that started them.
+//! the same for the pod network. For the streams of a suite, the prober also opens tunnels and looks up names. Both relay
+//! only requests with the token of the run that started them.
 
 mod agent;
+mod dns;
 mod fetch;
 mod http;
 mod kept;
+mod tunnel;
 mod websocket;
 mod websocket_server;
 
@@ -29,6 +32,8 @@ use http::{Answer, message, parameter};
 /// The largest number of connections. The harness keeps one per open request: 300 if routes hang for 3 s and two streams
 /// ask every 20 ms. With as many outgoing ones, it stays below 1024 open files, the smallest limit of a container.
 const MAX_CONNECTIONS: usize = 480;
+
+const NO_TOKEN: &str = "the token of this run is missing";
 
 /// The number of requests that are answered late on purpose, when they begin and when they end.
 static SLOW_BEGUN: AtomicU64 = AtomicU64::new(0);
@@ -106,8 +111,28 @@ fn answer_as_prober(hash: &str, target: &str) -> Answer {
     match target.split_once('?') {
         None if target == "/" => (200, json!({ "node": variable("NODE_NAME") }).to_string()),
         Some(("/fetch", query)) => fetch_for(hash, query),
+        Some((path @ ("/tunnel" | "/dns"), query)) => match (token(hash, query), destination(query)) {
+            (None, _) => message(403, NO_TOKEN),
+            (_, None) => message(400, "addr=IP:PORT or timeoutMs=N is missing"),
+            (_, Some((server, timeout))) if path == "/dns" => {
+                let found = dns::look_up(server, parameter(query, "name").unwrap_or_default(), timeout);
+                (200, serde_json::to_string(&found).unwrap_or_default())
+            }
+            _ => message(200, "the tunnel may be opened"),
+        },
         _ => message(404, "there is no such path"),
     }
+}
+
+/// The token of a query, if it has that hash.
+fn token<'a>(hash: &str, query: &'a str) -> Option<&'a str> {
+    parameter(query, "token").filter(|token| hash_token(token) == hash)
+}
+
+/// The `addr` and the `timeoutMs` of a query.
+fn destination(query: &str) -> Option<(SocketAddr, Duration)> {
+    let millis: u64 = parameter(query, "timeoutMs")?.parse().ok()?;
+    Some((parameter(query, "addr")?.parse().ok()?, Duration::from_millis(millis.clamp(1, 60_000))))
 }
 
 /// Answers `/fetch?addr=IP:PORT&path=/…&timeoutMs=N&token=T` if the token has that hash. With `host=NAME`, the request
@@ -115,17 +140,12 @@ fn answer_as_prober(hash: &str, target: &str) -> Answer {
 /// `kept=http`, it uses a connection that is kept, and with `kept=websocket` it is a ping on a WebSocket that is kept. The
 /// values are not percent-encoded.
 fn fetch_for(hash: &str, query: &str) -> Answer {
-    let Some(token) = parameter(query, "token").filter(|token| hash_token(token) == hash) else {
-        return message(403, "the token of this run is missing");
-    };
-    let address = parameter(query, "addr").and_then(|address| address.parse::<SocketAddr>().ok());
-    let millis = parameter(query, "timeoutMs").and_then(|millis| millis.parse::<u64>().ok());
-    let (Some(address), Some(millis), Some(path)) = (address, millis, parameter(query, "path")) else {
+    let Some(token) = token(hash, query) else { return message(403, NO_TOKEN) };
+    let (Some((address, timeout)), Some(path)) = (destination(query), parameter(query, "path")) else {
         return message(400, "addr=IP:PORT, path or timeoutMs=N is missing");
     };
     let path = &if path.starts_with("/fetch/") { format!("{path}&token={token}") } else { path.to_owned() };
     let host = parameter(query, "host").map_or_else(|| address.to_string(), str::to_owned);
-    let timeout = Duration::from_millis(millis.clamp(1, 60_000));
     let fetched = match parameter(query, "kept") {
         Some("websocket") => websocket::ping(address, &host, path, timeout),
         Some(_) => kept::fetch(address, &host, path, timeout),
@@ -216,5 +236,32 @@ mod tests {
         assert_eq!(slow.join().unwrap(), 200);
         assert_eq!(count(), SlowCount { begun: 1, ended: 1 });
         assert!(answer_late("/slow/soon").is_none() && answer_late("/slower").is_none());
+    }
+
+    #[test]
+    fn only_a_prober_opens_tunnels_and_only_with_the_token() {
+        use std::io::{BufReader, Write as _};
+        let start = |handler: fn(&str) -> Answer| {
+            let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+            let address = listener.local_addr().unwrap();
+            thread::spawn(move || http::serve(&listener, 8, handler));
+            address
+        };
+        let prober = start(|target| answer_as_prober(&hash_token("t"), target));
+        let pod = start(|target| answer_as_workload("me", &hash_token("t"), target));
+        let ask = |stream: &mut BufReader<std::net::TcpStream>, target: &str| {
+            stream.get_mut().write_all(format!("GET {target} HTTP/1.1\r\n\r\n").as_bytes()).unwrap();
+            fetch::read_answer(stream).unwrap().0
+        };
+        for (server, token, status) in [(prober, "t", 200), (prober, "x", 403), (pod, "t", 404)] {
+            let mut stream = BufReader::new(std::net::TcpStream::connect(server).unwrap());
+            let opened = ask(&mut stream, &format!("/tunnel?addr={pod}&timeoutMs=5000&token={token}"));
+            assert_eq!(opened.status, status);
+            assert_eq!(ask(&mut stream, "/").body == "me", status != 403);
+        }
+        assert_eq!(
+            answer_as_prober(&hash_token("t"), &format!("/dns?addr={pod}&timeoutMs=1&token=x")).0,
+            403
+        );
     }
 }

@@ -10,6 +10,7 @@ use recoup_model::{
 /// The groups, in the order in which they are drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Group {
+    Declared,
     LoadBalancer,
     Server,
     Etcd,
@@ -24,6 +25,7 @@ pub(super) enum Group {
 impl Group {
     pub(super) fn title(self) -> &'static str {
         match self {
+            Group::Declared => "Your streams",
             Group::LoadBalancer => "API through the load balancer",
             Group::Server => "Each API server",
             Group::Etcd => "etcd members",
@@ -138,8 +140,8 @@ pub(super) fn is_drawn(row: &StateRow, experiment: &ExperimentResult) -> bool {
         || (!row.spans.is_empty() && experiment.milestones.iter().any(|i| awaited(&i.milestone.when)))
 }
 
-/// The rows to draw, and the streams without an outage, which are only listed. Writes through the load balancer are always
-/// drawn.
+/// The rows to draw, and the streams without an outage, which are only listed. Declared streams and writes through the load
+/// balancer are always drawn.
 pub(super) fn arrange<'a>(
     experiment: &'a ExperimentResult,
     names: &Names,
@@ -152,7 +154,8 @@ pub(super) fn arrange<'a>(
     // Metrics have their own table.
     for stream in experiment.streams.iter().filter(|stream| !stream.name.starts_with("metrics/")) {
         let (group, label) = place(&stream.name, names);
-        if stream.outages.is_empty() && stream.name != "api/write/lb/reused" {
+        let group = if stream.outage_means.is_some() { Group::Declared } else { group };
+        if stream.outages.is_empty() && group != Group::Declared && stream.name != "api/write/lb/reused" {
             calm.push(stream);
         } else {
             groups.entry(group).or_default().streams.push((label, stream));

@@ -188,6 +188,17 @@ impl Document<'_> {
         lacking.take(limits::PROBLEMS + 1).collect()
     }
 
+    /// True if it has the field of that path.
+    pub(crate) fn has(&self, path: &str) -> bool {
+        self.node(path).is_some()
+    }
+
+    /// The paths of the entries of the map at that path.
+    pub(crate) fn entries(&self, path: &str) -> impl Iterator<Item = &str> {
+        let paths = self.nodes.iter().map(|node| node.path.as_str());
+        paths.filter(move |entry| entry.rsplit_once('.').is_some_and(|(map, _)| map == path))
+    }
+
     /// The length of the list at that path.
     pub(crate) fn items(&self, path: &str) -> usize {
         (0..).take_while(|n| self.node(&format!("{path}[{n}]")).is_some()).count()

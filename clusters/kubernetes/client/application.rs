@@ -1,0 +1,132 @@
+//! Connections to a user's application: directly or through a proxy, with or without TLS. Nothing is sent twice.
+
+use std::sync::Arc;
+
+use http_body_util::Full;
+use hyper::{
+    Request, Response, Uri,
+    body::{Bytes, Incoming},
+    client::conn::{http1, http2},
+    header::{HOST, HeaderValue, PROXY_AUTHORIZATION},
+};
+use hyper_util::{
+    client::{
+        legacy::connect::{HttpConnector, proxy::Tunnel},
+        proxy::matcher::Intercept,
+    },
+    rt::{TokioExecutor, TokioIo},
+};
+use recoup_model::cluster::observation::Failure;
+use rustls::{ClientConfig, pki_types::ServerName};
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    net::TcpStream,
+    task::JoinSet,
+};
+use tokio_rustls::TlsConnector;
+use tower::ServiceExt as _;
+
+use super::{
+    failure::{from_transport, observer},
+    http::authority,
+};
+
+/// Connects from this machine. `secure`: TLS follows, so a proxy must open a tunnel.
+pub async fn connect(
+    host: &str,
+    port: u16,
+    proxy: Option<&Intercept>,
+    secure: bool,
+) -> Result<TcpStream, Failure> {
+    let mut connector = HttpConnector::new();
+    connector.set_nodelay(true);
+    let server: Uri = format!("http://{}", authority(host, port)).parse().map_err(observer)?;
+    let connected = match proxy {
+        Some(proxy) if secure => {
+            let mut tunnel = Tunnel::new(proxy.uri().clone(), connector);
+            if let Some(header) = proxy.basic_auth() {
+                tunnel = tunnel.with_auth(header.clone());
+            }
+            tunnel.oneshot(server).await.map_err(from_transport)?
+        }
+        _ => connector
+            .oneshot(proxy.map_or(server, |proxy| proxy.uri().clone()))
+            .await
+            .map_err(from_transport)?,
+    };
+    Ok(connected.into_inner())
+}
+
+enum Sender {
+    Http1(http1::SendRequest<Full<Bytes>>),
+    Http2(http2::SendRequest<Full<Bytes>>),
+}
+
+/// An open connection, which closes when it is dropped.
+pub struct AppConnection {
+    sender: Sender,
+    _task: JoinSet<Result<(), hyper::Error>>,
+}
+
+impl AppConnection {
+    /// Begins HTTP, after a TLS handshake for that name if there is one. The handshake may agree on HTTP/2.
+    pub async fn open(
+        stream: TcpStream,
+        tls: Option<(Arc<ClientConfig>, ServerName<'static>)>,
+    ) -> Result<AppConnection, Failure> {
+        let Some((tls, name)) = tls else {
+            return AppConnection::begin(stream, false).await.map_err(from_transport);
+        };
+        let stream = TlsConnector::from(tls).connect(name, stream).await.map_err(from_transport)?;
+        let is_http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
+        AppConnection::begin(stream, is_http2).await.map_err(from_transport)
+    }
+
+    async fn begin(
+        stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+        is_http2: bool,
+    ) -> hyper::Result<AppConnection> {
+        let (stream, mut task) = (TokioIo::new(stream), JoinSet::new());
+        let sender = if is_http2 {
+            let (sender, connection) = http2::handshake(TokioExecutor::new(), stream).await?;
+            task.spawn(connection);
+            Sender::Http2(sender)
+        } else {
+            let (sender, connection) = http1::handshake(stream).await?;
+            task.spawn(connection);
+            Sender::Http1(sender)
+        };
+        Ok(AppConnection { sender, _task: task })
+    }
+
+    /// Waits until it can take another request; false if it is closed.
+    pub async fn is_usable(&mut self) -> bool {
+        match &mut self.sender {
+            Sender::Http1(sender) => sender.ready().await.is_ok(),
+            Sender::Http2(sender) => sender.ready().await.is_ok(),
+        }
+    }
+
+    /// Sends a request with a whole URL, and waits for the head of its answer. `proxy`: the connection ends at this one.
+    pub async fn send(
+        &mut self,
+        mut request: Request<Full<Bytes>>,
+        proxy: Option<&Intercept>,
+    ) -> Result<Response<Incoming>, Failure> {
+        let sender = match &mut self.sender {
+            Sender::Http2(sender) => return sender.send_request(request).await.map_err(from_transport),
+            Sender::Http1(sender) => sender,
+        };
+        let url = request.uri().clone();
+        let host =
+            HeaderValue::from_str(url.authority().map_or("", |host| host.as_str())).map_err(observer)?;
+        request.headers_mut().insert(HOST, host);
+        match proxy {
+            Some(proxy) => {
+                request.headers_mut().extend(proxy.basic_auth().map(|one| (PROXY_AUTHORIZATION, one.clone())))
+            }
+            None => *request.uri_mut() = url.path_and_query().cloned().map(Uri::from).unwrap_or_default(),
+        }
+        sender.send_request(request).await.map_err(from_transport)
+    }
+}

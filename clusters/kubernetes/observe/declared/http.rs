@@ -1,0 +1,363 @@
+//! HTTP requests to a Service, to pods or to a URL. A node's prober only tunnels them, so secrets and TLS stay here.
+
+use std::{
+    collections::BTreeMap,
+    env, fs,
+    io::Read as _,
+    net::{IpAddr, SocketAddr},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use async_trait::async_trait;
+use http_body_util::{BodyExt as _, Full};
+use hyper::{
+    HeaderMap, Request, Response,
+    body::{Bytes, Incoming},
+    header::{ACCEPT, AUTHORIZATION, HOST, HeaderName, HeaderValue, LOCATION, USER_AGENT},
+};
+use hyper_util::client::proxy::matcher::{Intercept, Matcher};
+use k8s_openapi::ByteString;
+use recoup_model::{
+    cluster::observation::{Failure, FailureClass, Observed},
+    limits,
+    streams::{self, Connection, Expect, Http, Kind as _, Secret, Statuses, Tls},
+};
+use reqwest::Url;
+use rustls::{
+    ClientConfig,
+    pki_types::{CertificateDer, ServerName, pem::PemObject as _},
+};
+use tokio::{
+    net::TcpStream,
+    time::{Instant, timeout_at},
+};
+
+use super::{DeclaredStream, unfit};
+use crate::{
+    Attempt,
+    kubernetes::{
+        client::{
+            application::{AppConnection, connect},
+            failure::{from_status, from_transport, observer, timed_out},
+            http::{AGENT, authority},
+            tls::{trust, trust_anybody, trust_this_machine},
+        },
+        observe::{
+            addresses::{Addresses, name_server},
+            node_prober::NodeProber,
+        },
+        state::KubernetesCluster,
+    },
+};
+
+/// This much of a body is kept, in bytes.
+const BODY: usize = 1 << 20;
+
+/// Where requests go.
+enum Target {
+    /// The host and port of a URL.
+    Fixed(String, u16),
+    /// A Service or pods.
+    Found(Arc<Addresses>),
+}
+
+/// The requests of an `http` stream.
+pub struct HttpStream {
+    settings: Http,
+    target: Target,
+    /// The host in the requests, with its port if that is part of it; none for a pod's own address.
+    host: Option<String>,
+    path: String,
+    headers: HeaderMap,
+    tls: Option<Arc<ClientConfig>>,
+    proxy: Option<Intercept>,
+    probers: NodeProber,
+    /// The cluster's DNS, if nodes must look up the host.
+    name_server: Option<SocketAddr>,
+    /// A redirect to the same host by HTTPS is no answer.
+    refuses_upgrade: bool,
+    /// The idle connection of each sender.
+    kept: Mutex<BTreeMap<Option<IpAddr>, AppConnection>>,
+}
+
+/// See [`super::check_local_inputs`].
+pub(super) fn check_local_inputs(settings: &Http) -> Result<(), Failure> {
+    headers(settings)?;
+    settings.tls.iter().filter(|tls| tls.ca.is_some()).try_for_each(|tls| trusted(tls).map(drop))
+}
+
+/// The headers with their secrets, which are marked as sensitive.
+fn headers(settings: &Http) -> Result<HeaderMap, Failure> {
+    let usual = [(USER_AGENT, AGENT), (ACCEPT, "*/*")];
+    let mut headers: HeaderMap =
+        usual.map(|(name, value)| (name, HeaderValue::from_static(value))).into_iter().collect();
+    for (name, value) in &settings.headers {
+        let value = match value {
+            streams::HeaderValue::Text(text) => HeaderValue::from_str(text).map_err(unfit)?,
+            streams::HeaderValue::Secret(Secret { env: variable, prefix }) => {
+                let lacks =
+                    |what| unfit(format!("its header {name} needs the variable {variable}, which {what}"));
+                let secret = env::var(variable).ok().filter(|secret| !secret.trim().is_empty());
+                let secret = secret.ok_or_else(|| lacks("is not set, or empty: export it"))?;
+                sensitive(&format!("{prefix}{}", secret.trim())).ok_or_else(|| lacks("must be one line"))?
+            }
+        };
+        headers.insert(HeaderName::try_from(name).map_err(unfit)?, value);
+    }
+    Ok(headers)
+}
+
+fn sensitive(text: &str) -> Option<HeaderValue> {
+    let mut value = HeaderValue::from_str(text).ok()?;
+    value.set_sensitive(true);
+    Some(value)
+}
+
+/// The `Authorization` header for the user and password of a URL.
+fn basic_authorization(url: &Url) -> Option<HeaderValue> {
+    let user = format!("{}:{}", url.username(), url.password().unwrap_or_default());
+    let mut parts = user.split('%');
+    let mut bytes = parts.next().filter(|_| user != ":")?.as_bytes().to_vec();
+    for part in parts {
+        match part.get(..2).and_then(|digits| u8::from_str_radix(digits, 16).ok()) {
+            Some(byte) => bytes.extend([byte].into_iter().chain(part[2..].bytes())),
+            None => bytes.extend([b'%'].into_iter().chain(part.bytes())),
+        }
+    }
+    sensitive(&format!("Basic {}", serde_json::to_value(ByteString(bytes)).ok()?.as_str()?))
+}
+
+fn trusted(tls: &Tls) -> Result<ClientConfig, Failure> {
+    let Some(path) = &tls.ca else {
+        return if tls.insecure { trust_anybody() } else { trust_this_machine() }.map_err(unfit);
+    };
+    let mut pem = Vec::new();
+    let read = fs::File::open(path).and_then(|file| file.take(limits::FILE_BYTES).read_to_end(&mut pem));
+    read.map_err(|error| unfit(format!("tls.ca: {path}: {error}")))?;
+    let authorities = CertificateDer::pem_slice_iter(&pem).collect::<Result<Vec<_>, _>>().ok();
+    let tls = authorities.filter(|all| !all.is_empty()).and_then(|all| trust(all).ok());
+    tls.ok_or_else(|| unfit(format!("tls.ca: {path} must contain certificates in PEM format")))
+}
+
+impl HttpStream {
+    pub(super) async fn open(settings: &Http, cluster: &KubernetesCluster) -> Result<HttpStream, Failure> {
+        let (api, port, probers) = (&cluster.api, settings.port.clone(), cluster.prober.clone());
+        let is_inside = settings.is_from_workers();
+        let (addresses, host) = match (&settings.service, &settings.pods) {
+            (Some(service), _) => {
+                let node = cluster.fingerprint.nodes.first().map(|node| node.address);
+                let lacks = || unfit("the API shows no nodes: request the Service by a `url`");
+                let outside = if is_inside { None } else { Some(node.ok_or_else(lacks)?) };
+                let host = format!("{}.{}.svc", service.name, service.namespace);
+                (Addresses::of_service(service, port, outside, api).await?, Some(host))
+            }
+            (_, Some(pods)) => (Addresses::of_pods(pods, port, api).await?, None),
+            _ => {
+                let mut stream = HttpStream::of_url(settings, probers)?;
+                if is_inside
+                    && matches!(&stream.target, Target::Fixed(host, _) if host.parse::<IpAddr>().is_err())
+                {
+                    stream.name_server = Some(name_server(&api.lb).await?);
+                }
+                return Ok(stream);
+            }
+        };
+        let path = settings.path.clone().unwrap_or_else(|| "/".to_owned());
+        HttpStream::new(settings, Target::Found(addresses), host, path, probers)
+    }
+
+    /// The requests to the `url` of these settings. From this machine, they use the proxy that the environment names.
+    ///
+    /// # Errors
+    /// If the URL, a header or the authorities cannot be used.
+    pub fn of_url(settings: &Http, probers: NodeProber) -> Result<HttpStream, Failure> {
+        let url = Url::parse(settings.url.as_deref().unwrap_or_default());
+        let url = url.map_err(|error| unfit(format!("this is no URL: {error}")))?;
+        let (name, port) =
+            (url.host_str().unwrap_or_default(), url.port_or_known_default().unwrap_or_default());
+        let host = url.port().map_or_else(|| name.to_owned(), |port| format!("{name}:{port}"));
+        let path =
+            url.query().map_or_else(|| url.path().to_owned(), |query| format!("{}?{query}", url.path()));
+        let server = format!("{}://{host}", url.scheme()).parse().map_err(unfit)?;
+        let tls = settings.tls.clone().or_else(|| (url.scheme() == "https").then(Tls::default));
+        let target = Target::Fixed(name.trim_matches(['[', ']']).to_owned(), port);
+        let mut stream =
+            HttpStream::new(&Http { tls, ..settings.clone() }, target, Some(host), path, probers)?;
+        stream.headers.extend(basic_authorization(&url).map(|value| (AUTHORIZATION, value)));
+        stream.proxy = Matcher::from_env().intercept(&server).filter(|_| !settings.is_from_workers());
+        if stream.proxy.as_ref().is_some_and(|proxy| proxy.uri().scheme_str() != Some("http")) {
+            return Err(unfit(
+                "the proxy of the environment must begin with http://: change it, or set NO_PROXY",
+            ));
+        }
+        Ok(stream)
+    }
+
+    /// The requests of `--url`. Many applications redirect to a login page, which counts as an answer. But a load
+    /// balancer redirects to HTTPS even while the application is down.
+    pub(crate) fn of_option(url: &str, probers: NodeProber) -> Result<HttpStream, Failure> {
+        let expect = Expect { status: Some(Statuses::Any((200..400).collect())), body: None };
+        let stream =
+            HttpStream::of_url(&Http { url: Some(url.to_owned()), expect, ..Http::default() }, probers)?;
+        Ok(HttpStream { refuses_upgrade: stream.tls.is_none(), ..stream })
+    }
+
+    fn new(
+        settings: &Http,
+        target: Target,
+        host: Option<String>,
+        path: String,
+        probers: NodeProber,
+    ) -> Result<HttpStream, Failure> {
+        let mut tls = settings.tls.as_ref().map(trusted).transpose()?;
+        if let Some(tls) = &mut tls {
+            let http2 = (settings.connection == Connection::New).then(|| b"h2".to_vec());
+            tls.alpn_protocols = http2.into_iter().chain([b"http/1.1".to_vec()]).collect();
+        }
+        Ok(HttpStream {
+            settings: settings.clone(),
+            target,
+            host,
+            path,
+            headers: headers(settings)?,
+            tls: tls.map(Arc::new),
+            proxy: None,
+            probers,
+            name_server: None,
+            refuses_upgrade: false,
+            kept: Mutex::default(),
+        })
+    }
+
+    fn kept(&self) -> MutexGuard<'_, BTreeMap<Option<IpAddr>, AppConnection>> {
+        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The request, and the name that the server's certificate must have.
+    fn request(&self, (address, port): &(String, u16)) -> Result<(Request<Full<Bytes>>, String), Failure> {
+        let mut headers = self.headers.clone();
+        let own = self.host.clone().unwrap_or_else(|| authority(address, port));
+        let host = headers.remove(HOST).and_then(|host| host.to_str().ok().map(str::to_owned));
+        let scheme = if self.tls.is_some() { "https" } else { "http" };
+        let head = Request::builder().method(self.settings.method.as_deref().unwrap_or("GET")).uri(format!(
+            "{scheme}://{}{}",
+            host.as_ref().unwrap_or(&own),
+            self.path
+        ));
+        let body = Full::from(self.settings.body.clone().unwrap_or_default());
+        let mut request = head.body(body).map_err(|error| unfit(format!("its host or path: {error}")))?;
+        *request.headers_mut() = headers;
+        let usual = match (&self.target, &self.host) {
+            (Target::Found(_), Some(service)) => service,
+            _ => address,
+        };
+        let name = self.settings.tls.as_ref().and_then(|tls| tls.server_name.as_ref()).unwrap_or(usual);
+        Ok((request, name.clone()))
+    }
+
+    /// A TCP connection from a node.
+    async fn tunnel(
+        &self,
+        prober: IpAddr,
+        (host, port): &(String, u16),
+        deadline: Instant,
+    ) -> Result<TcpStream, Failure> {
+        let left = || deadline.saturating_duration_since(Instant::now());
+        let ip = match self.name_server {
+            Some(server) => self.probers.look_up(prober, server, host, left()).await?,
+            None => host.parse().map_err(observer)?,
+        };
+        self.probers.tunnel(prober, SocketAddr::new(ip, *port), left()).await
+    }
+
+    /// Reads an answer to its end, and compares it with what is expected.
+    async fn check(&self, answer: Response<Incoming>) -> Result<(), Failure> {
+        let (head, mut rest) = answer.into_parts();
+        let mut body = Vec::new();
+        while let Some(frame) = rest.frame().await {
+            let piece = frame.map_err(from_transport)?.into_data().unwrap_or_default();
+            body.extend(&piece[..piece.len().min(BODY - body.len())]);
+        }
+        let location = head.headers.get(LOCATION).and_then(|to| Url::parse(to.to_str().ok()?).ok());
+        let is_same = |to: &Url| matches!(&self.target, Target::Fixed(host, _) if to.host_str().map(|to| to.trim_matches(['[', ']'])) == Some(host));
+        if self.refuses_upgrade
+            && head.status.is_redirection()
+            && location.is_some_and(|to| to.scheme() == "https" && is_same(&to))
+        {
+            return Err(unfit("it only redirects to HTTPS: give the URL with https://"));
+        }
+        let (status, expect) = (head.status.as_u16(), &self.settings.expect);
+        if !expect.status.as_ref().map_or(head.status.is_success(), |wanted| wanted.all().contains(&status)) {
+            // A server may repeat a secret, in any encoding.
+            let has_secret = self.headers.values().any(HeaderValue::is_sensitive);
+            let is_quoted = !has_secret && status >= 400 && !body.is_empty();
+            let reason = head.status.canonical_reason().unwrap_or_default();
+            let failure = from_status(status, if is_quoted { &body } else { reason.as_bytes() });
+            return Err(if status < 400 {
+                unfit(format!("{}, which is not in expect.status", failure.message))
+            } else {
+                failure
+            });
+        }
+        match expect.body.as_ref().filter(|wanted| !String::from_utf8_lossy(&body).contains(*wanted)) {
+            Some(wanted) => {
+                Err(Failure::new(FailureClass::Rejected, format!("{status}, but its body lacks {wanted:?}")))
+            }
+            None => Ok(()),
+        }
+    }
+}
+
+#[async_trait]
+impl DeclaredStream for HttpStream {
+    async fn attempt(&self, prober: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {
+        let deadline = Instant::now() + attempt.timeout;
+        let address = match &self.target {
+            Target::Fixed(host, port) => (host.clone(), *port),
+            Target::Found(addresses) => addresses.pick(attempt.number)?,
+        };
+        let (request, name) = self.request(&address)?;
+        let name = |tls| {
+            Ok::<_, Failure>((
+                tls,
+                ServerName::try_from(name).map_err(|_| unfit("tls.serverName is no host's name"))?,
+            ))
+        };
+        let tls = self.tls.clone().map(name).transpose()?;
+        let mut kept = self.kept().remove(&prober);
+        if let Some(connection) = &mut kept
+            && timeout_at(deadline, connection.is_usable()).await != Ok(true)
+        {
+            kept = None;
+        }
+        // The prober itself reports a connection that hangs.
+        let tunnel = match prober.filter(|_| kept.is_none()) {
+            Some(prober) => Some(self.tunnel(prober, &address, deadline).await?),
+            None => None,
+        };
+        let exchange = async {
+            let mut connection = match (kept, tunnel) {
+                (Some(kept), _) => kept,
+                (_, Some(tunnel)) => AppConnection::open(tunnel, tls).await?,
+                _ => {
+                    let stream = connect(&address.0, address.1, self.proxy.as_ref(), tls.is_some()).await?;
+                    AppConnection::open(stream, tls).await?
+                }
+            };
+            let answer = connection.send(request, self.proxy.as_ref().filter(|_| self.tls.is_none())).await?;
+            let checked = self.check(answer).await;
+            if self.settings.connection == Connection::Kept {
+                self.kept().insert(prober, connection);
+            }
+            checked
+        };
+        let answer = timeout_at(deadline, exchange).await.unwrap_or_else(|_| Err(timed_out(attempt.timeout)));
+        // A tunnel also breaks or hangs if its prober does.
+        if let (Some(prober), Err(Failure { class: FailureClass::Reset | FailureClass::Timeout, .. })) =
+            (prober, &answer)
+        {
+            self.probers.check_alive(prober).await?;
+        }
+        answer.map(|()| Observed::Answered)
+    }
+}

@@ -1,0 +1,47 @@
+//! Reads the holder of any Lease, through a different API server each time.
+
+use std::{net::IpAddr, sync::Arc};
+
+use async_trait::async_trait;
+use recoup_model::{
+    cluster::observation::{Failure, FailureClass, Observed},
+    streams::{Lease, Namespaced},
+};
+
+use super::DeclaredStream;
+use crate::{
+    Attempt,
+    kubernetes::{
+        client::api::{Api, REQUEST_TIMEOUT},
+        observe::leases::read_holder,
+        state::KubernetesCluster,
+    },
+};
+
+pub(super) struct Holder {
+    api: Arc<Api>,
+    path: String,
+}
+
+impl Holder {
+    /// Fails while nobody holds the Lease: a new controller creates or takes it only after its pod is ready.
+    pub async fn open(settings: &Lease, cluster: &KubernetesCluster) -> Result<Holder, Failure> {
+        let Namespaced { namespace, name } = &settings.0;
+        let path = format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases/{name}");
+        match read_holder(&cluster.api.lb, &path, REQUEST_TIMEOUT).await? {
+            (holder, _) if holder.is_empty() => {
+                Err(Failure::new(FailureClass::Unavailable, "nobody holds it"))
+            }
+            _ => Ok(Holder { api: Arc::clone(&cluster.api), path }),
+        }
+    }
+}
+
+#[async_trait]
+impl DeclaredStream for Holder {
+    async fn attempt(&self, _: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {
+        let (holder, renewed) =
+            read_holder(self.api.in_turn(attempt.number), &self.path, attempt.timeout).await?;
+        Ok(Observed::Lease { holder, renewed })
+    }
+}

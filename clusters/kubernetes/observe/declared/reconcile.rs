@@ -1,0 +1,174 @@
+//! Changes a field of an object, and waits until its controller has followed.
+
+use std::{net::IpAddr, sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use recoup_model::{
+    cluster::observation::{Conn, Failure, Observed},
+    streams::Reconcile,
+};
+use serde_json::{Value, json};
+
+use super::{DeclaredStream, stream::unfit};
+use crate::{
+    Attempt,
+    kubernetes::{
+        client::{
+            api::{Api, REQUEST_TIMEOUT},
+            http::Call,
+        },
+        objects::api::ObjectApi,
+        observe::wait::Wait,
+        state::KubernetesCluster,
+    },
+};
+
+/// For how long the API may be unavailable when the field is restored.
+const RESTORE_LIMIT: Duration = Duration::from_secs(15);
+
+pub(super) struct RoundTrip {
+    api: Arc<Api>,
+    settings: Reconcile,
+    path: String,
+    original: Value,
+    values: Vec<Value>,
+}
+
+/// A value as a text, so that `"2"` in a status equals `2` in a spec. Kubernetes leaves out fields that are zero.
+fn text(value: Option<&Value>) -> String {
+    let text = value.map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned));
+    text.filter(|text| !["0", "false", "null"].contains(&text.as_str())).unwrap_or_default()
+}
+
+/// The two values of a field if the suite names none.
+fn usual_values(original: &Value) -> Option<Vec<Value>> {
+    let other = original
+        .as_bool()
+        .map(|is| json!(!is))
+        .or_else(|| Some(json!(original.as_i64()?.checked_add(1)?)))?;
+    Some(vec![original.clone(), other])
+}
+
+impl RoundTrip {
+    pub async fn open(settings: &Reconcile, cluster: &KubernetesCluster) -> Result<RoundTrip, Failure> {
+        let (lb, Reconcile { object, change, values, .. }) = (&cluster.api.lb, settings);
+        let collection = ObjectApi::new(lb).of(object, None, REQUEST_TIMEOUT).await?;
+        let path = format!("{}/{}", collection.resource_url(), object.name);
+        let found: Value = lb.read(&path, REQUEST_TIMEOUT).await?;
+        let original = found.pointer(change.pointer()).cloned();
+        let original =
+            original.ok_or_else(|| unfit(format!("it has no field {change}: give that a value first")))?;
+        let values = values.clone().or_else(|| usual_values(&original)).ok_or_else(|| {
+            unfit(format!(
+                "{change} is neither a whole number nor a boolean: name two `values`, as in [a, b]"
+            ))
+        })?;
+        let stream =
+            RoundTrip { api: Arc::clone(&cluster.api), settings: settings.clone(), path, original, values };
+        // Attempts wait for the API whatever it says, so a refusal must show here.
+        for value in &stream.values {
+            let mut call = stream.set(value);
+            call.path.push_str("&dryRun=All");
+            lb.call(Conn::Reused, call, REQUEST_TIMEOUT).await?;
+        }
+        Ok(stream)
+    }
+
+    fn set(&self, value: &Value) -> Call {
+        let patch = json!([{ "op": "replace", "path": self.settings.change.pointer(), "value": value }]);
+        Call::patch(
+            format!("{}?fieldManager=recoup", self.path),
+            "application/json-patch+json",
+            patch.to_string(),
+        )
+    }
+
+    /// The value to set. The status must not have it yet, or an attempt would succeed without the controller.
+    fn next_value(&self, object: &Value) -> Option<&Value> {
+        let [spec, status] =
+            [&self.settings.change, &self.settings.until].map(|field| text(object.pointer(field.pointer())));
+        let new = self.values.iter().filter(|value| self.counts_generations() || text(Some(value)) != status);
+        new.min_by_key(|value| text(Some(value)) == spec)
+    }
+
+    fn counts_generations(&self) -> bool {
+        self.settings.until.pointer().ends_with("/observedGeneration")
+    }
+
+    /// Whether the controller has seen the change to `value`, which made this generation; otherwise what it shows.
+    fn has_followed(&self, object: &Value, value: &Value, generation: Option<i64>) -> Result<(), String> {
+        let until = &self.settings.until;
+        let status = object.pointer(until.pointer());
+        let (has, wanted) = match generation.filter(|_| self.counts_generations()) {
+            Some(generation) => (status.and_then(Value::as_i64) >= Some(generation), &json!(generation)),
+            None => (text(status) == text(Some(value)), value),
+        };
+        let shown = || status.map_or_else(|| "missing".to_owned(), Value::to_string);
+        if has { Ok(()) } else { Err(format!("{until} is {}, not {wanted}", shown())) }
+    }
+}
+
+#[async_trait]
+impl DeclaredStream for RoundTrip {
+    async fn attempt(&self, _: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {
+        let wait = Wait::new(&self.api, attempt);
+        let choose =
+            |object: &Value| self.next_value(object).ok_or_else(|| "its two values are the same".to_owned());
+        let value = wait.until(&self.path, choose).await?;
+        let changed: Option<Value> = wait.change(self.set(value), None).await?;
+        let generation = changed.and_then(|object| object["metadata"]["generation"].as_i64());
+        wait.until(&self.path, |object| self.has_followed(object, value, generation)).await?;
+        Ok(Observed::Answered)
+    }
+
+    async fn restore(&self) -> Result<(), String> {
+        let (Reconcile { object, change, .. }, original) = (&self.settings, &self.original);
+        let wait = Wait::new(&self.api, Attempt { number: 0, timeout: RESTORE_LIMIT });
+        let restored = wait.change::<Value>(self.set(original), Some(404)).await;
+        restored
+            .map(drop)
+            .map_err(|failure| format!("{change} of {object} was not set back to {original}: {failure}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kubernetes::example::cluster;
+
+    fn stream(until: &str) -> RoundTrip {
+        let settings = json!({ "object": "shop/widget/a", "change": ".spec.size", "until": until });
+        let (api, settings) =
+            (cluster("http://127.0.0.1:1", true).api, serde_json::from_value(settings).unwrap());
+        RoundTrip {
+            api,
+            settings,
+            path: String::new(),
+            original: json!(0),
+            values: usual_values(&json!(0)).unwrap(),
+        }
+    }
+
+    #[tokio::test]
+    async fn an_attempt_cannot_succeed_without_the_controller() {
+        let stream = stream(".status.size");
+        for (spec, status, next) in
+            [(0, json!(null), 1), (1, json!("1"), 0), (1, json!(0), 1), (0, json!(7), 1)]
+        {
+            let object = json!({ "spec": { "size": spec }, "status": { "size": status } });
+            assert_eq!(stream.next_value(&object), Some(&json!(next)), "{object}");
+            assert!(stream.has_followed(&object, &json!(next), Some(1)).is_err(), "{object}");
+        }
+        assert_eq!(stream.has_followed(&json!({ "status": { "size": 1 } }), &json!(1), Some(9)), Ok(()));
+    }
+
+    #[tokio::test]
+    async fn an_observed_generation_is_compared_with_that_of_the_change() {
+        let stream = stream(".status.observedGeneration");
+        let object = json!({ "spec": { "size": 0 }, "status": { "observedGeneration": 1 } });
+        assert_eq!(stream.next_value(&object), Some(&json!(1)));
+        let followed =
+            [1, 2].map(|generation| stream.has_followed(&object, &json!(1), Some(generation)).is_ok());
+        assert_eq!(followed, [true, false]);
+    }
+}

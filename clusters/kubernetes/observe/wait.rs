@@ -1,0 +1,86 @@
+//! Attempts that change an object and wait for the result.
+
+use std::time::Duration;
+
+use recoup_model::cluster::observation::{Conn, Failure};
+use serde::de::DeserializeOwned;
+use tokio::time::{Instant, sleep};
+
+use crate::{
+    Attempt,
+    kubernetes::client::{
+        api::Api,
+        failure::{status, timed_out},
+        http::{Call, parse},
+    },
+};
+
+/// The polling interval of waits.
+const PERIOD: Duration = Duration::from_millis(75);
+/// One check, or one try at a change, takes at most this long: another API server is asked then.
+pub const TRY_LIMIT: Duration = Duration::from_secs(1);
+
+/// Makes changes and waits within one attempt's time limit. API outages are part of the measured time.
+pub struct Wait<'a> {
+    api: &'a Api,
+    attempt: Attempt,
+    deadline: Instant,
+}
+
+impl<'a> Wait<'a> {
+    pub fn new(api: &'a Api, attempt: Attempt) -> Wait<'a> {
+        Wait { api, attempt, deadline: Instant::now() + attempt.timeout }
+    }
+
+    fn left(&self) -> Duration {
+        self.deadline.saturating_duration_since(Instant::now())
+    }
+
+    /// Pauses before another try; fails if there is no time for one.
+    async fn pause(&self, last: &str) -> Result<(), Failure> {
+        if self.left() <= PERIOD {
+            let Failure { class, message } = timed_out(self.attempt.timeout);
+            return Err(Failure::new(class, format!("{message}: {last}")));
+        }
+        sleep(PERIOD).await;
+        Ok(())
+    }
+
+    /// Makes a change through the load balancer, with retries. The status `done` means that it was already made.
+    pub async fn change<T: DeserializeOwned>(
+        &self,
+        call: Call,
+        done: Option<u16>,
+    ) -> Result<Option<T>, Failure> {
+        loop {
+            let limit = self.left().min(2 * TRY_LIMIT);
+            let answer = self.api.lb.call(Conn::Reused, call.clone(), limit).await;
+            match answer.and_then(|answer| parse(&answer)) {
+                Ok(answer) => return Ok(Some(answer)),
+                Err(failure) if done.is_some() && status(&failure) == done => return Ok(None),
+                Err(failure) => self.pause(&failure.to_string()).await?,
+            }
+        }
+    }
+
+    /// Reads an object through the API servers in turn until `find` finds what it looks for; else it says what it saw.
+    pub async fn until<T: DeserializeOwned, R>(
+        &self,
+        path: &str,
+        find: impl Fn(&T) -> Result<R, String> + Send,
+    ) -> Result<R, Failure> {
+        let mut turn = self.attempt.number;
+        loop {
+            let limit = self.left().min(TRY_LIMIT);
+            let last = match self.api.in_turn(turn).read::<T>(path, limit).await {
+                Ok(object) => match find(&object) {
+                    Ok(result) => return Ok(result),
+                    Err(seen) => seen,
+                },
+                Err(failure) => failure.to_string(),
+            };
+            self.pause(&last).await?;
+            turn += 1;
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! Reads streams without an experiment, for `recoup observe`.
+
+use serde::Deserialize;
+
+use super::{Streams, check, resolve_paths};
+use crate::suite::yaml::{self, Findings, Problem, SuiteError};
+
+/// A suite, of which only the streams are read.
+#[derive(Deserialize)]
+struct Suite {
+    spec: Spec,
+}
+
+#[derive(Deserialize)]
+struct Spec {
+    #[serde(default)]
+    streams: Streams,
+}
+
+/// Adds the streams of a file to `all`. The file is a map of streams, or a suite.
+///
+/// # Errors
+/// All problems of the file; one is that it has no stream, another that a name is taken by a different stream.
+pub fn load(file: &str, text: &str, all: &mut Streams) -> Result<(), SuiteError> {
+    let (mut problems, mut count) = (Vec::new(), 0);
+    for mut document in yaml::documents(file, text)? {
+        document.allow_bare_words(&["steps", "assertions", "expects"])?;
+        let (at, mut streams) = if document.has("apiVersion") {
+            ("spec.streams.", document.read::<Suite>()?.spec.streams)
+        } else {
+            ("", document.read::<Streams>()?)
+        };
+        let mut found = Findings::new(&document);
+        check(&streams, at, &mut found);
+        resolve_paths(&mut streams, file);
+        count += streams.len();
+        for (name, stream) in streams {
+            let differs = all.get(&name).is_some_and(|other| *other != stream);
+            found.refuse(differs, format!("{at}{name}"), "an earlier stream has this name too");
+            all.insert(name, stream);
+        }
+        problems.extend(found.into_problems());
+    }
+    if count == 0 {
+        let message = "it has no stream: write entries like `shop: {http: {url: https://shop.example.com}}`";
+        problems.push(Problem::of_file(file, message));
+    }
+    SuiteError::check(problems)
+}

@@ -1,0 +1,56 @@
+//! The number of ready pods.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{Kind, Refuse};
+use crate::{cluster::objects::PodSelector, defaults::number, probes::Rate};
+
+/// The settings of a `pods` stream. It counts all pods of a namespace, or those that match every field that is given.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ReadyPods {
+    /// Their namespace.
+    pub namespace: String,
+    /// Their labels, as in `{app: web}`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub labels: Option<BTreeMap<String, String>>,
+    /// A label selector as kubectl takes it, as in `app in (web, api), !canary`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub selector: Option<String>,
+    /// The name of their Deployment.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deployment: Option<String>,
+    /// An attempt fails if fewer are ready (default 1). Pods that are being deleted do not count.
+    #[serde(default = "number::<1>")]
+    pub at_least: u32,
+}
+
+impl ReadyPods {
+    /// The pods that are counted.
+    pub fn of(&self) -> PodSelector {
+        let ReadyPods { namespace, labels, selector, deployment, .. } = self.clone();
+        PodSelector { namespace, labels, selector, deployment, ..PodSelector::default() }
+    }
+}
+
+impl Kind for ReadyPods {
+    fn check(&self, refuse: &mut Refuse<'_>) {
+        self.of().check("", refuse);
+        refuse(self.at_least == 0, ".atLeast", "must be at least 1, or the stream could not fail");
+    }
+
+    fn rate(&self) -> Rate {
+        Rate::millis(250, 1000)
+    }
+
+    fn describe(&self) -> String {
+        format!("count the ready {} (at least {})", self.of(), self.at_least)
+    }
+
+    fn outage(&self) -> &'static str {
+        "too few pods were ready"
+    }
+}

@@ -1,0 +1,56 @@
+//! The round trip of a controller.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{Field, Kind, Refuse};
+use crate::{cluster::objects::ObjectRef, probes::Rate};
+
+/// The settings of a `reconcile` stream.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Reconcile {
+    /// The object.
+    pub object: ObjectRef,
+    /// The field that each attempt changes, as in `.spec.size`. It must exist, and is restored afterwards.
+    pub change: Field,
+    /// The field that must then get the same value, as in `.status.size`. A field named `observedGeneration` must reach
+    /// the object's generation instead.
+    pub until: Field,
+    /// The two values that the field gets in turn (default: its own and the next higher number, or true and false).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub values: Option<Vec<Value>>,
+}
+
+impl Kind for Reconcile {
+    fn check(&self, refuse: &mut Refuse<'_>) {
+        refuse(
+            self.change == self.until,
+            ".until",
+            "is the field that is changed: name the one that follows it",
+        );
+        let is_wrong = |values: &Vec<Value>| !matches!(&values[..], [one, other] if one != other);
+        refuse(
+            self.values.as_ref().is_some_and(is_wrong),
+            ".values",
+            "needs two different values, as in [1, 2]",
+        );
+    }
+
+    fn rate(&self) -> Rate {
+        Rate::millis(1000, 90_000).slow_after(5000)
+    }
+
+    fn describe(&self) -> String {
+        format!("change {} of {}, and wait until {} follows", self.change, self.object, self.until)
+    }
+
+    fn outage(&self) -> &'static str {
+        "a change waited"
+    }
+
+    fn is_operation(&self) -> bool {
+        true
+    }
+}

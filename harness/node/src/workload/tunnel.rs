@@ -1,0 +1,36 @@
+//! A TCP connection from the node's own network, for a client elsewhere. HTTP and TLS are the client's business.
+
+use std::{
+    io::{self, BufReader},
+    net::{Shutdown, SocketAddr, TcpStream},
+    thread,
+    time::Duration,
+};
+
+use recoup_node::Fetched;
+
+use super::{
+    fetch::{measure, while_doing},
+    http::{STACK, write_answer},
+};
+
+/// Connects, tells the client how that went, and then copies in both directions until either side closes.
+pub fn relay(client: &mut BufReader<&TcpStream>, address: SocketAddr, timeout: Duration) -> io::Result<()> {
+    let mut server = None;
+    let connected = measure(timeout, |_| {
+        server = Some(TcpStream::connect_timeout(&address, timeout).map_err(while_doing("connect"))?);
+        Ok(Fetched { ok: true, status: 200, ..Fetched::default() })
+    });
+    let stream = *client.get_ref();
+    write_answer(stream, &(200, serde_json::to_string(&connected)?), server.is_some())?;
+    let Some(server) = server else { return Ok(()) };
+    server.set_nodelay(true)?;
+    // Whichever direction ends first wakes the other.
+    let close = |_: io::Result<u64>| [stream, &server].map(|one| one.shutdown(Shutdown::Both).is_ok());
+    thread::scope(|scope| {
+        let back = || close(io::copy(&mut &server, &mut &*stream));
+        thread::Builder::new().stack_size(STACK).spawn_scoped(scope, back)?;
+        close(io::copy(client, &mut &server));
+        Ok(())
+    })
+}
