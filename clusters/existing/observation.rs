@@ -1,104 +1,344 @@
 //! Prepares `recoup observe`: connects to the cluster, deploys the workload if one is requested, and chooses the streams.
 
-use std::path::Path;
+use std::{path::Path, sync::Arc, time::Duration};
 
+use futures::future::join_all;
+use hyper::Version;
+use k8s_openapi::api::coordination::v1::Lease;
 use recoup_model::{
-    cluster::observation::{Observation, Route},
+    cluster::observation::{
+        Conn, Endpoint, Failure, FailureClass, Freshness, LEASES, Observation, Observed as Answer, Route,
+    },
     probes::{ProbeSpecs, Rate, RateSpec, Stream},
     remedy::Remedy,
+    streams::{self, Streams},
     suite::WorkloadSpec,
+    time::Span,
 };
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    access::{ObservationOptions, Observed, connect},
+    access::{FIRST, Reached, connect},
     kubeconfig::KubeconfigOptions,
+    lock,
     provider::ExistingProvider,
-    workload::OwnWorkload,
 };
-use crate::{Cluster, ClusterError, Holder, Provider, ownership::Role};
+use crate::{
+    Attempt, Cluster, ClusterError, ClusterLock, Fixture, Holder, Observer,
+    kubernetes::{
+        HttpStream, check_local_inputs,
+        client::{api::Server, failure::timed_out},
+        observe::{reads::read_call, substitutes::Substitutes, writes::remove_guest_objects},
+        state::KubernetesCluster,
+    },
+    ownership::Role,
+};
+
+/// With a round-robin balancer, this many connections reach each of up to nine API servers.
+const FIRST_CONNECTIONS: usize = 9;
+/// The shortest time between two state queries, and between two writes through one of several API servers: recoup
+/// should use less than a tenth of a CPU core.
+const SLOW_PERIOD: Duration = Duration::from_secs(1);
+
+/// What is to be observed.
+#[derive(Clone, Debug)]
+pub struct ObservationOptions {
+    /// The kubeconfig.
+    pub kubeconfig: KubeconfigOptions,
+    /// The namespace in which objects are read and written; by default the context's.
+    pub namespace: Option<String>,
+    /// Write nothing.
+    pub read_only: bool,
+    /// Addresses outside of the Kubernetes API, as of an application's ingress.
+    pub urls: Vec<String>,
+    /// Streams of the user's own.
+    pub declared: Streams,
+    /// The image of recoup's workload, which the nodes must be able to pull; without it there is no workload.
+    pub workload_image: Option<String>,
+    /// How often each probe stream sends a request, and its time limit.
+    pub rate: Rate,
+}
+
+/// A cluster with what can be observed of it.
+pub struct Observed {
+    /// The probe streams that will run.
+    pub streams: Vec<Stream>,
+    /// What cannot be observed, each with the reason.
+    pub not_testable: Vec<String>,
+    /// Caveats about the results.
+    pub notes: Vec<String>,
+    cluster: Arc<KubernetesCluster>,
+    is_read_only: bool,
+    /// Held while there is a workload: no other process runs experiments on the cluster meanwhile.
+    lock: Option<Arc<dyn ClusterLock>>,
+}
 
 /// Connects, and tries each probe once. If interrupted, returns fewer streams.
 ///
 /// # Errors
-/// If the kubeconfig cannot be used, the server does not answer, or a requested workload cannot be deployed.
+/// If the kubeconfig cannot be used, the server does not answer, a requested workload cannot be deployed, or a declared
+/// stream does not work.
 pub async fn observe(
     options: &ObservationOptions,
     interrupted: &CancellationToken,
 ) -> Result<Observed, ClusterError> {
-    let mut found = connect(&options.kubeconfig, options.namespace.clone()).await?;
-    found.add_urls(options).await?;
-    if let Some(image) = &options.workload_image {
-        let (kubeconfig, context) = (&options.kubeconfig, &found.cluster.fingerprint.cluster);
-        let (workload, streams, missing) =
-            place_workload(kubeconfig, image, context, options.rate, interrupted).await?;
-        found.cluster.workload = Some(workload);
-        found.streams = streams;
-        found.not_testable.extend(missing);
-    } else {
-        found.not_testable.push("how soon pods start: no image was given (--workload-image)".into());
-        if options.urls.is_empty() {
-            found.not_testable.push("a workload: neither --url nor --workload-image was given".into());
-        }
-    }
-    found.choose_streams(options).await;
-    if found.streams.is_empty() {
-        if let Some(workload) = &found.cluster.workload {
-            for left in workload.cluster.delete_own_objects().await {
-                tracing::warn!("{left}");
+    check_declared(options)?;
+    let reached = connect(&options.kubeconfig, options.namespace.clone()).await?;
+    let (all, namespace) = (reached.fingerprint.nodes.clone(), reached.namespace.clone());
+    let (mut not_testable, notes) = (reached.not_testable.clone(), reached.notes.clone());
+    let (mut cluster, lock, fixture) = match &options.workload_image {
+        Some(image) => place_workload(reached, image, interrupted).await?,
+        None => {
+            not_testable.push("how soon pods start: no image was given (--workload-image)".into());
+            if options.urls.is_empty() && options.declared.is_empty() {
+                not_testable.push("a workload: neither --url nor --workload-image was given".into());
             }
+            (KubernetesCluster::by_api(reached.api, reached.fingerprint, reached.left_out)?, None, None)
         }
-        let refused = found.not_testable.join("; ");
-        let why = format!(
-            "nothing can be observed: {refused}; `{}` prints a manifest with the permissions that recoup needs",
-            Remedy::Permissions
+    };
+    let (mut streams, mut unrouted) = (Vec::new(), Vec::new());
+    if let Some(fixture) = fixture {
+        unrouted = fixture.unrouted;
+        streams = workload_streams(&cluster, &unrouted, options.rate);
+        not_testable.extend(
+            fixture.preconditions.into_iter().map(|(finding, remedy)| format!("{finding}; {remedy}")),
         );
-        return Err(ClusterError::Kubeconfig { why, source: None });
+        not_testable.extend(cluster.left_out.describe());
+        let first = cluster.fingerprint.nodes.iter().map(|node| node.name.clone()).collect();
+        cluster.observer.substitutes = Some(Substitutes::new(first, unrouted.clone()));
+    }
+    let declared = streams::streams(&options.declared, &cluster.fingerprint.nodes, &unrouted);
+    // Also the nodes that the workload leaves out are observed.
+    cluster.fingerprint.nodes = all;
+    cluster.observer.guest_of = Some(namespace);
+    let (cluster, is_read_only) = (Arc::new(cluster), options.read_only);
+    let mut found = Observed { streams, not_testable, notes, cluster, is_read_only, lock };
+    if let Err(error) = found.add_streams(options, declared, interrupted).await {
+        found.clean_up().await.iter().for_each(|left| tracing::warn!("{left}"));
+        return Err(error);
     }
     Ok(found)
 }
 
-/// Deploys the workload from an image that the nodes can pull. Also returns the streams to observe and what is not
-/// testable; both are empty if this is interrupted.
-async fn place_workload(
-    kubeconfig: &KubeconfigOptions,
-    image: &str,
-    context: &str,
-    rate: Rate,
-    interrupted: &CancellationToken,
-) -> Result<(OwnWorkload, Vec<Stream>, Vec<String>), ClusterError> {
-    let kubeconfig = KubeconfigOptions { context: Some(context.to_owned()), ..kubeconfig.clone() };
-    let provider = ExistingProvider::new(kubeconfig, Some(image.to_owned()), false);
-    let lock = provider.lock(context, &Holder::this_process(Role::Run, Path::new("."))).await?;
-    let workload = WorkloadSpec::default();
-    let placing = async {
-        let cluster = provider.connect(&|message| tracing::debug!("{message}")).await?;
-        let fixture = tokio::select! {
-            fixture = cluster.fixture(&workload) => Some(fixture?),
-            () = interrupted.cancelled() => None,
+/// Refuses declared streams that lack something on this machine, or that the other options rule out.
+fn check_declared(options: &ObservationOptions) -> Result<(), ClusterError> {
+    for (name, stream) in &options.declared {
+        let why = if stream.is_from_workers() && options.workload_image.is_none() {
+            "the workers send it, which needs recoup's pods there: add --workload-image"
+        } else if stream.reconcile.is_some() && options.read_only {
+            "it changes an object: leave out --read-only"
+        } else {
+            continue;
         };
-        Ok::<_, ClusterError>((cluster, fixture))
+        return Err(ClusterError::Stream { name: name.clone(), why: why.to_owned() });
+    }
+    check_local_inputs(&options.declared)
+}
+
+/// Deploys the workload from an image that the nodes can pull. There is no fixture if this is interrupted.
+async fn place_workload(
+    reached: Reached,
+    image: &str,
+    interrupted: &CancellationToken,
+) -> Result<(KubernetesCluster, Option<Arc<dyn ClusterLock>>, Option<Fixture>), ClusterError> {
+    let (holder, fingerprint) = (Holder::this_process(Role::Run, Path::new(".")), &reached.fingerprint);
+    let lb = reached.api.lb.clone();
+    let lb = Server { requests: lb.requests.with_own_connections(), ..lb };
+    let lock = lock::take(lb, &fingerprint.cluster, &fingerprint.nodes, &holder).await?;
+    let placing = async {
+        let provider = ExistingProvider::new(KubeconfigOptions::default(), Some(image.to_owned()), false);
+        let cluster = provider.open(reached, None, &|message| tracing::debug!("{message}")).await?;
+        let fixture =
+            interrupted.run_until_cancelled(cluster.fixture(&WorkloadSpec::default())).await.transpose()?;
+        Ok((cluster, Some(Arc::clone(&lock)), fixture))
     };
-    let (cluster, fixture) = match placing.await {
-        Ok(placed) => placed,
-        Err(error) => {
-            lock.clean_up().await;
-            return Err(error);
-        }
-    };
-    let mut own = OwnWorkload::new(cluster, lock);
-    let Some(fixture) = fixture else { return Ok((own, Vec::new(), Vec::new())) };
-    own.unrouted = fixture.unrouted;
-    let left_out = own.cluster.left_out.describe();
+    let placed = placing.await;
+    if placed.is_err() {
+        lock.clean_up().await;
+    }
+    placed
+}
+
+/// The streams of the workload, as far as they can be observed.
+fn workload_streams(cluster: &KubernetesCluster, unrouted: &[String], rate: Rate) -> Vec<Stream> {
     let on = RateSpec { enabled: Some(true), ..RateSpec::default() };
     let probes = ProbeSpecs { convergence: on, scheduling: on, ..ProbeSpecs::default() };
-    let nodes = own.cluster.fingerprint.nodes.iter().filter(|node| !own.unrouted.contains(&node.name));
+    let nodes = cluster.fingerprint.nodes.iter().filter(|node| !unrouted.contains(&node.name));
     let requests = nodes.map(|node| Observation::Workload { from: node.name.clone(), to: Route::Service });
     let streams = requests.map(|request| Stream::new(request, rate));
     let converge = probes.convergence().map(|rate| Stream::new(Observation::Converge, rate));
     let schedule = probes.scheduling().map(|rate| Stream::new(Observation::Schedule, rate));
-    let streams: Vec<Stream> = streams.chain(converge).chain(schedule).collect();
-    let streams = streams.into_iter().filter(|stream| own.cluster.observes(&stream.observation)).collect();
-    let missing = fixture.preconditions.into_iter().map(|(finding, remedy)| format!("{finding}; {remedy}"));
-    Ok((own, streams, missing.chain(left_out).collect()))
+    streams.chain(converge).chain(schedule).filter(|stream| cluster.observes(&stream.observation)).collect()
+}
+
+impl Observed {
+    /// The cluster, for the probes.
+    pub fn observer(&self) -> Arc<dyn Observer> {
+        Arc::clone(&self.cluster) as Arc<dyn Observer>
+    }
+
+    /// Restores what streams have changed, and removes their objects and the workload. Returns a message for each leftover.
+    pub async fn clean_up(&self) -> Vec<String> {
+        let cluster = &self.cluster;
+        let mut left = cluster.observer.declared.restore().await;
+        if let Some(namespace) = cluster.observer.guest_of.as_ref().filter(|_| !self.is_read_only) {
+            left.extend(remove_guest_objects(&cluster.api.lb, namespace).await.err());
+        }
+        if self.lock.is_some() {
+            left.extend(cluster.delete_own_objects().await);
+        }
+        left
+    }
+
+    async fn add_streams(
+        &mut self,
+        options: &ObservationOptions,
+        declared: Vec<Stream>,
+        interrupted: &CancellationToken,
+    ) -> Result<(), ClusterError> {
+        let urls = self.open_urls(&options.urls)?;
+        self.choose_streams(options, urls).await;
+        if interrupted.is_cancelled() {
+            return Ok(());
+        }
+        let mut from_workers = options.declared.iter().filter(|(_, stream)| stream.is_from_workers());
+        if let Some((name, _)) = from_workers.next().filter(|_| self.cluster.placed().is_none()) {
+            let why = format!("it needs recoup's pods on the workers; {}", self.not_testable.join("; "));
+            return Err(ClusterError::Stream { name: name.clone(), why });
+        }
+        let opened = interrupted.run_until_cancelled(self.cluster.open_streams(&options.declared, &declared));
+        if opened.await.transpose()?.is_some() {
+            self.streams.extend(declared);
+        }
+        if self.streams.is_empty() {
+            let why = format!(
+                "nothing can be observed: {}; `{}` prints a manifest with the permissions that recoup needs",
+                self.not_testable.join("; "),
+                Remedy::Permissions
+            );
+            return Err(ClusterError::Kubeconfig { why, source: None });
+        }
+        Ok(())
+    }
+
+    /// Opens an HTTP stream for each `--url`, named by its host and port.
+    fn open_urls(&self, urls: &[String]) -> Result<Vec<Observation>, ClusterError> {
+        let mut all = Vec::new();
+        for text in urls {
+            let url: reqwest::Url = text.parse().map_err(|error| ClusterError::Missing {
+                missing: format!("--url {text:?} is not a URL ({error})"),
+                remedy: "write it as in https://shop.example.com/healthz".into(),
+            })?;
+            let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
+            let mut name = format!("{}{port}", url.host_str().unwrap_or_default());
+            if all.contains(&Observation::Url { name: name.clone() }) {
+                name = format!("{name}-{}", all.len() + 1);
+            }
+            let observation = Observation::Url { name };
+            let stream = HttpStream::of_option(text, self.cluster.prober.clone());
+            let stream = stream.map_err(|failure| ClusterError::Stream {
+                name: observation.stream(),
+                why: failure.message,
+            })?;
+            self.cluster.observer.declared.insert(&observation.stream(), Arc::new(stream));
+            all.push(observation);
+        }
+        all.sort();
+        Ok(all)
+    }
+
+    /// Whether kept connections use HTTP/2.
+    async fn speaks_http2(&self) -> Result<bool, Failure> {
+        let call = read_call(self.cluster.observer.guest_of.as_deref(), Freshness::Cache);
+        let asked = self.cluster.api.lb.requests.send(Conn::Reused, call);
+        Ok(timeout(FIRST, asked).await.map_err(|_| timed_out(FIRST))??.version() == Version::HTTP_2)
+    }
+
+    /// Adds the built-in streams that the user has the rights for, and those of the `urls`.
+    async fn choose_streams(&mut self, options: &ObservationOptions, urls: Vec<Observation>) {
+        let rate = options.rate;
+        let mut wanted: Vec<Observation> = Vec::new();
+        for Server { endpoint: via, .. } in self.cluster.api.all() {
+            for conn in [Conn::New, Conn::Reused] {
+                wanted.push(Observation::ApiRead { via: via.clone(), conn, from: Freshness::Linearizable });
+                if !options.read_only {
+                    wanted.push(Observation::ApiWrite { via: via.clone(), conn });
+                }
+            }
+            if !options.read_only {
+                wanted.push(Observation::ApiWatch { via: via.clone() });
+            }
+        }
+        if options.read_only {
+            self.not_testable.push("writes: left out by --read-only".into());
+        }
+        wanted.extend(urls);
+        wanted.extend(self.leases().await.into_iter().map(|name| Observation::Lease { name }));
+        let nodes = self.cluster.fingerprint.nodes.len();
+        if nodes > 0 {
+            wanted.push(Observation::Nodes);
+        }
+        wanted.push(Observation::ControlPlane);
+        // First collect the certificates of all API servers behind the address, so that only later ones count as new.
+        let read = Observation::ApiRead { via: Endpoint::Lb, conn: Conn::New, from: Freshness::Linearizable };
+        let first = Attempt { number: 0, timeout: FIRST };
+        let certificates = (0..FIRST_CONNECTIONS).map(|_| self.cluster.observe(&read, first));
+        let answers = wanted.iter().map(|observation| self.cluster.observe(observation, first));
+        let (_, answers) = tokio::join!(join_all(certificates), join_all(answers));
+        for (observation, answer) in wanted.into_iter().zip(answers) {
+            let stream = observation.stream();
+            match answer {
+                // A rejection is permanent. Other failures may be transient, and observing them is the point.
+                Err(failure) if failure.class == FailureClass::Rejected => {
+                    self.not_testable.push(format!("{stream}: {}", failure.message));
+                    continue;
+                }
+                Ok(Answer::Containers(found)) if found.is_empty() => {
+                    self.not_testable.push(format!("{stream}: the API shows no pods of the control plane"));
+                    continue;
+                }
+                _ => {}
+            }
+            let period = match &observation {
+                // A list of 50 nodes has some 500 kB.
+                Observation::Nodes => SLOW_PERIOD * u32::try_from(nodes.div_ceil(50)).unwrap_or(u32::MAX),
+                Observation::Lease { .. }
+                | Observation::ControlPlane
+                | Observation::ApiWrite { via: Endpoint::Node(_), .. }
+                | Observation::ApiWatch { via: Endpoint::Node(_) } => SLOW_PERIOD,
+                _ => Duration::ZERO,
+            };
+            let rate = Rate { period: rate.period.max(Span(period)), ..rate };
+            self.streams.push(Stream::new(observation, rate));
+        }
+        match self.speaks_http2().await {
+            Ok(true) => {}
+            Ok(false) => self.notes.push(
+                "the server does not offer HTTP/2: kept connections use HTTP/1.1, one request at a time each"
+                    .into(),
+            ),
+            Err(_) => self.notes.push("it is unknown which version of HTTP kept connections use".into()),
+        }
+    }
+
+    /// The leader election Leases of the components, and the identity Leases of the API servers.
+    async fn leases(&mut self) -> Vec<String> {
+        let path = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases?resourceVersion=0";
+        match self.cluster.api.lb.list::<Lease>(path, FIRST).await {
+            Ok(leases) => {
+                let names = leases.into_iter().filter_map(|lease| lease.metadata.name);
+                let is_known = |name: &String| LEASES.contains(&&**name) || name.starts_with("apiserver-");
+                let names: Vec<String> = names.filter(is_known).collect();
+                for missing in LEASES.iter().filter(|lease| !names.iter().any(|name| name == *lease)) {
+                    self.not_testable.push(format!("lease/{missing}: kube-system has no Lease of that name"));
+                }
+                names
+            }
+            Err(failure) => {
+                self.not_testable.push(format!("leases of the control plane: {}", failure.message));
+                Vec::new()
+            }
+        }
+    }
 }

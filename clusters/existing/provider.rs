@@ -1,9 +1,6 @@
 //! Experiments on a cluster that is known by its kubeconfig: everything that needs no access to its nodes' machines.
 
-use std::{
-    sync::{Arc, RwLock},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use k8s_openapi::api::{coordination::v1::Lease, core::v1::Node as KubernetesNode};
@@ -18,7 +15,12 @@ use recoup_model::{
 };
 use tokio::sync::{Mutex, OnceCell};
 
-use super::{access, agent::AgentHosts, cluster::ExistingCluster, kubeconfig::KubeconfigOptions, lock};
+use super::{
+    access::{self, Reached},
+    agent::AgentHosts,
+    kubeconfig::KubeconfigOptions,
+    lock,
+};
 use crate::{
     Cluster, ClusterError, ClusterLock, ClusterRequest, Discarded, Holder, ListedCluster, Nodes, NotedUndo,
     Progress, Provider, driver,
@@ -32,7 +34,7 @@ use crate::{
             diagnosis::check_alarms,
             states::{parse_minor, restrict_dual_stack},
         },
-        observe::{metrics::Meters, node_prober::NodeProber},
+        observe::writes::remove_guest_objects,
         settings::certificates,
         state::KubernetesCluster,
         workload::{
@@ -71,7 +73,7 @@ impl ExistingProvider {
 
     /// The agents on the cluster's usable nodes; starts them at the first call. None if agents
     /// are disabled.
-    async fn agents(&self, cluster: &ExistingCluster) -> Result<Option<Arc<AgentHosts>>, ClusterError> {
+    async fn agents(&self, cluster: &Reached) -> Result<Option<Arc<AgentHosts>>, ClusterError> {
         let (lb, nodes) = (&cluster.api.lb, cluster.usable_nodes());
         let Some(name) = self.image.clone().filter(|_| self.node_agent) else { return Ok(None) };
         let mut agents = self.agents.lock().await;
@@ -101,7 +103,7 @@ impl ExistingProvider {
     }
 
     /// Connects to the cluster of that context, even if the kubeconfig's current context is another one.
-    async fn reach(&self, cluster: &str) -> Result<access::Observed, ClusterError> {
+    async fn reach(&self, cluster: &str) -> Result<Reached, ClusterError> {
         self.check_name(cluster)?;
         access::connect(&self.kubeconfig, None).await
     }
@@ -124,8 +126,8 @@ impl ExistingProvider {
 
     async fn find_agents(&self, cluster: &str) -> Result<Option<Arc<AgentHosts>>, NoAgents> {
         let again = |error: ClusterError| (error.to_string(), AGENTS_AGAIN.to_owned());
-        let cluster = self.reach(cluster).await.map_err(again)?.cluster;
-        let ExistingCluster { api, fingerprint, left_out, .. } = &cluster;
+        let cluster = self.reach(cluster).await.map_err(again)?;
+        let Reached { api, fingerprint, left_out, .. } = &cluster;
         let (mut nodes, minor) = (cluster.usable_nodes(), parse_minor(&fingerprint.kubernetes));
         // A killed run may be why a kubelet is silent. Its agent still answers then.
         let silent: Vec<Node> =
@@ -156,22 +158,22 @@ impl ExistingProvider {
         }
     }
 
-    pub(super) async fn connect(&self, progress: Progress<'_>) -> Result<KubernetesCluster, ClusterError> {
+    async fn connect(&self, progress: Progress<'_>) -> Result<KubernetesCluster, ClusterError> {
         let reached = access::connect(&self.kubeconfig, None).await?;
-        let agents = self.agents(&reached.cluster).await?;
+        let agents = self.agents(&reached).await?;
         let mut cluster = self.open(reached, agents, progress).await?;
         certificates::add_served(&cluster.fingerprint.nodes, &mut cluster.configuration).await;
         Ok(cluster)
     }
 
-    async fn open(
+    pub(super) async fn open(
         &self,
-        reached: access::Observed,
+        reached: Reached,
         agents: Option<Arc<AgentHosts>>,
         progress: Progress<'_>,
     ) -> Result<KubernetesCluster, ClusterError> {
-        let nodes = reached.cluster.usable_nodes();
-        let ExistingCluster { api, mut fingerprint, left_out, .. } = reached.cluster;
+        let nodes = reached.usable_nodes();
+        let Reached { api, mut fingerprint, left_out, not_testable, notes, .. } = reached;
         fingerprint.nodes = nodes;
         let planes = fingerprint.with_role(NodeRole::ControlPlane).count();
         let minor = parse_minor(&fingerprint.kubernetes);
@@ -200,29 +202,17 @@ impl ExistingProvider {
             members.clear();
         }
         read_leases(&api.lb, &mut configuration).await;
-        let missing = reached.not_testable.iter().map(|what| format!("not testable: {what}"));
+        let missing = not_testable.iter().map(|what| format!("not testable: {what}"));
         let missing: Vec<String> = missing.chain(left_out.describe()).collect();
         missing.iter().cloned().for_each(progress);
-        configuration.warnings.extend(reached.notes.into_iter().chain(missing));
+        configuration.warnings.extend(notes.into_iter().chain(missing));
         Ok(KubernetesCluster {
             hosts: agents.map(|agents| agents as Arc<dyn Hosts>),
-            own: false,
             capabilities,
             configuration,
-            fingerprint,
-            left_out,
-            api: Arc::new(api),
-            tls: None,
             members,
-            meters: Meters::default(),
-            prober: NodeProber::new()?,
-            observer: Default::default(),
             image: self.image.clone().map(|name| Image { name, pulled: true }),
-            ingress: None,
-            loaded: Mutex::new(false),
-            placed: RwLock::new(None),
-            running: RwLock::default(),
-            schedule_pod: RwLock::default(),
+            ..KubernetesCluster::by_api(api, fingerprint, left_out)?
         })
     }
 }
@@ -292,7 +282,7 @@ impl Provider for ExistingProvider {
     }
 
     async fn lock(&self, cluster: &str, holder: &Holder) -> Result<Arc<dyn ClusterLock>, ClusterError> {
-        let ExistingCluster { api, fingerprint, .. } = self.reach(cluster).await?.cluster;
+        let Reached { api, fingerprint, .. } = self.reach(cluster).await?;
         lock::take(api.lb, cluster, &fingerprint.nodes, holder).await
     }
 
@@ -301,7 +291,7 @@ impl Provider for ExistingProvider {
         // Nodes may have joined or left since this process has started its agents.
         let are_started = self.agents.lock().await.is_some();
         if are_started {
-            self.agents(&self.reach(cluster).await?.cluster).await?;
+            self.agents(&self.reach(cluster).await?).await?;
         }
         match self.agents_for_undos(cluster).await? {
             Some(agents) => agents.noted_undos().await.map_err(|error| ClusterError::Missing {
@@ -316,7 +306,7 @@ impl Provider for ExistingProvider {
     async fn remove_leftover_objects(&self, cluster: &str) -> Result<Option<Vec<String>>, ClusterError> {
         let reached = self.reach(cluster).await?;
         // Leftovers of a killed `observe`. Most users who may not delete them could not have written them either.
-        for left in reached.cluster.clean_up().await {
+        if let Err(left) = remove_guest_objects(&reached.api.lb, &reached.namespace).await {
             tracing::warn!("{left}");
         }
         let cluster = self.open(reached, None, &|message| tracing::debug!("{message}")).await?;

@@ -99,7 +99,9 @@ impl Cluster for KubernetesCluster {
             Observation::Ingress { .. } => self.placed().is_some_and(|placed| placed.ingress.get().is_some()),
             Observation::Pods | Observation::Converge | Observation::Schedule => self.image.is_some(),
             Observation::Nodes => !self.fingerprint.nodes.is_empty(),
-            Observation::Url { .. } | Observation::ApiWatch { .. } | Observation::ControlPlane => false,
+            Observation::Url { .. } | Observation::ApiWatch { .. } | Observation::ControlPlane => {
+                self.observer.guest_of.is_some()
+            }
         }
     }
 

@@ -28,7 +28,8 @@ use super::{
     },
     etcd::Member,
     host::Hosts,
-    observe::{declared::DeclaredStreams, metrics::Meters, node_prober::NodeProber},
+    objects::states::parse_minor,
+    observe::{metrics::Meters, node_prober::NodeProber, state::ObserverState},
     workload::{
         ingress_class::IngressController,
         left_out::LeftOut,
@@ -46,12 +47,6 @@ pub struct DeployedWorkload {
     pub ingress: OnceLock<SocketAddr>,
     /// The Service's port on every node, if it is requested there instead.
     pub node_port: Option<u16>,
-}
-
-/// What streams keep between their attempts.
-#[derive(Default)]
-pub struct ObserverState {
-    pub declared: DeclaredStreams,
 }
 
 /// A cluster whose API is reachable from this machine.
@@ -87,6 +82,35 @@ pub struct KubernetesCluster {
 }
 
 impl KubernetesCluster {
+    /// A cluster of which nothing but the API is used, and which recoup did not create.
+    pub fn by_api(
+        api: Api,
+        fingerprint: Fingerprint,
+        left_out: LeftOut,
+    ) -> Result<KubernetesCluster, ClusterError> {
+        let planes = u32::try_from(fingerprint.with_role(NodeRole::ControlPlane).count()).unwrap_or_default();
+        Ok(KubernetesCluster {
+            hosts: None,
+            own: false,
+            capabilities: Vec::new(),
+            configuration: Configuration::documented(parse_minor(&fingerprint.kubernetes), planes),
+            fingerprint,
+            left_out,
+            api: Arc::new(api),
+            tls: None,
+            members: Vec::new(),
+            meters: Meters::default(),
+            prober: NodeProber::new()?,
+            observer: ObserverState::default(),
+            image: None,
+            ingress: None,
+            loaded: Mutex::new(false),
+            placed: RwLock::new(None),
+            running: RwLock::default(),
+            schedule_pod: RwLock::default(),
+        })
+    }
+
     pub fn node(&self, name: &str) -> Result<&Node, Failure> {
         let mut nodes = self.fingerprint.nodes.iter();
         nodes.find(|node| node.name == name).ok_or_else(|| observer(format!("there is no node {name}")))

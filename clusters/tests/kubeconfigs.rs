@@ -163,6 +163,7 @@ fn options(file: &Path, context: Option<&str>) -> ObservationOptions {
         namespace: None,
         read_only: false,
         urls: Vec::new(),
+        declared: Default::default(),
         workload_image: None,
         rate: Rate { period: Span::millis(200), timeout: Span::seconds(2), slow: None },
     }
@@ -334,7 +335,7 @@ async fn a_replaced_token_is_read_again_and_a_401_until_then_is_no_outage() {
     for (user, next) in [(file_user, "second"), (plugin, "third")] {
         let observed = lab.try_out(&lab.trusted(), &user).await.unwrap();
         lab.served.lock().unwrap().token = next.to_owned();
-        let failure = observed.cluster.observe(&read, attempt).await.unwrap_err();
+        let failure = observed.observer().observe(&read, attempt).await.unwrap_err();
         assert_eq!(failure.class, FailureClass::Observer, "{failure}");
         fs::write(&file, next).unwrap();
         // It is read again after 5 s.
@@ -342,7 +343,7 @@ async fn a_replaced_token_is_read_again_and_a_401_until_then_is_no_outage() {
         time::advance(Duration::from_secs(5)).await;
         time::resume();
         let renewed = async {
-            while observed.cluster.observe(&read, attempt).await.is_err() {
+            while observed.observer().observe(&read, attempt).await.is_err() {
                 time::sleep(Duration::from_millis(100)).await;
             }
         };
@@ -536,7 +537,7 @@ async fn a_redirect_of_an_application_is_not_an_outage() {
     let observed = observe(&options, &CancellationToken::new()).await.unwrap();
     let url = Observation::Url { name: shop.address().to_string() };
     let attempt = Attempt { number: 0, timeout: Duration::from_secs(10) };
-    observed.cluster.observe(&url, attempt).await.expect("an answer");
+    observed.observer().observe(&url, attempt).await.expect("an answer");
 }
 
 #[tokio::test]
@@ -607,7 +608,7 @@ async fn another_certificate_at_the_same_address_is_seen_once() {
     for server in [&one, &other, &one] {
         *to.lock().unwrap() = server.address;
         let attempt = Attempt { number: 0, timeout: Duration::from_secs(10) };
-        seen.push(observed.cluster.observe(&read.observation, attempt).await.unwrap());
+        seen.push(observed.observer().observe(&read.observation, attempt).await.unwrap());
     }
     assert_ne!(seen[0], seen[1]);
     assert_eq!(seen[1], seen[2], "the first certificate was known");

@@ -116,6 +116,7 @@ struct List<T> {
 }
 
 /// One API server or the load balancer.
+#[derive(Clone)]
 pub struct Server {
     pub endpoint: Endpoint,
     pub requests: Arc<dyn Requests>,

@@ -1,11 +1,18 @@
 //! What probes ask a cluster, a file for each kind of stream.
 
-pub mod addresses;
-pub mod attempt;
+mod addresses;
+mod attempt;
 pub mod declared;
-pub mod leases;
+mod delivery;
+mod leases;
+mod lists;
 pub mod metrics;
 pub mod node_prober;
-pub mod wait;
+mod operations;
+pub mod reads;
+pub mod state;
+pub mod substitutes;
+mod wait;
 pub mod watch;
+mod workload;
 pub mod writes;

@@ -1,6 +1,6 @@
 //! Watches the write probes' objects like an informer: on a separate connection, without a time limit.
 
-use std::io;
+use std::{io, time::Duration};
 
 use futures::TryStreamExt;
 use http_body_util::BodyExt;
@@ -47,11 +47,22 @@ enum Line {
 
 /// See [`crate::Cluster::watch`].
 pub async fn watch(server: &Server, after: Option<u64>, tell: WatchCallback<'_>) -> Result<(), Failure> {
+    watch_collection(server, &writes::collection(), after, Duration::MAX, tell).await
+}
+
+/// The same for any collection, whose path ends with a selector. The server must begin its answer within `opening`.
+pub(super) async fn watch_collection(
+    server: &Server,
+    collection: &str,
+    after: Option<u64>,
+    opening: Duration,
+    tell: WatchCallback<'_>,
+) -> Result<(), Failure> {
     let requests = server.requests.with_own_connections();
     let revision = match after {
         Some(revision) => revision,
         None => {
-            let call = Call::get(writes::collection()).accept(METADATA_LIST);
+            let call = Call::get(collection).accept(METADATA_LIST);
             let list = async { read(successful(requests.send(Conn::Reused, call).await?).await?).await };
             let list = timeout(REQUEST_TIMEOUT, list).await.map_err(|_| timed_out(REQUEST_TIMEOUT))??;
             let revision = parse::<Versioned>(&list)?.revision()?;
@@ -60,10 +71,10 @@ pub async fn watch(server: &Server, after: Option<u64>, tell: WatchCallback<'_>)
         }
     };
     let path = format!(
-        "{}&watch=true&allowWatchBookmarks=true&timeoutSeconds={SERVER_ENDS}&resourceVersion={revision}",
-        writes::collection()
+        "{collection}&watch=true&allowWatchBookmarks=true&timeoutSeconds={SERVER_ENDS}&resourceVersion={revision}"
     );
-    let answer = requests.send(Conn::Reused, Call::get(path).accept(METADATA_ONLY)).await?;
+    let answer = requests.send(Conn::Reused, Call::get(path).accept(METADATA_ONLY));
+    let answer = timeout(opening, answer).await.map_err(|_| timed_out(opening))??;
     if answer.status() == StatusCode::GONE {
         tell(WatchEvent::Expired);
         return Ok(());

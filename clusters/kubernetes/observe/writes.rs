@@ -1,7 +1,9 @@
 //! Where write probes write: each stream has a number of small ConfigMaps of its own.
 //!
 //! One ConfigMap with all slots would have every write send 64 KiB through raft; spread over several, a write stays as
-//! small as an ordinary one, and attempts that overlap do not conflict. Only kept connections write.
+//! small as an ordinary one, and attempts that overlap do not conflict. In experiments, only kept connections write.
+//!
+//! A guest prepares nothing and reads nothing back: its writes create their few objects.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -14,13 +16,14 @@ use serde::Deserialize;
 use serde_json::json;
 
 use crate::{
-    ReadBack,
+    Attempt, ReadBack,
     kubernetes::{
         client::{
             api::{Api, Server},
-            http::{APPLY, Call, MERGE, METADATA_ONLY, parse},
+            http::{APPLY, Call, MERGE, METADATA_LIST, METADATA_ONLY, parse},
         },
         objects::states::name,
+        state::KubernetesCluster,
         workload::manifests::core,
     },
 };
@@ -33,6 +36,11 @@ const AT_ONCE: usize = 8;
 const LABEL: &str = "recoup.dev/writes";
 /// The annotation with the stream's name.
 const STREAM: &str = "recoup.dev/stream";
+/// The label of a guest's ConfigMaps, with the stream's name. Two guests of one namespace may share them.
+const GUEST_LABEL: &str = "recoup.dev/observed-stream";
+/// ConfigMaps of a guest's stream. Attempts overlap where a write takes longer than the time between two; writes of one
+/// object would then wait for each other, and the API would seem slower than it is.
+const GUEST_SHARDS: u64 = 4;
 
 /// The name of the ConfigMap that contains a slot.
 fn shard_name(via: &Endpoint, slot: u64) -> String {
@@ -63,17 +71,83 @@ impl Versioned {
     }
 }
 
-/// Writes a number into its slot.
-pub async fn write(server: &Server, number: u64, timeout: Duration) -> Result<Observed, Failure> {
+/// The request that writes a number into its slot.
+fn slot_call(via: &Endpoint, number: u64) -> Call {
     let slot = number % SLOTS;
-    let path = format!("{}/{}", core("configmaps"), shard_name(&server.endpoint, slot));
+    let path = format!("{}/{}", core("configmaps"), shard_name(via, slot));
     // The reset keeps managedFields from naming every slot, which would soon be larger than the data.
     let body = format!(r#"{{"metadata":{{"managedFields":[{{}}]}},"data":{{"k{slot}":"{number}"}}}}"#);
-    let call = Call::patch(path, MERGE, body).accept(METADATA_ONLY);
-    let answer = server.call(Conn::Reused, call, timeout).await?;
-    // The write is acknowledged, even if the response cannot be parsed.
-    let revision = parse::<Versioned>(&answer).and_then(|written| written.revision()).ok();
-    Ok(Observed::Acknowledged { number, revision })
+    Call::patch(path, MERGE, body)
+}
+
+/// The request with which a guest's stream writes a number.
+pub(super) fn guest_call(namespace: &str, stream: &str, number: u64) -> Call {
+    let name = format!("recoup-observe-{stream}-{}", number % GUEST_SHARDS);
+    let path = format!("/api/v1/namespaces/{namespace}/configmaps/{name}?force=true&fieldManager=recoup");
+    let object = json!({
+        "apiVersion": "v1", "kind": "ConfigMap",
+        "metadata": { "name": name, "labels": { GUEST_LABEL: stream } },
+        "data": { "attempt": number.to_string() },
+    });
+    Call::patch(path, APPLY, object.to_string())
+}
+
+/// The path of the ConfigMaps of all guests of a namespace; `%3D` and a stream may follow.
+pub(super) fn guest_collection(namespace: &str) -> String {
+    format!("/api/v1/namespaces/{namespace}/configmaps?labelSelector={GUEST_LABEL}")
+}
+
+/// Sends a write, and returns its revision. It is acknowledged even if the response has none.
+pub(super) async fn send(
+    server: &Server,
+    conn: Conn,
+    call: Call,
+    timeout: Duration,
+) -> Result<Result<u64, Failure>, Failure> {
+    let answer = server.call(conn, call.accept(METADATA_ONLY), timeout).await?;
+    Ok(parse::<Versioned>(&answer).and_then(|written| written.revision()))
+}
+
+/// Removes what guests have written into a namespace.
+///
+/// # Errors
+/// What is left, in a sentence.
+pub async fn remove_guest_objects(server: &Server, namespace: &str) -> Result<(), String> {
+    let call = Call::delete(guest_collection(namespace)).accept(METADATA_LIST);
+    let deleted = server.call(Conn::Reused, call, Duration::from_secs(10)).await;
+    deleted
+        .map(drop)
+        .map_err(|failure| format!("the ConfigMaps with the label {GUEST_LABEL} are still there: {failure}"))
+}
+
+impl KubernetesCluster {
+    /// Writes the attempt's number.
+    pub(super) async fn write(
+        &self,
+        via: &Endpoint,
+        conn: Conn,
+        attempt: Attempt,
+    ) -> Result<Observed, Failure> {
+        let (Attempt { number, timeout }, guest_of) = (attempt, &self.observer.guest_of);
+        let call = match guest_of {
+            Some(namespace) => guest_call(
+                namespace,
+                &self.label(via, &Observation::ApiWrite { via: via.clone(), conn }),
+                number,
+            ),
+            None => slot_call(via, number),
+        };
+        let revision = send(self.api.at(via)?, conn, call, timeout).await?.ok();
+        // Only experiments compare revisions with what watchers saw.
+        Ok(Observed::Acknowledged { number, revision: revision.filter(|_| guest_of.is_none()) })
+    }
+
+    /// A guest's stream as a label's value. Servers are numbered: a value has at most 63 characters, and a node's name
+    /// may need them all.
+    pub(super) fn label(&self, via: &Endpoint, observation: &Observation) -> String {
+        let number = self.api.all().position(|server| server.endpoint == *via).unwrap_or_default();
+        observation.stream().replace(&format!("/{via}/"), &format!("-{number}-")).replace('/', "-")
+    }
 }
 
 /// What all write streams wrote, through one API server.

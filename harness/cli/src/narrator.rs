@@ -2,7 +2,6 @@
 
 use std::{
     collections::{BTreeMap, HashMap, HashSet},
-    streams::is_declared,
     time::Duration,
 };
 
@@ -12,6 +11,7 @@ use recoup_model::{
     plan::Plan,
     record::event::{Event, Phase, Record, Sample, Stage, WatchEvent},
     result::Verdict,
+    streams::is_declared,
     time::Offset,
 };
 

@@ -3,7 +3,7 @@
 use std::{path::Path, sync::Arc, time::Duration};
 
 use anyhow::{Context, Result};
-use recoup_clusters::existing::{self, ExistingCluster, KubeconfigOptions, ObservationOptions};
+use recoup_clusters::existing::{self, KubeconfigOptions, ObservationOptions, Observed};
 use recoup_engine::{EngineError, observe, recorder::Recorder, runtime::real_time, signals::Signals};
 use recoup_model::{
     cluster::observation::Observation,
@@ -11,6 +11,7 @@ use recoup_model::{
     probes::{Rate, Stream},
     record::{credentials::hide_in_urls, event::Event},
     result::Verdict,
+    streams::{self, Streams},
     suite::{Assertion, Gap, Pattern, yaml},
     time::Span,
 };
@@ -53,6 +54,10 @@ pub fn observe(args: &args::Observe) -> Result<Exit> {
     if let Some(file) = &args.budgets {
         budgets.extend(read_budgets(file)?);
     }
+    let mut declared = Streams::new();
+    for file in &args.streams {
+        streams::load(&file.display().to_string(), &user_file::read(file)?, &mut declared)?;
+    }
     let is_web =
         |url: &&String| ["http://", "https://"].iter().any(|web| url.to_lowercase().starts_with(web));
     if let Some(number) = args.url.iter().position(|url| !is_web(&url)) {
@@ -66,12 +71,12 @@ pub fn observe(args: &args::Observe) -> Result<Exit> {
         observed_command::check_exists(program)?;
     }
     let runtime = real_time()?;
-    let ended = runtime.block_on(observe_until_over(args, &budgets));
+    let ended = runtime.block_on(observe_until_over(args, declared, &budgets));
     runtime.shutdown_background();
     ended
 }
 
-async fn observe_until_over(args: &args::Observe, budgets: &[Budget]) -> Result<Exit> {
+async fn observe_until_over(args: &args::Observe, declared: Streams, budgets: &[Budget]) -> Result<Exit> {
     // Bind before creating anything on the cluster: the address may be in use.
     let requests = match args.listen {
         Some(address) => {
@@ -85,6 +90,7 @@ async fn observe_until_over(args: &args::Observe, budgets: &[Budget]) -> Result<
         namespace: args.namespace.clone(),
         read_only: args.read_only,
         urls: args.url.clone(),
+        declared,
         workload_image: args.workload_image.clone(),
         rate,
     };
@@ -99,14 +105,13 @@ async fn observe_until_over(args: &args::Observe, budgets: &[Budget]) -> Result<
     for missing in &found.not_testable {
         terminal().say(&format!("NOT TESTABLE  {}", hide_in_urls(missing)));
     }
-    let mut notes = found.notes;
-    notes.extend(found.not_testable.into_iter().map(|missing| format!("not testable: {missing}")));
-    let plan = plan(found.streams, budgets);
-    let cluster = Arc::new(found.cluster);
+    let mut notes = found.notes.clone();
+    notes.extend(found.not_testable.iter().map(|missing| format!("not testable: {missing}")));
+    let plan = plan(found.streams.clone(), options.declared, budgets);
     // Skip this check after an interruption, which may leave the list of streams incomplete.
     let unmeasured = unmeasured_url(&plan, &args.url).or_else(|| unmatched_budget(&plan));
     if let Some(error) = unmeasured.filter(|_| !interrupted.is_cancelled()) {
-        clean_up(args, &cluster, &signals).await;
+        clean_up(&found, &signals).await;
         return Err(error.into());
     }
     let mut fell_short = None;
@@ -116,7 +121,6 @@ async fn observe_until_over(args: &args::Observe, budgets: &[Budget]) -> Result<
             fell_short = Some(exit);
         }
     };
-    let observer = Arc::clone(&cluster) as Arc<dyn recoup_clusters::Observer>;
     let mut listener = progress::listener();
     if let Some(requests) = requests {
         let (metrics, next) = (Arc::new(Metrics::new(&plan.streams)), listener);
@@ -126,9 +130,9 @@ async fn observe_until_over(args: &args::Observe, budgets: &[Budget]) -> Result<
             next(record);
         });
     }
-    let observed = observe::observe(observer, &plan, notes, &args.runs.dir, listener, until).await;
+    let observed = observe::observe(found.observer(), &plan, notes, &args.runs.dir, listener, until).await;
     terminal().finish();
-    clean_up(args, &cluster, &signals).await;
+    clean_up(&found, &signals).await;
     let (dir, run) = observed?;
     for path in write_all(&dir, &run)? {
         terminal().say(&format!("written: {}", path.display()));
@@ -149,10 +153,7 @@ async fn observe_until_over(args: &args::Observe, budgets: &[Budget]) -> Result<
 }
 
 /// Removes the objects that recoup created, and reports any that remain.
-async fn clean_up(args: &args::Observe, cluster: &ExistingCluster, signals: &Signals) {
-    if args.read_only {
-        return;
-    }
+async fn clean_up(cluster: &Observed, signals: &Signals) {
     let left = tokio::select! {
         left = cluster.clean_up() => left,
         () = signals.next() => vec!["interrupted again: recoup's objects may still be on the cluster".into()],
@@ -161,7 +162,7 @@ async fn clean_up(args: &args::Observe, cluster: &ExistingCluster, signals: &Sig
 }
 
 /// An experiment that breaks nothing.
-fn plan(streams: Vec<Stream>, budgets: &[Budget]) -> Plan {
+fn plan(streams: Vec<Stream>, declared: Streams, budgets: &[Budget]) -> Plan {
     let hypothesis = if budgets.is_empty() {
         "No budget was given (--max-outage, --budgets): the figures are for information, and nothing was judged."
     } else {
@@ -172,13 +173,15 @@ fn plan(streams: Vec<Stream>, budgets: &[Budget]) -> Plan {
         Budget::Bare(max) => {
             let patterns =
                 ON_REQUEST.into_iter().filter(|of| matches_any(&Pattern((*of).to_owned()), &streams));
-            let patterns = std::iter::once(THROUGH_KUBECONFIG).chain(patterns);
+            let patterns = std::iter::once(THROUGH_KUBECONFIG)
+                .chain(patterns)
+                .chain(declared.keys().map(String::as_str));
             patterns.map(|of| Gap { of: Pattern(of.to_owned()), max: *max }).collect()
         }
     });
     let assertions = gaps.map(Assertion::Gap).collect();
     let (id, hypothesis) = (ID.into(), hypothesis.into());
-    Plan { id, hypothesis, trial: 1, assertions, streams, ..Plan::default() }
+    Plan { id, hypothesis, trial: 1, assertions, declared, streams, ..Plan::default() }
 }
 
 fn matches_any(pattern: &Pattern, streams: &[Stream]) -> bool {

@@ -149,8 +149,12 @@ fn cases(experiment: &ExperimentResult, trial: &str, simulated: bool) -> Vec<Tes
     if cases.is_empty() || (experiment.verdict != Verdict::Pass && worst < experiment.verdict) {
         cases.push(case("experiment", experiment.verdict, &reasons));
     }
-    let observed =
-        [("slower", distributions::slowdown(experiment)), ("metrics", metrics::summary(experiment))];
+    let streams = Some(figures::declared_outages(experiment).join("; ")).filter(|all| !all.is_empty());
+    let observed = [
+        ("slower", distributions::slowdown(experiment)),
+        ("metrics", metrics::summary(experiment)),
+        ("streams", streams),
+    ];
     let lines = observed.into_iter().filter_map(|(name, line)| Some(format!("{name}: {}\n", line?)));
     cases[0].observed.extend(lines);
     let mut cases: Vec<TestCase> = cases.into_iter().map(|c| c.write(trial, simulated)).collect();

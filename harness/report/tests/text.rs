@@ -247,3 +247,22 @@ fn a_long_summary_ends_with_a_complete_experiment_and_names_the_others() {
     assert_eq!((names[0], names[names.len() - 1]), (&*format!("mine/{}", kept + 1), "mine/1500"));
     assert!(note.ends_with(&format!("They are about {}", names.len())));
 }
+
+#[test]
+fn declared_streams_are_in_every_report() {
+    let mut run = fixtures::mixed();
+    let down =
+        vec![fixtures::outage(run.experiments[0].faults[0].from.0 as f64 / 1e6, None, 9, &[("refused", 9)])];
+    for (name, outages) in [("names/w1", Vec::new()), ("shop/w1", Vec::new()), ("shop/w2", down)] {
+        let mut stream = fixtures::stream(name, outages);
+        stream.outage_means = Some("requests failed".to_owned());
+        run.experiments[0].streams.push(stream);
+    }
+    let words = terminal(&run).split_whitespace().collect::<Vec<_>>().join(" ");
+    for text in [words, summary(&run), junit(&run).expect("a report"), recoup_report::html(&run)] {
+        assert!(
+            text.contains("stream shop: requests failed for") && text.contains("no outage of names"),
+            "{text}"
+        );
+    }
+}

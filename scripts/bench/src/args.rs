@@ -54,6 +54,23 @@ pub struct Overhead {
     pub out: PathBuf,
 }
 
+/// Arguments of `http`.
+#[derive(Args, Clone, Debug)]
+pub struct Http {
+    /// Number of streams whose cost is measured.
+    #[arg(long, default_value_t = 10)]
+    pub streams: usize,
+    /// Duration of each measurement of the cost.
+    #[arg(long = "for", default_value = "20s")]
+    pub duration: Span,
+    /// Number of outages of each kind that are compared with the stopwatch.
+    #[arg(long, default_value_t = 40)]
+    pub outages: usize,
+    /// Output directory for http.md and http.json.
+    #[arg(long, default_value = "target/bench")]
+    pub out: PathBuf,
+}
+
 /// Arguments of `mesh`.
 #[derive(Args, Clone, Debug)]
 pub struct Mesh {

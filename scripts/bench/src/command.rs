@@ -5,8 +5,8 @@ use clap::Parser;
 
 use super::{
     accuracy,
-    args::{Accuracy, Delay, Load, Mesh, Overhead},
-    delay, mesh, open_loop, overhead, serve, soak,
+    args::{Accuracy, Delay, Http, Load, Mesh, Overhead},
+    delay, http, mesh, open_loop, overhead, serve, soak,
 };
 
 /// Measures recoup itself.
@@ -17,6 +17,8 @@ pub enum Bench {
     Accuracy(Accuracy),
     /// Measure the CPU time and memory of the harness at different probe rates.
     Overhead(Overhead),
+    /// Measure what a suite's HTTP streams cost, and compare their outages with a stopwatch in the server.
+    Http(Http),
     /// Measure the cost per node of the `mesh` probe, with different numbers of simulated nodes.
     Mesh(Mesh),
     /// Measure the accuracy of the packet delay used on kernels without netem. Needs root and NFQUEUE.
@@ -25,12 +27,15 @@ pub enum Bench {
     Load(Load),
     /// Kill runs with SIGKILL at random moments, and count what is left behind on the nodes.
     Soak(soak::Soak),
-    /// Servers for `overhead` and `load`, in a process of their own.
+    /// Servers for `overhead`, `http` and `load`, in a process of their own.
     #[command(hide = true)]
     Serve {
         /// Number of servers.
         #[arg(long)]
         count: usize,
+        /// Without TLS.
+        #[arg(long)]
+        plain: bool,
     },
 }
 
@@ -40,19 +45,21 @@ impl Bench {
     /// # Errors
     /// If the measurement fails or misses a goal.
     pub fn run(&self) -> Result<()> {
-        // The probers of the mesh are the same program in every build.
+        // Probers are the same program in every build, and users' tests send HTTP streams from a development build.
         ensure!(
-            !cfg!(debug_assertions) || matches!(self, Bench::Soak(_) | Bench::Mesh(_)),
+            !cfg!(debug_assertions)
+                || matches!(self, Bench::Soak(_) | Bench::Mesh(_) | Bench::Http(_) | Bench::Serve { .. }),
             "a debug build gives misleading results: use `cargo recoup-bench`"
         );
         match self {
             Bench::Accuracy(args) => accuracy::run(args),
             Bench::Overhead(args) => overhead::run(args),
+            Bench::Http(args) => http::run(args),
             Bench::Mesh(args) => mesh::run(args),
             Bench::Delay(args) => delay::run(args),
             Bench::Load(args) => open_loop::run(args),
             Bench::Soak(args) => soak::run(args),
-            Bench::Serve { count } => serve::run(*count),
+            Bench::Serve { count, plain } => serve::run(*count, !plain),
         }
     }
 }

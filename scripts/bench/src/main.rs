@@ -13,6 +13,7 @@ mod delay;
 mod explain;
 mod freeze;
 mod heartbeat;
+mod http;
 mod load;
 mod machine;
 mod measure;

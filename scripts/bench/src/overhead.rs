@@ -150,9 +150,14 @@ pub(super) struct Servers {
 }
 
 impl Servers {
+    /// Servers with TLS.
     pub(super) fn start(count: usize) -> Result<Servers> {
+        Servers::start_with(count, true)
+    }
+
+    pub(super) fn start_with(count: usize, tls: bool) -> Result<Servers> {
         let mut command = Command::new(std::env::current_exe()?);
-        command.args(["serve", "--count", &count.to_string()]);
+        command.args(["serve", "--count", &count.to_string()]).args((!tls).then_some("--plain"));
         let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         let mut line = String::new();
         if let Some(out) = process.stdout.take() {

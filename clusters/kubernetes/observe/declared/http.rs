@@ -361,3 +361,73 @@ impl DeclaredStream for HttpStream {
         answer.map(|()| Observed::Answered)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use serde_json::{Value, json};
+    use tokio::{
+        io::{AsyncReadExt as _, AsyncWriteExt as _},
+        net::TcpListener,
+    };
+    use wiremock::{
+        Mock, MockServer, ResponseTemplate,
+        matchers::{body_string, header, method, path, query_param},
+    };
+
+    use super::*;
+
+    const ATTEMPT: Attempt = Attempt { number: 0, timeout: Duration::from_secs(10) };
+
+    fn stream(settings: Value) -> HttpStream {
+        HttpStream::of_url(&serde_json::from_value(settings).unwrap(), NodeProber::new().unwrap()).unwrap()
+    }
+
+    #[tokio::test]
+    async fn the_request_is_as_declared_and_its_answer_is_compared() {
+        let server = MockServer::start().await;
+        let mock =
+            Mock::given(method("POST")).and(path("/a")).and(query_param("b", "c")).and(body_string("d"));
+        let mock = mock.and(header("host", "shop")).and(header("authorization", "Basic bWU6cEB3"));
+        mock.respond_with(ResponseTemplate::new(201).set_body_string("all is well")).mount(&server).await;
+        let url = format!("http://me:p%40w@{}/a?b=c", server.address());
+        for (expect, failure) in [
+            (json!({}), None),
+            (json!({ "status": [200, 201], "body": "well" }), None),
+            (json!({ "status": 200 }), Some("201 Created, which is not in expect.status")),
+            (json!({ "body": "ill" }), Some("201, but its body lacks \"ill\"")),
+        ] {
+            let settings = json!({ "url": url, "method": "POST", "body": "d", "headers": { "Host": "shop" }, "expect": expect });
+            let answer = stream(settings).attempt(None, ATTEMPT).await;
+            assert_eq!(answer.err().map(|failure| failure.message).as_deref(), failure);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_kept_connection_is_used_again_and_a_broken_request_is_not_repeated() {
+        for (connection, expected) in [("new", [true, true, true]), ("kept", [true, false, true])] {
+            // It answers the first request of each connection, and closes it at the second.
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let url = format!("http://{}", listener.local_addr().unwrap());
+            tokio::spawn(async move {
+                while let Ok((mut client, _)) = listener.accept().await {
+                    client.read_buf(&mut Vec::with_capacity(1024)).await.unwrap();
+                    client.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").await.unwrap();
+                    client.read_buf(&mut Vec::with_capacity(1024)).await.ok();
+                }
+            });
+            let stream = stream(json!({ "url": url, "connection": connection }));
+            for is_answered in expected {
+                assert_eq!(stream.attempt(None, ATTEMPT).await.is_ok(), is_answered, "{connection}");
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn a_prober_that_is_gone_is_no_outage() {
+        let stream = stream(json!({ "url": "http://127.0.0.1:1", "from": "workers" }));
+        let failure = stream.attempt(Some([127, 0, 3, 1].into()), ATTEMPT).await.unwrap_err();
+        assert_eq!(failure.class, FailureClass::Observer, "{failure}");
+    }
+}

@@ -40,9 +40,10 @@ impl Api {
         match () {
             () if self.down.load(SeqCst) => ("503 Service Unavailable", r#"{"message": "down"}"#),
             () if request.contains("/version") => ("200 OK", r#"{"gitVersion": "v1.36.2"}"#),
-            () if request.contains("watch=true") => {
-                ("200 OK", r#"{"type": "ADDED", "object": {"metadata": {"resourceVersion": "1"}}}"#)
-            }
+            () if request.contains("watch=true") => (
+                "200 OK",
+                concat!(r#"{"type": "ADDED", "object": {"metadata": {"resourceVersion": "1"}}}"#, "\n"),
+            ),
             () if request.contains("/configmaps") => ("200 OK", r#"{"metadata": {"resourceVersion": "1"}}"#),
             () if request.contains("/leases") => ("200 OK", r#"{"items": []}"#),
             () => ("403 Forbidden", r#"{"message": "no right"}"#),

@@ -168,3 +168,51 @@ fn secrets_in_arguments_and_urls_reach_no_file() {
         assert_eq!(text.lines().find(|line| line.contains("s3cret")), None, "{}", file.display());
     }
 }
+
+#[test]
+fn a_bare_budget_covers_declared_streams_and_their_secrets_reach_no_file() {
+    // It answers at first, and then repeats the secret in its errors.
+    let count = std::sync::atomic::AtomicU32::new(0);
+    let kubeconfig = api_server(move |_| match count.fetch_add(1, std::sync::atomic::Ordering::SeqCst) {
+        0..3 => ("200 OK", "{}"),
+        _ => ("500 Internal Server Error", r#"{"message": "bad token s3cret"}"#),
+    });
+    let (dir, url) = (lab(), kubeconfig.split('\'').nth(1).unwrap());
+    let stream = format!("shop: {{http: {{url: '{url}', headers: {{Authorization: {{env: SHOP_TOKEN}}}}}}}}");
+    fs::write(dir.path().join("streams.yaml"), stream).unwrap();
+    let args = ["--for", "3s", "--streams", "streams.yaml", "--max-outage", "1s", "--log", "observe.log"];
+    let (code, said) = observe(dir.path(), &args);
+    assert!(code == 2 && said.contains("SHOP_TOKEN, which is not set"), "{code}: {said}");
+    let mut command = recoup(dir.path(), &[&OBSERVE[..], &args].concat());
+    let (code, stdout, stderr) = read(&command.env("SHOP_TOKEN", "s3cret").output().unwrap());
+    assert!(
+        code == 1 && stdout.contains("FAIL gap shop: stream shop: requests failed"),
+        "{code}: {stdout}{stderr}"
+    );
+    let files = fs::read_dir(only_run(dir.path())).unwrap().map(|file| file.unwrap().path());
+    let files = files.chain([dir.path().join("observe.log")]).map(|file| fs::read(file).unwrap());
+    let record = recoup_engine::reader::Records::open(&only_run(dir.path())).unwrap();
+    let record = format!("{:?}", record.map(Result::unwrap).collect::<Vec<_>>());
+    assert!(record.contains("500 Internal Server Error"));
+    for text in
+        files.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).chain([record, stdout, stderr])
+    {
+        assert!(!text.contains("s3cret"), "{text}");
+    }
+}
+
+#[test]
+fn a_declared_stream_that_cannot_be_measured_is_refused() {
+    let dir = lab();
+    for (stream, why) in [
+        (format!("{{http: {{url: '{}'}}}}", application("404 Not Found")), "from this machine: 404"),
+        ("{dns: web.shop.svc.cluster.local}".to_owned(), "add --workload-image"),
+    ] {
+        fs::write(dir.path().join("streams.yaml"), format!("shop: {stream}")).unwrap();
+        let (code, said) = observe(dir.path(), &["--for", "1s", "--streams", "streams.yaml"]);
+        assert!(
+            code == 2 && said.contains("the stream shop does not work") && said.contains(why),
+            "{code}: {said}"
+        );
+    }
+}

@@ -3,6 +3,7 @@
 mod balance;
 mod bystanders;
 mod common;
+mod declared;
 mod evidence;
 mod growth;
 mod ingress;

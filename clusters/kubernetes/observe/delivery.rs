@@ -1,26 +1,34 @@
-//! A long-lived watch, like a controller's, used to measure when a change is delivered.
+//! Writes that count once a long-lived watch, like a controller's, has delivered them.
 
-use std::{io, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
 
-use futures::TryStreamExt;
-use http_body_util::BodyExt;
-use kube::core::WatchEvent;
-use recoup_model::cluster::observation::{Conn, Failure, FailureClass};
+use recoup_model::{
+    cluster::observation::{Conn, Endpoint, Failure, FailureClass, Observation, Observed},
+    record::event::WatchEvent,
+};
 use tokio::{
-    io::AsyncBufReadExt,
     sync::watch,
     task::AbortHandle,
-    time::{sleep, timeout},
+    time::{Instant, sleep, timeout},
 };
-use tokio_util::io::StreamReader;
 
-use crate::kubernetes::{
-    client::{
-        api::{REQUEST_TIMEOUT, Requests},
-        failure::{from_transport, timed_out},
-        http::{Call, parse, successful},
+use super::{
+    watch::watch_collection,
+    writes::{guest_call, guest_collection, send},
+};
+use crate::{
+    Attempt,
+    kubernetes::{
+        client::{
+            api::{REQUEST_TIMEOUT, Server},
+            failure::{observer, timed_out},
+        },
+        state::KubernetesCluster,
     },
-    observe::writes::Versioned,
 };
 
 /// Between the end of a watch and the next one.
@@ -28,6 +36,33 @@ const PAUSE: Duration = Duration::from_millis(200);
 
 /// The last revision that the watch has shown, or why there is no watch.
 type State = Result<u64, Failure>;
+
+/// One watch per server, opened on first use.
+pub(super) type KeptWatches = Mutex<BTreeMap<Endpoint, Arc<KeptWatch>>>;
+
+impl KubernetesCluster {
+    /// Writes the attempt's number, and waits until the watch through the same server delivers the change.
+    pub(super) async fn write_and_watch(
+        &self,
+        via: &Endpoint,
+        attempt: Attempt,
+    ) -> Result<Observed, Failure> {
+        let namespace = self.observer.guest_of.as_ref();
+        let namespace = namespace.ok_or_else(|| observer("experiments have watchers instead"))?;
+        let (server, stream) =
+            (self.api.at(via)?, self.label(via, &Observation::ApiWatch { via: via.clone() }));
+        let watch = {
+            let mut watches = self.observer.watches.lock().unwrap_or_else(PoisonError::into_inner);
+            let start =
+                || Arc::new(KeptWatch::start(server, format!("{}%3D{stream}", guest_collection(namespace))));
+            Arc::clone(watches.entry(via.clone()).or_insert_with(start))
+        };
+        let (Attempt { number, timeout }, began) = (attempt, Instant::now());
+        let revision = send(server, Conn::Reused, guest_call(namespace, &stream, number), timeout).await??;
+        watch.shows(revision, timeout.saturating_sub(began.elapsed())).await?;
+        Ok(Observed::Acknowledged { number, revision: None })
+    }
+}
 
 /// Watches a collection until it is dropped.
 pub(super) struct KeptWatch {
@@ -37,11 +72,10 @@ pub(super) struct KeptWatch {
 
 impl KeptWatch {
     /// Follows the selected objects on a connection of its own. `path` ends with a selector.
-    pub(super) fn start(requests: &dyn Requests, path: &str) -> KeptWatch {
-        let path = format!("{path}&watch=true&resourceVersion=0");
+    fn start(server: &Server, path: String) -> KeptWatch {
         let (state, receiver) =
             watch::channel(Err(Failure::new(FailureClass::Timeout, "the watch has not begun")));
-        let task = tokio::spawn(follow(requests.with_own_connections(), path, state)).abort_handle();
+        let task = tokio::spawn(follow(server.clone(), path, state)).abort_handle();
         KeptWatch { state: receiver, task }
     }
 
@@ -49,7 +83,7 @@ impl KeptWatch {
     ///
     /// # Errors
     /// If the server refuses the watch, or the time is over.
-    pub(super) async fn shows(&self, revision: u64, limit: Duration) -> Result<(), Failure> {
+    async fn shows(&self, revision: u64, limit: Duration) -> Result<(), Failure> {
         let mut state = self.state.clone();
         let refused = |failure: &Failure| failure.class == FailureClass::Rejected;
         let decided = state.wait_for(|state| match state {
@@ -71,34 +105,21 @@ impl Drop for KeptWatch {
 }
 
 /// Opens the watch again whenever it ends.
-async fn follow(requests: Arc<dyn Requests>, path: String, state: watch::Sender<State>) {
+async fn follow(server: Server, path: String, state: watch::Sender<State>) {
+    let tell = |event| {
+        let WatchEvent::Changed { revisions } = event else { return };
+        // The first events list the existing objects, in any order.
+        state.send_modify(|state| {
+            *state = Ok(revisions.into_iter().fold(*state.as_ref().unwrap_or(&0), u64::max))
+        });
+    };
     loop {
-        if let Err(failure) = watch_once(&*requests, &path, &state).await {
+        // From revision 0, it needs no right to list.
+        if let Err(failure) = watch_collection(&server, &path, Some(0), REQUEST_TIMEOUT, &tell).await {
             state.send_modify(|state| *state = Err(failure));
         }
         sleep(PAUSE).await;
     }
-}
-
-async fn watch_once(
-    requests: &dyn Requests,
-    path: &str,
-    state: &watch::Sender<State>,
-) -> Result<(), Failure> {
-    let opened = async { successful(requests.send(Conn::Reused, Call::get(path)).await?).await };
-    let body = timeout(REQUEST_TIMEOUT, opened).await.map_err(|_| timed_out(REQUEST_TIMEOUT))??;
-    let mut lines = StreamReader::new(body.into_data_stream().map_err(io::Error::other)).lines();
-    while let Some(line) = lines.next_line().await.map_err(from_transport)? {
-        let (WatchEvent::Added(object) | WatchEvent::Modified(object)) =
-            parse::<WatchEvent<Versioned>>(line.as_bytes())?
-        else {
-            continue;
-        };
-        let revision = object.revision()?;
-        // The initial events list the existing objects, in any order.
-        state.send_modify(|state| *state = Ok(revision.max(*state.as_ref().unwrap_or(&0))));
-    }
-    Ok(())
 }
 
 #[cfg(test)]
@@ -123,7 +144,7 @@ mod tests {
         let server = server(&mock.uri());
         let watch = |namespace| {
             let path = format!("/api/v1/namespaces/{namespace}/configmaps?labelSelector=k");
-            KeptWatch::start(&*server.requests, &path)
+            KeptWatch::start(&server, path)
         };
         let (ours, limit) = (watch("ours"), Duration::from_secs(10));
         assert_eq!(ours.shows(7, limit).await, Ok(()));

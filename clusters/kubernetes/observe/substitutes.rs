@@ -1,4 +1,4 @@
-//! recoup's own workload on an observed cluster: whether it can be reached from every node, and how soon pods start.
+//! When a node leaves an observed cluster, another one sends its requests.
 
 use std::{
     collections::BTreeMap,
@@ -7,40 +7,37 @@ use std::{
 };
 
 use k8s_openapi::api::core::v1::Pod;
-use recoup_model::cluster::observation::{Failure, NodeState, Observation, Observed};
+use recoup_model::cluster::observation::{Failure, NodeState};
 
-use crate::{
-    Attempt, ClusterLock,
-    kubernetes::{
-        client::{
-            api::{REQUEST_TIMEOUT, Server},
-            failure::observer,
-        },
-        objects::states::pod_state,
-        observe::attempt::served,
-        state::KubernetesCluster,
-        workload::manifests::{PROBER, core},
-    },
+use crate::kubernetes::{
+    client::api::{Api, REQUEST_TIMEOUT, Server},
+    objects::states::pod_state,
+    workload::manifests::{PROBER, core},
 };
 
-/// The workload in place. No other process runs experiments on the cluster meanwhile.
-pub(super) struct OwnWorkload {
-    pub(super) cluster: KubernetesCluster,
+/// The probers that stand in for those of nodes that have left.
+pub struct Substitutes {
+    /// The nodes that had a prober at the start.
+    first: Vec<String>,
     /// Nodes whose route to the Service did not work at the start.
-    pub(super) unrouted: Vec<String>,
+    unrouted: Vec<String>,
     /// See [`find_substitutes`].
-    substitutes: Arc<RwLock<BTreeMap<String, IpAddr>>>,
-    _lock: Arc<dyn ClusterLock>,
+    found: Arc<RwLock<BTreeMap<String, IpAddr>>>,
 }
 
-impl OwnWorkload {
-    pub(super) fn new(cluster: KubernetesCluster, lock: Arc<dyn ClusterLock>) -> OwnWorkload {
-        OwnWorkload { cluster, unrouted: Vec::new(), substitutes: Arc::default(), _lock: lock }
+impl Substitutes {
+    pub fn new(first: Vec<String>, unrouted: Vec<String>) -> Substitutes {
+        Substitutes { first, unrouted, found: Arc::default() }
+    }
+
+    /// The address of a node's substitute, if it has left.
+    pub(super) fn of(&self, node: &str) -> Option<IpAddr> {
+        self.found.read().unwrap_or_else(PoisonError::into_inner).get(node).copied()
     }
 
     /// Finds substitutes for nodes that have left, in the background because the latency of the node list is measured.
     /// A node that is merely not ready stays: users want to know whether it still reaches the workload.
-    pub(super) fn follow(&self, nodes: &[NodeState]) {
+    pub(super) fn follow(&self, api: &Arc<Api>, nodes: &[NodeState]) {
         let routed = |name: &String| !self.unrouted.contains(name);
         let names = |is: fn(&NodeState) -> bool| -> Vec<String> {
             nodes.iter().filter(|node| is(node)).map(|node| node.name.clone()).filter(routed).collect()
@@ -48,28 +45,13 @@ impl OwnWorkload {
         let staying = names(|node| node.ready == "True" || !node.is_cordoned());
         // A node that has just joined has no routes to Services yet.
         let able = names(|node| node.ready == "True");
-        let first = self.cluster.fingerprint.nodes.iter().map(|node| node.name.clone());
-        let first: Vec<String> = first.filter(routed).collect();
-        let (api, substitutes) = (Arc::clone(&self.cluster.api), Arc::clone(&self.substitutes));
+        let first: Vec<String> = self.first.iter().filter(|name| routed(name)).cloned().collect();
+        let (api, substitutes) = (Arc::clone(api), Arc::clone(&self.found));
         tokio::spawn(async move {
             if let Ok(found) = find_substitutes(&api.lb, &first, &staying, &able).await {
                 *substitutes.write().unwrap_or_else(PoisonError::into_inner) = found;
             }
         });
-    }
-
-    pub(super) async fn observe(
-        &self,
-        observation: &Observation,
-        attempt: Attempt,
-    ) -> Result<Observed, Failure> {
-        let Observation::Workload { from, .. } = observation else {
-            return self.cluster.attempt(observation, attempt).await;
-        };
-        let service = self.cluster.placed().ok_or_else(|| observer("the workload is not deployed"))?.service;
-        let substitute = self.substitutes.read().unwrap_or_else(PoisonError::into_inner).get(from).copied();
-        let prober = substitute.map_or_else(|| self.cluster.node(from).map(|node| node.address), Ok)?;
-        served(self.cluster.prober.identify(prober, service, attempt.timeout).await?, service, None)
     }
 }
 

@@ -1,0 +1,126 @@
+//! Streams that a suite declares.
+
+use recoup_model::{
+    cluster::observation::{FailureClass, Observed},
+    result::Verdict,
+    streams::{self, Streams},
+};
+
+use super::common::{Scenario, cluster, plan};
+use crate::bad_suites::problems;
+
+const STREAMS: &str = "  streams:
+    shop: {http: {service: shop/web, port: 80, path: /healthz, expect: {status: 200}}}
+    names: {dns: web.shop.svc.cluster.local}
+    operator: {lease: shop/shop-operator}
+    widgets: {reconcile: {object: shop/widget/a, change: .spec.size, until: .status.size}}
+    web: {pods: {namespace: shop, deployment: web, atLeast: 1}}
+";
+const KUBELET: &str = "signal: {process: kubelet, on: worker, signal: KILL}";
+
+/// A fault on w1 from second 10, to second 30 if it lasts. The Lease changes its holder at second 25.
+fn scenario(step: &str, lines: &str) -> Scenario {
+    let mut scenario = Scenario::new(step, &format!("{STREAMS}{lines}"), "w1");
+    let declared = streams::streams(&scenario.plan.declared, &cluster().nodes, &[]);
+    scenario.plan.streams.extend(declared);
+    (scenario.plan.expects, scenario.undo) = (Some(Vec::new()), Some(30.0));
+    scenario.answering("operator", |_, n, t| {
+        Ok(Observed::Lease { holder: if t < 25.0 { "a_1" } else { "b_2" }.into(), renewed: n.to_string() })
+    })
+}
+
+fn gap(step: &str, of: &str, down: &str) -> Verdict {
+    let scenario = scenario(step, &format!("  assertions: [{{gap: {{of: '{of}', max: 1s}}}}]"));
+    scenario.down(down, 10.0, 35.0).judged().assertions[0].verdict
+}
+
+#[test]
+fn a_name_selects_all_of_its_streams_and_no_others() {
+    for (of, down) in [
+        ("shop", "shop/w2"),
+        ("shop/*", "shop/w1"),
+        ("web", "web"),
+        ("web/*", "web"),
+        ("names/@target", "names/w1"),
+    ] {
+        assert_eq!(gap(KUBELET, of, down), Verdict::Fail, "{of}");
+    }
+    for (of, down) in [("shop", "names"), ("shop/@others", "shop/w1"), ("web/*", "widgets")] {
+        assert_eq!(gap(KUBELET, of, down), Verdict::Pass, "{of}");
+    }
+}
+
+#[test]
+fn a_worker_that_is_off_says_nothing_about_a_service() {
+    for step in ["stopNode: {on: worker, for: 20s}", "pause: {on: worker, for: 20s}"] {
+        assert_eq!(gap(step, "shop/*", "shop/w1"), Verdict::Pass, "{step}");
+        assert_eq!(gap(step, "shop/@target", "shop/w1"), Verdict::Inconclusive, "{step}");
+        assert_eq!(gap(step, "shop/*", "shop"), Verdict::Fail, "{step}");
+    }
+}
+
+#[test]
+fn a_declared_lease_has_milestones_and_assertions_and_is_no_bystander() {
+    let lines = "  milestones: [{name: takeover, when: {newHolder: operator}, within: 20s}]\n  assertions: [{oldHolderStaysOut: operator}]";
+    let result = scenario(KUBELET, lines).fails("shop", FailureClass::Refused, |_, t| t > 20.0).judged();
+    assert_eq!((result.verdict, result.bystanders.len()), (Verdict::Pass, 0), "{:?}", result.reasons);
+    assert!(result.milestones[0].detail.starts_with("1"), "{}", result.milestones[0].detail);
+    assert!(result.states.iter().any(|row| row.name == "holder of operator" && row.spans.len() == 2));
+    assert_eq!(scenario(KUBELET, &lines.replace("20s", "10s")).judged().verdict, Verdict::Fail);
+    assert_eq!(scenario(KUBELET, "  assertions: [{sameHolder: operator}]").judged().verdict, Verdict::Fail);
+}
+
+#[test]
+fn a_plan_names_its_leases_and_the_fields_that_it_changes() {
+    let plan = plan(KUBELET, &format!("{STREAMS}  assertions: [{{sameHolder: operator}}]"));
+    assert_eq!(
+        [plan.lease_named("operator"), plan.lease_named("shop")],
+        [Some("shop/shop-operator".into()), None]
+    );
+    assert_eq!(plan.changed_fields(), [("shop/widget/a".parse().unwrap(), "/spec/size".to_owned())]);
+    let alone = streams::streams(&plan.declared, &cluster().nodes[..1], &[]);
+    assert!(alone.iter().any(|stream| stream.name == "shop/cp1"), "without workers, the control plane sends");
+}
+
+#[test]
+fn wrong_streams_are_refused_with_their_place() {
+    for (stream, expected) in [
+        ("api: {dns: a.b}", "built-in streams"),
+        ("kube-scheduler: {lease: a/b}", "built-in streams"),
+        ("a: {}", "exactly one of http, dns"),
+        ("a: {dns: web}", "full name"),
+        ("a: {lease: operator}", "NAMESPACE/NAME"),
+        ("a: {dns: a.b, period: 0s}", "at least 1 ms"),
+        ("a: {dns: a.b, period: 9s}", "too long for a baseline"),
+        ("a: {http: {url: 'http://a', service: a/b}}", "exactly one of service"),
+        ("a: {http: {url: 'http://me:pw@a'}}", "has a user"),
+        ("a: {http: {url: 'http://a', headers: {A: {evn: B}}}}", "{env: NAME}"),
+        ("a: {http: {service: a/b, expect: {status: []}}}", "200 to 599"),
+        ("a: {pods: {namespace: a, atLeast: 0}}", "could not fail"),
+        ("a: {reconcile: {object: a/b/c, change: spec, until: .b}}", "names no field"),
+    ] {
+        let found = problems(&[("  milestones:", &format!("  streams:\n    {stream}\n  milestones:"))]);
+        assert!(found.contains(expected) && found.contains("example.yaml:8:"), "{stream}: {found}");
+    }
+    let with = |from, to| problems(&[("  milestones:", &format!("{STREAMS}  milestones:")), (from, to)]);
+    assert!(with("when: newLeader", "when: {newHolder: shop}").contains("unknown lease"));
+    assert!(with("api/write/lb/reused", "web/@target").contains("no stream matches"));
+}
+
+#[test]
+fn observe_reads_a_map_or_a_suite() {
+    let (mut all, map) = (Streams::new(), "other: {http: {url: 'https://a', tls: {ca: ca.pem}}}");
+    streams::load(
+        "suite.yaml",
+        &format!("apiVersion: recoup/v1\nspec:\n{STREAMS}  assertions: [noLostWrites]"),
+        &mut all,
+    )
+    .unwrap();
+    streams::load("dir/map.yaml", map, &mut all).unwrap();
+    assert_eq!(all.len(), 6);
+    assert_eq!(all["other"].http.clone().unwrap().tls.unwrap().ca.unwrap(), "./dir/ca.pem");
+    for (text, expected) in [("shop: {dns: a.b}", "has this name too"), ("{}", "has no stream")] {
+        let found = streams::load("f.yaml", text, &mut all).unwrap_err().to_string();
+        assert!(found.contains(expected), "{found}");
+    }
+}

@@ -1,0 +1,289 @@
+//! `http`: what the HTTP streams of a suite cost, and how their outages compare with a stopwatch in the server. Requests
+//! "from a worker" go through a real prober on a loopback address.
+
+use std::{
+    collections::BTreeMap,
+    fmt::Write as _,
+    net::{IpAddr, Ipv4Addr},
+    process::{Command, Stdio},
+    sync::Arc,
+    time::Duration,
+};
+
+use anyhow::{Context as _, Result, ensure};
+use async_trait::async_trait;
+use recoup_clusters::{
+    Attempt, Observer,
+    kubernetes::{DeclaredStream as _, HttpStream, NodeProber},
+};
+use recoup_engine::{overhead::used_by, recorder::Clock, runtime::real_time};
+use recoup_model::{
+    analysis::outage::outages,
+    cluster::{
+        observation::{Failure, Observation, Observed},
+        topology::Fingerprint,
+    },
+    probes::{Rate, Stream},
+    result::Outage,
+    streams::{Connection, Http, Kind as _, Origin, Tls},
+};
+use recoup_node::TOKEN_HASH;
+use serde::Serialize;
+use tokio::{runtime::Runtime, time::sleep};
+
+use super::{
+    args, cell,
+    cluster::fingerprint,
+    machine::Machine,
+    measure::Probing,
+    netns::{Running, install},
+    overhead::{Servers, usage},
+    script::{Mode, script},
+    table::write,
+    target::{Target, Truth},
+};
+
+const PERIOD: Duration = Duration::from_millis(100);
+const SETTLE: Duration = Duration::from_secs(2);
+const PROBER: Ipv4Addr = Ipv4Addr::new(127, 0, 2, 1);
+/// The goal for ten streams: percent of a core, and MiB.
+const GOAL: (f64, f64) = (5.0, 10.0);
+/// Each way to send a request.
+const WAYS: [(Origin, Connection); 4] = [
+    (Origin::Here, Connection::New),
+    (Origin::Here, Connection::Kept),
+    (Origin::Workers, Connection::New),
+    (Origin::Workers, Connection::Kept),
+];
+
+/// What streams cost more than none.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Cost {
+    from: Origin,
+    connection: Connection,
+    tls: bool,
+    answered_per_second: f64,
+    /// Percent of a core.
+    cpu: f64,
+    prober_cpu: f64,
+    memory_mib: f64,
+}
+
+/// The outages of one stream, compared with the server's own times.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Compared {
+    mode: Mode,
+    from: Origin,
+    connection: Connection,
+    outages: usize,
+    /// True outages that were reported as one, with bounds that contain their start and end.
+    within_bounds: usize,
+    /// Reported outages that overlap no true one.
+    invented: usize,
+    /// The reported length less the true one.
+    mean_error_ms: f64,
+    worst_error_ms: f64,
+}
+
+/// Measures both, and writes the tables.
+///
+/// # Errors
+/// If it cannot be measured, or a goal is missed; the tables are written first.
+pub fn run(args: &args::Http) -> Result<()> {
+    let (costs, compared) = measure(args)?;
+    let machine = Machine::read();
+    let mut text = format!("# HTTP streams\n\n{}.\n\n", machine.describe());
+    writeln!(
+        text,
+        "{} streams at 100 ms, less a run without streams. CPU in percent of a core.\n",
+        args.streams
+    )?;
+    writeln!(
+        text,
+        "| from | connection | TLS | answers/s | CPU | memory | CPU of the prober |\n| --- | --- | --- |{}",
+        " ---: |".repeat(4)
+    )?;
+    for Cost { from, connection, tls, answered_per_second, cpu, prober_cpu, memory_mib } in &costs {
+        writeln!(
+            text,
+            "| {from:?} | {connection:?} | {tls} | {answered_per_second:.0} | {cpu:.1} | {memory_mib:+.1} MiB | {prober_cpu:.1} |"
+        )?;
+    }
+    writeln!(
+        text,
+        "\n| outage | from | connection | number | within bounds | invented | error: mean | worst |\n| --- | --- | --- |{}",
+        " ---: |".repeat(5)
+    )?;
+    for Compared {
+        mode,
+        from,
+        connection,
+        outages,
+        within_bounds,
+        invented,
+        mean_error_ms,
+        worst_error_ms,
+    } in &compared
+    {
+        writeln!(
+            text,
+            "| {mode} | {from:?} | {connection:?} | {outages} | {within_bounds} | {invented} | {mean_error_ms:+.0} ms | {worst_error_ms:.0} ms |"
+        )?;
+    }
+    let json = serde_json::json!({ "machine": machine, "costs": costs, "outages": compared });
+    write(&args.out, "http", &text, &serde_json::to_string_pretty(&json)?)?;
+    let tens = (args.streams as f64 / 10.0).max(1.0);
+    let is_cheap = |cost: &Cost| cost.cpu <= GOAL.0 * tens && cost.memory_mib <= GOAL.1 * tens;
+    ensure!(
+        costs.iter().all(is_cheap),
+        "ten streams cost more than {} % of a core or {} MiB",
+        GOAL.0,
+        GOAL.1
+    );
+    ensure!(
+        compared.iter().all(|one| one.within_bounds == one.outages),
+        "an outage is outside of its bounds"
+    );
+    Ok(())
+}
+
+fn measure(args: &args::Http) -> Result<(Vec<Cost>, Vec<Compared>)> {
+    let dir = tempfile::tempdir()?;
+    let program = dir.path().join("recoup-node");
+    install(&program)?;
+    let mut command = Command::new(&program);
+    command.arg("prober").env("HOST_IP", PROBER.to_string()).env(TOKEN_HASH, NodeProber::token_hash());
+    let prober = Running(command.stdin(Stdio::null()).spawn()?);
+    let (harness, servers) = (real_time()?, real_time()?);
+    let measured = harness.block_on(async {
+        let costs = costs(args, prober.0.id()).await?;
+        Ok((costs, compare(args.outages, &servers).await?))
+    });
+    servers.shutdown_background();
+    measured
+}
+
+/// HTTP streams by name.
+struct Requests {
+    fingerprint: Fingerprint,
+    streams: BTreeMap<String, HttpStream>,
+}
+
+#[async_trait]
+impl Observer for Requests {
+    fn fingerprint(&self) -> &Fingerprint {
+        &self.fingerprint
+    }
+
+    async fn observe(&self, observation: &Observation, attempt: Attempt) -> Result<Observed, Failure> {
+        let prober =
+            matches!(observation, Observation::Declared { from: Some(_), .. }).then_some(IpAddr::V4(PROBER));
+        self.streams[&observation.stream()].attempt(prober, attempt).await
+    }
+}
+
+/// Begins to send these requests.
+fn start(all: &[Http], rate: Rate, clock: Clock) -> Result<Probing> {
+    let (mut streams, mut planned, probers) = (BTreeMap::new(), Vec::new(), NodeProber::new()?);
+    for (number, settings) in all.iter().enumerate() {
+        let from = settings.is_from_workers().then(|| "worker".to_owned());
+        let stream =
+            Stream::new(Observation::Declared { name: format!("s{number}"), from, operation: false }, rate);
+        streams.insert(stream.name.clone(), HttpStream::of_url(settings, probers.clone())?);
+        planned.push(stream);
+    }
+    Probing::start(planned, Arc::new(Requests { fingerprint: fingerprint(Vec::new()), streams }), clock)
+}
+
+fn settings(url: &str, (from, connection): (Origin, Connection)) -> Http {
+    let tls = url.starts_with("https").then(|| Tls { insecure: true, ..Tls::default() });
+    Http { url: Some(url.to_owned()), from: Some(from), connection, tls, ..Http::default() }
+}
+
+async fn costs(args: &args::Http, prober: u32) -> Result<Vec<Cost>> {
+    // Per second: answers, CPU time of this process and of the prober. And the memory at the end.
+    let used = async |all: &[Http]| {
+        let (clock, seconds) = (Clock::start(), args.duration.0.as_secs_f64());
+        let probing = start(all, Http::default().rate(), clock)?;
+        let read = || anyhow::Ok((clock.now(), usage()?, used_by(prober).context("the prober has ended")?));
+        sleep(SETTLE).await;
+        let before = read()?;
+        sleep(args.duration.0).await;
+        let after = read()?;
+        let attempts = probing.stop().await.into_iter().flatten();
+        let answers = attempts.filter(|one| one.good() && (before.0..after.0).contains(&one.due)).count();
+        let percent = |from: u64, to: u64| (to - from) as f64 / 10.0 / seconds;
+        let (own, other) =
+            (percent(before.1.cpu_ms, after.1.cpu_ms), percent(before.2.cpu_ms, after.2.cpu_ms));
+        anyhow::Ok((answers as f64 / seconds, own, other, after.1.rss_kib as f64 / 1024.0))
+    };
+    let (_, idle_cpu, _, idle_memory) = used(&[]).await?;
+    let mut all = Vec::new();
+    for tls in [false, true] {
+        let server = Servers::start_with(1, tls)?;
+        for (from, connection) in WAYS {
+            let streams = vec![settings(&server.addresses[0].url, (from, connection)); args.streams];
+            let (answered_per_second, cpu, prober_cpu, memory) = used(&streams).await?;
+            ensure!(answered_per_second > 0.0, "no request from {from:?} was answered");
+            let (cpu, memory_mib) = (cpu - idle_cpu, memory - idle_memory);
+            all.push(Cost { from, connection, tls, answered_per_second, cpu, prober_cpu, memory_mib });
+        }
+    }
+    Ok(all)
+}
+
+/// Lets servers play outages of known length, each requested in every way.
+async fn compare(count: usize, servers: &Runtime) -> Result<Vec<Compared>> {
+    let (clock, modes) = (Clock::start(), [Mode::Refuse, Mode::Reset, Mode::Hang]);
+    let (mut all, mut playing) = (Vec::new(), Vec::new());
+    for (number, mode) in (0x4000..).zip(modes) {
+        let mut target = servers.spawn(Target::open(number, mode, false, Duration::ZERO)).await??;
+        all.extend(WAYS.map(|way| settings(&target.url(), way)));
+        playing.push(servers.spawn(async move {
+            let truths = target.play(20, &script(mode, PERIOD, count, number.into()), PERIOD, clock).await;
+            tokio::spawn(async move { target.serve().await });
+            truths
+        }));
+    }
+    let probing = start(&all, cell::rate(PERIOD), clock)?;
+    let mut truths = Vec::new();
+    for played in playing {
+        truths.push(played.await??);
+    }
+    sleep(SETTLE).await;
+    let each = modes.into_iter().zip(&truths).flat_map(|(mode, truths)| WAYS.map(|way| (mode, way, truths)));
+    let seen = each.zip(probing.stop().await);
+    Ok(seen.map(|((mode, way, truths), attempts)| score(mode, way, truths, &outages(&attempts))).collect())
+}
+
+fn score(
+    mode: Mode,
+    (from, connection): (Origin, Connection),
+    truths: &[Truth],
+    seen: &[Outage],
+) -> Compared {
+    let overlaps =
+        |outage: &Outage, truth: &Truth| outage.from <= truth.end.1 && outage.lasts_until(truth.start.0);
+    let (mut within_bounds, mut errors) = (0, Vec::new());
+    for truth in truths {
+        let found: Vec<&Outage> = seen.iter().filter(|outage| overlaps(outage, truth)).collect();
+        let [outage] = found[..] else { continue };
+        let has_start = outage.start_low <= truth.start.1 && truth.start.0 <= outage.start_high;
+        let has_end = outage.end_low <= truth.end.1 && outage.to.is_some_and(|to| truth.end.0 <= to);
+        within_bounds += usize::from(has_start && has_end);
+        let length = truth.end.0.since(truth.start.0);
+        errors.push((outage.length(truth.end.1).as_secs_f64() - length.as_secs_f64()) * 1e3);
+    }
+    Compared {
+        mode,
+        from,
+        connection,
+        outages: truths.len(),
+        within_bounds,
+        invented: seen.iter().filter(|outage| !truths.iter().any(|truth| overlaps(outage, truth))).count(),
+        mean_error_ms: errors.iter().sum::<f64>() / errors.len() as f64,
+        worst_error_ms: errors.iter().fold(0.0, |worst, error| error.abs().max(worst)),
+    }
+}
