@@ -17,7 +17,9 @@ use recoup_model::{
         observation::{ContainerState, Endpoint, Failure, Observation, Observed},
         topology::{Fingerprint, ProviderKind},
     },
+    probes::Stream,
     record::{event::SlowRequests, processors::Processors},
+    streams::Streams,
     suite::WorkloadSpec,
 };
 
@@ -364,6 +366,10 @@ impl Cluster for Faulty {
 
     async fn fixture(&self, workload: &WorkloadSpec) -> Result<Fixture, ClusterError> {
         self.interceptor.fixture(&self.inner, workload).await
+    }
+
+    async fn declare(&self, declared: &Streams, streams: &[Stream]) -> Result<(), ClusterError> {
+        self.inner.declare(declared, streams).await
     }
 
     async fn closed_workers(&self) -> Vec<(String, String)> {

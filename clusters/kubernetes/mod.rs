@@ -20,5 +20,8 @@ pub use client::{
     target::{HttpLoad, HttpTarget},
 };
 pub use objects::api::is_refusal;
-pub use observe::node_prober::NodeProber;
+pub use observe::{
+    declared::{DeclaredStream, HttpStream, check_local_inputs},
+    node_prober::NodeProber,
+};
 pub use workload::routes;
