@@ -174,7 +174,7 @@ mod tests {
     use recoup_model::time::Span;
 
     use super::*;
-    use crate::kind::write_program;
+    use crate::subprocess::write_program;
 
     /// A driver whose operation `fail-over` is a file, `hangs` never ends, and others are unknown.
     const DRIVER: &str = r#"#!/bin/sh

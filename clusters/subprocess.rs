@@ -181,6 +181,18 @@ fn group_members(proc: &Path, leader: u32) -> Vec<String> {
     pids(proc).into_iter().filter(|pid| *pid != leader).filter_map(describe).collect()
 }
 
+/// Writes an executable for a test. Another process copies it into place: a child that another test's thread is
+/// starting could inherit the open file, and running it would fail with "text file busy".
+#[cfg(test)]
+pub(crate) fn write_program(path: &std::path::Path, text: &str) {
+    use std::os::unix::fs::PermissionsExt as _;
+    let draft = path.with_extension("draft");
+    std::fs::write(&draft, text).expect("written");
+    std::fs::set_permissions(&draft, std::fs::Permissions::from_mode(0o755)).expect("executable");
+    let copied = std::process::Command::new("cp").arg(draft).arg(path).status();
+    assert!(copied.expect("cp runs").success());
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -20,7 +20,7 @@ use tokio::time::Instant;
 
 use crate::{
     ClusterError, Nodes, NotedUndo,
-    kind::{agent_path, hash},
+    agent::{self, hash},
     kubernetes::{
         client::{
             api::{REQUEST_TIMEOUT, Server},
@@ -143,7 +143,7 @@ impl AgentHosts {
     }
 
     async fn ask<T: DeserializeOwned>(&self, node: &str, arguments: &[&str]) -> Result<T, ClusterError> {
-        let text = self.run(node, &[[agent_path()?].as_slice(), arguments].concat()).await?;
+        let text = self.run(node, &[[agent::path()?].as_slice(), arguments].concat()).await?;
         parse(text.as_bytes()).map_err(while_doing(format!("read what the agent on {node} says")))
     }
 

@@ -23,7 +23,7 @@ use tokio::{
 };
 
 use crate::{
-    ClusterError, ClusterLock, Holder, kind,
+    ClusterError, ClusterLock, Holder, docker,
     kubernetes::{
         client::{
             api::{REQUEST_TIMEOUT, Server},
@@ -56,7 +56,7 @@ pub async fn take(
     nodes: &[Node],
     holder: &Holder,
 ) -> Result<Arc<dyn ClusterLock>, ClusterError> {
-    let on_nodes = unless_in_use(kind::take_by_nodes(nodes, holder).await)?.flatten();
+    let on_nodes = unless_in_use(docker::lock::take_by_nodes(nodes, holder).await)?.flatten();
     let deadline = Instant::now() + DURATION;
     let new_namespace = !namespace::claim(&lb, NAMESPACE, deadline).await?;
     namespace::manifest(NAMESPACE).apply(&lb, deadline).await?;

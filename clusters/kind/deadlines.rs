@@ -137,7 +137,7 @@ mod tests {
             quoted(&woken.display().to_string()),
             quoted(&cleared.display().to_string())
         );
-        crate::kind::write_program(&docker, &fake);
+        crate::subprocess::write_program(&docker, &fake);
         let path = format!("{}:{}", dir.path().display(), std::env::var("PATH").unwrap_or_default());
         let wait = |token: &str, after: u64| {
             let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").as_secs();

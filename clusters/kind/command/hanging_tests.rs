@@ -8,8 +8,8 @@ use tokio::time::sleep;
 
 use super::*;
 use crate::{
-    kind::{cleanup_partial, example::engine, write_program},
-    subprocess::is_alive,
+    kind::{cleanup_partial, example::engine},
+    subprocess::{is_alive, write_program},
 };
 
 const SOON: Duration = Duration::from_millis(700);

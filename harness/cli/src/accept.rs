@@ -8,7 +8,7 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use recoup_clusters::{kind::hash, select::ClusterOption};
+use recoup_clusters::{agent::hash, select::ClusterOption};
 use recoup_engine::{EVENTS, reader::read_run};
 use recoup_model::{
     acceptance::{self, AcceptanceFile, Answered, Product, selects},

@@ -16,7 +16,7 @@ use recoup_model::{
     analysis::leftovers::ByNode,
     cluster::{
         observation::{Observation, Observed},
-        topology::{Fingerprint, ProviderKind},
+        topology::Fingerprint,
     },
     plan::{EarlierTry, Plan},
     record::event::{Event, FORMAT, Stage},
@@ -239,12 +239,12 @@ impl Session {
     /// Advice for a cluster with leftovers. Only clusters that recoup created may be deleted.
     fn describe_remedy(&self, cluster: &Fingerprint) -> String {
         let heal = Remedy::heal_run(&self.dir);
-        match (cluster.provider, &*cluster.profile) {
-            (ProviderKind::Existing, _) => {
-                format!("heal it (`{}`)", Remedy::HealContext(cluster.cluster.clone()))
-            }
-            (_, "") => format!("heal it (`{heal}`)"),
-            _ => format!("heal it (`{heal}`), or delete it (`{}`)", Remedy::cluster_down(&cluster.cluster)),
+        if cluster.provider.needs_context() {
+            format!("heal it (`{}`)", Remedy::HealContext(cluster.cluster.clone()))
+        } else if cluster.profile.is_empty() {
+            format!("heal it (`{heal}`)")
+        } else {
+            format!("heal it (`{heal}`), or delete it (`{}`)", Remedy::cluster_down(&cluster.cluster))
         }
     }
 

@@ -12,7 +12,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, bail, ensure};
-use recoup_clusters::kind::node_agent;
+use recoup_clusters::agent;
 use recoup_model::time::Span;
 use rustix::{
     process::{Pid, Signal, kill_process},
@@ -139,7 +139,7 @@ impl Drop for Pair {
 
 /// Writes recoup's node agent to this path.
 pub fn install(program: &Path) -> Result<()> {
-    std::fs::write(program, node_agent()?)?;
+    std::fs::write(program, agent::program()?)?;
     Ok(std::fs::set_permissions(program, std::fs::Permissions::from_mode(0o755))?)
 }
 

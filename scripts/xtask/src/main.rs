@@ -4,6 +4,7 @@ mod controls;
 mod dependencies;
 mod docs;
 mod files;
+mod providers;
 mod reference;
 mod tables;
 mod versions;
@@ -28,7 +29,7 @@ struct Args {
 
 #[derive(Subcommand)]
 enum Task {
-    /// Check the dependencies between the crates and the rules for files.
+    /// Check the dependencies between the crates and between the providers, and the rules for files.
     Check,
     /// Write the generated parts of the documentation again.
     Docs {
@@ -64,6 +65,7 @@ fn run(task: &Task) -> Result<()> {
     match task {
         Task::Check => {
             let mut problems = dependencies::check(&root)?;
+            problems.extend(providers::check(&root)?);
             problems.extend(files::check(&root)?);
             problems.extend(workflows::check(&root)?);
             // Report all problems, one per line.

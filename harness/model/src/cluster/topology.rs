@@ -27,6 +27,11 @@ impl ProviderKind {
     pub fn simulated(self) -> bool {
         self == ProviderKind::Sim
     }
+
+    /// It reaches a cluster only through its API, by a kubeconfig context that the user names.
+    pub fn needs_context(self) -> bool {
+        self == ProviderKind::Existing
+    }
 }
 
 impl fmt::Display for ProviderKind {

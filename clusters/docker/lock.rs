@@ -22,11 +22,11 @@ use tokio::{
 };
 
 use super::{
-    agent,
+    agent::NOT_STARTED,
     containers::{Container, nodes},
-    docker::{Attached, Docker, EXEC_LIMIT, failed},
+    engine::{Attached, Docker, EXEC_LIMIT, failed},
 };
-use crate::{ClusterError, ClusterLock, Holder};
+use crate::{ClusterError, ClusterLock, Holder, agent};
 
 /// Takes the lock of a cluster on every node that runs.
 ///
@@ -185,7 +185,7 @@ impl Lock {
             }
             Err(_) => {
                 let ended = self.docker.engine.inspect_exec(&exec_id).await.map_err(failed(doing()))?;
-                match ended.exit_code.is_some_and(|status| agent::NOT_STARTED.contains(&status)) {
+                match ended.exit_code.is_some_and(|status| NOT_STARTED.contains(&status)) {
                     true => Ok(None),
                     false => Err(not_understood(node, &answer)),
                 }

@@ -16,7 +16,7 @@ use bollard::{
 };
 use recoup_model::cluster::topology::NodeRole;
 
-use super::docker::{Docker, failed};
+use super::{Docker, failed};
 use crate::ClusterError;
 
 const CLUSTER_LABEL: &str = "io.x-k8s.kind.cluster";

@@ -1,18 +1,14 @@
-//! The node agent (`harness/node`), which is embedded in this program: copies it to nodes and runs it there.
+//! Copies the node agent into containers, and runs it there.
 
-use std::{borrow::Cow, env, fs, sync::OnceLock, time::Duration};
+use std::time::Duration;
 
-use recoup_node::{AGENT, FOLDER, to_hex};
-use ring::digest::{SHA256, digest};
 use serde::de::DeserializeOwned;
 
-use super::docker::{Docker, Stdin, succeeded};
-use crate::ClusterError;
-
-/// The program as this build compiled it; empty if that was not possible.
-static PROGRAM: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/recoup-node"));
-/// Names a static Linux build of harness/node to use instead.
-const OVERRIDE: &str = "RECOUP_NODE_BIN";
+use super::{Docker, Stdin, succeeded};
+use crate::{
+    ClusterError,
+    agent::{path, program},
+};
 
 /// The exit status of a command that Docker cannot start; the agent itself returns neither.
 pub const NOT_STARTED: [i64; 2] = [126, 127];
@@ -31,45 +27,6 @@ cat > "$new" && [ "$(wc -c < "$new")" -eq "$2" ] && chmod 0755 "$new" && mv -f "
 [ -n "$(ls -A "$folder/owed" 2> /dev/null)" ] || for old in "$folder"/recoup-node-*; do
     [ "$old" = "$1" ] || rm -f "$old"
 done"#;
-
-/// The node agent: a static program for Linux, which also delays packets (`hold`) and is the workload (`serve`).
-///
-/// # Errors
-/// [`ClusterError::Missing`] if this build could not compile it.
-pub fn program() -> Result<Cow<'static, [u8]>, ClusterError> {
-    let program = match env::var(OVERRIDE) {
-        Ok(path) if !path.is_empty() => {
-            Cow::Owned(fs::read(&path).map_err(|source| ClusterError::File { path, source })?)
-        }
-        _ => Cow::Borrowed(PROGRAM),
-    };
-    if program.is_empty() {
-        return Err(ClusterError::Missing {
-            missing: "this build could not compile the node agent for Linux".to_owned(),
-            remedy: format!(
-                "`rustup target add {arch}-unknown-linux-musl` and build again, or let {OVERRIDE} name a static Linux \
-                 build of harness/node",
-                arch = env::consts::ARCH
-            ),
-        });
-    }
-    Ok(program)
-}
-
-/// The SHA-256 of these bytes.
-pub fn hash(content: &[u8]) -> String {
-    to_hex(digest(&SHA256, content).as_ref())
-}
-
-/// The agent's path on a node. Its name contains its hash, so that an old version is never mistaken for this one.
-pub fn path() -> Result<&'static str, ClusterError> {
-    static PATH: OnceLock<String> = OnceLock::new();
-    if let Some(path) = PATH.get() {
-        return Ok(path);
-    }
-    let hash = hash(&program()?);
-    Ok(PATH.get_or_init(|| format!("{FOLDER}/{AGENT}{}", &hash[..12])))
-}
 
 impl Docker {
     /// Runs the agent on a node and reads its answer, within `limit`. Its stdin stays open for as long as the caller
@@ -109,32 +66,36 @@ impl Docker {
 #[cfg(test)]
 #[cfg(target_os = "linux")]
 mod tests {
-    use std::process::{Command, Stdio};
+    use std::{
+        fs,
+        process::{Command, Stdio},
+    };
 
     use super::*;
 
     /// Runs this build's agent as a node would.
     #[test]
     fn the_agent_is_copied_atomically_answers_in_json_and_reports_errors_as_text() {
-        assert!(PROGRAM.starts_with(b"\x7fELF"), "{} bytes", PROGRAM.len());
+        let built = &*program().unwrap();
+        assert!(built.starts_with(b"\x7fELF"), "{} bytes", built.len());
         assert!(path().unwrap().starts_with("/kind/recoup/recoup-node-"));
         let dir = tempfile::tempdir().unwrap();
         let copy = |name: &str, bytes: &[u8]| {
-            let (to, size) = (dir.path().join(name), PROGRAM.len().to_string());
+            let (to, size) = (dir.path().join(name), built.len().to_string());
             let mut sh = Command::new("sh");
             let mut sh = sh.args(["-c", COPY, "t"]).arg(&to).arg(size).stdin(Stdio::piped()).spawn().unwrap();
             std::io::Write::write_all(&mut sh.stdin.take().unwrap(), bytes).unwrap();
-            assert_eq!(sh.wait().unwrap().success(), bytes.len() == PROGRAM.len());
+            assert_eq!(sh.wait().unwrap().success(), bytes.len() == built.len());
             to
         };
-        copy("recoup-node-0", &PROGRAM[..PROGRAM.len() / 2]);
+        copy("recoup-node-0", &built[..built.len() / 2]);
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0, "half an agent is left");
-        let old = copy("recoup-node-1", PROGRAM);
-        let program = copy("recoup-node-2", PROGRAM);
+        let old = copy("recoup-node-1", built);
+        let program = copy("recoup-node-2", built);
         assert!(!old.exists(), "an older version stays only if an undo is pending");
         fs::create_dir(dir.path().join("owed")).unwrap();
         fs::write(dir.path().join("owed/run-1.json"), "{}").unwrap();
-        copy("recoup-node-3", PROGRAM);
+        copy("recoup-node-3", built);
         assert!(program.exists(), "a deadline needs it");
 
         let act = |action: &str| Command::new(&program).args(["act", action]).output().unwrap();

@@ -1,0 +1,8 @@
+//! Nodes that are Docker containers on this machine, whichever provider reaches their cluster.
+
+mod agent;
+pub mod containers;
+mod engine;
+pub mod lock;
+
+pub use engine::{ContainerRun, Docker, EXEC_LIMIT, Stdin, failed, host, succeeded};
