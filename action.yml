@@ -8,6 +8,9 @@ inputs:
   kubernetes:
     description: A Kubernetes version of clusters/versions.yaml, as in 1.36. Without one, the default of that list.
     default: ""
+  kind-config:
+    description: The path of your own kind configuration, which replaces the profile of every experiment.
+    default: ""
   kind-version:
     description: The kind release, as in v0.33.0. Without one, that of clusters/versions.yaml.
     default: ""
@@ -61,6 +64,7 @@ runs:
       env:
         SUITES: ${{ inputs.suites }}
         KUBERNETES: ${{ inputs.kubernetes }}
+        KIND_CONFIG: ${{ inputs.kind-config }}
         FAIL_ON: ${{ inputs.fail-on }}
       run: '"$GITHUB_ACTION_PATH/scripts/github-run"'
     - name: node logs

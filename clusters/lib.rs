@@ -6,6 +6,7 @@ mod docker;
 pub mod driver;
 pub mod existing;
 pub mod kind;
+pub mod kind_config;
 pub mod kubernetes;
 pub mod ownership;
 pub mod profile;
@@ -20,5 +21,5 @@ pub use cluster::{
 };
 pub use kubernetes::noting_resends;
 pub use ownership::{ClusterLock, Holder, Note, NotedUndo};
-pub use profile::{LeaderElection, PROFILES, Profile, ProfileNode};
+pub use profile::{LeaderElection, PROFILES, Profile, ProfileError, ProfileNode};
 pub use provider::{ClusterCreation, ClusterRequest, Discarded, ListedCluster, Nodes, Progress, Provider};

@@ -1,4 +1,4 @@
-//! The topologies of clusters/profiles, compiled in.
+//! The topologies of clusters: those of clusters/profiles, compiled in, and users' kind configurations.
 
 pub use recoup_model::cluster::topology::PROFILES;
 use recoup_model::{
@@ -6,24 +6,50 @@ use recoup_model::{
         configuration::{Configuration, Setting},
         topology::NodeRole,
     },
-    suite::yaml,
+    suite::{
+        is_kind_config,
+        yaml::{self, SuiteError},
+    },
     time::Span,
 };
 use serde::{Deserialize, Serialize};
 
-use crate::ClusterError;
+use crate::{
+    ClusterError,
+    kind_config::{KindConfig, Node},
+};
+
+/// Why a profile cannot be loaded.
+#[derive(Debug, thiserror::Error)]
+pub enum ProfileError {
+    /// There is no built-in profile of that name.
+    #[error("there is no profile {0:?}: choose one of {known}, or a kind configuration as in ./kind.yaml", known = PROFILES.join(", "))]
+    Unknown(String),
+    /// Its file cannot be read, or is not valid.
+    #[error("{0}")]
+    File(SuiteError),
+}
+
+impl From<ProfileError> for ClusterError {
+    fn from(error: ProfileError) -> ClusterError {
+        ClusterError::Blocked { what: "the profile cannot be used".to_owned(), why: error.to_string() }
+    }
+}
 
 /// A topology.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Profile {
-    /// Its name, as suites name it.
+    /// Its name, as suites name it, or the path of its kind configuration.
     pub name: String,
     /// Its nodes, control planes first.
     pub nodes: Vec<ProfileNode>,
     /// Leader election of controller-manager and scheduler; Kubernetes' defaults are 15 s, 10 s and 2 s.
     #[serde(default)]
     pub leader_election: Option<LeaderElection>,
+    /// The user's configuration that it was read from; none for a built-in profile.
+    #[serde(skip)]
+    pub kind_config: Option<Box<KindConfig>>,
 }
 
 /// A node of a topology.
@@ -50,26 +76,48 @@ pub struct LeaderElection {
 }
 
 impl Profile {
-    /// The profile of that name.
+    /// The built-in profile of that name, or the kind configuration at that path.
     ///
     /// # Errors
-    /// [`ClusterError::Missing`] if there is none of that name, or if the compiled-in file is not valid.
-    pub fn load(name: &str) -> Result<Profile, ClusterError> {
+    /// If there is none, or if its file is not valid.
+    pub fn load(name: &str) -> Result<Profile, ProfileError> {
+        if is_kind_config(name) {
+            return Ok(Profile::of_kind_config(name, KindConfig::read(name).map_err(ProfileError::File)?));
+        }
         let text = match name {
             "single" => include_str!("profiles/single.yaml"),
             "ha" => include_str!("profiles/ha.yaml"),
             "ha-short-lease" => include_str!("profiles/ha-short-lease.yaml"),
-            _ => {
-                return Err(ClusterError::Missing {
-                    missing: format!("profile {name:?}"),
-                    remedy: format!("choose one of {}", PROFILES.join(", ")),
-                });
-            }
+            _ => return Err(ProfileError::Unknown(name.to_owned())),
         };
-        yaml::parse(&format!("clusters/profiles/{name}.yaml"), text).map_err(|error| ClusterError::Missing {
-            missing: format!("a valid profile {name:?}"),
-            remedy: error.to_string(),
-        })
+        yaml::parse(&format!("clusters/profiles/{name}.yaml"), text).map_err(ProfileError::File)
+    }
+
+    pub(crate) fn of_kind_config(path: &str, config: KindConfig) -> Profile {
+        let nodes = config.nodes.iter().map(Node::to_profile).collect();
+        Profile { name: path.to_owned(), nodes, leader_election: None, kind_config: Some(Box::new(config)) }
+    }
+
+    /// The name of its cluster, unless the user gives one: `recoup-PROFILE`; for a kind configuration its `name`, or else
+    /// one that follows from its content.
+    pub fn cluster_name(&self) -> String {
+        match &self.kind_config {
+            Some(config) => {
+                let named = config.name.clone().filter(|name| !name.is_empty());
+                named.unwrap_or_else(|| format!("recoup-{}", &config.digest()[..8]))
+            }
+            None => format!("recoup-{}", self.name),
+        }
+    }
+
+    /// Whether both describe the same cluster. The path of a kind configuration does not count.
+    pub fn is_same_as(&self, other: &Profile) -> bool {
+        self.kind_config == other.kind_config && (self.kind_config.is_some() || self.name == other.name)
+    }
+
+    /// Whether its cluster is created without a pod network (`disableDefaultCNI`). No node is Ready until one is applied.
+    pub fn has_own_pod_network(&self) -> bool {
+        self.kind_config.as_ref().is_some_and(|config| config.networking.disable_default_cni)
     }
 
     /// The settings of a cluster of this profile that has not been read: the documented defaults of that minor version

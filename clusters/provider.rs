@@ -83,7 +83,7 @@ pub enum Discarded {
 pub struct ClusterRequest {
     /// Its topology.
     pub profile: Profile,
-    /// Its name; by default `recoup-<profile>`.
+    /// Its name; by default [`Profile::cluster_name`].
     pub name: String,
     /// The node image; none lets the provider choose.
     pub image: Option<String>,
@@ -102,16 +102,21 @@ pub struct ClusterRequest {
 impl ClusterRequest {
     /// A cluster of the named profile; without a name it gets the default one.
     pub fn new(profile: &str, name: Option<String>) -> Result<ClusterRequest, ClusterError> {
-        Ok(ClusterRequest {
-            profile: Profile::load(profile)?,
-            name: name.unwrap_or_else(|| format!("recoup-{profile}")),
+        Ok(ClusterRequest::of(Profile::load(profile)?, name))
+    }
+
+    /// The same for a profile that is loaded.
+    pub fn of(profile: Profile, name: Option<String>) -> ClusterRequest {
+        ClusterRequest {
+            name: name.unwrap_or_else(|| profile.cluster_name()),
+            profile,
             image: None,
             version: None,
             adopt: false,
             ingress_class: None,
             seed: 0,
             creation: ClusterCreation::default(),
-        })
+        }
     }
 }
 
@@ -138,6 +143,11 @@ pub trait Provider: Send + Sync {
     /// # Errors
     /// What is missing, and what to do.
     async fn usable(&self, wanted: &ClusterRequest) -> Result<(), ClusterError>;
+
+    /// Why its clusters cannot be what the profile describes; none if they can.
+    fn lacks(&self, _profile: &Profile) -> Option<String> {
+        None
+    }
 
     /// All clusters of this provider, including those that recoup did not create.
     async fn list(&self) -> Result<Vec<ListedCluster>, ClusterError>;

@@ -4,7 +4,7 @@
 //! so that the address of a request identifies the instance. A line is written when its request ends, without a buffer
 //! (mode `blocking`): with a killed API server at most the requests under way are lost.
 
-use std::{net::IpAddr, time::Duration};
+use std::{net::IpAddr, path::Path, time::Duration};
 
 use futures::future::try_join_all;
 use jiff::Timestamp;
@@ -24,7 +24,8 @@ use super::{
     docker::Docker,
 };
 use crate::{
-    AuditedWrite, ClusterError,
+    AuditedWrite, ClusterError, Profile,
+    kind_config::Role,
     kubernetes::{client::failure::observer, host::API_SERVER_MANIFEST},
 };
 
@@ -41,21 +42,36 @@ const KEPT: usize = 2;
 /// Time limit for a node's answer. All are asked at once.
 const READ_LIMIT: Duration = Duration::from_secs(15);
 
-/// kubeadm's settings of the API server; the fields are the same in all versions of its configuration.
-pub fn api_server_settings() -> Value {
+/// The API server's flags, for kubeadm.
+pub fn flags() -> Value {
     json!({
-        "extraArgs": {
-            "audit-log-path": LOG,
-            "audit-policy-file": POLICY_FILE,
-            "audit-log-maxsize": FILE_MIB.to_string(),
-            "audit-log-maxbackup": KEPT.to_string(),
-        },
-        "extraVolumes": [
-            // As long as the file is missing, the kubelet tries again.
-            {"name": "audit-policy", "hostPath": POLICY_FILE, "mountPath": POLICY_FILE, "readOnly": true, "pathType": "File"},
-            {"name": "audit-log", "hostPath": LOGS, "mountPath": LOGS, "readOnly": false, "pathType": "DirectoryOrCreate"},
-        ],
+        "audit-log-path": LOG,
+        "audit-policy-file": POLICY_FILE,
+        "audit-log-maxsize": FILE_MIB.to_string(),
+        "audit-log-maxbackup": KEPT.to_string(),
     })
+}
+
+/// The API server's volumes; the fields are the same in all versions of kubeadm's configuration.
+pub fn volumes() -> [Value; 2] {
+    [
+        // As long as the file is missing, the kubelet tries again.
+        json!({"name": "recoup-audit-policy", "hostPath": POLICY_FILE, "mountPath": POLICY_FILE, "readOnly": true, "pathType": "File"}),
+        json!({"name": "recoup-audit-log", "hostPath": LOGS, "mountPath": LOGS, "readOnly": false, "pathType": "DirectoryOrCreate"}),
+    ]
+}
+
+/// Why a cluster of this profile cannot have recoup's audit log: an API server has only one policy, and recoup writes
+/// nothing into mounted folders.
+pub fn obstacle(profile: &Profile) -> Option<String> {
+    let config = profile.kind_config.as_ref()?;
+    if ["audit-log-", "audit-policy-file"].iter().any(|flag| config.patches_mention(flag)) {
+        return Some("has audit settings of its own".to_owned());
+    }
+    let planes = config.nodes.iter().filter(|node| node.role == Role::ControlPlane);
+    let mut mounted = planes.flat_map(|node| &node.extra_mounts).map(|mount| &mount.container_path);
+    let covering = mounted.find(|path| [POLICY_FILE, LOG].iter().any(|own| Path::new(own).starts_with(path)));
+    covering.map(|path| format!("has a mount at {}", path.display()))
 }
 
 /// Writes the policy into control planes, before their API servers first start.

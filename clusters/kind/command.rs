@@ -74,7 +74,6 @@ impl Kind {
     pub async fn create(
         &self,
         cluster: &str,
-        image: &str,
         folder: &Path,
         progress: Progress<'_>,
         prepared: oneshot::Sender<()>,
@@ -82,7 +81,7 @@ impl Kind {
         let [config, kubeconfig] =
             ["kind.yaml", "kubeconfig"].map(|file| folder.join(file).display().to_string());
         // No --wait: it waits for control planes only; recoup waits for all nodes.
-        let arguments = ["create", "cluster", "--name", cluster, "--image", image, "--config", &config];
+        let arguments = ["create", "cluster", "--name", cluster, "--config", &config];
         let arguments = [&arguments[..], &["--kubeconfig", &kubeconfig, "--retain"]].concat();
         let mut prepared = Some(prepared);
         let mut output = String::new();

@@ -1,39 +1,64 @@
 //! kind's configuration of a cluster, from a profile. It is written as JSON, which is YAML.
 
-use recoup_model::cluster::configuration::names;
-use serde_json::{Map, Value, json};
+use recoup_model::cluster::{configuration::names, topology::NodeRole};
+use serde_json::{Value, json};
 
-use super::{
-    audit,
-    containers::{TOKENS, role_name},
+use super::{audit, containers::TOKENS};
+use crate::{
+    Profile, ProfileNode,
+    kind_config::{JsonPatch, KindConfig, Mount, Node, Patch, Role},
+    kubernetes::objects::states::ZONE,
 };
-use crate::{LeaderElection, Profile};
 
+/// The part of kubeadm's configuration that recoup patches.
+const PATCHED: &str = "ClusterConfiguration";
 /// The node label with the profile's name.
 const PROFILE_LABEL: &str = "recoup.dev/profile";
-/// etcd's quota in clusters that recoup creates: used up within half a minute (suites/etcd/full-disk.yaml names the
+/// etcd's quota in clusters of built-in profiles: used up within half a minute (suites/etcd/full-disk.yaml names the
 /// same), and more than the longest request load writes before the API servers compact (some 130 MB).
 const ETCD_QUOTA: u64 = 256 << 20;
 
-/// The text for `kind create cluster --config`. Every node carries the token from the start, as the name of a mount.
-pub fn render(profile: &Profile, token: &str) -> String {
-    let nodes = profile.nodes.iter().map(|node| {
-        let mut labels = Map::from_iter([(PROFILE_LABEL.to_owned(), json!(profile.name))]);
-        if let Some(zone) = &node.zone {
-            labels.insert("topology.kubernetes.io/zone".to_owned(), json!(zone));
+/// The text for `kind create cluster --config`, with one of `images` for each node. Every node carries the token from
+/// the start, as the name of a mount.
+///
+/// A user's patches stay as they are. kind applies the cluster's merge patches in their order, so recoup's comes first
+/// and yields to all others. A merge patch replaces lists, so recoup's volumes are appended by the very last patch: a
+/// JSON patch of the node.
+pub fn render(profile: &Profile, images: &[String], token: &str) -> String {
+    let mut config = profile.kind_config.as_deref().cloned().unwrap_or_else(|| built_in(profile));
+    config.kubeadm_config_patches.insert(0, Patch(patch(profile).to_string()));
+    let append = |volume| json!({"op": "add", "path": "/apiServer/extraVolumes/-", "value": volume});
+    let volumes = Patch(json!(audit::volumes().map(append)).to_string());
+    let volumes = JsonPatch { group: None, version: None, kind: PATCHED.to_owned(), patch: volumes };
+    let audits = audit::obstacle(profile).is_none();
+    for (node, image) in config.nodes.iter_mut().zip(images) {
+        node.image = Some(image.clone());
+        node.extra_mounts.push(Mount {
+            // Every Docker host has /dev/null, also if it is a virtual machine.
+            host_path: "/dev/null".into(),
+            container_path: format!("{TOKENS}{token}").into(),
+            read_only: true,
+            ..Mount::default()
+        });
+        if audits && node.role == Role::ControlPlane {
+            node.json_patches.push(volumes.clone());
         }
-        // Every Docker host has /dev/null, also if it is a virtual machine.
-        let mount =
-            json!({"hostPath": "/dev/null", "containerPath": format!("{TOKENS}{token}"), "readOnly": true});
-        json!({"role": role_name(node.role), "labels": labels, "extraMounts": [mount]})
-    });
-    let config = json!({
-        "kind": "Cluster",
-        "apiVersion": "kind.x-k8s.io/v1alpha4",
-        "nodes": nodes.collect::<Vec<Value>>(),
-        "kubeadmConfigPatches": [patch(profile.leader_election.as_ref()).to_string()],
-    });
-    format!("{config:#}\n")
+    }
+    format!("{:#}\n", json!(config))
+}
+
+fn built_in(profile: &Profile) -> KindConfig {
+    let node = |ProfileNode { role, zone }: &ProfileNode| {
+        let labels = [(PROFILE_LABEL, &profile.name)].into_iter().chain(zone.iter().map(|zone| (ZONE, zone)));
+        Node {
+            role: if *role == NodeRole::Worker { Role::Worker } else { Role::ControlPlane },
+            labels: labels.map(|(key, value)| (key.to_owned(), value.clone())).collect(),
+            ..Node::default()
+        }
+    };
+    let mut config = KindConfig::default();
+    config.nodes = profile.nodes.iter().map(node).collect();
+    config
 }
 
 /// A patch of kubeadm's ClusterConfiguration.
@@ -41,7 +66,7 @@ pub fn render(profile: &Profile, token: &str) -> String {
 /// Without a version: kind up to 0.31 merges it into v1beta3 (v1beta2 for Kubernetes up to 1.22), where
 /// extraArgs is a map; kind from 0.32 on, which writes v1beta4 for Kubernetes 1.36 and newer,
 /// turns the map of an unversioned patch into v1beta4's list. A versioned one would fit only some of them.
-fn patch(election: Option<&LeaderElection>) -> Value {
+fn patch(profile: &Profile) -> Value {
     // Both components also listen on their node's address, and serve metrics without authentication: a scrape then
     // needs neither a secret nor the API server, which would have to authenticate it. With a wildcard bind address,
     // kubeadm leaves the probes' address to the kubelet.
@@ -50,32 +75,89 @@ fn patch(election: Option<&LeaderElection>) -> Value {
         // The flag's default value, plus /metrics.
         "authorization-always-allow-paths": "/healthz,/readyz,/livez,/metrics",
     });
-    if let Some(election) = election {
+    if let Some(election) = &profile.leader_election {
         arguments[names::flags::LEASE_DURATION] = json!(election.lease_duration.written());
         arguments[names::flags::RENEW_DEADLINE] = json!(election.renew_deadline.written());
         arguments[names::flags::RETRY_PERIOD] = json!(election.retry_period.written());
     }
-    json!({
-        "kind": "ClusterConfiguration",
-        "apiServer": audit::api_server_settings(),
-        "etcd": {"local": {"extraArgs": {"quota-backend-bytes": ETCD_QUOTA.to_string()}}},
+    let mut patch = json!({
+        "kind": PATCHED,
         "controllerManager": {"extraArgs": arguments},
         "scheduler": {"extraArgs": arguments},
-    })
+    });
+    if audit::obstacle(profile).is_none() {
+        // A JSON patch can append only to a list that exists.
+        patch["apiServer"] = json!({"extraArgs": audit::flags(), "extraVolumes": []});
+    }
+    if profile.kind_config.is_none() {
+        patch["etcd"] = json!({"local": {"extraArgs": {"quota-backend-bytes": ETCD_QUOTA.to_string()}}});
+    }
+    patch
 }
 
 #[cfg(test)]
 mod tests {
-    use recoup_model::{cluster::topology::NodeRole, time::Span};
+    use recoup_model::time::Span;
 
     use super::*;
-    use crate::ProfileNode;
+    use crate::LeaderElection;
+
+    fn parsed(profile: &Profile) -> Value {
+        serde_json::from_str(&render(profile, &["a".into(), "b".into()], "t-1")).expect("JSON")
+    }
 
     fn rendered(leader_election: Option<LeaderElection>) -> Value {
         let node = |role, zone: Option<&str>| ProfileNode { role, zone: zone.map(str::to_owned) };
         let nodes = vec![node(NodeRole::ControlPlane, Some("zone-a")), node(NodeRole::Worker, None)];
-        let profile = Profile { name: "test".into(), nodes, leader_election };
-        serde_json::from_str(&render(&profile, "t-1")).expect("JSON")
+        parsed(&Profile { name: "test".into(), nodes, leader_election, kind_config: None })
+    }
+
+    fn of_user(fields: &str) -> Value {
+        parsed(&Profile::of_kind_config("./kind.yaml", KindConfig::example(fields).unwrap()))
+    }
+
+    #[test]
+    fn a_users_settings_stay_and_recoups_patches_come_before_and_after_them() {
+        let theirs =
+            "{kind: ClusterConfiguration, apiServer: {extraVolumes: [{name: mine}]}} # audit-log-path";
+        let config = of_user(&format!(
+            "featureGates: {{A: true}}
+runtimeConfig: {{api/all: true}}
+kubeadmConfigPatches: ['{theirs}']
+nodes:
+- extraMounts: [{{hostPath: /data, containerPath: /data}}]
+  extraPortMappings: [{{containerPort: 80, hostPort: 8080}}]
+  kubeadmConfigPatchesJSON6902: [{{kind: ClusterConfiguration, patch: '[]'}}]
+- role: worker"
+        ));
+        let (patches, node) = (&config["kubeadmConfigPatches"], &config["nodes"][0]);
+        let ours = patches[0].as_str().unwrap();
+        assert!(ours.contains("audit-log-path") && !ours.contains("quota"), "{ours}");
+        assert_eq!(patches[1], theirs);
+        assert_eq!(node["kubeadmConfigPatchesJSON6902"][0]["patch"], "[]");
+        assert!(
+            node["kubeadmConfigPatchesJSON6902"][1]["patch"].as_str().unwrap().contains("extraVolumes/-")
+        );
+        assert_eq!(node["extraMounts"][0]["hostPath"], "/data");
+        assert_eq!(node["extraMounts"][1]["containerPath"], "/kind/recoup-made/t-1");
+        assert_eq!(node["extraPortMappings"][0]["hostPort"], 8080);
+        assert_eq!(node["labels"], json!({}), "a path is no value of a label");
+        assert_eq!(config["featureGates"]["A"], true);
+        assert_eq!(config["runtimeConfig"]["api/all"], "true");
+        assert_eq!(config["nodes"][1]["image"], "b");
+    }
+
+    #[test]
+    fn a_users_audit_log_and_mounted_files_are_left_alone() {
+        for fields in [
+            "nodes: [{kubeadmConfigPatches: ['apiServer: {extraArgs: {audit-policy-file: /p}}']}]",
+            "nodes: [{extraMounts: [{hostPath: /p, containerPath: /etc/kubernetes/audit/policy.yaml}]}]",
+            "nodes: [{extraMounts: [{hostPath: /p, containerPath: /var/log/}]}]",
+        ] {
+            let config = of_user(fields);
+            assert!(!config["kubeadmConfigPatches"].to_string().contains("audit"), "{fields}");
+            assert_eq!(config["nodes"][0]["kubeadmConfigPatchesJSON6902"], json!([]), "{fields}");
+        }
     }
 
     #[test]

@@ -84,9 +84,9 @@ pub struct SelectedImage {
     pub local: bool,
 }
 
-/// Chooses the node image of a new cluster: `--image`, else `--kubernetes`, else `KIND_NODE_IMAGE`, else the newest of
-/// versions.yaml that is on this machine and that this version of `kind` can create. Only an image that the user named
-/// by option may be fetched from a registry.
+/// Chooses the node image of a new cluster: `--image`, else `--kubernetes`, else that of a kind configuration that has
+/// one for every node, else `KIND_NODE_IMAGE`, else the newest of versions.yaml that is on this machine and that this
+/// version of `kind` can create. Only an image that the user named by option or file may be fetched from a registry.
 ///
 /// # Errors
 /// [`ClusterError::Missing`] if there is none, or none of that version, or if it needs a newer kind.
@@ -95,12 +95,35 @@ pub async fn choose(
     kind: &str,
     wanted: &ClusterRequest,
 ) -> Result<SelectedImage, ClusterError> {
-    let choice = match find_named(docker, wanted).await? {
-        Some(choice) => choice,
-        None => find_default(docker, kind).await?,
+    let configured: Option<Vec<&str>> = configured(wanted).into_iter().collect();
+    let choice = match (find_named(docker, wanted).await?, configured.as_deref()) {
+        (Some(choice), _) => choice,
+        (None, Some([image, ..])) => {
+            let (local, because) = (docker.has_image(image).await?, "the configuration's".to_owned());
+            SelectedImage { image: (*image).to_owned(), because, local }
+        }
+        (None, _) => find_default(docker, kind).await?,
     };
-    check_kind(kind, &choice.image)?;
+    choice.of_nodes(wanted).iter().try_for_each(|image| check_kind(kind, image))?;
     Ok(choice)
+}
+
+/// The image that the kind configuration gives each node, unless an option replaces them all, as kind's `--image` does.
+pub fn configured(wanted: &ClusterRequest) -> Vec<Option<&str>> {
+    let is_named = wanted.image.is_some() || wanted.version.is_some();
+    match wanted.profile.kind_config.as_ref().filter(|_| !is_named) {
+        Some(config) => {
+            config.nodes.iter().map(|node| node.image.as_deref().filter(|image| !image.is_empty())).collect()
+        }
+        None => vec![None; wanted.profile.nodes.len()],
+    }
+}
+
+impl SelectedImage {
+    /// The image of each node: its own, or this one.
+    pub fn of_nodes(&self, wanted: &ClusterRequest) -> Vec<String> {
+        configured(wanted).into_iter().map(|own| own.unwrap_or(&self.image).to_owned()).collect()
+    }
 }
 
 /// The image that `--image` or `--kubernetes` names, if one of them is given.
@@ -208,6 +231,19 @@ impl Docker {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_node_keeps_its_own_image_unless_an_option_names_one() {
+        let config =
+            crate::kind_config::KindConfig::example("nodes: [{role: worker, image: own}, {}]").unwrap();
+        let wanted = ClusterRequest::of(crate::Profile::of_kind_config("./kind.yaml", config), None);
+        let choice = SelectedImage { image: "chosen".into(), because: String::new(), local: true };
+        assert_eq!(choice.of_nodes(&wanted), ["chosen", "own"]);
+        assert_eq!(
+            choice.of_nodes(&ClusterRequest { version: Some("1.34".into()), ..wanted }),
+            ["chosen"; 2]
+        );
+    }
 
     #[test]
     fn an_old_kind_is_refused_only_for_images_that_need_a_newer_one() {

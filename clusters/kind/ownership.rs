@@ -13,7 +13,7 @@ use super::{
     containers::{Container, control_planes, nodes, token},
     docker::{Docker, failed},
 };
-use crate::{ClusterError, NotedUndo, kubernetes::settings::certificates::first_address};
+use crate::{ClusterError, NotedUndo, Profile, kubernetes::settings::certificates::first_address};
 
 /// The certificate that kubeadm creates for a control plane's etcd member.
 const PEER_CERTIFICATE: &str = "/etc/kubernetes/pki/etcd/peer.crt";
@@ -23,6 +23,9 @@ const PEER_CERTIFICATE: &str = "/etc/kubernetes/pki/etcd/peer.crt";
 #[serde(rename_all = "camelCase")]
 pub struct ClusterOwner {
     pub profile: String,
+    /// The digest of the user's kind configuration; none for a built-in profile.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kind_config: Option<String>,
     /// recoup's version.
     pub recoup: String,
     /// All nodes were Ready once. If not, the creation was interrupted.
@@ -36,9 +39,26 @@ impl ClusterOwner {
     pub fn new(profile: &str, complete: bool, containers: &[Container]) -> ClusterOwner {
         ClusterOwner {
             profile: profile.to_owned(),
+            kind_config: None,
             recoup: env!("CARGO_PKG_VERSION").to_owned(),
             complete,
             addresses: nodes(containers).map(|node| (node.name.clone(), node.address)).collect(),
+        }
+    }
+
+    pub fn of(profile: &Profile, complete: bool, containers: &[Container]) -> ClusterOwner {
+        let kind_config = profile.kind_config.as_ref().map(|config| config.digest());
+        ClusterOwner { kind_config, ..ClusterOwner::new(&profile.name, complete, containers) }
+    }
+
+    /// What the cluster was created from, if that is not this profile.
+    pub fn other_origin(&self, profile: &Profile) -> Option<String> {
+        let (was, is) = (&self.profile, &profile.name);
+        match (&self.kind_config, &profile.kind_config) {
+            (None, None) if was == is => None,
+            (Some(digest), Some(config)) if *digest == config.digest() => None,
+            (Some(_), Some(_)) if was == is => Some(format!("{was} when that had other content")),
+            _ => Some(format!("profile {was}")),
         }
     }
 
@@ -133,7 +153,7 @@ mod tests {
     use recoup_model::{action::NodeAction, cluster::topology::NodeRole};
 
     use super::*;
-    use crate::Note;
+    use crate::{Note, kind_config::KindConfig};
 
     #[test]
     fn running_nodes_with_other_addresses_have_moved() {
@@ -152,6 +172,24 @@ mod tests {
         let older: ClusterOwner =
             serde_json::from_str(r#"{"profile": "single", "recoup": "0.1.0", "complete": true}"#).unwrap();
         assert_eq!(describe_moved_nodes(&older.addresses, &created), None);
+    }
+
+    #[test]
+    fn a_cluster_is_reused_for_the_same_content_at_any_path() {
+        let file = |path, fields| Profile::of_kind_config(path, KindConfig::example(fields).unwrap());
+        let owner = ClusterOwner::of(&file("./a.yaml", "featureGates: {A: true}"), true, &[]);
+        assert_eq!(owner.other_origin(&file("./b.yaml", "featureGates: {A: true}")), None);
+        assert_eq!(
+            owner.other_origin(&file("./a.yaml", "")).unwrap(),
+            "./a.yaml when that had other content"
+        );
+        let single = Profile::load("single").unwrap();
+        assert_eq!(owner.other_origin(&single).unwrap(), "profile ./a.yaml");
+        let released: ClusterOwner =
+            serde_json::from_str(r#"{"profile": "single", "recoup": "0.1.0", "complete": true}"#).unwrap();
+        assert_eq!(released.other_origin(&single), None);
+        assert!(released.other_origin(&Profile::load("ha").unwrap()).is_some());
+        assert!(released.other_origin(&file("./a.yaml", "")).is_some());
     }
 
     /// Regression: `recoup heal` deleted an adopted cluster.

@@ -20,8 +20,7 @@ use super::{
     crash_loop,
     docker::Docker,
     doctor::resource_warnings,
-    first_workload, lock, name, network,
-    node_image::{self, SelectedImage},
+    first_workload, lock, name, network, node_image,
     nodes::KindNodes,
     ownership::{self, ClusterOwner},
     ready,
@@ -98,7 +97,7 @@ impl Provider for KindProvider {
         let (image, created) = match find_existing(&docker, wanted).await? {
             Existing::Usable { image } => {
                 progress(format!("using kind cluster {}", wanted.name));
-                match ready::wait(&docker, &wanted.name, ready::EXISTING).await {
+                match ready::wait(&docker, wanted, ready::EXISTING).await {
                     Ok(()) => {
                         if wanted.adopt {
                             ownership::keep(&docker, &wanted.name).await?;
@@ -249,8 +248,8 @@ async fn find_existing(docker: &Docker, wanted: &ClusterRequest) -> Result<Exist
             return Err(ClusterError::Unfit { name: wanted.name.clone(), what, remedy });
         }
     } else if let Some(owner) = owner.as_ref().filter(|owner| owner.complete) {
-        if owner.profile != wanted.profile.name {
-            return Err(differs(format!("was created from profile {}", owner.profile)));
+        if let Some(origin) = owner.other_origin(&wanted.profile) {
+            return Err(differs(format!("was created from {origin}")));
         }
         if let Some(why) = unusable {
             return Ok(Existing::Broken { why });
@@ -266,12 +265,17 @@ async fn find_existing(docker: &Docker, wanted: &ClusterRequest) -> Result<Exist
         return Ok(Existing::Broken { why: "its creation was interrupted".to_owned() });
     }
     // Only an image that the user named must match: the newest image on this machine may have changed since.
-    if let Some(choice) = node_image::find_named(docker, wanted).await? {
-        let tag = |image: &str| {
-            image.split('@').next().unwrap_or_default().trim_start_matches("docker.io/").to_owned()
-        };
-        if tag(&choice.image) != tag(&node.image) {
-            return Err(differs(format!("runs {}, not {}", node.image, choice.image)));
+    let named = node_image::find_named(docker, wanted).await?.map(|choice| choice.image);
+    let tag =
+        |image: &str| image.split('@').next().unwrap_or_default().trim_start_matches("docker.io/").to_owned();
+    for (node, configured) in nodes(&containers).zip(node_image::configured(wanted)) {
+        let image = named.as_deref().or(configured.filter(|_| !wanted.adopt));
+        if let Some(image) = image.filter(|image| tag(image) != tag(&node.image)) {
+            return Err(differs(format!("runs {}, not {image}", node.image)));
+        }
+        // The other nodes of an adopted cluster may be of any version.
+        if wanted.adopt {
+            break;
         }
     }
     Ok(Existing::Usable { image: node.image.clone() })
@@ -329,25 +333,50 @@ async fn create(
         choice.image,
         choice.because
     ));
+    if let Some(obstacle) = audit::obstacle(&wanted.profile) {
+        let file = &wanted.profile.name;
+        progress(format!(
+            "{file} {obstacle}, so recoup keeps no audit log, and cannot check that only lease holders write"
+        ));
+    }
+    describe_outdated(docker, wanted).await.unwrap_or_default().into_iter().for_each(progress);
     resource_warnings(docker, &wanted.profile).await.into_iter().for_each(progress);
     // The folder's name identifies this cluster's kind process, in case this process dies.
     let folder = scratch(&wanted.creation.token)?;
     wanted.creation.begins(&wanted.name).await?;
-    match try_create(docker, wanted, &choice, &folder, progress).await {
-        Ok(()) => Ok(choice.image),
+    let images = choice.of_nodes(wanted);
+    match try_create(docker, wanted, &images, &folder, progress).await {
+        Ok(()) => Ok(images.into_iter().next().unwrap_or(choice.image)),
         Err(error) => Err(clean_up_failed(docker, wanted, error, folder, progress).await),
     }
+}
+
+/// Names the clusters that were created from other content of the same file. They take memory, and may hold its ports.
+async fn describe_outdated(docker: &Docker, wanted: &ClusterRequest) -> Result<Vec<String>, ClusterError> {
+    let mut found = Vec::new();
+    if wanted.profile.kind_config.is_none() {
+        return Ok(found);
+    }
+    for (name, containers) in docker.clusters().await? {
+        let owner = ClusterOwner::read(docker, &containers).await?;
+        let owner = owner.filter(|owner| owner.profile == wanted.profile.name);
+        if let Some(origin) = owner.and_then(|owner| owner.other_origin(&wanted.profile)) {
+            let down = Remedy::cluster_down(&name);
+            found.push(format!("cluster {name} was created from {origin}; to delete it: {down}"));
+        }
+    }
+    Ok(found)
 }
 
 async fn try_create(
     docker: &Docker,
     wanted: &ClusterRequest,
-    choice: &SelectedImage,
+    images: &[String],
     folder: &TempDir,
     progress: Progress<'_>,
 ) -> Result<(), ClusterError> {
     let path = folder.path().join("kind.yaml");
-    std::fs::write(&path, config::render(&wanted.profile, &wanted.creation.token))
+    std::fs::write(&path, config::render(&wanted.profile, images, &wanted.creation.token))
         .map_err(|source| ClusterError::File { path: path.display().to_string(), source })?;
     let (prepared, are_prepared) = oneshot::channel();
     let kind = Kind::default();
@@ -358,7 +387,7 @@ async fn try_create(
         }
         progress(step);
     };
-    let creating = kind.create(&wanted.name, &choice.image, folder.path(), &follow, prepared);
+    let creating = kind.create(&wanted.name, folder.path(), &follow, prepared);
     // On further control planes, API servers exit until their etcd members have joined.
     let first = format!("{}-control-plane", wanted.name);
     let crashing = has_started.run_until_cancelled(crash_loop::watch(docker, &wanted.name, &first));
@@ -366,8 +395,10 @@ async fn try_create(
     let marking = async {
         if are_prepared.await.is_ok() {
             let containers = docker.containers(&wanted.name).await?;
-            ClusterOwner::new(&wanted.profile.name, false, &containers).write(docker, &containers).await?;
-            audit::install_policy(docker, &containers).await?;
+            ClusterOwner::of(&wanted.profile, false, &containers).write(docker, &containers).await?;
+            if audit::obstacle(&wanted.profile).is_none() {
+                audit::install_policy(docker, &containers).await?;
+            }
         }
         Ok::<(), ClusterError>(())
     };
@@ -378,13 +409,18 @@ async fn try_create(
     created?;
     marked?;
     progress(format!("waiting for the nodes of {}", wanted.name));
-    let begun = first_workload::begin(docker, &wanted.name).await;
-    ready::wait(docker, &wanted.name, ready::NEW).await?;
+    // Without a pod network, no pod of the workload can start.
+    let begun = match wanted.profile.has_own_pod_network() {
+        true => None,
+        false => Some(first_workload::begin(docker, &wanted.name).await),
+    };
+    ready::wait(docker, wanted, ready::NEW).await?;
     let containers = docker.containers(&wanted.name).await?;
-    ClusterOwner::new(&wanted.profile.name, true, &containers).write(docker, &containers).await?;
+    ClusterOwner::of(&wanted.profile, true, &containers).write(docker, &containers).await?;
     let started = match begun {
-        Ok((lb, others)) => first_workload::apply(&lb, &others).await,
-        Err(error) => Err(error),
+        Some(Ok((lb, others))) => first_workload::apply(&lb, &others).await,
+        Some(Err(error)) => Err(error),
+        None => Ok(()),
     };
     if let Err(error) = started {
         tracing::debug!(%error, "the workload is left to the first experiment");

@@ -8,7 +8,7 @@ use super::{
     containers::{Container, control_planes, nodes},
     docker::Docker,
 };
-use crate::{ClusterError, kubernetes::objects::waiting::wait_for};
+use crate::{ClusterError, ClusterRequest, kubernetes::objects::waiting::wait_for};
 
 /// For a cluster that kind has just created. A node under load takes its time to start its pod network.
 pub const NEW: Duration = Duration::from_secs(300);
@@ -19,11 +19,14 @@ const PERIOD: Duration = Duration::from_secs(1);
 /// Prints `NAME STATUS MESSAGE` of every node that the API knows.
 const SCRIPT: &str = r#"kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout 5s get nodes \
     -o jsonpath='{range .items[*]}{.metadata.name} {.status.conditions[?(@.type=="Ready")].status} {.status.conditions[?(@.type=="Ready")].message}{"\n"}{end}'"#;
+/// In the Ready condition of a node without a CNI plugin.
+const NO_NETWORK: &str = "NetworkReady=false";
 
-/// Waits until the Ready condition of each node is true.
-pub async fn wait(docker: &Docker, cluster: &str, limit: Duration) -> Result<(), ClusterError> {
+/// Waits until the Ready condition of each node is true. If the pod network is the user's, a node may lack it.
+pub async fn wait(docker: &Docker, wanted: &ClusterRequest, limit: Duration) -> Result<(), ClusterError> {
+    let (cluster, needs_network) = (&wanted.name, !wanted.profile.has_own_pod_network());
     wait_for(format!("the nodes of {cluster} to be Ready"), Instant::now() + limit, || async {
-        let last = match find_unready(docker, cluster).await {
+        let last = match find_unready(docker, cluster, needs_network).await {
             Ok(unready) if unready.is_empty() => return Ok(()),
             Ok(unready) => unready.join(", "),
             Err(error) => error.to_string(),
@@ -34,7 +37,11 @@ pub async fn wait(docker: &Docker, cluster: &str, limit: Duration) -> Result<(),
     .await
 }
 
-async fn find_unready(docker: &Docker, cluster: &str) -> Result<Vec<String>, ClusterError> {
+async fn find_unready(
+    docker: &Docker,
+    cluster: &str,
+    needs_network: bool,
+) -> Result<Vec<String>, ClusterError> {
     let containers = docker.containers(cluster).await?;
     let mut answer = Err(ClusterError::NoSuchCluster(cluster.to_owned()));
     // One API server may be down; each control plane asks through the load balancer or its own.
@@ -44,14 +51,15 @@ async fn find_unready(docker: &Docker, cluster: &str) -> Result<Vec<String>, Clu
             break;
         }
     }
-    Ok(describe_unready(&containers, &answer?))
+    Ok(describe_unready(&containers, &answer?, needs_network))
 }
 
-fn describe_unready(containers: &[Container], answer: &str) -> Vec<String> {
+fn describe_unready(containers: &[Container], answer: &str, needs_network: bool) -> Vec<String> {
     let unready = nodes(containers).filter_map(|node| {
         let mut lines = answer.lines().filter_map(|line| line.split_once(' '));
         match lines.find(|(name, _)| *name == node.name) {
             Some((_, status)) if status.starts_with("True") => None,
+            Some((_, status)) if !needs_network && status.contains(NO_NETWORK) => None,
             Some((name, status)) => {
                 Some(format!("{name} is not Ready ({})", status.trim().replacen(' ', ": ", 1)))
             }
@@ -76,12 +84,19 @@ mod tests {
         let unready = describe_unready(
             &containers,
             "c-control-plane True\nc-worker2 False cni plugin not initialized\n",
+            true,
         );
         assert_eq!(
             unready,
             ["c-worker has not joined", "c-worker2 is not Ready (False: cni plugin not initialized)"]
         );
         let ready = "c-control-plane True\nc-worker True\nc-worker2 True\n";
-        assert!(describe_unready(&containers, ready).is_empty());
+        assert!(describe_unready(&containers, ready, true).is_empty());
+        let bare = "c-control-plane False not ready: NetworkReady=false\nc-worker Unknown stopped posting\n";
+        assert_eq!(describe_unready(&containers, bare, true).len(), 3);
+        assert_eq!(
+            describe_unready(&containers, bare, false),
+            ["c-worker is not Ready (Unknown: stopped posting)", "c-worker2 has not joined"]
+        );
     }
 }

@@ -102,6 +102,13 @@ impl Provider for SimProvider {
         Ok(())
     }
 
+    fn lacks(&self, profile: &crate::Profile) -> Option<String> {
+        let changes = profile.kind_config.as_ref()?.changes();
+        let (fields, file) = (changes.join(", "), &profile.name);
+        (!changes.is_empty())
+            .then(|| format!("it needs a real cluster: the simulation does not have the {fields} of {file}"))
+    }
+
     async fn list(&self) -> Result<Vec<ListedCluster>, ClusterError> {
         let listed = |(name, Made { cluster, .. }): (&String, &Made)| ListedCluster {
             name: name.clone(),

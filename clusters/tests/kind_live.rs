@@ -59,6 +59,7 @@ fn wanted(name: &str) -> ClusterRequest {
             renew_deadline: Span::seconds(3),
             retry_period: Span::seconds(1),
         }),
+        kind_config: None,
     };
     let request = ClusterRequest::new("single", Some(name.into())).expect("a profile");
     ClusterRequest { profile, seed: 1, ..request }

@@ -64,9 +64,7 @@ async fn every_call_of_a_kind_that_hangs_ends_and_leaves_no_process() {
         let hanging = Hanging::new();
         let (kind, path) = (hanging.kind(SOON), Path::new("/nonexistent"));
         let error = match call {
-            "create" => {
-                kind.create("c", "i", path, &|_| (), oneshot::channel().0).await.unwrap_err().to_string()
-            }
+            "create" => kind.create("c", path, &|_| (), oneshot::channel().0).await.unwrap_err().to_string(),
             "delete" => kind.delete("c").await.unwrap_err().to_string(),
             "export" => kind.export_logs("c", path).await,
             _ => kind.kubeconfig("c", false).await.unwrap_err().to_string(),

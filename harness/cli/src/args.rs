@@ -3,10 +3,11 @@
 use std::{ffi::OsString, net::SocketAddr, path::PathBuf};
 
 use anyhow::Result;
-use clap::{Args, Parser, Subcommand, ValueEnum, builder::PossibleValuesParser};
+use clap::{Args, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
-use recoup_clusters::{ClusterRequest, PROFILES, existing::KubeconfigOptions, select::ClusterOption};
-use recoup_model::time::Span;
+use recoup_clusters::{ClusterRequest, Profile, existing::KubeconfigOptions, select::ClusterOption};
+use recoup_engine::profile_of_file;
+use recoup_model::{plan, time::Span};
 
 use crate::{exit, former::TRIES};
 
@@ -131,7 +132,7 @@ pub struct Runs {
 /// How a kind cluster is created.
 #[derive(Clone, Debug, Args)]
 pub struct ClusterArgs {
-    /// The cluster's name [default: recoup-PROFILE].
+    /// The cluster's name [default: recoup-PROFILE; for a kind configuration, its `name` or one made from its content].
     #[arg(long)]
     pub name: Option<String>,
     /// The kind node image [default: KIND_NODE_IMAGE, or the image of the Kubernetes version].
@@ -148,8 +149,31 @@ impl ClusterArgs {
         Ok(ClusterRequest {
             image: self.image.clone(),
             version: self.kubernetes.clone(),
-            ..ClusterRequest::new(profile, self.name.clone())?
+            ..ClusterRequest::of(Profile::load(profile)?, self.name.clone())
         })
+    }
+}
+
+/// The user's own cluster.
+#[derive(Clone, Debug, Args)]
+pub struct KindConfig {
+    /// Your own kind configuration, as for `kind create cluster --config`. It replaces the profile of every experiment.
+    #[arg(id = "kind_config", long = "kind-config", value_name = "FILE", env = "RECOUP_KIND_CONFIG")]
+    pub file: Option<PathBuf>,
+}
+
+impl KindConfig {
+    /// The profile that stands for the file.
+    pub fn profile(&self) -> Option<String> {
+        self.file.as_deref().map(profile_of_file)
+    }
+
+    /// The plans with that profile.
+    pub fn apply(&self, mut plans: Vec<plan::Plan>) -> Vec<plan::Plan> {
+        if let Some(profile) = self.profile() {
+            plans.iter_mut().for_each(|plan| plan.profile.clone_from(&profile));
+        }
+        plans
     }
 }
 
@@ -181,6 +205,12 @@ pub struct RunOptions {
     pub runs: Runs,
     #[command(flatten)]
     pub creation: ClusterArgs,
+    #[command(flatten)]
+    pub kind_config: KindConfig,
+    /// Let the kind configurations that suite files name mount files of this machine, and run node images other than kind's.
+    /// Nodes are privileged containers.
+    #[arg(long)]
+    pub allow_host_access: bool,
     /// Where to run: `kind` on a real cluster, `sim` on a simulated one, which proves nothing about Kubernetes. `auto` uses
     /// kind if it is installed, and otherwise the simulation; in CI it fails instead.
     #[arg(long, value_name = "auto|kind|sim", env = "RECOUP_CLUSTER", default_value_t)]
@@ -193,7 +223,7 @@ pub struct RunOptions {
     pub ingress_class: Option<String>,
     /// Use the cluster of this kubeconfig context, and disturb its users. Experiments that need access to its nodes are
     /// skipped unless you add --node-agent.
-    #[arg(long, value_name = "CONTEXT", conflicts_with_all = ["adopt", "name", "image", "kubernetes", "delete"])]
+    #[arg(long, value_name = "CONTEXT", conflicts_with_all = ["adopt", "name", "image", "kubernetes", "delete", "kind_config"])]
     pub disrupt: Option<String>,
     /// The kubeconfig of --disrupt [default: the files in KUBECONFIG, or ~/.kube/config].
     #[arg(long, value_name = "FILE", requires = "disrupt")]
@@ -355,6 +385,8 @@ pub struct Plan {
     pub selection: Selection,
     #[command(flatten)]
     pub creation: ClusterArgs,
+    #[command(flatten)]
+    pub kind_config: KindConfig,
     /// Predict recovery times from the settings of the existing kind cluster (`kind`) or of the simulation (`sim`). `auto`
     /// uses the defaults of Kubernetes unless a cluster is named.
     #[arg(long, value_name = "auto|kind|sim", default_value_t)]
@@ -363,7 +395,7 @@ pub struct Plan {
     #[arg(long, value_name = "NAME", conflicts_with = "name")]
     pub adopt: Option<String>,
     /// Show what a run with the same option would do to the cluster of this kubeconfig context, and what it would skip.
-    #[arg(long, value_name = "CONTEXT", conflicts_with_all = ["adopt", "name", "image", "kubernetes", "cluster"])]
+    #[arg(long, value_name = "CONTEXT", conflicts_with_all = ["adopt", "name", "image", "kubernetes", "cluster", "kind_config"])]
     pub disrupt: Option<String>,
     /// The kubeconfig of --disrupt [default: the files in KUBECONFIG, or ~/.kube/config].
     #[arg(long, value_name = "FILE", requires = "disrupt")]
@@ -380,6 +412,8 @@ pub struct Plan {
 pub struct Doctor {
     #[command(flatten)]
     pub creation: ClusterArgs,
+    #[command(flatten)]
+    pub kind_config: KindConfig,
     /// Also show when the certificates of this existing kind cluster expire.
     #[arg(long, value_name = "NAME", conflicts_with = "name")]
     pub adopt: Option<String>,
@@ -519,9 +553,15 @@ pub enum Cluster {
     /// Create a kind cluster, or find the one that recoup created before.
     Up {
         /// The layout: `single` has one control-plane node and one worker, `ha` three and two; `ha-short-lease` is `ha` with
-        /// shorter leader-election leases.
-        #[arg(value_name = "PROFILE", value_parser = PossibleValuesParser::new(PROFILES))]
-        profile: String,
+        /// shorter leader-election leases. Or the path of a kind configuration.
+        #[arg(
+            value_name = "PROFILE",
+            required_unless_present = "kind_config",
+            conflicts_with = "kind_config"
+        )]
+        profile: Option<String>,
+        #[command(flatten)]
+        kind_config: KindConfig,
         #[command(flatten)]
         creation: ClusterArgs,
     },

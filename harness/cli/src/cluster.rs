@@ -18,7 +18,10 @@ pub fn cluster(args: &args::Cluster) -> Result<()> {
     runtime::real_time()?.block_on(async {
         let provider = provider(ProviderKind::Kind);
         let text = match args {
-            args::Cluster::Up { profile, creation } => up(&*provider, &creation.wanted(profile)?).await?,
+            args::Cluster::Up { profile, kind_config, creation } => {
+                let profile = kind_config.profile().or_else(|| profile.clone()).unwrap_or_default();
+                up(&*provider, &creation.wanted(&profile)?).await?
+            }
             args::Cluster::List => list(&*provider).await?,
             args::Cluster::Down { name } => {
                 let _lock = lock(&*provider, name).await?;
@@ -37,7 +40,11 @@ async fn up(provider: &dyn Provider, wanted: &ClusterRequest) -> Result<String> 
     let (cluster, created) = provider.obtain(wanted, &|message| tell(&message)).await?;
     let how = if created { "was created" } else { "exists already" };
     let (version, down) = (&cluster.fingerprint().kubernetes, Remedy::cluster_down(name));
-    Ok(format!("{name} {how} and is healthy: Kubernetes {version}; delete it with: {down}\n"))
+    let state = match wanted.profile.has_own_pod_network() {
+        true => "has joined all nodes, which are Ready only with your pod network",
+        false => "is healthy",
+    };
+    Ok(format!("{name} {how} and {state}: Kubernetes {version}; delete it with: {down}\n"))
 }
 
 async fn list(provider: &dyn Provider) -> Result<String> {

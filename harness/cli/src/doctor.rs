@@ -15,7 +15,7 @@ use crate::{args, exit::Exit, output::print, plan::read_cluster};
 
 pub fn doctor(args: &args::Doctor) -> Result<Exit> {
     // The profile of most experiments.
-    let wanted = args.creation.wanted("ha")?;
+    let wanted = args.creation.wanted(args.kind_config.profile().as_deref().unwrap_or("ha"))?;
     let runtime = runtime::real_time()?;
     let by_kubeconfig = args.kubeconfig.is_some() || args.context.is_some();
     let mut checks = if by_kubeconfig { Vec::new() } else { runtime.block_on(kind::doctor(&wanted)) };

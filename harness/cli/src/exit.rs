@@ -7,7 +7,7 @@ use std::{
     process::{ExitCode, ExitStatus},
 };
 
-use recoup_clusters::ClusterError;
+use recoup_clusters::{ClusterError, ProfileError};
 use recoup_engine::{EngineError, reader::ReadError, undo_log::UndoLogError};
 use recoup_model::{
     judge::run::RecordError,
@@ -121,7 +121,7 @@ fn find_code(cause: &(dyn Error + 'static)) -> Option<Exit> {
         Some(if unreadable { Exit::Record } else { Exit::Io })
     } else if let Some(error) = cause.downcast_ref::<ReadError>() {
         Some(if matches!(error, ReadError::File(..)) { Exit::Io } else { Exit::Record })
-    } else if cause.is::<SuiteError>() {
+    } else if cause.is::<SuiteError>() || cause.is::<ProfileError>() {
         Some(Exit::Usage)
     } else {
         cause.is::<RecordError>().then_some(Exit::Record)
@@ -171,6 +171,9 @@ fn find_help(cause: &(dyn Error + 'static)) -> Option<String> {
     }
     if cause.is::<SuiteError>() {
         return Some("docs/reference.md lists every field; nothing was run".to_owned());
+    }
+    if let Some(ProfileError::File(_)) = cause.downcast_ref() {
+        return Some("docs/your-cluster.md describes kind configurations; nothing was created".to_owned());
     }
     let (doctor, simulate) = (Remedy::Doctor, Remedy::Run(RunOn::Simulation));
     if let Some(error) = cause.downcast_ref::<ClusterError>() {

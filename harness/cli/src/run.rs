@@ -10,7 +10,7 @@ use std::{
 
 use anyhow::{Context, Result};
 use recoup_clusters::{
-    Discarded, Provider,
+    ClusterRequest, Discarded, Provider,
     existing::{ExistingProvider, KubeconfigOptions},
     select::{ClusterOption, SelectedProvider, provider, select_provider},
 };
@@ -50,7 +50,7 @@ const THREADS_LIMIT: Duration = Duration::from_secs(2);
 
 pub fn run(args: &args::Run) -> Result<Exit> {
     check_cluster(&args.options)?;
-    let mut plans = select(&args.selection)?;
+    let mut plans = args.options.kind_config.apply(select(&args.selection)?);
     if args.allow_driver {
         consent::allow_named(&plans)?;
     }
@@ -82,9 +82,10 @@ pub fn run(args: &args::Run) -> Result<Exit> {
 /// Runs experiments, and returns the run's directory with their results. `quick_set` is printed before they run.
 pub fn run_plans(
     args: &args::RunOptions,
-    mut plans: Vec<Plan>,
+    plans: Vec<Plan>,
     quick_set: Option<String>,
 ) -> Result<(PathBuf, RunResult)> {
+    let mut plans = args.kind_config.apply(plans);
     consent::assign_drivers(&mut plans, args.driver.as_deref())?;
     group_by_profile(&mut plans);
     check_profiles(args, &plans)?;
@@ -176,19 +177,49 @@ fn group_by_profile(plans: &mut [Plan]) {
     plans.sort_by_key(|plan| order.iter().position(|profile| *profile == plan.profile));
 }
 
-/// Rejects experiments with different profiles if a single cluster is named.
-fn check_profiles(args: &args::RunOptions, plans: &[Plan]) -> Result<(), CliError> {
-    let (Some(first), Some(last)) = (plans.first(), plans.last()) else { return Ok(()) };
-    let flag = if args.adopt.is_some() { "--adopt" } else { "--name" };
-    let is_named = args.adopt.is_some() || args.creation.name.is_some();
-    if !is_named || first.profile == last.profile {
+/// Loads every profile, and rejects experiments that need different clusters under one name.
+fn check_profiles(args: &args::RunOptions, plans: &[Plan]) -> Result<()> {
+    let mut earlier: Vec<(&Plan, ClusterRequest)> = Vec::new();
+    for plan in plans.chunk_by(|a, b| a.profile == b.profile).filter_map(<[Plan]>::first) {
+        let wanted = args.creation.wanted(&plan.profile)?;
+        check_host_access(args, plan, &wanted)?;
+        let clash = earlier.iter().find(|(_, other)| {
+            (args.adopt.is_some() || other.name == wanted.name) && !other.profile.is_same_as(&wanted.profile)
+        });
+        if let Some((first, _)) = clash.filter(|_| args.disrupt.is_none()) {
+            let by = match (&args.adopt, &args.creation.name) {
+                (Some(_), _) => "--adopt".to_owned(),
+                (_, Some(_)) => "--name".to_owned(),
+                _ => format!("`name: {}`", wanted.name),
+            };
+            let message = format!(
+                "{by} names one cluster, and these experiments need two: {} runs on profile {}, {} on {}",
+                first.id, first.profile, plan.id, plan.profile
+            );
+            return Err(CliError::new(Exit::Usage, message, "run them one profile at a time").into());
+        }
+        earlier.push((plan, wanted));
+    }
+    Ok(())
+}
+
+/// Refuses a kind configuration that reaches into this machine, unless the command line names or allows it.
+fn check_host_access(args: &args::RunOptions, plan: &Plan, wanted: &ClusterRequest) -> Result<(), CliError> {
+    let creates = args.adopt.is_none() && args.disrupt.is_none() && args.cluster != ClusterOption::Sim;
+    let is_allowed = args.allow_host_access || args.kind_config.file.is_some();
+    let access = wanted.profile.kind_config.as_ref().map(|config| config.host_access()).unwrap_or_default();
+    if !creates || is_allowed || access.is_empty() {
         return Ok(());
     }
+    let (id, file, access) = (&plan.id, &plan.profile, access.join(" and "));
     let message = format!(
-        "{flag} names one cluster, and these experiments need two: {} runs on profile {}, {} on {}",
-        first.id, first.profile, last.id, last.profile
+        "{id} would create privileged containers from {file}, which {access}; the command line does not allow that"
     );
-    Err(CliError::new(Exit::Usage, message, "run them one profile at a time"))
+    Err(CliError::new(
+        Exit::Usage,
+        message,
+        "if you trust that file, add --allow-host-access; nothing was run",
+    ))
 }
 
 /// How the cluster of `--disrupt` is reached.
@@ -209,6 +240,7 @@ fn settings(args: &args::RunOptions) -> Settings {
         runs: args.runs.dir.clone(),
         seed: args.seed.unwrap_or_else(new_seed),
         name: args.disrupt.clone().or_else(|| args.adopt.clone()).or_else(|| args.creation.name.clone()),
+        kind_config: args.kind_config.file.clone(),
         image: args.creation.image.clone(),
         version: args.creation.kubernetes.clone(),
         adopt: args.adopt.is_some() || args.disrupt.is_some(),

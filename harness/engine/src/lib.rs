@@ -36,5 +36,5 @@ pub use error::EngineError;
 pub use flags::{FLAGS_LIFE, describe_flags};
 pub use lines::EVENTS;
 pub use recorder::Listener;
-pub use session::{Session, Settings, TRIES};
+pub use session::{Session, Settings, TRIES, profile_of_file};
 pub use teardown::Teardown;

@@ -22,6 +22,7 @@ use recoup_model::{
     record::event::{Event, FORMAT, Stage},
     remedy::Remedy,
     result::{ExperimentResult, RunResult, Verdict},
+    suite,
     trials::repetition::trial_seed,
 };
 use tokio::task::JoinSet;
@@ -59,8 +60,10 @@ pub struct Settings {
     pub runs: PathBuf,
     /// The seed of all random choices.
     pub seed: u64,
-    /// The cluster's name; by default `recoup-<profile>`.
+    /// The cluster's name; by default [`Profile::cluster_name`].
     pub name: Option<String>,
+    /// A kind configuration that replaces the profile of every experiment.
+    pub kind_config: Option<PathBuf>,
     /// The node image.
     pub image: Option<String>,
     /// The Kubernetes version.
@@ -80,17 +83,31 @@ pub struct Settings {
     pub cancel: CancellationToken,
 }
 
+/// The profile that stands for the kind configuration at this path.
+pub fn profile_of_file(kind_config: &Path) -> String {
+    suite::beside("", &kind_config.to_string_lossy())
+}
+
 impl Settings {
     /// The cluster for the experiments of a profile.
     pub fn wanted(&self, profile: &str) -> Result<ClusterRequest, ClusterError> {
-        Ok(ClusterRequest {
+        Ok(self.request(Profile::load(&self.profile(profile))?))
+    }
+
+    /// The profile that is used where a suite names this one.
+    fn profile(&self, named: &str) -> String {
+        self.kind_config.as_deref().map_or_else(|| named.to_owned(), profile_of_file)
+    }
+
+    fn request(&self, profile: Profile) -> ClusterRequest {
+        ClusterRequest {
             image: self.image.clone(),
             version: self.version.clone(),
             adopt: self.adopt,
             ingress_class: self.ingress_class.clone(),
             seed: self.seed,
-            ..ClusterRequest::new(profile, self.name.clone())?
-        })
+            ..ClusterRequest::of(profile, self.name.clone())
+        }
     }
 }
 
@@ -105,6 +122,8 @@ pub struct Session {
     dir: PathBuf,
     recorder: Recorder,
     undo_log: UndoLog,
+    /// As they were first read: a kind configuration may be edited during the run.
+    profiles: BTreeMap<String, Profile>,
     /// By profile.
     clusters: BTreeMap<String, KnownCluster>,
     /// By profile.
@@ -151,6 +170,7 @@ impl Session {
             dir,
             recorder,
             undo_log,
+            profiles: BTreeMap::new(),
             clusters: BTreeMap::new(),
             set_up_failures: BTreeMap::new(),
             locks: Locks::new(),
@@ -173,6 +193,7 @@ impl Session {
 
     /// The cluster of a profile, created or adopted on the first call. Faults left by dead runs are undone first.
     pub async fn cluster(&mut self, profile: &str) -> Result<Arc<dyn Cluster>, EngineError> {
+        let profile = &*self.settings.profile(profile);
         self.set_up_failures_of(profile).check()?;
         self.notice_changed_nodes(profile).await;
         let known = self.clusters.get(profile).filter(|known| !known.reconnect);
@@ -202,6 +223,33 @@ impl Session {
         let configuration = Some(Box::new(cluster.configuration().clone()));
         self.recorder.record(Event::ClusterReady { fingerprint, created, configuration });
         Ok(cluster)
+    }
+
+    /// The profile that is used where a suite names this one.
+    fn profile(&mut self, named: &str) -> Result<Profile, ClusterError> {
+        let name = self.settings.profile(named);
+        let profile = self.profiles.remove(&name).map_or_else(|| Profile::load(&name), Ok)?;
+        self.profiles.insert(name, profile.clone());
+        Ok(profile)
+    }
+
+    /// Ends the run if the user's pod network is missing: the workload would wait for Ready nodes in vain.
+    async fn check_pod_network(&mut self, plan: &Plan, cluster: &dyn Cluster) -> Result<(), ClusterError> {
+        if !self.profile(&plan.profile)?.has_own_pod_network() {
+            return Ok(());
+        }
+        let attempt = Attempt { number: 0, timeout: LIST_LIMIT };
+        match cluster.observe(&Observation::Nodes, attempt).await {
+            Ok(Observed::Nodes(nodes)) if nodes.iter().all(|node| node.ready != "True") => {
+                let what = format!("cluster {} has no pod network", cluster.fingerprint().cluster);
+                let file = &plan.profile;
+                let why = format!(
+                    "{file} sets disableDefaultCNI, so apply a CNI plugin with `setup:` in the suite or with --setup FILE"
+                );
+                Err(ClusterError::Blocked { what, why })
+            }
+            _ => Ok(()),
+        }
     }
 
     fn set_up_failures_of(&mut self, profile: &str) -> &mut SetUpFailures {
@@ -250,7 +298,8 @@ impl Session {
 
     /// Locks, heals and connects to the cluster of a profile, or creates it; true if it was created.
     async fn obtain(&mut self, profile: &str) -> Result<(Arc<dyn Cluster>, bool), EngineError> {
-        let mut wanted = self.settings.wanted(profile)?;
+        let profile = self.profile(profile)?;
+        let mut wanted = self.settings.request(profile);
         let (undo_log, kind, delete) = (self.undo_log.clone(), self.provider.kind(), self.settings.delete);
         let token = ClusterCreation::unique_token(&self.undo_log.run());
         let noted = token.clone();
@@ -323,7 +372,9 @@ impl Session {
         let mut lacks = Vec::new();
         // The profile says nothing about the nodes of an adopted cluster.
         if !self.settings.adopt {
-            lacks = profile_lacks(plan, &Profile::load(&plan.profile)?);
+            let profile = self.profile(&plan.profile)?;
+            lacks = profile_lacks(plan, &profile);
+            lacks.extend(self.provider.lacks(&profile));
         }
         if lacks.is_empty() {
             lacks = cluster_lacks(plan, self.cluster(&plan.profile).await?.as_ref());
@@ -350,7 +401,7 @@ impl Session {
     /// # Errors
     /// If the record cannot be written, the run was cancelled, or there is no usable cluster.
     pub async fn experiment(&mut self, plan: &Plan) -> Result<ExperimentResult, EngineError> {
-        let mut plan = plan.clone();
+        let mut plan = Plan { profile: self.settings.profile(&plan.profile), ..plan.clone() };
         loop {
             let result = self.try_experiment(&plan).await?;
             let (started, reasons, seen) = (result.started, result.reasons.clone(), result.seen());
@@ -374,6 +425,7 @@ impl Session {
 
     async fn try_experiment(&mut self, plan: &Plan) -> Result<ExperimentResult, EngineError> {
         let cluster = self.cluster(&plan.profile).await?;
+        self.check_pod_network(plan, &*cluster).await?;
         // The lock is lost if a node restarts or its connection breaks.
         let cancel = self.settings.cancel.clone();
         unless_cancelled(&cancel, self.lock(&cluster.fingerprint().cluster)).await??;

@@ -100,6 +100,8 @@ fn every_line_of_an_input_counts() {
     let all = "run|--cluster|kind|--runs|recoup-runs|etcd/leader-loss|kubelet|my#1.yaml|*.yaml|--repeat|2|--kubernetes|1.36|";
     assert_eq!(step(&inputs, 0, &["pass"]), (Some(0), all.to_owned()));
     assert_eq!(step(&[("SUITES", "\n")], 0, &["pass"]).1, "run|--cluster|kind|--runs|recoup-runs|");
+    let own = step(&[("KIND_CONFIG", "my ci/kind.yaml\n")], 0, &["pass"]).1;
+    assert_eq!(own, "run|--cluster|kind|--runs|recoup-runs|--kind-config|my ci/kind.yaml|");
     for several in [("KUBERNETES", "1.35\n1.36\n"), ("FAIL_ON", "fail\ninconclusive")] {
         assert_eq!(step(&[several], 0, &["pass"]), (Some(2), String::new()), "{several:?}");
     }

@@ -10,6 +10,7 @@ mod exit_zero;
 mod fallback;
 mod files;
 mod interrupted;
+mod kind_config;
 mod needs_real;
 mod observe;
 mod observe_outcomes;

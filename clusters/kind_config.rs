@@ -1,0 +1,388 @@
+//! A user's kind configuration, which takes the place of a built-in profile.
+//!
+//! The types are those of kind's `v1alpha4`. kind refuses unknown fields too, but names no file, and finds a broken patch
+//! only after it has created the nodes.
+
+use std::{
+    collections::BTreeMap,
+    fs::{self, File},
+    io::Read as _,
+    path::{self, PathBuf},
+};
+
+use recoup_model::{
+    cluster::topology::NodeRole,
+    limits,
+    suite::yaml::{self, Problem, SuiteError},
+};
+use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
+use serde_json::Value;
+
+use crate::{ProfileNode, agent::hash, kubernetes::objects::states::ZONE};
+
+/// The repository of kind's own node images.
+const NODE_IMAGES: &str = "kindest/node";
+
+/// A file for `kind create cluster --config`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct KindConfig {
+    kind: Kind,
+    api_version: ApiVersion,
+    #[serde(default)]
+    pub(crate) name: Option<String>,
+    /// Control planes first. kind numbers the nodes of each role by themselves, so their names stay the same.
+    #[serde(default = "one_node", deserialize_with = "nodes")]
+    pub(crate) nodes: Vec<Node>,
+    #[serde(default)]
+    pub(crate) networking: Networking,
+    #[serde(default)]
+    feature_gates: BTreeMap<String, bool>,
+    #[serde(default)]
+    runtime_config: BTreeMap<String, String>,
+    #[serde(default)]
+    pub(crate) kubeadm_config_patches: Vec<Patch>,
+    #[serde(default, rename = "kubeadmConfigPatchesJSON6902")]
+    json_patches: Vec<JsonPatch>,
+    #[serde(default)]
+    containerd_config_patches: Vec<String>,
+    #[serde(default, rename = "containerdConfigPatchesJSON6902")]
+    containerd_json_patches: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+enum Kind {
+    #[default]
+    Cluster,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+enum ApiVersion {
+    #[default]
+    #[serde(rename = "kind.x-k8s.io/v1alpha4")]
+    V1Alpha4,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase", deny_unknown_fields)]
+pub(crate) struct Node {
+    pub role: Role,
+    pub image: Option<String>,
+    pub labels: BTreeMap<String, String>,
+    pub extra_mounts: Vec<Mount>,
+    pub extra_port_mappings: Vec<PortMapping>,
+    pub kubeadm_config_patches: Vec<Patch>,
+    #[serde(rename = "kubeadmConfigPatchesJSON6902")]
+    pub json_patches: Vec<JsonPatch>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Role {
+    #[default]
+    ControlPlane,
+    Worker,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(crate) struct Mount {
+    /// Absolute. As in kind, a relative path starts at the current folder, not at the file's.
+    #[serde(deserialize_with = "absolute")]
+    pub host_path: PathBuf,
+    pub container_path: PathBuf,
+    #[serde(default)]
+    pub read_only: bool,
+    #[serde(default)]
+    pub selinux_relabel: bool,
+    pub propagation: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(crate) struct PortMapping {
+    container_port: u16,
+    /// -1 lets Docker choose.
+    host_port: Option<i32>,
+    listen_address: Option<String>,
+    protocol: Option<String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase", deny_unknown_fields)]
+pub(crate) struct Networking {
+    ip_family: Option<IpFamily>,
+    api_server_port: Option<i32>,
+    api_server_address: Option<String>,
+    pod_subnet: Option<String>,
+    service_subnet: Option<String>,
+    #[serde(rename = "disableDefaultCNI")]
+    pub disable_default_cni: bool,
+    kube_proxy_mode: Option<KubeProxyMode>,
+    dns_search: Option<Vec<String>>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase", try_from = "String")]
+enum IpFamily {
+    Ipv4,
+    Dual,
+}
+
+impl TryFrom<String> for IpFamily {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<IpFamily, &'static str> {
+        match &*text {
+            "ipv4" => Ok(IpFamily::Ipv4),
+            "dual" => Ok(IpFamily::Dual),
+            _ => Err("recoup needs nodes with IPv4 addresses: write `ipv4` or `dual`"),
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum KubeProxyMode {
+    Iptables,
+    Ipvs,
+    Nftables,
+    None,
+}
+
+/// A JSON patch of kubeadm's configuration. Without group and version, kind applies it to every version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct JsonPatch {
+    pub group: Option<String>,
+    pub version: Option<String>,
+    pub kind: String,
+    pub patch: Patch,
+}
+
+/// The text of a patch, as it was written: one or more YAML documents.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String")]
+pub(crate) struct Patch(pub String);
+
+impl TryFrom<String> for Patch {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Patch, String> {
+        let patch = Patch(text);
+        let Err(SuiteError(problems)) = patch.documents() else { return Ok(patch) };
+        let at = problems.iter().map(|one| format!("at `{}`: {}", one.source.trim(), one.message));
+        Err(format!("this patch is not valid YAML {}", at.collect::<Vec<_>>().join("; ")))
+    }
+}
+
+impl Patch {
+    /// Split as kind splits them.
+    fn documents(&self) -> Result<Vec<Value>, SuiteError> {
+        let texts = self.0.split("\n---").filter(|text| !text.trim().is_empty());
+        texts.map(|text| yaml::parse("patch", text)).collect()
+    }
+
+    /// Its keys and values as JSON, without comments.
+    fn content(&self) -> String {
+        Value::from(self.documents().unwrap_or_default()).to_string()
+    }
+}
+
+fn one_node() -> Vec<Node> {
+    vec![Node::default()]
+}
+
+fn nodes<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Node>, D::Error> {
+    let mut nodes = Vec::<Node>::deserialize(from)?;
+    nodes.sort_by_key(|node| node.role);
+    match nodes.first().map(|node| node.role) {
+        None => Ok(one_node()),
+        Some(Role::Worker) => Err(D::Error::custom("there is no control plane: add `- role: control-plane`")),
+        Some(_) if nodes.len() > limits::ENTRIES => {
+            Err(D::Error::custom(format!("there are more than the limit of {} nodes", limits::ENTRIES)))
+        }
+        Some(_) => Ok(nodes),
+    }
+}
+
+fn absolute<'de, D: Deserializer<'de>>(from: D) -> Result<PathBuf, D::Error> {
+    path::absolute(String::deserialize(from)?).map_err(D::Error::custom)
+}
+
+impl KindConfig {
+    /// Reads a file, within the limits for suite files.
+    ///
+    /// # Errors
+    /// The first problem, with its place.
+    pub fn read(file: &str) -> Result<KindConfig, SuiteError> {
+        let unreadable = |error: std::io::Error| Problem::of_file(file, error.to_string());
+        // It is read several times, which a pipe does not allow.
+        if !fs::metadata(file).map_err(unreadable)?.is_file() {
+            return Err(Problem::of_file(file, "this is not a regular file").into());
+        }
+        let mut bytes = Vec::new();
+        let read =
+            File::open(file).and_then(|file| file.take(limits::FILE_BYTES + 1).read_to_end(&mut bytes));
+        read.map_err(unreadable)?;
+        yaml::parse(file, &yaml::decode(file, &bytes)?)
+    }
+
+    /// Identifies the content, whatever the file's path, comments and layout. Kept clusters carry it.
+    pub fn digest(&self) -> String {
+        hash(&serde_json::to_vec(self).unwrap_or_default())
+    }
+
+    /// What it takes from this machine or runs on it with privileges, each as in `mounts /data`.
+    pub fn host_access(&self) -> Vec<String> {
+        let is_kinds = |image: &&String| {
+            let tag = image.trim_start_matches("docker.io/").strip_prefix(NODE_IMAGES);
+            tag.is_some_and(|tag| tag.starts_with([':', '@']))
+        };
+        let mounts = self.nodes.iter().flat_map(|node| &node.extra_mounts);
+        let images = self.nodes.iter().flat_map(|node| &node.image).filter(|image| !is_kinds(image));
+        let mounts = mounts.map(|mount| format!("mounts {}", mount.host_path.display()));
+        let mut all: Vec<String> =
+            mounts.chain(images.map(|image| format!("runs the image {image}"))).collect();
+        all.sort();
+        all.dedup();
+        all
+    }
+
+    /// The fields with which it changes how Kubernetes behaves.
+    pub fn changes(&self) -> Vec<&'static str> {
+        let Networking { disable_default_cni, kube_proxy_mode, .. } = self.networking;
+        let patches_containerd =
+            self.containerd_config_patches.len() + self.containerd_json_patches.len() > 0;
+        let fields = [
+            ("featureGates", !self.feature_gates.is_empty()),
+            ("runtimeConfig", !self.runtime_config.is_empty()),
+            ("kubeadmConfigPatches", self.patches().next().is_some()),
+            ("containerdConfigPatches", patches_containerd),
+            ("disableDefaultCNI", disable_default_cni),
+            ("kubeProxyMode", kube_proxy_mode.is_some_and(|mode| mode != KubeProxyMode::Iptables)),
+        ];
+        fields.into_iter().filter(|(_, is_set)| *is_set).map(|(field, _)| field).collect()
+    }
+
+    /// Whether a patch of kubeadm's configuration has this text in a key or value.
+    pub(crate) fn patches_mention(&self, text: &str) -> bool {
+        self.patches().any(|patch| patch.content().contains(text))
+    }
+
+    fn patches(&self) -> impl Iterator<Item = &Patch> {
+        let of_cluster =
+            self.kubeadm_config_patches.iter().chain(self.json_patches.iter().map(|one| &one.patch));
+        of_cluster.chain(self.nodes.iter().flat_map(Node::patches))
+    }
+}
+
+impl Node {
+    /// Its role and zone. The zone is in `labels`, or in the kubelet's flag `node-labels`.
+    pub fn to_profile(&self) -> ProfileNode {
+        let patched = self.patches().find_map(|patch| {
+            let content = patch.content();
+            let (_, zone) = content.split_once(&format!("{ZONE}="))?;
+            zone.split([',', '"']).next().map(str::to_owned)
+        });
+        let role = match self.role {
+            Role::ControlPlane => NodeRole::ControlPlane,
+            Role::Worker => NodeRole::Worker,
+        };
+        ProfileNode { role, zone: patched.or_else(|| self.labels.get(ZONE).cloned()) }
+    }
+
+    fn patches(&self) -> impl Iterator<Item = &Patch> {
+        self.kubeadm_config_patches.iter().chain(self.json_patches.iter().map(|one| &one.patch))
+    }
+}
+
+#[cfg(test)]
+impl KindConfig {
+    /// A configuration with these fields, from the third line on.
+    pub(crate) fn example(fields: &str) -> Result<KindConfig, String> {
+        let text = format!("kind: Cluster\napiVersion: kind.x-k8s.io/v1alpha4\n{fields}\n");
+        yaml::parse("kind.yaml", &text).map_err(|error| error.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(fields: &str) -> KindConfig {
+        KindConfig::example(fields).unwrap_or_else(|error| panic!("{error}"))
+    }
+
+    #[test]
+    fn without_nodes_there_is_one_control_plane() {
+        for fields in ["", "nodes:", "nodes: []", "nodes: [{}]", "networking:\nfeatureGates:"] {
+            assert_eq!(read(fields).nodes, one_node(), "{fields}");
+        }
+    }
+
+    #[test]
+    fn control_planes_come_first_and_zones_from_labels_or_patches() {
+        let config = read(
+            "nodes:
+- {role: worker, labels: {topology.kubernetes.io/zone: a, ingress-ready: true, rack: 1}}
+- role: worker
+  kubeadmConfigPatches:
+  - |
+    kind: JoinConfiguration
+    nodeRegistration: {kubeletExtraArgs: {node-labels: 'topology.kubernetes.io/zone=b,x=y'}}
+- role: control-plane",
+        );
+        let nodes: Vec<_> = config.nodes.iter().map(Node::to_profile).collect();
+        let nodes: Vec<_> = nodes.iter().map(|node| (node.role, node.zone.as_deref())).collect();
+        let worker = NodeRole::Worker;
+        assert_eq!(nodes, [(NodeRole::ControlPlane, None), (worker, Some("a")), (worker, Some("b"))]);
+        assert_eq!(config.nodes[1].labels["ingress-ready"], "true");
+    }
+
+    #[test]
+    fn a_problem_has_its_line_and_cure() {
+        for (fields, line, cure) in [
+            ("nodes:\n- role: master", 4, "control-plane"),
+            ("name: a\nnodes:\n- role: worker", 4, "add `- role: control-plane`"),
+            ("featuregates: {}", 3, "featureGates"),
+            ("networking:\n  ipFamily: ipv6", 4, "write `ipv4` or `dual`"),
+            ("networking:\n  kubeProxyMode: ebpf", 4, "nftables"),
+            ("kubeadmConfigPatches:\n- 'kind: A'\n- 'a: [b'", 5, "not valid YAML"),
+            ("nodes:\n- extraMounts:\n  - hostPath: /a", 5, "containerPath"),
+        ] {
+            let error = KindConfig::example(fields).unwrap_err();
+            assert!(error.starts_with(&format!("kind.yaml:{line}:")) && error.contains(cure), "{error}");
+        }
+    }
+
+    #[test]
+    fn only_regular_files_within_the_limit_are_read() {
+        let folder = tempfile::tempdir().unwrap();
+        let large = folder.path().join("large.yaml");
+        fs::write(&large, "#".repeat(1 + limits::FILE_BYTES as usize)).unwrap();
+        let error = |path: &path::Path| KindConfig::read(path.to_str().unwrap()).unwrap_err().to_string();
+        assert!(error(&large).contains("limit"), "{}", error(&large));
+        assert!(error(folder.path()).ends_with("not a regular file"));
+    }
+
+    #[test]
+    fn the_digest_follows_the_content_and_is_the_same_in_every_release() {
+        let digest = read("featureGates: {A: true, B: false}").digest();
+        assert_eq!(read("# gates\nfeatureGates:\n  B: false\n  \"A\": true").digest(), digest);
+        assert_ne!(read("featureGates: {A: true, B: true}").digest(), digest);
+        assert_eq!(&digest[..8], "DIGEST", "kept clusters would not be reused");
+    }
+
+    #[test]
+    fn mounts_and_images_of_others_are_access_to_the_host() {
+        let config = read(
+            "nodes:
+- {image: 'docker.io/kindest/node:v1.34.0', extraMounts: [{hostPath: ./data, containerPath: /data}]}
+- {image: 'kindest/node-of-mine:1'}",
+        );
+        let data = std::env::current_dir().unwrap().join("data");
+        let mounts = format!("mounts {}", data.display());
+        assert_eq!(config.host_access(), [&mounts, "runs the image kindest/node-of-mine:1"]);
+    }
+}

@@ -1,0 +1,75 @@
+//! A user's kind configuration in place of a profile.
+
+use super::*;
+
+/// A folder with a configuration that has these fields, and a suite that names it, both in `my/`.
+fn project(fields: &str) -> tempfile::TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    fs::create_dir(dir.path().join("my")).unwrap();
+    let config = format!("kind: Cluster\napiVersion: kind.x-k8s.io/v1alpha4\n{fields}\n");
+    fs::write(dir.path().join("my/kind.yaml"), config).unwrap();
+    let suite =
+        include_str!("../../../../suites/workload/kill.yaml").replace("profile: ha", "profile: kind.yaml");
+    fs::write(dir.path().join("my/suite.yaml"), suite).unwrap();
+    dir
+}
+
+#[test]
+fn built_in_experiments_run_on_its_nodes_or_are_skipped_with_the_reason() {
+    let dir = project("name: mine\nnodes: [{role: worker}, {role: control-plane}]");
+    let mut command = recoup(dir.path(), &["run", "--cluster", "sim", "--smoke"]);
+    let (code, out, err) = read(&command.env("RECOUP_KIND_CONFIG", "my/kind.yaml").output().unwrap());
+    assert_eq!(code, 0, "{out}{err}");
+    assert!(out.contains("it needs 3 control planes and has 1"), "{out}");
+    let results = fs::read(only_run(dir.path()).join("results.json")).unwrap();
+    let cluster = &serde_json::from_slice::<serde_json::Value>(&results).unwrap()["clusters"][0];
+    assert_eq!(cluster["profile"], "./my/kind.yaml");
+    assert_eq!(cluster["nodes"][1]["name"], "mine-worker");
+}
+
+#[test]
+fn the_simulation_does_not_answer_for_a_feature_gate() {
+    let dir = project("featureGates: {A: true}\nnodes: [{}, {role: worker}]");
+    let (code, out, err) = run_recoup(dir.path(), &["run", "--cluster", "sim", "my/suite.yaml"]);
+    assert_eq!(code, 3, "{out}{err}");
+    assert!(out.contains("the simulation does not have the featureGates of ./my/kind.yaml"), "{out}");
+}
+
+#[test]
+fn every_command_names_the_line_of_a_mistake_before_it_looks_for_docker() {
+    let dir = project("nodes:\n- role: master");
+    for command in [
+        "run my/suite.yaml",
+        "run --kind-config my/kind.yaml",
+        "plan --kind-config my/kind.yaml",
+        "accept self-managed --out bundle --kind-config my/kind.yaml",
+        "cluster up ./my/kind.yaml",
+        "cluster up --kind-config my/kind.yaml",
+        "doctor --kind-config my/kind.yaml",
+    ] {
+        let (code, _, err) = run_recoup(dir.path(), &command.split(' ').collect::<Vec<_>>());
+        assert!(code == 2 && err.contains("error: ./my/kind.yaml:4:"), "{command}: {code} {err}");
+    }
+}
+
+#[test]
+fn a_suite_mounts_nothing_unless_the_command_line_allows_it() {
+    let dir =
+        project("nodes: [{}, {role: worker, extraMounts: [{hostPath: /srv/data, containerPath: /data}]}]");
+    let run = |more: &[&str]| {
+        run_recoup(dir.path(), &[&["run", "--cluster", "kind", "my/suite.yaml"], more].concat())
+    };
+    let (code, _, err) = run(&[]);
+    assert!(code == 2 && err.contains("mounts /srv/data") && err.contains("--allow-host-access"), "{err}");
+    for allowed in [&["--allow-host-access"][..], &["--kind-config", "my/kind.yaml"]] {
+        assert_eq!(run(allowed).0, 4, "it goes on to look for Docker: {allowed:?}");
+    }
+}
+
+#[test]
+fn two_configurations_cannot_share_a_name() {
+    let dir = project("name: recoup-ha\nnodes: [{}, {role: worker}]");
+    let (code, _, err) =
+        run_recoup(dir.path(), &["run", "--cluster", "sim", "etcd/leader-loss", "my/suite.yaml"]);
+    assert!(code == 2 && err.contains("`name: recoup-ha` names one cluster"), "{err}");
+}
