@@ -34,7 +34,7 @@ pub struct KindConfig {
     /// Control planes first. kind numbers the nodes of each role by themselves, so their names stay the same.
     #[serde(default = "one_node", deserialize_with = "nodes")]
     pub(crate) nodes: Vec<Node>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "or_default")]
     pub(crate) networking: Networking,
     #[serde(default)]
     feature_gates: BTreeMap<String, bool>,
@@ -206,6 +206,11 @@ fn nodes<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Node>, D::Error> {
     }
 }
 
+/// For a section whose lines are all commented out.
+fn or_default<'de, D: Deserializer<'de>>(from: D) -> Result<Networking, D::Error> {
+    Ok(Option::deserialize(from)?.unwrap_or_default())
+}
+
 fn absolute<'de, D: Deserializer<'de>>(from: D) -> Result<PathBuf, D::Error> {
     path::absolute(String::deserialize(from)?).map_err(D::Error::custom)
 }
@@ -344,7 +349,7 @@ mod tests {
     fn a_problem_has_its_line_and_cure() {
         for (fields, line, cure) in [
             ("nodes:\n- role: master", 4, "control-plane"),
-            ("name: a\nnodes:\n- role: worker", 4, "add `- role: control-plane`"),
+            ("name: a\nnodes:\n- role: worker", 5, "add `- role: control-plane`"),
             ("featuregates: {}", 3, "featureGates"),
             ("networking:\n  ipFamily: ipv6", 4, "write `ipv4` or `dual`"),
             ("networking:\n  kubeProxyMode: ebpf", 4, "nftables"),
