@@ -36,15 +36,15 @@ pub struct KindConfig {
     pub(crate) nodes: Vec<Node>,
     #[serde(default, deserialize_with = "or_default")]
     pub(crate) networking: Networking,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "or_default")]
     feature_gates: BTreeMap<String, bool>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "or_default")]
     runtime_config: BTreeMap<String, String>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "or_default")]
     pub(crate) kubeadm_config_patches: Vec<Patch>,
     #[serde(default, rename = "kubeadmConfigPatchesJSON6902")]
     json_patches: Vec<JsonPatch>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "or_default")]
     containerd_config_patches: Vec<String>,
     #[serde(default, rename = "containerdConfigPatchesJSON6902")]
     containerd_json_patches: Vec<String>,
@@ -68,9 +68,13 @@ enum ApiVersion {
 pub(crate) struct Node {
     pub role: Role,
     pub image: Option<String>,
+    #[serde(deserialize_with = "or_default")]
     pub labels: BTreeMap<String, String>,
+    #[serde(deserialize_with = "or_default")]
     pub extra_mounts: Vec<Mount>,
+    #[serde(deserialize_with = "or_default")]
     pub extra_port_mappings: Vec<PortMapping>,
+    #[serde(deserialize_with = "or_default")]
     pub kubeadm_config_patches: Vec<Patch>,
     #[serde(rename = "kubeadmConfigPatchesJSON6902")]
     pub json_patches: Vec<JsonPatch>,
@@ -194,7 +198,7 @@ fn one_node() -> Vec<Node> {
 }
 
 fn nodes<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Node>, D::Error> {
-    let mut nodes = Vec::<Node>::deserialize(from)?;
+    let mut nodes = Option::<Vec<Node>>::deserialize(from)?.unwrap_or_default();
     nodes.sort_by_key(|node| node.role);
     match nodes.first().map(|node| node.role) {
         None => Ok(one_node()),
@@ -207,7 +211,7 @@ fn nodes<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Node>, D::Error> {
 }
 
 /// For a section whose lines are all commented out.
-fn or_default<'de, D: Deserializer<'de>>(from: D) -> Result<Networking, D::Error> {
+fn or_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(from: D) -> Result<T, D::Error> {
     Ok(Option::deserialize(from)?.unwrap_or_default())
 }
 
@@ -321,7 +325,14 @@ mod tests {
 
     #[test]
     fn without_nodes_there_is_one_control_plane() {
-        for fields in ["", "nodes:", "nodes: []", "nodes: [{}]", "networking:\nfeatureGates:"] {
+        for fields in [
+            "",
+            "nodes:",
+            "nodes: []",
+            "nodes: [{}]",
+            "nodes:\n- labels:\n  extraMounts:",
+            "networking:\nfeatureGates:",
+        ] {
             assert_eq!(read(fields).nodes, one_node(), "{fields}");
         }
     }
@@ -376,7 +387,7 @@ mod tests {
         let digest = read("featureGates: {A: true, B: false}").digest();
         assert_eq!(read("# gates\nfeatureGates:\n  B: false\n  \"A\": true").digest(), digest);
         assert_ne!(read("featureGates: {A: true, B: true}").digest(), digest);
-        assert_eq!(&digest[..8], "DIGEST", "kept clusters would not be reused");
+        assert_eq!(&digest[..8], "7e9b44aa", "kept clusters would not be reused");
     }
 
     #[test]

@@ -8,13 +8,13 @@ use std::{
 };
 
 use async_trait::async_trait;
-use recoup_model::cluster::topology::ProviderKind;
+use recoup_model::cluster::topology::{NodeRole, ProviderKind};
 use tokio::time::{Instant, sleep};
 
 use super::SimCluster;
 use crate::{
     Cluster, ClusterError, ClusterLock, ClusterRequest, Discarded, Holder, ListedCluster, Nodes, Note,
-    NotedUndo, Observer, Progress, Provider,
+    NotedUndo, Observer, Profile, Progress, Provider,
 };
 
 /// A cluster that does not become healthy within this long is replaced by a new one.
@@ -102,11 +102,12 @@ impl Provider for SimProvider {
         Ok(())
     }
 
-    fn lacks(&self, profile: &crate::Profile) -> Option<String> {
-        let changes = profile.kind_config.as_ref()?.changes();
-        let (fields, file) = (changes.join(", "), &profile.name);
-        (!changes.is_empty())
-            .then(|| format!("it needs a real cluster: the simulation does not have the {fields} of {file}"))
+    fn lacks(&self, profile: &Profile) -> Option<String> {
+        let mut lacking = profile.kind_config.as_ref()?.changes();
+        lacking.extend((profile.count(NodeRole::Worker) == 0).then_some("pods on control planes"));
+        let (what, file) = (lacking.join(", "), &profile.name);
+        (!lacking.is_empty())
+            .then(|| format!("it needs a real cluster: the simulation does not have the {what} of {file}"))
     }
 
     async fn list(&self) -> Result<Vec<ListedCluster>, ClusterError> {

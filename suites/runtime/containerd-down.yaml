@@ -16,6 +16,8 @@ spec:
   assertions:
     # Running containers do not need the runtime.
     - succeeds: {of: workload/pod/@target, share: 0.99}
+    # The node's pods leave the Service when it is not ready, so another worker must serve.
+    - succeeds: {of: workload/pod/@others, share: 0.99}
     - gap: {of: workload/service/*, max: 3s}
     - gap: {of: api/write/lb/reused, max: 3s}
   variants:

@@ -20,7 +20,7 @@ fn built_in_experiments_run_on_its_nodes_or_are_skipped_with_the_reason() {
     let mut command = recoup(dir.path(), &["run", "--cluster", "sim", "--smoke"]);
     let (code, out, err) = read(&command.env("RECOUP_KIND_CONFIG", "my/kind.yaml").output().unwrap());
     assert_eq!(code, 0, "{out}{err}");
-    assert!(out.contains("it needs 3 control planes and has 1"), "{out}");
+    assert!(out.contains("It needs 3 control planes and has 1"), "{out}");
     let results = fs::read(only_run(dir.path()).join("results.json")).unwrap();
     let cluster = &serde_json::from_slice::<serde_json::Value>(&results).unwrap()["clusters"][0];
     assert_eq!(cluster["profile"], "./my/kind.yaml");
