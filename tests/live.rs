@@ -100,6 +100,7 @@ impl Live {
             adopt: adopt.is_some(),
             ingress_class: None,
             name: adopt.or_else(|| read("RECOUP_NAME")),
+            kind_config: read("RECOUP_KIND_CONFIG").map(Into::into),
             image: None,
             version: read("RECOUP_KUBERNETES"),
             delete: !keep,

@@ -40,7 +40,7 @@ use crate::{
 };
 
 pub fn plan(args: &args::Plan) -> Result<()> {
-    let plans = select(&args.selection)?;
+    let plans = args.kind_config.apply(select(&args.selection)?);
     let kind = if args.cluster == ClusterOption::Sim { ProviderKind::Sim } else { ProviderKind::Kind };
     // Must outlive the clusters, whose connections run on it.
     let runtime = runtime::of(kind)?;

@@ -138,7 +138,10 @@ pub fn requirements(plan: &Plan) -> Requirements {
         if pattern.0.starts_with("podmesh/") {
             needs.workers = needs.workers.max(2);
         } else if others(&pattern.0, "workload/") || others(&pattern.0, "health/") {
-            needs.workers = needs.workers.max(if hits_workers(plan) { 2 } else { 1 });
+            // The worker of a killed container is a target too, and only workers have pods.
+            let kills = plan.steps.iter().any(|step| matches!(step, Step::KillContainer(_)));
+            let takes_one = hits_workers(plan) || (kills && others(&pattern.0, "workload/"));
+            needs.workers = needs.workers.max(if takes_one { 2 } else { 1 });
         } else if others(&pattern.0, "api/") || others(&pattern.0, "etcd/") {
             // With two members, the loss of one leaves no majority.
             let stops = |effect: &Effect| {
@@ -184,7 +187,7 @@ mod tests {
     #[test]
     fn requirements_follow_from_steps_and_milestones() {
         let quorum = of("etcd/quorum-loss");
-        assert_eq!((quorum.control_planes, quorum.workers), (3, 1));
+        assert_eq!((quorum.control_planes, quorum.workers), (3, 2));
         assert!(quorum.capabilities.contains(&Capability::StaticPods));
         let kubelet = of("kubelet/down");
         assert_eq!((kubelet.control_planes, kubelet.workers), (0, 2));
@@ -233,7 +236,8 @@ mod tests {
     fn a_small_profile_lacks_nodes_and_zones() {
         let zone = "zone-a".to_owned();
         let single = [(NodeRole::ControlPlane, Some(&zone)), (NodeRole::Worker, None)];
-        assert_eq!(of("etcd/quorum-loss").lacking(&single), ["it needs 3 control planes and has 1"]);
+        let both = ["it needs 3 control planes and has 1", "it needs 2 workers and has 1"];
+        assert_eq!(of("etcd/quorum-loss").lacking(&single), both);
         assert!(of("kubelet/crash-patterns/one").lacking(&single).is_empty());
         let unlisted = of("workload/kill/one").lacking(&[]);
         assert_eq!(unlisted, ["it needs 1 worker, and the API shows no nodes"]);
