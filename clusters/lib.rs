@@ -1,9 +1,12 @@
 //! Clusters to experiment on: one trait, and a folder for each provider with the same file names.
 
+pub mod agent;
 pub mod cluster;
+mod docker;
 pub mod driver;
 pub mod existing;
 pub mod kind;
+pub mod kind_config;
 pub mod kubernetes;
 pub mod manifests;
 pub mod ownership;
@@ -19,7 +22,5 @@ pub use cluster::{
 };
 pub use kubernetes::noting_resends;
 pub use ownership::{ClusterLock, Holder, Note, NotedUndo};
-pub use profile::{LeaderElection, PROFILES, Profile, ProfileNode};
-pub use provider::{
-    ClusterCreation, ClusterRequest, Discarded, ListedCluster, Nodes, Objects, Progress, Provider,
-};
+pub use profile::{LeaderElection, PROFILES, Profile, ProfileError, ProfileNode};
+pub use provider::{ClusterCreation, ClusterRequest, Discarded, ListedCluster, Nodes, Objects, Progress, Provider};
