@@ -23,6 +23,8 @@ use recoup_model::{
 };
 
 use crate::Nodes;
+pub use k8s_openapi;
+pub use kube;
 pub(crate) use recoup_node::LOAD_NAMESPACE;
 
 /// One attempt at an observation.

@@ -37,7 +37,7 @@ jobs:
       - run: cargo xtask check
       - run: cargo xtask docs --check
       - name: shell scripts
-        run: shellcheck scripts/setup scripts/protoc scripts/github-run .ci/run
+        run: shellcheck scripts/setup scripts/protoc scripts/github-run .ci/run examples/operator/build-image
       - name: workflows
         run: go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
       - name: the checksums of kind are those of its release
@@ -144,12 +144,22 @@ jobs:
         # cargo cannot fetch from a shallow clone.
         with: {persist-credentials: false, fetch-depth: 0}
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
-      - run: sudo apt-get update && sudo apt-get install --yes protobuf-compiler libprotobuf-dev
-      - name: cargo install, outside of the checkout
+      - name: cargo install, outside of the checkout and without protoc
         working-directory: ${{ runner.temp }}
+        env:
+          PROTOC: /nonexistent
         run: |
           cargo install --locked --debug --git "file://$GITHUB_WORKSPACE" recoup
           recoup run --cluster sim
+      - name: the library as a git dependency, without protoc
+        working-directory: ${{ runner.temp }}
+        env:
+          PROTOC: /nonexistent
+        run: |
+          cp -r "$GITHUB_WORKSPACE/examples/operator" .
+          cd operator
+          sed -i "s|^recoup = .*|recoup = { git = \"file://$GITHUB_WORKSPACE\" }|" Cargo.toml
+          cargo check --all-targets
       - name: the container image
         run: recoup run --in-container --cluster sim
 

@@ -42,7 +42,7 @@ jobs:
           versions=$(cargo xtask versions --json)
           echo "$versions"
           echo "json=$versions" >> "$GITHUB_OUTPUT"
-      - run: cargo build --locked --package recoup
+      - run: cargo build --locked --package recoup --features etcd-client
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
           name: recoup

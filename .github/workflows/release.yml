@@ -34,7 +34,7 @@ jobs:
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --target "$TARGET"
       # For the parts that are written in C.
       - run: sudo apt-get update && sudo apt-get install --yes musl-tools
-      - run: cargo build --locked --release --bin recoup --target "$TARGET"
+      - run: cargo build --locked --release --bin recoup --features etcd-client --target "$TARGET"
       - run: |
           mkdir release
           install "target/$TARGET/release/recoup" "release/$PROGRAM"

@@ -7,7 +7,7 @@ RUN apt-get update && apt-get install --yes --no-install-recommends busybox dock
 WORKDIR /src
 COPY . .
 RUN scripts/setup --kind
-RUN cargo install --locked --path harness/cli
+RUN cargo install --locked --path harness/cli --features etcd-client
 # The programs, the libraries that they load, and the certificates of public authorities.
 RUN mkdir -p /image/usr/bin /image/tmp /image/root && chmod 1777 /image/tmp && ln -s usr/bin /image/bin && \
     for name in busybox docker kind recoup; do cp "$(command -v $name)" /image/usr/bin || exit; done && \

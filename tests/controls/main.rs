@@ -25,22 +25,16 @@ use std::{
 use anyhow::{Context, Result, anyhow};
 use control::{Control, ControlFile, controls};
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
+use recoup::internal::{Live, reap_if_asked};
 use recoup_clusters::select::provider;
 use recoup_engine::Settings;
 use recoup_model::{cluster::topology::ProviderKind, plan::builtin::builtin, result::Verdict};
-use recoup_tests::live::{Live, reap};
 use run::{ControlResult, Runner};
 use table::Row;
 
 fn main() -> ExitCode {
-    if let Some(reaped) = reap() {
-        return match reaped {
-            Ok(()) => ExitCode::SUCCESS,
-            Err(error) => {
-                eprintln!("error: {error:#}");
-                ExitCode::FAILURE
-            }
-        };
+    if let Some(exit) = reap_if_asked() {
+        return exit;
     }
     match run(Arguments::from_args()) {
         Ok(code) => code,
@@ -110,7 +104,7 @@ fn run(mut arguments: Arguments) -> Result<ExitCode> {
 }
 
 fn program(kind: bool, plans: &[recoup_model::plan::Plan]) -> Result<Program> {
-    let live = Live::from_env(plans)?;
+    let live = Live::from_env(plans, &recoup_tests::defaults())?;
     let real = match live.chosen() {
         Ok(chosen) if kind && chosen.kind == ProviderKind::Kind => Ok(()),
         Ok(_) => Err("needs a real cluster: set RECOUP_CLUSTER=kind".to_owned()),

@@ -6,6 +6,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail};
+use recoup::internal::explain;
 use recoup_clusters::{Provider, select::provider, sim::SimProvider};
 use recoup_engine::{EngineError, Session, Settings, reaper::Reaper, runtime, undo_log::UndoLog};
 use recoup_model::{
@@ -14,10 +15,7 @@ use recoup_model::{
     record::event::{Event, Record},
     result::{ExperimentResult, Verdict},
 };
-use recoup_tests::{
-    faulty::{FaultyProvider, Interceptor},
-    live::explain,
-};
+use recoup_tests::faulty::{FaultyProvider, Interceptor};
 
 use crate::{
     cluster::ClusterControl,

@@ -4,8 +4,9 @@
 
 use std::{env, process::Command};
 
+use recoup::internal::{Ended, Live};
 use recoup_model::plan::{builtin::builtin, from_suite::load};
-use recoup_tests::live::{Ended, Live};
+use recoup_tests::defaults;
 
 /// Runs `test` in a child process, without Docker and with only these variables. Returns its stderr.
 fn run_without_docker(test: &str, variables: &[(&str, &str)]) -> String {
@@ -28,9 +29,9 @@ fn one_experiment_of_the_suites() {
     // Any experiment that the simulation can run.
     let plans: Vec<_> =
         builtin().unwrap().into_iter().filter(|plan| plan.id == "scheduler/lease-expiry/kill").collect();
-    let mut live = Live::from_env(&plans).unwrap();
+    let mut live = Live::from_env(&plans, &defaults()).unwrap();
     eprintln!("chosen: {:?}", live.chosen().map(|chosen| (chosen.kind, chosen.warning())));
-    match live.run(&plans[0]) {
+    match live.run(&plans[0].id) {
         Ended::Failed(text) => eprintln!("failed: {text}"),
         other => eprintln!("ended: {other:?}"),
     }
@@ -60,12 +61,11 @@ fn outside_ci_the_suites_are_simulated_with_a_warning() {
 #[test]
 #[ignore = "started by the others, in an environment of its own"]
 fn a_skipped_experiment_of_the_suites() {
-    let plans = builtin().unwrap();
-    let mut live = Live::from_env(&plans).unwrap();
     // The simulation has no disks.
-    let skipped = plans.iter().find(|plan| plan.id == "etcd/full-disk").unwrap();
-    live.select(|plan| plan == skipped);
-    assert!(matches!(live.run(skipped), Ended::Skipped(_)));
+    let mut plans = builtin().unwrap();
+    plans.retain(|plan| plan.id == "etcd/full-disk");
+    let mut live = Live::from_env(&plans, &defaults()).unwrap();
+    assert!(matches!(live.run(&plans[0].id), Ended::Skipped(_)));
     eprintln!("finished: {:?}", live.finish().map(drop));
 }
 
@@ -83,6 +83,6 @@ fn the_suites_refuse_an_experiment_that_names_a_program() {
     let suite = "apiVersion: recoup/v1\nkind: Experiment\nmetadata: {name: a/b}\nspec:\n  hypothesis: h\n  \
         profile: ha\n  assertions: [{gap: {of: api/read/lb/reused, max: 5s}}]\n  \
         variants: [{name: default, steps: [{operation: {name: x, driver: ./theirs}}]}]\n";
-    let refused = Live::from_env(&load("x.yaml", suite).unwrap()).err().unwrap().to_string();
+    let refused = Live::from_env(&load("x.yaml", suite).unwrap(), &defaults()).err().unwrap().to_string();
     assert!(refused.contains("a/b would run the program \"./theirs\""), "{refused}");
 }

@@ -113,16 +113,12 @@ pub fn is_final(failure: &Failure) -> bool {
         && !passes.iter().any(|words| failure.message.contains(words))
 }
 
-pub fn of_etcd(error: etcd_client::Error) -> Failure {
-    match error {
-        etcd_client::Error::GRpcStatus(status) => match status.source() {
-            // The client derived this status from a connection error.
-            Some(source) => from_chain(source),
-            None => Failure::new(of_grpc(i32::from(status.code())), status.message()),
-        },
-        etcd_client::Error::TransportError(error) => from_transport(error),
-        etcd_client::Error::IoError(error) => from_transport(error),
-        other => Failure::new(FailureClass::Observer, other),
+/// The failure of a gRPC call.
+pub fn from_grpc(status: tonic::Status) -> Failure {
+    match status.source() {
+        // The client derived this status from a connection error.
+        Some(source) => from_chain(source),
+        None => Failure::new(of_grpc(i32::from(status.code())), status.message()),
     }
 }
 

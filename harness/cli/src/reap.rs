@@ -1,6 +1,11 @@
 //! `recoup reap`: the reaper of a run, see [`recoup_engine::reaper`].
 
-use std::{path::Path, process::Command, sync::Arc};
+use std::{
+    io::Write,
+    path::{Path, PathBuf},
+    process::Command,
+    sync::Arc,
+};
 
 use anyhow::Result;
 use recoup_clusters::{
@@ -31,7 +36,17 @@ pub fn command(dir: &Path, kubeconfig: &KubeconfigOptions) -> Command {
 }
 
 pub fn reap(args: &args::Reap) -> Result<Exit> {
-    for path in &args.driver {
+    watch(&args.dir, &args.reached.options(), &args.driver, std::io::stdout())
+}
+
+/// Watches the run in `dir` until stdin is closed. Says to `ready` when it has begun.
+pub fn watch(
+    dir: &Path,
+    kubeconfig: &KubeconfigOptions,
+    drivers: &[PathBuf],
+    ready: impl Write,
+) -> Result<Exit> {
+    for path in drivers {
         // The other undos do not depend on a driver that is gone.
         if let Err(error) = driver::allow(path) {
             tracing::error!(%error, "the driver {} cannot be used", path.display());
@@ -39,11 +54,11 @@ pub fn reap(args: &args::Reap) -> Result<Exit> {
     }
     let provider = |kind| -> Arc<dyn Provider> {
         match kind {
-            ProviderKind::Existing => Arc::new(ExistingProvider::new(args.reached.options(), None, false)),
+            ProviderKind::Existing => Arc::new(ExistingProvider::new(kubeconfig.clone(), None, false)),
             kind => provider(kind),
         }
     };
-    let watching = reaper::watch(&args.dir, std::io::stdin(), std::io::stdout(), provider);
+    let watching = reaper::watch(dir, std::io::stdin(), ready, provider);
     let left = runtime::real_time()?.block_on(watching)?;
     Ok(if left == 0 { Exit::Passed } else { Exit::Unhealed })
 }

@@ -20,6 +20,7 @@ use recoup_model::{
 use crate::{
     args::Selection,
     exit::{CliError, Exit},
+    suite_file::is_suite,
     terminal::terminal,
     user_file,
 };
@@ -53,12 +54,7 @@ pub fn select(selection: &Selection) -> Result<Vec<Plan>> {
             }
             plans.extend(matching.into_iter().cloned());
         } else if path.exists() {
-            let found = find_suite_files(path)?;
-            if found.is_empty() {
-                let message = format!("{wanted}: the directory has no suite file (*.yaml)");
-                return Err(CliError::new(Exit::Usage, message, "name another directory").into());
-            }
-            files.extend(found);
+            files.extend(require_suite_files(path)?);
         } else {
             return Err(unknown(wanted, &known).into());
         }
@@ -145,6 +141,17 @@ fn similar_ids<'a>(wanted: &str, known: &'a [Plan]) -> Vec<&'a str> {
     nearest(wanted, ids.filter(|id| id.split('/').any(|part| wanted.split('/').any(|one| one == part))))
 }
 
+/// As [`find_suite_files`], but a directory without any is an error.
+pub fn require_suite_files(path: &Path) -> Result<Vec<PathBuf>> {
+    let found = find_suite_files(path)?;
+    if found.is_empty() {
+        let message =
+            format!("{}: the directory has no suite file (*.yaml with `kind: Experiment`)", path.display());
+        return Err(CliError::new(Exit::Usage, message, "name another directory").into());
+    }
+    Ok(found)
+}
+
 /// The file, or all suite files in the directory and below, sorted.
 fn find_suite_files(path: &Path) -> Result<Vec<PathBuf>> {
     if !path.is_dir() {
@@ -174,7 +181,9 @@ fn search(dir: &Path, searched: &mut BTreeSet<PathBuf>, found: &mut Vec<PathBuf>
                 let message = format!("{}: this is not a regular file", entry.display());
                 return Err(CliError::new(Exit::Usage, message, "move it out of the directory").into());
             }
-            found.push(entry);
+            if is_suite(&entry) {
+                found.push(entry);
+            }
         }
     }
     Ok(())

@@ -27,6 +27,7 @@ use crate::{
     in_flight::{ANSWER_LIMIT, InFlight, answer_limit},
     probes::Latest,
     recorder::Recorder,
+    remote::RemoteControl,
     sync::lock,
     undo_log::{DISK_LIMIT, Entry, SETUP, UndoLog},
 };
@@ -52,6 +53,8 @@ pub struct Context {
     pub cancel: CancellationToken,
     /// Cancelled to end the faults early, once their milestones are reached.
     pub reached: CancellationToken,
+    /// Set if a program controls the experiment.
+    pub remote: Option<RemoteControl>,
     /// Actions that nodes have not answered yet.
     pub in_flight: InFlight,
     /// The probes' last good answers.
@@ -81,8 +84,9 @@ impl Context {
             lock,
             recorder,
             undo_log,
-            cancel,
+            cancel: RemoteControl::current().map_or(cancel, |remote| remote.abort),
             reached: CancellationToken::new(),
+            remote: RemoteControl::current(),
             in_flight,
             latest: Latest::default(),
             flag_deadlines: Arc::default(),

@@ -315,6 +315,7 @@ async fn inject_and_recover(context: Context, plan: Plan) -> Result<(), Experime
         for (number, step) in (1..).zip(&plan.steps) {
             steps::begin(&context, number, step).await?;
         }
+        let _remote = context.remote.as_ref().map(|remote| remote.hand_over(&context));
         recover(&context, &plan).await
     };
     task.spawn(running.in_current_span());

@@ -39,6 +39,18 @@ fn a_mounted_config_map_has_each_experiment_once_and_a_clash_names_both_files() 
 }
 
 #[test]
+fn other_yaml_in_a_directory_is_left_alone_unless_it_is_named() {
+    let dir = tempfile::tempdir().unwrap();
+    let here = dir.path();
+    write(here, "mine/suite.yaml");
+    fs::write(here.join("mine/app.yaml"), "apiVersion: v1\nkind: Service\n").unwrap();
+    let (code, out, err) = run_recoup(here, &["list", "mine"]);
+    assert!(code == 0 && out.contains("My own words"), "{out}{err}");
+    let (code, _, err) = run_recoup(here, &["list", "mine/app.yaml"]);
+    assert!(code == 2 && err.contains("this is a Service"), "{err}");
+}
+
+#[test]
 fn a_file_of_the_user_takes_the_place_of_a_built_in_experiment_and_a_line_says_so() {
     let dir = tempfile::tempdir().unwrap();
     let here = dir.path();

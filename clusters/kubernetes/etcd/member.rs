@@ -1,4 +1,4 @@
-//! The etcd members, each asked directly with the certificate that its node's own health check uses.
+//! One member: what recoup asks it, and within which time.
 
 use std::{
     collections::BTreeSet,
@@ -7,10 +7,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use etcd_client::{
-    AlarmAction, AlarmType, Certificate, Client, ConnectOptions, DeleteOptions, GetOptions, Identity,
-    ResponseHeader, StatusResponse, TlsOptions,
-};
 use futures::future::join_all;
 use recoup_model::cluster::{
     membership::ListedMember,
@@ -18,15 +14,22 @@ use recoup_model::cluster::{
 };
 use rustls::ClientConfig;
 use tokio::{net::TcpStream, time::timeout};
+use tonic::transport::{Certificate, ClientTlsConfig, Identity};
 
 use super::{
-    client::{
-        failure::{observer, of_etcd, timed_out, while_doing},
-        tls::client_tls,
-    },
-    host::API_SERVER_MANIFEST,
+    DefaultClient,
+    client::{Client, Page, Status},
 };
-use crate::{ClusterError, ReadBack};
+use crate::{
+    ClusterError, ReadBack,
+    kubernetes::{
+        client::{
+            failure::{observer, timed_out, while_doing},
+            tls::client_tls,
+        },
+        host::API_SERVER_MANIFEST,
+    },
+};
 
 /// Where kubeadm has members listen for clients.
 const PORT: u16 = 2379;
@@ -45,7 +48,7 @@ const RECONNECT: Duration = Duration::from_secs(2);
 const LIST_LIMIT: Duration = Duration::from_secs(2);
 
 /// One member.
-pub struct Member {
+pub struct Member<C = DefaultClient> {
     /// Its node.
     pub node: String,
     /// Where it listens for clients.
@@ -54,20 +57,19 @@ pub struct Member {
     pub tls: ClientConfig,
     /// The keys of the nodes' Leases begin like this.
     node_leases: String,
-    options: ConnectOptions,
+    /// The same identity, for gRPC.
+    grpc_tls: Option<ClientTlsConfig>,
     /// The current connection, and when it was made.
-    client: Mutex<(Client, Instant)>,
+    client: Mutex<(C, Instant)>,
 }
 
 /// What a member says about itself, as it is recorded.
-pub fn observed(status: &StatusResponse) -> Observed {
-    let id = status.header().map(ResponseHeader::member_id).unwrap_or_default();
+pub fn observed(status: &Status) -> Observed {
     Observed::Member {
-        id: format!("{id:x}"),
-        // 0 if it knows none.
-        leader: (status.leader() != 0).then(|| format!("{:x}", status.leader())),
-        term: status.raft_term(),
-        applied: status.raft_applied_index(),
+        id: format!("{:x}", status.member),
+        leader: (status.leader != 0).then(|| format!("{:x}", status.leader)),
+        term: status.term,
+        applied: status.applied,
     }
 }
 
@@ -86,31 +88,32 @@ impl Member {
             file("healthcheck-client.key")
         )?;
         let tls = client_tls(&authority, &certificate, &key)?;
-        let options = TlsOptions::new()
+        let grpc_tls = ClientTlsConfig::new()
             .ca_certificate(Certificate::from_pem(authority))
             .identity(Identity::from_pem(certificate, key))
             .domain_name(address.to_string());
-        let options = ConnectOptions::new().with_tls(options).with_connect_timeout(Duration::from_secs(1));
         let url = format!("https://{}", SocketAddr::new(address, PORT));
-        let member = Member::new(node, url, tls, options).await;
+        let member = Member::new(node, url, tls, Some(grpc_tls)).await;
         let member = member.map_err(while_doing(format!("make a client for the etcd member on {node}")))?;
         // A killed run may have left it elsewhere.
         let manifest = read(API_SERVER_MANIFEST.to_owned()).await.unwrap_or_default();
         Ok(Member { node_leases: find_node_leases(&String::from_utf8_lossy(&manifest)), ..member })
     }
+}
 
-    async fn new(
+impl<C: Client> Member<C> {
+    pub(super) async fn new(
         node: &str,
         url: String,
         tls: ClientConfig,
-        options: ConnectOptions,
-    ) -> Result<Member, Failure> {
-        let client = Client::connect([&url], Some(options.clone())).await.map_err(of_etcd)?;
+        grpc_tls: Option<ClientTlsConfig>,
+    ) -> Result<Self, Failure> {
+        let client = C::new(&url, grpc_tls.clone()).await?;
         let client = Mutex::new((client, Instant::now()));
-        Ok(Member { node: node.to_owned(), url, tls, node_leases: find_node_leases(""), options, client })
+        Ok(Member { node: node.to_owned(), url, tls, node_leases: find_node_leases(""), grpc_tls, client })
     }
 
-    fn client(&self) -> Client {
+    fn client(&self) -> C {
         self.client.lock().unwrap_or_else(PoisonError::into_inner).0.clone()
     }
 
@@ -118,44 +121,42 @@ impl Member {
     async fn within<T>(
         &self,
         limit: Duration,
-        call: impl Future<Output = Result<T, etcd_client::Error>>,
+        call: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Failure> {
         if let Ok(answer) = timeout(limit, call).await {
-            return answer.map_err(of_etcd);
+            return answer;
         }
         let old = self.client.lock().unwrap_or_else(PoisonError::into_inner).1.elapsed() > RECONNECT;
-        if old && let Ok(client) = Client::connect([&self.url], Some(self.options.clone())).await {
+        if old && let Ok(client) = C::new(&self.url, self.grpc_tls.clone()).await {
             *self.client.lock().unwrap_or_else(PoisonError::into_inner) = (client, Instant::now());
         }
         Err(timed_out(limit))
     }
 
-    pub async fn status(&self, limit: Duration) -> Result<StatusResponse, Failure> {
+    pub async fn status(&self, limit: Duration) -> Result<Status, Failure> {
         self.within(limit, self.client().status()).await
     }
 
     /// The alarms of all members, as `etcdctl alarm list` names them.
     pub async fn alarms(&self, limit: Duration) -> Result<Vec<String>, Failure> {
-        let answer = self.within(limit, self.client().alarm(AlarmAction::Get, AlarmType::None, None)).await?;
-        let names = answer.alarms().iter().map(|one| one.alarm().as_str_name().to_owned());
-        Ok(names.collect::<BTreeSet<_>>().into_iter().collect())
+        let names = self.within(limit, self.client().alarms()).await?;
+        Ok(BTreeSet::from_iter(names).into_iter().collect())
     }
 
     /// Puts a number under its own key in this stream, and returns the new revision.
     pub async fn put(&self, number: u64, limit: Duration) -> Result<Option<u64>, Failure> {
         let key = format!("{PUTS}{}/{number}", self.node);
-        let answer = self.within(limit, self.client().put(key, number.to_string(), None)).await?;
-        Ok(answer.header().and_then(|header| u64::try_from(header.revision()).ok()))
+        let revision = self.within(limit, self.client().put(key.into(), number.to_string().into())).await?;
+        Ok(revision.and_then(|revision| u64::try_from(revision).ok()))
     }
 
     /// The revision at which the Lease of that node was last written. Linearizable: through a member that lags behind
     /// its leader, a healthy kubelet would look silent.
     pub async fn node_lease(&self, node: &str, limit: Duration) -> Result<u64, Failure> {
         let key = format!("{}{node}", self.node_leases);
-        let options = GetOptions::new().with_keys_only();
-        let answer = self.within(limit, self.client().get(key.as_str(), Some(options))).await?;
+        let revision = self.within(limit, self.client().revision_of(key.clone().into())).await?;
         let missing = || Failure::new(FailureClass::Rejected, format!("there is no {key}"));
-        let revision = answer.kvs().first().ok_or_else(missing)?.mod_revision();
+        let revision = revision.ok_or_else(missing)?;
         u64::try_from(revision).map_err(|_| Failure::new(FailureClass::Malformed, revision))
     }
 
@@ -170,8 +171,7 @@ impl Member {
         loop {
             let page = self.page(PREFIX.into(), end_of(PREFIX), limit).await?;
             let Some((last, _)) = page.pairs.last() else { return Ok(()) };
-            let options = DeleteOptions::new().with_range(after(last));
-            self.within(limit, self.client().delete(PREFIX, Some(options))).await?;
+            self.within(limit, self.client().delete(PREFIX.into(), after(last))).await?;
             if !page.more {
                 return Ok(());
             }
@@ -180,11 +180,7 @@ impl Member {
 
     /// The first pairs from one key up to another, at most [`PAGE`].
     async fn page(&self, from: Vec<u8>, to: Vec<u8>, limit: Duration) -> Result<Page, Failure> {
-        let options = GetOptions::new().with_range(to).with_limit(i64::from(PAGE));
-        let mut answer = self.within(limit, self.client().get(from, Some(options))).await?;
-        let more = answer.more();
-        let pairs = answer.take_kvs().into_iter().map(etcd_client::KeyValue::into_key_value).collect();
-        Ok(Page { pairs, more })
+        self.within(limit, self.client().range(from, to, i64::from(PAGE))).await
     }
 }
 
@@ -193,13 +189,6 @@ fn find_node_leases(manifest: &str) -> String {
     let prefix = manifest.lines().find_map(|line| Some(line.split_once("--etcd-prefix=")?.1));
     let prefix = prefix.unwrap_or("/registry").trim_matches(['"', '\'', ' ', '/']);
     format!("/{prefix}/leases/kube-node-lease/")
-}
-
-/// Some pairs of a range, in the order of their keys.
-struct Page {
-    pairs: Vec<(Vec<u8>, Vec<u8>)>,
-    /// More pairs follow.
-    more: bool,
 }
 
 /// The smallest key greater than `key`.
@@ -238,26 +227,19 @@ async fn read_pages<F: Future<Output = Result<Page, Failure>>>(
 }
 
 /// etcd's member list from the first member that answers, and whether each listed member accepts connections.
-pub async fn list_members(members: &[Member]) -> Result<Vec<ListedMember>, Failure> {
+pub async fn list_members<C: Client>(members: &[Member<C>]) -> Result<Vec<ListedMember>, Failure> {
     let mut last = observer("the cluster has no etcd member");
     for member in members {
-        match member.within(LIST_LIMIT, member.client().member_list()).await {
-            Ok(answer) => return Ok(join_all(answer.members().iter().map(check_member)).await),
+        match member.within(LIST_LIMIT, member.client().members()).await {
+            Ok(listed) => return Ok(join_all(listed.into_iter().map(check_member)).await),
             Err(failure) => last = failure,
         }
     }
     Err(last)
 }
 
-async fn check_member(member: &etcd_client::Member) -> ListedMember {
-    ListedMember {
-        id: format!("{:x}", member.id()),
-        name: member.name().to_owned(),
-        peer_urls: member.peer_urls().to_vec(),
-        client_urls: member.client_urls().to_vec(),
-        learner: member.is_learner(),
-        reachable: accepts_any(member.client_urls()).await,
-    }
+async fn check_member(member: ListedMember) -> ListedMember {
+    ListedMember { reachable: accepts_any(&member.client_urls).await, ..member }
 }
 
 /// Whether any of these URLs accepts a connection. None if there are none: the member has never started.
@@ -269,40 +251,9 @@ async fn accepts_any(urls: &[String]) -> Option<bool> {
 
 #[cfg(test)]
 mod tests {
-    use std::{
-        cell::Cell,
-        collections::BTreeMap,
-        net::{TcpListener, TcpStream},
-        thread,
-    };
+    use std::{cell::Cell, collections::BTreeMap, net::TcpListener};
 
     use super::*;
-    use crate::kubernetes::client::tls::trust;
-
-    async fn member(address: SocketAddr) -> Member {
-        let tls = trust(Vec::new()).unwrap();
-        Member::new("cp", format!("http://{address}"), tls, ConnectOptions::new()).await.unwrap()
-    }
-
-    /// The failure of a put to a server that does this to every connection.
-    async fn fail(each: fn(TcpStream)) -> FailureClass {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let member = member(listener.local_addr().unwrap()).await;
-        thread::spawn(move || listener.incoming().flatten().for_each(each));
-        member.put(0, Duration::from_secs(1)).await.unwrap_err().class
-    }
-
-    #[tokio::test]
-    async fn failures_of_members_are_classified() {
-        let nobody = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-        let down = member(nobody).await;
-        for number in 0..3 {
-            let failure = down.put(number, Duration::from_secs(2)).await.unwrap_err();
-            assert_eq!(failure.class, FailureClass::Refused, "{failure}");
-        }
-        assert_eq!(fail(std::mem::forget).await, FailureClass::Timeout);
-        assert_eq!(fail(drop).await, FailureClass::Reset);
-    }
 
     /// Regression: every node lease was reported as missing.
     #[test]

@@ -1,0 +1,212 @@
+//! The calls through tonic alone. The messages are declared here, with only the fields that recoup uses, so the build
+//! needs no `protoc`. Their tags are those of etcd's API v3; the tests compare them with etcd-client's.
+
+use async_trait::async_trait;
+use hyper::http::uri::PathAndQuery;
+use prost::Message;
+use recoup_model::cluster::{membership::ListedMember, observation::Failure};
+use tonic::{
+    Request,
+    client::Grpc,
+    transport::{Channel, ClientTlsConfig, Endpoint},
+};
+use tonic_prost::ProstCodec;
+
+use super::client::{CONNECT_LIMIT, Client, Page, Status};
+use crate::kubernetes::client::failure::{from_grpc, from_transport};
+
+#[derive(Clone)]
+pub struct DeclaredClient(Channel);
+
+impl DeclaredClient {
+    /// `()` stands for a message of which no field is used.
+    async fn call<Q, A>(&self, method: &'static str, request: Q) -> Result<A, Failure>
+    where
+        Q: Message + 'static,
+        A: Message + Default + 'static,
+    {
+        let mut grpc = Grpc::new(self.0.clone());
+        grpc.ready().await.map_err(from_transport)?;
+        let answer =
+            grpc.unary(Request::new(request), PathAndQuery::from_static(method), ProstCodec::default());
+        Ok(answer.await.map_err(from_grpc)?.into_inner())
+    }
+
+    async fn read(&self, keys: Keys) -> Result<Pairs, Failure> {
+        self.call("/etcdserverpb.KV/Range", keys).await
+    }
+}
+
+#[async_trait]
+impl Client for DeclaredClient {
+    async fn new(url: &str, tls: Option<ClientTlsConfig>) -> Result<Self, Failure> {
+        let mut endpoint = Endpoint::from_shared(url.to_owned()).map_err(from_transport)?;
+        if let Some(tls) = tls {
+            endpoint = endpoint.tls_config(tls).map_err(from_transport)?;
+        }
+        // A balanced channel, as etcd-client has it, so that both connect and fail alike.
+        Ok(DeclaredClient(Channel::balance_list([endpoint.connect_timeout(CONNECT_LIMIT)].into_iter())))
+    }
+
+    async fn status(&self) -> Result<Status, Failure> {
+        let State { header, version, leader, term, applied } =
+            self.call("/etcdserverpb.Maintenance/Status", ()).await?;
+        Ok(Status { member: header.unwrap_or_default().member, leader, term, applied, version })
+    }
+
+    async fn alarms(&self) -> Result<Vec<String>, Failure> {
+        // The default request asks for all alarms.
+        let Alarms { alarms } = self.call("/etcdserverpb.Maintenance/Alarm", ()).await?;
+        let name = |alarm: Alarm| match alarm.kind {
+            1 => "NOSPACE",
+            2 => "CORRUPT",
+            _ => "NONE",
+        };
+        Ok(alarms.into_iter().map(name).map(str::to_owned).collect())
+    }
+
+    async fn members(&self) -> Result<Vec<ListedMember>, Failure> {
+        let Members { members } = self.call("/etcdserverpb.Cluster/MemberList", ()).await?;
+        let listed = members.into_iter().map(|Listed { id, name, peer_urls, client_urls, learner }| {
+            ListedMember { id: format!("{id:x}"), name, peer_urls, client_urls, learner, reachable: None }
+        });
+        Ok(listed.collect())
+    }
+
+    async fn put(&self, key: Vec<u8>, value: Vec<u8>) -> Result<Option<i64>, Failure> {
+        let Written { header } = self.call("/etcdserverpb.KV/Put", Put { key, value }).await?;
+        Ok(header.map(|header| header.revision))
+    }
+
+    async fn revision_of(&self, key: Vec<u8>) -> Result<Option<i64>, Failure> {
+        let answer = self.read(Keys { from: key, without_values: true, ..Keys::default() }).await?;
+        Ok(answer.pairs.first().map(|pair| pair.revision))
+    }
+
+    async fn range(&self, from: Vec<u8>, to: Vec<u8>, limit: i64) -> Result<Page, Failure> {
+        let Pairs { pairs, more } = self.read(Keys { from, to, limit, without_values: false }).await?;
+        Ok(Page { pairs: pairs.into_iter().map(|pair| (pair.key, pair.value)).collect(), more })
+    }
+
+    async fn delete(&self, from: Vec<u8>, to: Vec<u8>) -> Result<(), Failure> {
+        self.call("/etcdserverpb.KV/DeleteRange", Deletion { from, to }).await
+    }
+}
+
+/// etcd's `ResponseHeader`.
+#[derive(Clone, Message)]
+pub(super) struct Header {
+    #[prost(uint64, tag = 2)]
+    pub member: u64,
+    #[prost(int64, tag = 3)]
+    pub revision: i64,
+}
+
+/// `StatusResponse`.
+#[derive(Clone, Message)]
+pub(super) struct State {
+    #[prost(message, optional, tag = 1)]
+    pub header: Option<Header>,
+    #[prost(string, tag = 2)]
+    pub version: String,
+    #[prost(uint64, tag = 4)]
+    pub leader: u64,
+    #[prost(uint64, tag = 6)]
+    pub term: u64,
+    #[prost(uint64, tag = 7)]
+    pub applied: u64,
+}
+
+/// `AlarmResponse`.
+#[derive(Clone, Message)]
+pub(super) struct Alarms {
+    #[prost(message, repeated, tag = 2)]
+    pub alarms: Vec<Alarm>,
+}
+
+/// `AlarmMember`.
+#[derive(Clone, Message)]
+pub(super) struct Alarm {
+    #[prost(int32, tag = 2)]
+    pub kind: i32,
+}
+
+/// `MemberListResponse`.
+#[derive(Clone, Message)]
+pub(super) struct Members {
+    #[prost(message, repeated, tag = 2)]
+    pub members: Vec<Listed>,
+}
+
+/// `Member`.
+#[derive(Clone, Message)]
+pub(super) struct Listed {
+    #[prost(uint64, tag = 1)]
+    pub id: u64,
+    #[prost(string, tag = 2)]
+    pub name: String,
+    #[prost(string, repeated, tag = 3)]
+    pub peer_urls: Vec<String>,
+    #[prost(string, repeated, tag = 4)]
+    pub client_urls: Vec<String>,
+    #[prost(bool, tag = 5)]
+    pub learner: bool,
+}
+
+/// `PutRequest`.
+#[derive(Clone, Message)]
+pub(super) struct Put {
+    #[prost(bytes = "vec", tag = 1)]
+    pub key: Vec<u8>,
+    #[prost(bytes = "vec", tag = 2)]
+    pub value: Vec<u8>,
+}
+
+/// `PutResponse`.
+#[derive(Clone, Message)]
+pub(super) struct Written {
+    #[prost(message, optional, tag = 1)]
+    pub header: Option<Header>,
+}
+
+/// `RangeRequest`.
+#[derive(Clone, Message)]
+pub(super) struct Keys {
+    #[prost(bytes = "vec", tag = 1)]
+    pub from: Vec<u8>,
+    #[prost(bytes = "vec", tag = 2)]
+    pub to: Vec<u8>,
+    #[prost(int64, tag = 3)]
+    pub limit: i64,
+    #[prost(bool, tag = 8)]
+    pub without_values: bool,
+}
+
+/// `RangeResponse`.
+#[derive(Clone, Message)]
+pub(super) struct Pairs {
+    #[prost(message, repeated, tag = 2)]
+    pub pairs: Vec<Pair>,
+    #[prost(bool, tag = 3)]
+    pub more: bool,
+}
+
+/// `KeyValue`, with the revision of its last change.
+#[derive(Clone, Message)]
+pub(super) struct Pair {
+    #[prost(bytes = "vec", tag = 1)]
+    pub key: Vec<u8>,
+    #[prost(int64, tag = 3)]
+    pub revision: i64,
+    #[prost(bytes = "vec", tag = 5)]
+    pub value: Vec<u8>,
+}
+
+/// `DeleteRangeRequest`.
+#[derive(Clone, Message)]
+pub(super) struct Deletion {
+    #[prost(bytes = "vec", tag = 1)]
+    pub from: Vec<u8>,
+    #[prost(bytes = "vec", tag = 2)]
+    pub to: Vec<u8>,
+}

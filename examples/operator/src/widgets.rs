@@ -1,0 +1,42 @@
+//! The controller of Widgets.
+
+use std::{sync::Arc, time::Duration};
+
+use futures::StreamExt;
+use kube::{
+    Api, Client, ResourceExt,
+    api::{ApiResource, DynamicObject, GroupVersionKind, Patch, PatchParams},
+    runtime::{
+        Controller,
+        controller::Action,
+        watcher::{self, ExponentialBackoff},
+    },
+};
+use serde_json::json;
+
+/// The longest pause after a failed request. With kube's default of 30 s, the operator would idle long after an outage.
+const RETRY: Duration = Duration::from_secs(1);
+
+/// Reconciles the Widgets of the operator's namespace, until the future is dropped.
+pub async fn control(client: Client) {
+    let widget = ApiResource::from_gvk(&GroupVersionKind::gvk("example.com", "v1", "Widget"));
+    let widgets = Api::default_namespaced_with(client, &widget);
+    Controller::new_with(widgets.clone(), watcher::Config::default(), widget)
+        .trigger_backoff(ExponentialBackoff::new(RETRY / 4, RETRY, 2.0, false))
+        .run(reconcile, |_, _, _| Action::requeue(RETRY), Arc::new(widgets))
+        .for_each(async |result| {
+            if let Err(error) = result {
+                eprintln!("{error}");
+            }
+        })
+        .await;
+}
+
+async fn reconcile(widget: Arc<DynamicObject>, widgets: Arc<Api<DynamicObject>>) -> kube::Result<Action> {
+    let size = &widget.data["spec"]["size"];
+    if widget.data["status"]["size"] != *size {
+        let patch = Patch::Merge(json!({"status": {"size": size}}));
+        widgets.patch_status(&widget.name_any(), &PatchParams::default(), &patch).await?;
+    }
+    Ok(Action::await_change())
+}

@@ -1,0 +1,3 @@
+fn main() -> std::process::ExitCode {
+    recoup::test_suites("tests/chaos")
+}

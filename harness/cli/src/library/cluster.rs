@@ -1,0 +1,157 @@
+//! A cluster for a test with assertions of its own.
+
+use std::{
+    sync::{Arc, mpsc},
+    thread::{self, JoinHandle},
+};
+
+use recoup_clusters::cluster::kube;
+use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    Defaults, Error, Experiment, Fault, Reaper,
+    environment::Environment,
+    worker::{Job, Ready, UndoneSteps, work},
+};
+use crate::output::tell;
+
+/// A healthy cluster that this test has to itself. Its experiments are one run, with one record and one report.
+///
+/// ```no_run
+/// use recoup::{Cluster, Experiment};
+///
+/// recoup::reaper!(REAPER);
+///
+/// async fn the_api_comes_back() -> Result<(), recoup::Error> {
+///     let mut cluster = Cluster::get("ha", REAPER).await?;
+///     let client = cluster.client()?;
+///     let fault = cluster.inject(
+///         Experiment::new()
+///             .step("staticPod: {pod: kube-apiserver, on: controlPlanes, for: 1m}")
+///             .milestone("{name: back, when: {stable: api/write/lb/reused}, since: undo}"),
+///     ).await?;
+///     assert!(client.apiserver_version().await.is_err());
+///     let outcome = fault.undo().await?;
+///     assert!(outcome.milestone("back")?.as_secs() < 60);
+///     cluster.close().await
+/// }
+/// ```
+pub struct Cluster {
+    ready: Ready,
+    profile: String,
+    experiments: u32,
+    worker: Worker,
+}
+
+impl Cluster {
+    /// The cluster of a profile, which is `ha`, `single` or the path of a kind configuration; it is created if it does
+    /// not exist. Environment variables choose another, as for [`test_suites`](crate::test_suites).
+    ///
+    /// # Errors
+    /// If there is no usable cluster.
+    ///
+    /// # Caveats
+    /// It waits until no other test of the crate has a cluster, so a test that asks for two at once waits for ever.
+    pub async fn get(profile: &str, reaper: Reaper) -> Result<Cluster, Error> {
+        let mut environment =
+            Environment::read(&Defaults::of_users()).map_err(|error| Error::of_run(&error))?;
+        environment.settings.tries = 1;
+        environment.settings.reaper = Some(Arc::new(move |run| reaper.command(run)));
+        let cancel = environment.settings.cancel.clone();
+        let ((tell_ready, ready), (jobs, queue)) = (oneshot::channel(), mpsc::channel());
+        let (tell_ended, ended) = oneshot::channel::<()>();
+        let undone = UndoneSteps::default();
+        let (wanted, noted) = (profile.to_owned(), Arc::clone(&undone));
+        let thread = thread::Builder::new().name("recoup".into()).spawn(move || {
+            let _running = tell_ended;
+            work(&environment, &wanted, noted, tell_ready, &queue)
+        });
+        let thread = Some(thread.map_err(|error| Error::of_run(&error.into()))?);
+        let worker = Worker { jobs: Some(jobs), abort: cancel.child_token(), undone, ended, thread };
+        // If this future is dropped, the worker must not wait for a cluster that nobody wants.
+        let unwanted = cancel.drop_guard();
+        let ready = ready.await;
+        unwanted.disarm();
+        let ready = ready.map_err(|_| Error::ended())??;
+        Ok(Cluster { ready, profile: profile.to_owned(), experiments: 0, worker })
+    }
+
+    /// The name of the kind cluster, or of the kubeconfig's context.
+    pub fn name(&self) -> &str {
+        &self.ready.name
+    }
+
+    /// A client of the cluster's API. Call this within the runtime that will use it.
+    ///
+    /// # Errors
+    /// If the cluster is simulated, or its kubeconfig is unusable.
+    pub fn client(&self) -> Result<kube::Client, Error> {
+        let config = self.ready.config.clone().map_err(Error::Run)?;
+        kube::Client::try_from(config).map_err(|error| Error::of_run(&error.into()))
+    }
+
+    /// Prepares an experiment, measures its baseline and begins its steps. Returns when the last one has begun, with
+    /// evidence that the faults have taken effect. An experiment is never retried.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`], [`Error::Skipped`], [`Error::NotInjected`] or [`Error::Run`].
+    pub async fn inject(&mut self, experiment: impl Into<Experiment>) -> Result<Fault<'_>, Error> {
+        // libtest names a thread after its test.
+        let hypothesis = match thread::current().name() {
+            Some(test) if test != "main" && !test.starts_with("tokio") => format!("The test {test} passes."),
+            _ => "The test passes.".to_owned(),
+        };
+        let id = format!("test/experiment-{}", self.experiments + 1);
+        let plan = experiment.into().plan(&id, &hypothesis, &self.profile)?;
+        self.experiments += 1;
+        let Worker { jobs, abort, undone, .. } = &self.worker;
+        Fault::inject(plan, jobs.as_ref().ok_or_else(Error::ended)?, abort, undone).await
+    }
+
+    /// Ends the run: writes the reports, and lets the next test have the cluster. Dropping does the same, but blocks
+    /// the thread, and panics instead of returning an error.
+    ///
+    /// # Errors
+    /// If reports cannot be written, faults are left, or a cluster cannot be deleted.
+    pub async fn close(mut self) -> Result<(), Error> {
+        self.worker.dismiss();
+        // The sender is only ever dropped.
+        (&mut self.worker.ended).await.ok();
+        self.worker.join()
+    }
+}
+
+/// The test's end of [`work`].
+struct Worker {
+    jobs: Option<mpsc::Sender<Job>>,
+    /// Aborts every experiment.
+    abort: CancellationToken,
+    undone: UndoneSteps,
+    ended: oneshot::Receiver<()>,
+    thread: Option<JoinHandle<anyhow::Result<()>>>,
+}
+
+impl Worker {
+    fn dismiss(&mut self) {
+        self.abort.cancel();
+        self.jobs = None;
+    }
+
+    fn join(&mut self) -> Result<(), Error> {
+        let Some(thread) = self.thread.take() else { return Ok(()) };
+        thread.join().map_err(|_| Error::ended())?.map_err(|error| Error::of_run(&error))
+    }
+}
+
+impl Drop for Worker {
+    fn drop(&mut self) {
+        self.dismiss();
+        match self.join() {
+            Ok(()) => {}
+            Err(error) if thread::panicking() => tell(&format!("error: {error}")),
+            // A test that leaves faults behind must not pass.
+            Err(error) => panic!("{error}"),
+        }
+    }
+}

@@ -1,0 +1,22 @@
+//! recoup in the tests of a crate.
+
+mod cluster;
+mod environment;
+mod error;
+mod experiment;
+mod fault;
+mod live;
+mod outcome;
+mod reaper;
+mod suites;
+mod worker;
+
+pub use cluster::Cluster;
+pub use environment::Defaults;
+pub use error::Error;
+pub use experiment::Experiment;
+pub use fault::Fault;
+pub use live::{Ended, Live};
+pub use outcome::{Outcome, explain};
+pub use reaper::{Reaper, reap_if_asked};
+pub use suites::{test_plans, test_suites};

@@ -1,0 +1,98 @@
+//! What an experiment has measured.
+
+use std::{
+    fmt,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use recoup_model::result::{ExperimentResult, Measure, Verdict};
+use recoup_report::printable;
+
+use super::Error;
+
+/// The verdict and the measurements of an experiment. Its `Display` shows all of them.
+#[derive(Clone, Debug)]
+#[must_use = "an experiment that has failed fails no test by itself: call `passed`, or look at the verdict"]
+pub struct Outcome {
+    pub(super) result: Box<ExperimentResult>,
+    pub(super) dir: PathBuf,
+}
+
+impl Outcome {
+    /// The verdict on the budgets, assertions, invariants and bystanders.
+    pub fn verdict(&self) -> Verdict {
+        self.result.verdict
+    }
+
+    /// Returns itself if the verdict is Pass.
+    ///
+    /// # Errors
+    /// [`Error::NotPassed`] otherwise.
+    pub fn passed(self) -> Result<Outcome, Error> {
+        if self.verdict() == Verdict::Pass { Ok(self) } else { Err(Error::NotPassed(self)) }
+    }
+
+    /// The time until the milestone of that name. [`Outcome::result`] has its bounds.
+    ///
+    /// # Errors
+    /// [`Error::NotMeasured`] if there is no such milestone, if it was not reached or not seen, or if the experiment or
+    /// the milestone is inconclusive.
+    pub fn milestone(&self, name: &str) -> Result<Duration, Error> {
+        let all = &self.result.milestones;
+        let why = match all.iter().find(|one| one.milestone.name == name) {
+            None => {
+                let names: Vec<&str> = all.iter().map(|one| one.milestone.name.as_str()).collect();
+                format!("the experiment's milestones are {names:?}")
+            }
+            Some(one) if [self.verdict(), one.verdict].contains(&Verdict::Inconclusive) => self.to_string(),
+            Some(one) => match one.measure {
+                Measure::Measured { value, .. } => return Ok(value.0),
+                other => format!("{other}: {}", one.detail),
+            },
+        };
+        Err(Error::NotMeasured { name: name.to_owned(), why })
+    }
+
+    /// Everything that `results.json` has about the experiment.
+    pub fn result(&self) -> &ExperimentResult {
+        &self.result
+    }
+
+    /// The run's directory. It has the reports once the [`Cluster`](crate::Cluster) is closed or dropped.
+    pub fn dir(&self) -> &Path {
+        &self.dir
+    }
+}
+
+impl fmt::Display for Outcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&explain(&self.result, &self.dir))
+    }
+}
+
+/// The verdict of an experiment with its reasons, all figures, and the location of the record.
+#[must_use]
+pub fn explain(result: &ExperimentResult, dir: &Path) -> String {
+    let mut text = format!("{}: {}\n", result.verdict, result.hypothesis);
+    if result.simulated {
+        text += "SIMULATED: this says nothing about any real cluster\n";
+    }
+    for (number, earlier) in (1..).zip(&result.earlier) {
+        text += &format!("try {number} was inconclusive: {}\n", earlier.reasons.join("; "));
+        text.extend(earlier.seen.iter().map(|seen| format!("  observed in that try: {seen}\n")));
+    }
+    for reason in &result.reasons {
+        text += &format!("- {reason}\n");
+    }
+    for outcome in &result.milestones {
+        text += &format!(
+            "  {} {}: {} ({})\n",
+            outcome.verdict, outcome.milestone.name, outcome.measure, outcome.detail
+        );
+    }
+    for assertion in &result.assertions {
+        text += &format!("  {} {}: {}\n", assertion.verdict, assertion.name, assertion.detail);
+    }
+    printable(&format!("{text}report: {}", dir.join("report.html").display()))
+}

@@ -1,0 +1,111 @@
+//! Experiments as the tests of a program without libtest's harness.
+
+use std::{
+    path::Path,
+    process::ExitCode,
+    sync::{Arc, Mutex, PoisonError},
+};
+
+use anyhow::{Result, ensure};
+use libtest_mimic::{Arguments, Completion, Failed, Trial};
+use recoup_model::plan::Plan;
+
+use super::{Defaults, Ended, Live, error::describe, reap_if_asked};
+use crate::{
+    output::tell,
+    select::{load_files, require_suite_files},
+    terminal::terminal,
+};
+
+/// libtest's exit code for tests that failed.
+const FAILED: u8 = 101;
+
+/// Runs each experiment of the suite files in a directory, and below it, as a test. It is the whole `main` of a test
+/// with `harness = false`:
+///
+/// ```no_run
+/// fn main() -> std::process::ExitCode {
+///     recoup::test_suites("tests/chaos")
+/// }
+/// ```
+///
+/// The experiment `shop/quorum-loss` is the test `shop::quorum-loss`; filters, `--list` and nextest work as usual. A
+/// test passes only if its experiment does. Without a cluster, or without a suite file, the tests fail.
+///
+/// # Caveats
+/// To undo faults after a kill, recoup starts the program a second time, so whatever `main` does first happens twice.
+pub fn test_suites(dir: impl AsRef<Path>) -> ExitCode {
+    let dir = dir.as_ref();
+    let load = || {
+        ensure!(
+            dir.exists(),
+            "{}: there is no such directory; the path is relative to the crate",
+            dir.display()
+        );
+        let mut plans = load_files(&require_suite_files(dir)?)?;
+        // Switching clusters takes minutes.
+        plans.sort_by(|a, b| a.profile.cmp(&b.profile));
+        Ok(plans)
+    };
+    test_plans(load, &Defaults::of_users())
+}
+
+/// Runs the plans that `load` returns as tests.
+pub fn test_plans(load: impl FnOnce() -> Result<Vec<Plan>>, defaults: &Defaults) -> ExitCode {
+    if let Some(exit) = reap_if_asked() {
+        return exit;
+    }
+    let mut arguments = Arguments::from_args();
+    // Experiments disturb each other, and a cluster can only be broken in one way at a time.
+    arguments.test_threads = Some(1);
+    load().and_then(|plans| run(&arguments, &plans, defaults)).unwrap_or_else(|error| {
+        terminal().finish();
+        tell(&format!("error: {}", describe(&error)));
+        ExitCode::from(FAILED)
+    })
+}
+
+fn run(arguments: &Arguments, plans: &[Plan], defaults: &Defaults) -> Result<ExitCode> {
+    let shared = Arc::new(Mutex::new(None));
+    let trials = || plans.iter().map(|plan| trial(plan, Arc::clone(&shared), defaults));
+    let is_selected = |trial: &Trial| !arguments.is_filtered_out(trial) && !arguments.is_ignored(trial);
+    let selected = plans.iter().zip(trials()).filter(|(_, trial)| is_selected(trial));
+    let selected: Vec<Plan> = selected.map(|(plan, _)| plan.clone()).collect();
+    if arguments.list || selected.is_empty() {
+        // Does not ask Docker: the names must not depend on its answer, and the list must not wait for it.
+        return Ok(libtest_mimic::run(arguments, trials().collect()).exit_code());
+    }
+    let live = Live::from_env(&selected, defaults)?;
+    let warning = live.chosen().ok().and_then(|chosen| chosen.warning());
+    if let Ok(chosen) = live.chosen() {
+        tell(&warning.clone().unwrap_or_else(|| format!("cluster: {}, because {}", chosen.kind, chosen.why)));
+    }
+    *shared.lock().unwrap_or_else(PoisonError::into_inner) = Some(live);
+    // The mark must not change what the filters select.
+    let mark = |trial: Trial| match &warning {
+        Some(_) if is_selected(&trial) => trial.with_kind("SIMULATED"),
+        _ => trial,
+    };
+    let conclusion = libtest_mimic::run(arguments, trials().map(mark).collect());
+    let live = shared.lock().unwrap_or_else(PoisonError::into_inner).take();
+    live.map(Live::finish).transpose()?;
+    if let Some(warning) = warning {
+        tell(&warning);
+    }
+    Ok(conclusion.exit_code())
+}
+
+fn trial(plan: &Plan, live: Arc<Mutex<Option<Live>>>, defaults: &Defaults) -> Trial {
+    let id = plan.id.clone();
+    let trial = Trial::ignorable_test(id.replace('/', "::"), move || {
+        // A poisoned lock is harmless: the session heals the cluster before it uses it.
+        let mut live = live.lock().unwrap_or_else(PoisonError::into_inner);
+        match live.as_mut().map(|live| live.run(&id)) {
+            Some(Ended::Passed) => Ok(Completion::Completed),
+            Some(Ended::Skipped(reason)) => Ok(Completion::ignored_with(reason)),
+            Some(Ended::Failed(text)) => Err(Failed::from(text)),
+            None => Err(Failed::from("the session is over")),
+        }
+    });
+    trial.with_ignored_flag(defaults.built_in && !plan.smoke)
+}

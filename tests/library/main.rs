@@ -1,0 +1,58 @@
+//! The library as a user's crate uses it, without Docker. Environment variables are process-wide, so each test starts
+//! this program again: as the user's tests of a directory, or as one of the tests in `faults`.
+#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+
+mod faults;
+mod suites;
+
+use std::{
+    env,
+    path::Path,
+    process::{Command, ExitCode},
+};
+
+use libtest_mimic::{Arguments, Trial};
+
+/// Makes this program the user's tests of that directory.
+const SUITES: &str = "LIBRARY_SUITES";
+/// Makes this program the test of that name in [`faults::TESTS`].
+const FAULTS: &str = "LIBRARY_FAULTS";
+
+fn main() -> ExitCode {
+    if let Some(dir) = env::var_os(SUITES) {
+        return recoup::test_suites(dir);
+    }
+    if let Ok(wanted) = env::var(FAULTS) {
+        faults::TESTS.iter().find(|(name, _)| *name == wanted).unwrap().1();
+        return ExitCode::SUCCESS;
+    }
+    let suites = suites::TESTS.iter().map(|(name, test)| {
+        Trial::test(format!("suites::{name}"), || {
+            test();
+            Ok(())
+        })
+    });
+    let faults = faults::TESTS.iter().map(|(name, _)| {
+        Trial::test(format!("faults::{name}"), || {
+            let dir = tempfile::tempdir()?;
+            let (passed, text) = again(dir.path(), &[(FAULTS, name), ("RECOUP_CLUSTER", "sim")], &[]);
+            if passed { Ok(()) } else { Err(text.into()) }
+        })
+    });
+    libtest_mimic::run(&Arguments::from_args(), suites.chain(faults).collect()).exit_code()
+}
+
+/// Runs this program in `dir`, with only these variables. Returns whether it succeeded, and its output.
+fn again(dir: &Path, variables: &[(&str, &str)], arguments: &[&str]) -> (bool, String) {
+    let mut command = Command::new(env::current_exe().unwrap());
+    command.env_clear().env("DOCKER_HOST", format!("unix://{}/no.sock", dir.display())).env("HOME", dir);
+    let output = command.envs(variables.iter().copied()).args(arguments).current_dir(dir).output().unwrap();
+    (output.status.success(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+}
+
+/// Functions with their names.
+#[macro_export]
+#[doc(hidden)]
+macro_rules! named {
+    ($($test:ident),* $(,)?) => { &[$((stringify!($test), $test)),*] };
+}
