@@ -51,7 +51,11 @@ fn check((passed, text): (bool, String), passes: bool, parts: &[&str]) {
 
 fn every_experiment_is_a_test_and_other_yaml_is_left_alone() {
     let project = project(SUITE);
-    check(test(&project, &[SIM], &[]), true, &["2 passed", "[SIMULATED] mine::scheduler::kill", "takeover"]);
+    check(
+        test(&project, &[SIM], &[]),
+        true,
+        &["2 passed", "[SIMULATED] mine::scheduler::kill", "Takeover after"],
+    );
     let run = fs::read_dir(project.path().join("recoup-runs")).unwrap().next().unwrap().unwrap().path();
     assert!(fs::read_to_string(run.join("junit.xml")).unwrap().contains("tests=\"2\""));
     for filter in [&["term"][..], &["--exact", "mine::scheduler::term"], &["--skip", "kill"]] {

@@ -1,10 +1,19 @@
 //! Lets a program act while an experiment's faults are in effect, and end them before their time.
 
+use std::time::Duration;
+
 use recoup_model::{plan::Plan, record::event::Event, result::ExperimentResult};
-use tokio::task::JoinSet;
+use tokio::{
+    task::JoinSet,
+    time::{sleep, timeout},
+};
 use tokio_util::sync::CancellationToken;
 
-use crate::{EngineError, Session, context::Context};
+use crate::{EngineError, Session, context::Context, signals::unless_cancelled};
+
+/// How long an experiment waits for the cluster to recover from what came before it.
+const RECOVERY_LIMIT: Duration = Duration::from_secs(150);
+const HEALTH_PERIOD: Duration = Duration::from_millis(500);
 
 tokio::task_local! {
     static CURRENT: RemoteControl;
@@ -33,6 +42,15 @@ impl Session {
         plan: &Plan,
         remote: RemoteControl,
     ) -> Result<Result<ExperimentResult, String>, EngineError> {
+        // An aborted experiment has undone its faults, but has not waited for the recovery.
+        let cluster = self.cluster(&plan.profile).await?;
+        let recovering = async {
+            while !cluster.health().await.is_empty() {
+                sleep(HEALTH_PERIOD).await;
+            }
+        };
+        // If the cluster stays unhealthy, the experiment's own check says so.
+        unless_cancelled(&remote.abort, timeout(RECOVERY_LIMIT, recovering)).await?.ok();
         CURRENT.scope(remote, self.run_or_skip(plan)).await
     }
 }
