@@ -6,15 +6,11 @@ use futures::StreamExt;
 use kube::{
     Api, Client, ResourceExt,
     api::{ApiResource, DynamicObject, GroupVersionKind, Patch, PatchParams},
-    runtime::{
-        Controller,
-        controller::Action,
-        watcher::{self, ExponentialBackoff},
-    },
+    runtime::{Controller, controller::Action, utils::Backoff, watcher},
 };
 use serde_json::json;
 
-/// The longest pause after a failed request. With kube's default of 30 s, the operator would idle long after an outage.
+/// The pause after a failed request. With kube's default, which grows to 30 s, the operator would idle after an outage.
 const RETRY: Duration = Duration::from_secs(1);
 
 /// Reconciles the Widgets of the operator's namespace, until the future is dropped.
@@ -22,7 +18,7 @@ pub async fn control(client: Client) {
     let widget = ApiResource::from_gvk(&GroupVersionKind::gvk("example.com", "v1", "Widget"));
     let widgets = Api::default_namespaced_with(client, &widget);
     Controller::new_with(widgets.clone(), watcher::Config::default(), widget)
-        .trigger_backoff(ExponentialBackoff::new(RETRY / 4, RETRY, 2.0, false))
+        .trigger_backoff(Constant)
         .run(reconcile, |_, _, _| Action::requeue(RETRY), Arc::new(widgets))
         .for_each(async |result| {
             if let Err(error) = result {
@@ -39,4 +35,19 @@ async fn reconcile(widget: Arc<DynamicObject>, widgets: Arc<Api<DynamicObject>>)
         widgets.patch_status(&widget.name_any(), &PatchParams::default(), &patch).await?;
     }
     Ok(Action::await_change())
+}
+
+/// Always [`RETRY`].
+struct Constant;
+
+impl Iterator for Constant {
+    type Item = Duration;
+
+    fn next(&mut self) -> Option<Duration> {
+        Some(RETRY)
+    }
+}
+
+impl Backoff for Constant {
+    fn reset(&mut self) {}
 }
