@@ -57,7 +57,8 @@ fn every_experiment_is_a_test_and_other_yaml_is_left_alone() {
         &["2 passed", "[SIMULATED] mine::scheduler::kill", "Takeover after"],
     );
     let run = fs::read_dir(project.path().join("recoup-runs")).unwrap().next().unwrap().unwrap().path();
-    assert!(fs::read_to_string(run.join("junit.xml")).unwrap().contains("tests=\"2\""));
+    let junit = fs::read_to_string(run.join("junit.xml")).unwrap();
+    assert!(junit.contains("mine/scheduler/kill") && junit.contains("mine/scheduler/term"), "{junit}");
     for filter in [&["term"][..], &["--exact", "mine::scheduler::term"], &["--skip", "kill"]] {
         check(test(&project, &[SIM], filter), true, &["1 passed", "1 filtered out", "SIMULATED PASS"]);
     }
