@@ -26,17 +26,18 @@ jobs:
     timeout-minutes: 45
     env:
       RUSTUP_TOOLCHAIN: "1.95"
+      RECOUP_RUNS: ${{ github.workspace }}/recoup-runs
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: {persist-credentials: false}
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
       - run: ./scripts/setup
-      - working-directory: examples/operator
-        run: ./build-image && cargo test --locked
+      - run: examples/operator/build-image
+      - run: cargo test --locked --manifest-path examples/operator/Cargo.toml
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         if: always()
         with:
           name: operator
-          path: examples/operator/recoup-runs
+          path: recoup-runs
           if-no-files-found: warn
           retention-days: 14
