@@ -25,6 +25,8 @@ use recoup_model::{
 };
 
 use crate::{Nodes, Objects};
+pub use k8s_openapi;
+pub use kube;
 pub(crate) use recoup_node::LOAD_NAMESPACE;
 
 /// One attempt at an observation.

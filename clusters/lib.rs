@@ -23,4 +23,6 @@ pub use cluster::{
 pub use kubernetes::noting_resends;
 pub use ownership::{ClusterLock, Holder, Note, NotedUndo};
 pub use profile::{LeaderElection, PROFILES, Profile, ProfileError, ProfileNode};
-pub use provider::{ClusterCreation, ClusterRequest, Discarded, ListedCluster, Nodes, Objects, Progress, Provider};
+pub use provider::{
+    ClusterCreation, ClusterRequest, Discarded, ListedCluster, Nodes, Objects, Progress, Provider,
+};

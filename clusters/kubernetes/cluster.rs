@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn machines_that_the_provider_has_replaced_do_not_make_the_cluster_unhealthy() {
+    async fn machines_that_the_vendor_has_replaced_do_not_make_the_cluster_unhealthy() {
         let api = MockServer::start().await;
         let show = |nodes: Value| {
             let answer = ResponseTemplate::new(200).set_body_json(json!({ "items": nodes }));

@@ -112,8 +112,8 @@ impl KubernetesCluster {
             placed: RwLock::new(None),
             running: RwLock::default(),
             objects: OnceLock::new(),
- noted: tokio::sync::OnceCell::new(),
- schedule_pod: RwLock::default(),
+            noted: tokio::sync::OnceCell::new(),
+            schedule_pod: RwLock::default(),
         })
     }
 

@@ -18,6 +18,7 @@ use recoup_clusters::{
 use recoup_engine::undo_log::UndoLog;
 use recoup_model::{
     action::{ActionReport, NodeAction, Process, Signal},
+    actions::{ApiAction, ApiReport},
     cluster::{
         observation::{Endpoint, Failure, FailureClass, Observation, Observed, SLOTS, holder_node},
         topology::Fingerprint,
@@ -260,6 +261,17 @@ impl Interceptor for HarnessControl {
                 Ok(report)
             }
             _ => nodes.act(node, action).await,
+        }
+    }
+
+    async fn request(
+        &self,
+        api: &dyn recoup_clusters::Objects,
+        action: &ApiAction,
+    ) -> Result<ApiReport, Failure> {
+        match self.defect {
+            HarnessDefect::UndoSwallowed if action.is_undo() => Ok(ApiReport::of_change(true)),
+            _ => api.request(action).await,
         }
     }
 

@@ -198,7 +198,7 @@ enum Then {
 }
 
 /// A provider with an operation. It logs each call with the number of undos that the undo log listed at that time.
-struct OperatingProvider {
+struct OperatingVendor {
     runs: PathBuf,
     then: Then,
     cancel: CancellationToken,
@@ -206,7 +206,7 @@ struct OperatingProvider {
 }
 
 #[async_trait]
-impl Interceptor for OperatingProvider {
+impl Interceptor for OperatingVendor {
     async fn operate(
         &self,
         _: &Arc<dyn Cluster>,
@@ -247,7 +247,7 @@ async fn pods_start_and_applications_serve_during_a_harmless_operation() {
     ] {
         let mut lab = Lab::new().unwrap();
         let (runs, cancel) = (lab.runs().to_owned(), lab.cancel.clone());
-        let operating = OperatingProvider { runs, then: Then::Ends, cancel, done: Mutex::default() };
+        let operating = OperatingVendor { runs, then: Then::Ends, cancel, done: Mutex::default() };
         lab.provider = Some(FaultyProvider::with(lab.sim.clone(), Arc::new(operating)));
         let ran = lab.run(&[with_driver(suite)], 1).await.unwrap();
         let result = &ran.run.experiments[0];
@@ -256,7 +256,7 @@ async fn pods_start_and_applications_serve_during_a_harmless_operation() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_failed_or_interrupted_provider_operation_is_undone_from_the_undo_log() {
+async fn a_failed_or_interrupted_vendor_operation_is_undone_from_the_undo_log() {
     use DriverCommand::{Evidence, Inject, Undo};
     let plan = with_driver(include_str!("../../suites/acceptance/provider/operation.yaml"));
     for (then, expected) in [
@@ -266,7 +266,7 @@ async fn a_failed_or_interrupted_provider_operation_is_undone_from_the_undo_log(
     ] {
         let mut lab = Lab::new().unwrap();
         let (runs, cancel) = (lab.runs().to_owned(), lab.cancel.clone());
-        let operating = Arc::new(OperatingProvider { runs, then, cancel, done: Mutex::default() });
+        let operating = Arc::new(OperatingVendor { runs, then, cancel, done: Mutex::default() });
         lab.provider = Some(FaultyProvider::with(lab.sim.clone(), operating.clone()));
         let ran = lab.run(std::slice::from_ref(&plan), 1).await.unwrap();
         assert_eq!(*operating.done.lock().unwrap(), expected);

@@ -63,7 +63,7 @@ pub fn accept(args: &args::Accept) -> Result<Exit> {
         if args.allow_driver {
             options.driver = Some(folder.unwrap_or_default().join(driver));
         } else {
-            terminal().say(&format!("the provider's driver, {driver}, is not used without --allow-driver"));
+            terminal().say(&format!("the vendor's driver, {driver}, is not used without --allow-driver"));
         }
     }
     if args.allow_driver && file.spec.driver.is_none() {

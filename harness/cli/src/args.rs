@@ -207,6 +207,13 @@ pub struct RunOptions {
     pub creation: ClusterArgs,
     #[command(flatten)]
     pub kind_config: KindConfig,
+    /// Apply these manifests before the set-up of every experiment, for example a pod network. A file or a folder; may be
+    /// repeated.
+    #[arg(long, value_name = "FILE")]
+    pub setup: Vec<PathBuf>,
+    /// Let suite files render manifests with `helm` and `kubectl`. They run on this machine.
+    #[arg(long, env = "RECOUP_ALLOW_PROGRAMS", value_parser = clap::builder::BoolishValueParser::new())]
+    pub allow_programs: bool,
     /// Let the kind configurations that suite files name mount files of this machine, and run node images other than kind's.
     /// Nodes are privileged containers.
     #[arg(long)]
@@ -235,7 +242,7 @@ pub struct RunOptions {
     /// runtimes and networks.
     #[arg(long, requires = "workload_image")]
     pub node_agent: bool,
-    /// The provider's own program for operations on its control plane. It runs on this machine.
+    /// The vendor's own program for operations on its control plane. It runs on this machine.
     #[arg(long, value_name = "FILE")]
     pub driver: Option<PathBuf>,
     /// The seed of all random choices, to repeat those of an earlier run [default: a new one, which is recorded].
@@ -438,7 +445,7 @@ pub struct Heal {
     /// Start new agents from this image on the nodes of the cluster of --context if a killed run has left none.
     #[arg(long, visible_alias = "agent-image", value_name = "IMAGE", requires = "context")]
     pub workload_image: Option<String>,
-    /// Let this program undo the provider's operations that a killed run has left. It runs on this machine. May be repeated.
+    /// Let this program undo the vendor's operations that a killed run has left. It runs on this machine. May be repeated.
     #[arg(long, value_name = "FILE")]
     pub driver: Vec<PathBuf>,
 }

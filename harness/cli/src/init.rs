@@ -14,16 +14,13 @@ use crate::{
     output::print,
 };
 
-/// The first example in this guide is the starter experiment.
-const GUIDE: &str = include_str!("../../../docs/writing-experiments.md");
+const STARTER: &str = include_str!("starter.yaml");
 const SCHEMA: &str = include_str!("../../../suites/schema.json");
 
 pub fn init(dir: &Path) -> Result<()> {
-    let example = GUIDE.split("```yaml\n").nth(1).and_then(|rest| rest.split("```").next());
-    let example = example.context("docs/writing-experiments.md has no example")?;
     fs::create_dir_all(dir).with_context(|| dir.display().to_string())?;
     let (suite, schema) = (dir.join("frozen.yaml"), dir.join("schema.json"));
-    create(&suite, &format!("# yaml-language-server: $schema=schema.json\n{example}"))?;
+    create(&suite, &format!("# yaml-language-server: $schema=schema.json\n{STARTER}"))?;
     create(&schema, SCHEMA)?;
     let written = format!("written: {}\nwritten: {}\n", suite.display(), schema.display());
     print(&format!("{written}to run the experiment: {}\n", Remedy::RunFile(suite)))

@@ -19,7 +19,7 @@ pub struct Redactor {
 }
 
 impl Redactor {
-    /// For the cluster of a kubeconfig's context, and the driver of its provider.
+    /// For the cluster of a kubeconfig's context, and the driver of its vendor.
     pub fn new(context: Option<&str>, driver: Option<&Path>) -> Redactor {
         let mut names = Vec::new();
         if let Some(context) = context {

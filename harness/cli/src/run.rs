@@ -87,6 +87,7 @@ pub fn run_plans(
 ) -> Result<(PathBuf, RunResult)> {
     let mut plans = args.kind_config.apply(plans);
     consent::assign_drivers(&mut plans, args.driver.as_deref())?;
+    crate::manifests::read(&mut plans, &args.setup, args.allow_programs)?;
     group_by_profile(&mut plans);
     check_profiles(args, &plans)?;
     let plans = in_rounds(&plans, args.repeat.unwrap_or(1));
@@ -339,8 +340,8 @@ async fn run_one(
     });
     if let Some(operation) = missing {
         let reason = match args.driver {
-            Some(_) => format!("the provider's driver has no operation {operation}"),
-            None => "it needs the provider's driver (--driver)".to_owned(),
+            Some(_) => format!("the vendor's driver has no operation {operation}"),
+            None => "it needs the vendor's driver (--driver)".to_owned(),
         };
         session.skip(plan, &reason);
         return Ok(Verdict::Skipped);

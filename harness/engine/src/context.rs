@@ -29,6 +29,7 @@ use crate::{
     perform::{BRIEFLY, insist, is_unanswered, perform},
     probes::Latest,
     recorder::Recorder,
+    remote::RemoteControl,
     sync::lock,
     undo_log::{DISK_LIMIT, Entry, SETUP, UndoLog},
 };
@@ -54,6 +55,8 @@ pub struct Context {
     pub cancel: CancellationToken,
     /// Cancelled to end the faults early, once their milestones are reached.
     pub reached: CancellationToken,
+    /// Set if a program controls the experiment.
+    pub remote: Option<RemoteControl>,
     /// Actions that nodes have not answered yet.
     pub in_flight: InFlight,
     /// The probes' last good answers.
@@ -83,8 +86,9 @@ impl Context {
             lock,
             recorder,
             undo_log,
-            cancel,
+            cancel: RemoteControl::current().map_or(cancel, |remote| remote.abort),
             reached: CancellationToken::new(),
+            remote: RemoteControl::current(),
             in_flight,
             latest: Latest::default(),
             flag_deadlines: Arc::default(),

@@ -10,7 +10,7 @@ use recoup_model::{
         configuration::Configuration,
         membership::Membership,
         observation::{Endpoint, Failure},
-        topology::{NodeRole, ProviderKind},
+        topology::NodeRole,
     },
     faults::{Effect, Step},
     judge::{LiveJudge, judge},
@@ -95,7 +95,7 @@ pub async fn run(context: &Context, plan: &Plan) -> Result<ExperimentResult, Eng
     let control_planes = cluster.fingerprint().with_role(NodeRole::ControlPlane).count();
     let mut plan = plan.for_control_planes(control_planes);
     // Nodes and probes share the machine: on two processors, three control planes at the full rate leave nothing idle.
-    if cluster.fingerprint().provider == ProviderKind::Kind
+    if cluster.fingerprint().provider.shares_machine()
         && (cluster.fingerprint().cpus as usize) < control_planes
     {
         plan.probes = plan.probes.halved();
@@ -242,6 +242,7 @@ async fn measure(
             return Ok(());
         }
     }
+    unless_cancelled(cancel, setup::keep_fields(context, plan)).await??;
     unless_cancelled(cancel, cluster.declare(&plan.declared, &plan.streams)).await??;
     let snapshots = match snapshots {
         Some(snapshots) => snapshots,
@@ -336,6 +337,7 @@ async fn inject_and_recover(context: Context, plan: Plan) -> Result<(), Experime
                 break;
             }
         }
+        let _remote = context.remote.as_ref().map(|remote| remote.hand_over(&context));
         recover(&context, &plan).await
     };
     task.spawn(running.in_current_span());

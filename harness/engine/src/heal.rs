@@ -111,7 +111,7 @@ pub async fn heal(runs: &Path, provider: &dyn Provider) -> Result<Report, Engine
     let undo_logs = found.unhealed.iter().flat_map(|(_, undo_log)| undo_log.open_clusters());
     clusters.extend(undo_logs.filter(|(kind, _)| *kind == provider.kind()).map(|(_, cluster)| cluster));
     let mut unchecked = Vec::new();
-    let is_existing = provider.kind() == ProviderKind::Existing;
+    let is_existing = provider.kind().needs_context();
     for cluster in clusters {
         let held = match lock(provider, &cluster, &holder).await {
             Ok(held) => held,
@@ -192,7 +192,7 @@ async fn heal_locked(
         sleep_until(free + IN_FLIGHT).await;
     }
     // Without the lock, these undos might belong to the faults of an active run.
-    if provider.kind() == ProviderKind::Existing && held.is_none() {
+    if provider.kind().needs_context() && held.is_none() {
         return Ok(healed);
     }
     healed.extend(heal_from_nodes(provider, cluster).await);

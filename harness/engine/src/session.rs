@@ -238,7 +238,7 @@ impl Session {
 
     /// Ends the run if the user's pod network is missing: the workload would wait for Ready nodes in vain.
     async fn check_pod_network(&mut self, plan: &Plan, cluster: &dyn Cluster) -> Result<(), ClusterError> {
-        if !self.profile(&plan.profile)?.has_own_pod_network() {
+        if !plan.setup.is_empty() || !self.profile(&plan.profile)?.has_own_pod_network() {
             return Ok(());
         }
         let attempt = Attempt { number: 0, timeout: LIST_LIMIT };

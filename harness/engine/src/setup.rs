@@ -1,7 +1,7 @@
 //! An experiment's set-up: the user's images and objects. [`crate::flags::restore`] removes the objects afterwards.
 
 use recoup_clusters::manifests::{self, Programs};
-use recoup_model::{plan::Plan, suite::SetupStep};
+use recoup_model::{faults::KeepField, plan::Plan, suite::SetupStep};
 
 use crate::{context::Context, error::ExperimentError, heal::heal_from_api, steps::put_in_place};
 
@@ -27,6 +27,14 @@ pub(crate) async fn put(context: &Context, plan: &Plan) -> Result<(), Experiment
             SetupStep::Apply(apply) => put_in_place(context, &**apply).await,
         };
         done.map_err(in_setup)?;
+    }
+    Ok(())
+}
+
+/// Registers the undo for each field that a `reconcile` stream will change.
+pub(crate) async fn keep_fields(context: &Context, plan: &Plan) -> Result<(), ExperimentError> {
+    for (object, field) in plan.changed_fields() {
+        put_in_place(context, &KeepField { object, field }).await.map_err(in_setup)?;
     }
     Ok(())
 }

@@ -42,7 +42,7 @@ pub struct AcceptanceSpec {
     /// Suite files of its own, relative to this file.
     #[serde(default)]
     pub include: Vec<String>,
-    /// The provider's driver, relative to this file. It is run only with `--allow-driver`.
+    /// The vendor's driver, relative to this file. It is run only with `--allow-driver`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub driver: Option<String>,
     /// The questions.

@@ -122,9 +122,19 @@ fn wrong_steps_are_refused_with_their_field() {
         ("patch: {object: web, with: {}}", "NAMESPACE/KIND/NAME"),
         ("killPods: {count: 1, signal: STOP}", "STOP needs `for`"),
         ("cordon: {on: {nodeOf: {deployment: web}}}", "on.nodeOf: `namespace` is needed"),
+        ("killPods: {of: {holderOf: nobody}}", "is neither a `lease` stream nor"),
         ("apply: {objects: [{kind: Pod}]}", "objects[0]: this is no manifest"),
     ] {
         let found = problems(&[("- signal:", &format!("- {step}\n        - signal:"))]);
         assert!(found.contains(expected), "{step}: {found}");
     }
+}
+
+#[test]
+fn the_holder_of_a_stream_is_that_of_its_lease() {
+    let text = SOUND.replace("  profile:", "  streams: {operator: {lease: shop/lock}}\n  profile:");
+    let text = text
+        .replace("- signal:", "- pause: {on: {nodeOf: {holderOf: operator}}, for: 5s}\n        - signal:");
+    let target = load("f", &text).unwrap()[0].steps[0].on().unwrap().to_string();
+    assert_eq!(target, "the node of the pod that holds the Lease shop/lock");
 }

@@ -40,7 +40,7 @@ pub fn readme(file: &AcceptanceFile, run: &RunResult) -> String {
     let by_provider: Vec<&str> = by_provider.map(|(id, _)| id).collect();
     if !by_provider.is_empty() {
         text += &format!(
-            "- The provider's own program carried out the operations of {}, and says that they took effect. recoup \
+            "- The vendor's own program carried out the operations of {}, and says that they took effect. recoup \
              measured their consequences.\n",
             by_provider.join(", ")
         );

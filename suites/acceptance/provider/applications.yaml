@@ -3,7 +3,7 @@ kind: Experiment
 metadata: {name: provider/applications}
 spec:
   hypothesis: >-
-    While the provider replaces the whole control plane, running applications keep serving.
+    While the vendor replaces the whole control plane, running applications keep serving.
   profile: ha
   observe: 3m
   assertions:

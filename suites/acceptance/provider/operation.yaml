@@ -3,7 +3,7 @@ kind: Experiment
 metadata: {name: provider/operation}
 spec:
   hypothesis: >-
-    While the provider restarts or replaces parts of the control plane, the API is unavailable for seconds at most, and
+    While the vendor restarts or replaces parts of the control plane, the API is unavailable for seconds at most, and
     no acknowledged write is lost.
   profile: ha
   observe: 3m
@@ -16,7 +16,7 @@ spec:
     - gap: {of: api/write/lb/reused, max: 15s}
     - noLostWrites: {}
   expects:
-    # The provider decides which of the hidden components restart.
+    # The vendor decides which of the hidden components restart.
     - leaseMoves: any
     - leaderMoves: any
     - containerRestarts: {on: any}

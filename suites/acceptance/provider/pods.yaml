@@ -3,7 +3,7 @@ kind: Experiment
 metadata: {name: provider/pods}
 spec:
   hypothesis: >-
-    While the provider restarts or replaces parts of the control plane, a changed Deployment still gets its pod, and a
+    While the vendor restarts or replaces parts of the control plane, a changed Deployment still gets its pod, and a
     new pod its node, after a minute at most.
   profile: ha
   probes:
@@ -20,7 +20,7 @@ spec:
     - gap: {of: converge, max: 60s}
     - gap: {of: schedule, max: 60s}
   expects:
-    # The provider decides which of the hidden components restart.
+    # The vendor decides which of the hidden components restart.
     - leaseMoves: any
     - leaderMoves: any
     - containerRestarts: {on: any}

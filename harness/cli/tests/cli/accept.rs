@@ -149,7 +149,7 @@ fn a_driver_is_asked_for_its_operations_before_anything_is_run() {
     write_script(dir, "broken", "echo no credentials >&2; exit 3");
     let run = |driver| run_recoup(dir, &["run", "o.yaml", "--cluster", "sim", "--driver", driver]);
     let (code, _, err) = run("other");
-    assert!(code == 3 && err.contains("the provider's driver has no operation fail-over"), "{code} {err}");
+    assert!(code == 3 && err.contains("the vendor's driver has no operation fail-over"), "{code} {err}");
     let runs = || fs::read_dir(dir.join("recoup-runs")).unwrap().count();
     let before = runs();
     let (code, _, err) = run("broken");

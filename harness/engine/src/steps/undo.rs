@@ -81,7 +81,7 @@ impl StepContext {
         for expected in &counters {
             let (step, expected) = (self.clone(), expected.clone());
             self.context.spawn(async move {
-                sleep(duration / 2).await;
+                step.context.reached.run_until_cancelled(sleep(duration / 2)).await;
                 expected.compare_with(step.read(&expected.sign, Duration::ZERO).await?);
                 Ok(())
             });

@@ -32,6 +32,11 @@ impl ProviderKind {
     pub fn needs_context(self) -> bool {
         self == ProviderKind::Existing
     }
+
+    /// True if its nodes use the processors of the machine that runs recoup.
+    pub fn shares_machine(self) -> bool {
+        self == ProviderKind::Kind
+    }
 }
 
 impl fmt::Display for ProviderKind {

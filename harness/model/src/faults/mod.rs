@@ -292,22 +292,23 @@ impl Step {
         self.fault().effects().iter().any(wanted)
     }
 
-    /// True for a step that only delays the next.
-    pub fn waits(&self) -> bool {
-        matches!(self, Step::Wait(_) | Step::WaitFor(_))
-    }
-
-    /// Its selectors of pods.
-    pub fn selectors(&self) -> Vec<&PodSelector> {
-        let of = match self {
-            Step::KillPods(KillPods { of, .. }) | Step::Drain(Drain { of, .. }) => of.as_ref(),
-            _ => None,
-        };
-        let on = match self.on() {
-            Some(Target::NodeOf(pods)) => Some(pods),
-            _ => None,
-        };
-        of.into_iter().chain(on).collect()
+    /// Visits the Lease of each `holderOf` in it, wherever the step has a selector of pods.
+    pub(crate) fn with_leases(&self, visit: &mut dyn FnMut(&mut String)) -> Step {
+        fn walk(value: &mut serde_json::Value, visit: &mut dyn FnMut(&mut String)) {
+            for (key, field) in value.as_object_mut().into_iter().flatten() {
+                match field {
+                    serde_json::Value::String(lease) if key == "holderOf" => visit(lease),
+                    // Manifests and patches are not recoup's to read.
+                    _ if key == "with" => {}
+                    _ => walk(field, visit),
+                }
+            }
+        }
+        let written = serde_json::to_value(self).unwrap_or_default();
+        let mut visited = written.clone();
+        walk(&mut visited, visit);
+        let changed = (visited != written).then(|| serde_json::from_value(visited).ok()).flatten();
+        changed.unwrap_or_else(|| self.clone())
     }
 
     /// See [`Fault::on`].

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use crate::{
     cluster::{
         metrics,
+        objects::is_name,
         observation::LEASES,
         topology::{Node, NodeRole},
     },
@@ -122,6 +123,14 @@ pub(crate) fn variant(spec: &ExperimentSpec, variant: &Variant, at: &str, found:
     }
     for (n, one) in variant.steps.iter().enumerate() {
         step(one, &variant.steps[..n], &format!("{at}.steps[{n}]"), found);
+        one.with_leases(&mut |lease| {
+            let is_stream = spec.streams.get(lease).is_some_and(|stream| stream.lease.is_some());
+            let is_lease =
+                lease.split_once('/').is_some_and(|(namespace, name)| is_name(namespace) && is_name(name));
+            let message =
+                format!("holderOf: {lease:?} is neither a `lease` stream nor a Lease as NAMESPACE/NAME");
+            found.refuse(!is_stream && !is_lease, format!("{at}.steps[{n}].{}", one.key()), message);
+        });
         if let Step::WaitFor(wait) = one {
             awaited(wait, n, spec, variant, &format!("{at}.steps[{n}].waitFor"), found);
         }

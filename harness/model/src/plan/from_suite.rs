@@ -34,7 +34,7 @@ pub fn load(file: &str, text: &str) -> Result<Vec<Plan>, SuiteError> {
                 let message =
                     |twice: &Plan| format!("an earlier document has the experiment {} too", twice.id);
                 problems.extend(twice.map(|twice| document.problem("metadata.name", message(twice))));
-                plans.extend(more.into_iter().map(|plan| with_paths(plan, file)));
+                plans.extend(more.into_iter().map(|plan| resolved(plan, file)));
             }
             Err(SuiteError(more)) => problems.extend(more),
         }
@@ -46,12 +46,15 @@ pub fn load(file: &str, text: &str) -> Result<Vec<Plan>, SuiteError> {
     Ok(plans)
 }
 
-/// Makes the paths in a plan relative to the folder from which its file was named.
-fn with_paths(mut plan: Plan, file: &str) -> Plan {
+/// Makes the paths in a plan relative to the folder from which its file was named, and names Leases in place of their
+/// streams.
+fn resolved(mut plan: Plan, file: &str) -> Plan {
     streams::resolve_paths(&mut plan.declared, file);
     if suite::is_kind_config(&plan.profile) {
         plan.profile = suite::beside(file, &plan.profile);
     }
+    let mut resolve = |lease: &mut String| *lease = plan.lease_named(lease).unwrap_or_else(|| lease.clone());
+    plan.steps = plan.steps.iter().map(|step| step.with_leases(&mut resolve)).collect();
     for path in plan.applies_mut().flat_map(Apply::paths_mut) {
         *path = suite::beside(file, path);
     }

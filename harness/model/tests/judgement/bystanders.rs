@@ -151,7 +151,7 @@ fn a_raft_leader_that_changes_though_a_follower_was_hit_is_reported() {
 
 /// The operation restarts control plane machines in turn. It should not affect workers.
 #[test]
-fn control_plane_changes_during_a_provider_operation_are_expected() {
+fn control_plane_changes_during_a_vendor_operation_are_expected() {
     let suite = include_str!("../../../../suites/acceptance/provider/operation.yaml");
     let promised = load("operation.yaml", suite).unwrap_or_else(|error| panic!("{error}")).remove(0);
     let verdict = |node: &'static str| {

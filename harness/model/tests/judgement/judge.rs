@@ -494,7 +494,7 @@ fn an_explicit_budget_overrides_a_prediction() {
     assert_eq!(scenario.judged().verdict, Verdict::Pass, "within 10 s, whatever is predicted");
 }
 
-/// Judges a story whose operation of the provider is carried out for this long.
+/// Judges a story whose operation of the vendor is carried out for this long.
 fn carried_out(scenario: &Scenario, seconds: f64) -> ExperimentResult {
     let (driver, name, within) = ("/driver".to_owned(), "roll".to_owned(), Span::seconds(120));
     let operation = DriverAction { driver, name, command: DriverCommand::Inject, within };
@@ -509,7 +509,7 @@ fn carried_out(scenario: &Scenario, seconds: f64) -> ExperimentResult {
 
 /// The API is unavailable during the 20 s operation. This counts even though the driver has not returned yet.
 #[test]
-fn an_operation_of_the_provider_has_effects_while_it_is_carried_out() {
+fn an_operation_of_the_vendor_has_effects_while_it_is_carried_out() {
     let step = "operation: {name: roll}";
     let scenario = Scenario::new(step, &asserted("gap: {of: api/read/lb/new, max: 2s}"), "provider");
     let scenario = scenario.down("api/read/lb/new", FAULT + 5.0, FAULT + 12.0);
@@ -521,7 +521,7 @@ fn an_operation_of_the_provider_has_effects_while_it_is_carried_out() {
 
 /// The last of three machines is replaced after 90 s, and the API is down for a second. Recovery did not take 91 s.
 #[test]
-fn the_duration_of_a_provider_operation_is_not_recovery_time() {
+fn the_duration_of_a_vendor_operation_is_not_recovery_time() {
     let suite = include_str!("../../../../suites/acceptance/provider/operation.yaml");
     let promised = load("operation.yaml", suite).unwrap_or_else(|error| panic!("{error}")).remove(0);
     let gap = asserted("gap: {of: api/read/lb/new, max: 2s}");

@@ -79,7 +79,7 @@ fn a_node_that_joins_or_leaves_spoils_the_experiment() {
 
 /// An operation may replace nodes, but must not leave fewer.
 #[test]
-fn a_node_that_an_operation_of_the_provider_loses_spoils_the_experiment() {
+fn a_node_that_an_operation_of_the_vendor_loses_spoils_the_experiment() {
     let gap = asserted("gap: {of: api/write/lb/reused, max: 5s}");
     let fewer = Scenario::new("operation: {name: roll}", &gap, "provider");
     let fewer = fewer.answering("nodes", |_, _, t| match nodes(&[]) {
