@@ -20,10 +20,10 @@ jobs:
       arguments: --smoke
       minutes: 45
 
-  # The library, as a user's crate has it.
-  operator:
+  # The examples, with the library as a user's crate has it.
+  examples:
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 60
     env:
       RUSTUP_TOOLCHAIN: "1.95"
       RECOUP_RUNS: ${{ github.workspace }}/recoup-runs
@@ -32,12 +32,11 @@ jobs:
         with: {persist-credentials: false}
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
       - run: ./scripts/setup
-      - run: examples/operator/build-image
-      - run: cargo test --locked --manifest-path examples/operator/Cargo.toml
+      - run: examples/run
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         if: always()
         with:
-          name: operator
+          name: examples
           path: recoup-runs
           if-no-files-found: warn
           retention-days: 14

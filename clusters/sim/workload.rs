@@ -34,7 +34,7 @@ impl SimCluster {
     /// Deploys the workload afresh, and waits until it serves through every node's routes.
     pub(super) async fn deploy(&self, workload: &WorkloadSpec) -> Result<Fixture, ClusterError> {
         let (began, replicas) = (Instant::now(), workload.replicas as usize);
-        let deployed = self.change(FIXTURE, |world| {
+        let deploy = |world: &mut World| {
             world.toleration =
                 workload.toleration_seconds.map_or(timing::TOLERATION, |s| timing::secs(s.into()));
             world.raft.written.clear();
@@ -42,10 +42,16 @@ impl SimCluster {
             (world.replicas, world.converged, world.routing) = (replicas, 0, workload.routing);
             // The next experiment opens new connections through the load balancer.
             world.kept.retain(|(via, _), _| via.is_some());
-        });
+        };
         let mut last = "the API does not take the deployment".to_owned();
         let ready = async {
-            deployed.await?;
+            // As on a real cluster: the load balancer may lead to a server that is still starting.
+            while let Err(failure) = self.change(FIXTURE, deploy).await {
+                if began.elapsed() >= FIXTURE {
+                    return Err(failure);
+                }
+                tokio::time::sleep(timing::secs(1)).await;
+            }
             self.answer(Duration::ZERO, FIXTURE, |world| match missing(world, replicas) {
                 None => Some(Ok(())),
                 Some(what) => {

@@ -24,7 +24,7 @@ use hyper_util::{
 use k8s_openapi::ByteString;
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair, date_time_ymd};
 use recoup_clusters::{
-    Attempt, Observer,
+    Attempt,
     existing::{KubeconfigOptions, ObservationOptions, Observed, observe, read_certificates},
 };
 use recoup_model::{

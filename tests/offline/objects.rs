@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use recoup_clusters::Objects;
-use recoup_engine::heal::heal;
+use recoup_engine::{heal::heal, undo_log};
 use recoup_model::{
     actions::{ApiAction, ApiReport, Pod},
     cluster::observation::{Failure, FailureClass, PodState},
@@ -132,11 +132,15 @@ async fn heal_finds_the_undos_in_the_api_from_another_folder() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_content_of_a_deleted_object_reaches_no_record() {
+async fn the_content_of_a_deleted_object_stays_in_no_file() {
     let (lab, api) = lab(Api::default());
     run(&lab, "delete: {object: shop/secret/key, for: 10s}").await;
     assert!(api.done.lock().unwrap().contains(&"creating shop/secret/key again".to_owned()));
     assert!(!format!("{:?}", lab.records()).contains("hunter2"));
+    let dir = std::fs::read_dir(lab.runs()).unwrap().next().unwrap().unwrap().path();
+    let log = std::fs::read_to_string(dir.join(undo_log::FILE)).unwrap();
+    assert!(log.contains("shop/secret/key") && !log.contains("hunter2"), "{log}");
+    assert_eq!(undo_log::peek(&dir).unwrap(), []);
 }
 
 #[tokio::test(start_paused = true)]

@@ -21,3 +21,13 @@ pub fn read(plans: &mut [Plan], setup: &[PathBuf], allow_programs: bool) -> Resu
     }
     Ok(())
 }
+
+/// Reads the files that the plans apply, only to report their problems. Runs no program.
+pub fn check_files(plans: &[Plan]) -> Result<()> {
+    let mut plans = plans.to_vec();
+    for apply in plans.iter_mut().flat_map(Plan::applies_mut) {
+        (apply.helm, apply.kustomize) = (None, None);
+        apply.loaded = apply.files.is_empty().then(Vec::new);
+    }
+    read(&mut plans, &[], false)
+}

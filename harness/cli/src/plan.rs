@@ -42,6 +42,7 @@ use crate::{
 
 pub fn plan(args: &args::Plan) -> Result<()> {
     let plans = args.kind_config.apply(select(&args.selection)?);
+    crate::manifests::check_files(&plans)?;
     let kind = if args.cluster == ClusterOption::Sim { ProviderKind::Sim } else { ProviderKind::Kind };
     // Must outlive the clusters, whose connections run on it.
     let runtime = runtime::of(kind)?;
@@ -308,6 +309,7 @@ fn describe_plan(plan: &Plan, settings: &Configuration, cluster: Option<&dyn Clu
         Routing::External => ", externalTrafficPolicy: Local",
     };
     line("workload", count(plan.workload.replicas as usize, "pod") + &tolerations + routing);
+    plan.setup.iter().for_each(|step| line("set-up", step.describe()));
     for (name, stream) in &plan.declared {
         let what = stream.kind().map(Kind::describe).unwrap_or_default();
         line("stream", format!("{name}: every {}, {what}", stream.rate().period));

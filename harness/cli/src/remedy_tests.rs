@@ -106,8 +106,9 @@ fn every_option_in_a_message_of_the_command_line_exists() {
     let known = options(&Cli::command());
     let mut unknown = Vec::new();
     for (path, code) in sources() {
-        // Docker's own options.
+        // The options of Docker and of libtest.
         if path.ends_with("container.rs")
+            || path.ends_with("library/reaper.rs")
             || !path.starts_with("harness/cli") && !path.starts_with("harness/engine")
         {
             continue;
@@ -197,7 +198,7 @@ fn every_command_in_the_documentation_parses() {
         for line in code(&text) {
             // Strip the `cargo` of the alias `cargo recoup`, and any trailing comment.
             let line = line.strip_prefix("cargo ").unwrap_or(&line).split(" # ").next().unwrap_or_default();
-            if !line.starts_with("recoup ") {
+            if !line.starts_with("recoup ") || line.starts_with("recoup = ") {
                 continue;
             }
             match parse(line).map_err(|error| (error.kind(), error)) {

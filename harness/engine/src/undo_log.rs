@@ -12,7 +12,7 @@ use std::{
     fmt,
     fs::{File, OpenOptions, TryLockError},
     io::{self, Read, Write},
-    os::unix::fs::OpenOptionsExt,
+    os::unix::fs::{FileExt, OpenOptionsExt},
     path::{Path, PathBuf},
     sync::{Arc, Mutex},
     time::Duration,
@@ -343,9 +343,13 @@ impl UndoLog {
         self.path.parent().and_then(Path::file_name).unwrap_or_default().to_string_lossy().into_owned()
     }
 
-    /// Notes that an undo was carried out.
+    /// Notes that an undo was carried out, and erases the content of its object: a run's directory gets published.
     pub fn done(&self, id: u64) -> Result<(), UndoLogError> {
-        self.note(Line::Done(id))
+        let entry = lock(&self.state).pending.get(&id).cloned();
+        self.note(Line::Done(id))?;
+        let Some(entry) = entry.filter(|entry| entry.undo.redacted() != entry.undo) else { return Ok(()) };
+        let _writing = lock(&self.file);
+        erase(&self.path, entry).map_err(|source| UndoLogError::File(self.path.to_path_buf(), source))
     }
 
     /// Writes and syncs that a cluster is about to be created, and whether the run deletes it at its end.
@@ -423,6 +427,20 @@ impl UndoLog {
         (to.cut, to.new) = (false, false);
         Ok(())
     }
+}
+
+/// Overwrites the line of an entry with the redacted entry, padded to the same length.
+fn erase(path: &Path, entry: Entry) -> io::Result<()> {
+    let redacted = Entry { undo: entry.undo.redacted(), ..entry.clone() };
+    let [old, new] = [entry, redacted].map(|entry| serde_json::to_vec(&Line::UndoPending(Box::new(entry))));
+    let (old, mut new, text) = (old?, new?, std::fs::read(path)?);
+    // A line that is shorter than its redaction has no room for a secret.
+    let Some(at) = text.windows(old.len()).position(|line| line == old).filter(|_| new.len() <= old.len())
+    else {
+        return Ok(());
+    };
+    new.resize(old.len(), b' ');
+    OpenOptions::new().write(true).open(path)?.write_all_at(&new, at as u64)
 }
 
 /// The undo logs in a directory of runs that are of interest for healing.

@@ -71,7 +71,7 @@ fn wrong_usage_exits_with_2() {
     refused(here, &["run", "--adopt", "a", "--name", "b"], 2, &["cannot be used with"]);
     refused(here, &["plan", "--smoke", "kube-proxy"], 2, &["quick set"]);
     refused(here, &["judge", "yesterday"], 2, &["there is no run yesterday", "help: "]);
-    refused(here, &["cluster", "up", "huge"], 2, &["'huge'", "ha-short-lease"]);
+    refused(here, &["cluster", "up", "huge"], 2, &["\"huge\"", "ha-short-lease"]);
 }
 
 #[test]

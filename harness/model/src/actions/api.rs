@@ -166,9 +166,8 @@ impl ApiAction {
     pub fn name(&self) -> String {
         let names = |pods| Pod::names(pods).join(", ");
         match self {
-            ApiAction::Get { object, .. } | ApiAction::Patch { object, dry_run: true, .. } => {
-                format!("reading {object}")
-            }
+            ApiAction::Get { object, .. } => format!("reading {object}"),
+            ApiAction::Patch { object, dry_run: true, .. } => format!("trying the patch of {object}"),
             ApiAction::Find { manifest, .. } => {
                 let [kind, name] = [&manifest["kind"], &manifest["metadata"]["name"]].map(Value::as_str);
                 format!("looking for {} {}", kind.unwrap_or_default(), name.unwrap_or_default())
