@@ -116,7 +116,7 @@ fn every_option_in_a_message_of_the_command_line_exists() {
         for line in code.lines() {
             for word in line.split(|c: char| !c.is_ascii_alphanumeric() && c != '-') {
                 if let Some(option) = word.strip_prefix("--")
-                    && !option.is_empty()
+                    && !option.trim_matches('-').is_empty()
                     && !known.contains(option)
                 {
                     unknown.push(format!("{}: --{option} in {line}", path.display()));
