@@ -4,7 +4,7 @@ use recoup_model::{
     action::{KubeProxyMode, NodeAction},
     actions::{Action, ApiAction, ApiReport, Found, MARK},
     faults::{Injection, Site, Step},
-    plan::from_suite::load,
+    plan::{from_suite::load, requirements::requirements},
     suite::yaml::parse,
 };
 use serde_json::{Value, json};
@@ -105,6 +105,15 @@ fn only_the_workloads_own_pods_have_a_predicted_replacement() {
         load("f", &text).unwrap()[0].milestones[0].within.is_some()
     };
     assert!(has_budget("{count: 1}") && !has_budget("{count: 1, of: {namespace: shop}}"));
+}
+
+#[test]
+fn a_lease_of_the_user_needs_no_second_control_plane() {
+    let text = "apiVersion: recoup/v1\nkind: Experiment\nmetadata: {name: a/b}\nspec:\n  hypothesis: h\n  profile: single
+  streams: {operator: {lease: shop/lock}}
+  milestones: [{name: m, when: {newHolder: operator}, within: 20s}]
+  variants: [{name: a, steps: [killPods: {of: {holderOf: operator}}]}]";
+    assert_eq!(requirements(&load("f", text).unwrap()[0]).control_planes, 0);
 }
 
 #[test]

@@ -108,7 +108,9 @@ pub fn requirements(plan: &Plan) -> Requirements {
         needs.minor = 33;
     }
     for milestone in &plan.milestones {
-        match milestone.when {
+        match &milestone.when {
+            // Its holders are the user's pods.
+            When::NewHolder(lease) if plan.lease_named(lease).is_some() => {}
             // With two members, the loss of one leaves no majority.
             When::NewLeader => needs.control_planes = needs.control_planes.max(3),
             When::NewHolder(_) | When::CaughtUp => needs.control_planes = needs.control_planes.max(2),
