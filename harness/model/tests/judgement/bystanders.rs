@@ -278,3 +278,13 @@ fn a_bystander_is_kept_even_if_the_fault_had_no_effect() {
         judged.reasons
     );
 }
+
+#[test]
+fn an_election_belongs_to_a_step_that_declares_replaced_members() {
+    let lines = "  assertions:\n    - gap: {of: workload/pod/*, max: 5s}";
+    let bystanders = |effects: &str| {
+        let step = format!("operation: {{name: replace, effects: [{effects}]}}");
+        elected(Scenario::new(&step, lines, "w1")).expecting(lines).judged().bystanders.len()
+    };
+    assert_eq!([bystanders(""), bystanders("membersReplaced")], [1, 0]);
+}

@@ -385,3 +385,14 @@ fn a_write_queued_in_a_frozen_api_server_is_not_a_violation() {
     assert!(waited.detail.contains("1 more had waited in a frozen API server"), "{}", waited.detail);
     assert_eq!(late(THAWED + 12.0).verdict, Verdict::Fail);
 }
+
+#[test]
+fn only_the_writes_during_a_step_that_declares_it_may_be_lost() {
+    let verdict = |effects: &str, lost: u64| {
+        let step = format!("operation: {{name: restore, for: 30s, effects: [{effects}]}}");
+        let scenario = Scenario { undo: Some(THAWED), ..Scenario::new(&step, ONE_ASSERTION, "cp1") };
+        invariant(&scenario.read_back(|_, number| number == lost).judged(), "acknowledged writes").verdict
+    };
+    assert_eq!([verdict("", 150), verdict("writesLost", 150)], [Verdict::Fail, Verdict::Pass]);
+    assert_eq!([verdict("writesLost", 50), verdict("writesLost", 550)], [Verdict::Fail; 2]);
+}
