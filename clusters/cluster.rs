@@ -12,7 +12,7 @@ use recoup_model::{
         observation::{ContainerState, Endpoint, Failure, FailureClass, Observation, Observed},
         topology::Fingerprint,
     },
-    faults::LoadVerb,
+    faults::{LoadStep, LoadVerb},
     figure,
     probes::Stream,
     record::{
@@ -69,12 +69,29 @@ pub struct AuditedWrite {
 }
 
 /// The settings of a request load.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LoadSettings {
     /// The number of persistent connections, distributed round-robin over the API servers' own addresses.
     pub connections: u32,
     /// The size of each object, in bytes.
     pub size: u64,
+    /// The number of objects that are created in advance, which the load reads, lists, watches and updates.
+    pub objects: u32,
+    /// The user whom its requests impersonate.
+    pub user: Option<String>,
+}
+
+impl LoadSettings {
+    /// One connection, and the usual number of tiny objects.
+    pub fn small() -> LoadSettings {
+        LoadSettings { connections: 1, size: 1, objects: 32, user: None }
+    }
+
+    /// The settings of a step.
+    pub fn of(load: &LoadStep) -> LoadSettings {
+        let objects = load.objects.unwrap_or(LoadSettings::small().objects);
+        LoadSettings { connections: load.connections, size: load.size.0, objects, user: load.user.clone() }
+    }
 }
 
 /// Time limit of [`Cluster::load`]: removing a namespace takes seconds, or longer with a busy controller-manager.

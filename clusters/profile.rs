@@ -1,5 +1,7 @@
 //! The topologies of clusters: those of clusters/profiles, compiled in, and users' kind configurations.
 
+use std::collections::BTreeMap;
+
 pub use recoup_model::cluster::topology::PROFILES;
 use recoup_model::{
     cluster::{
@@ -47,6 +49,9 @@ pub struct Profile {
     /// Leader election of controller-manager and scheduler; Kubernetes' defaults are 15 s, 10 s and 2 s.
     #[serde(default)]
     pub leader_election: Option<LeaderElection>,
+    /// Flags of the API servers. `ALL_MEMBERS` stands for the URLs of all etcd members.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub api_server: BTreeMap<String, String>,
     /// The user's configuration that it was read from; none for a built-in profile.
     #[serde(skip)]
     pub kind_config: Option<Box<KindConfig>>,
@@ -88,6 +93,7 @@ impl Profile {
             "single" => include_str!("profiles/single.yaml"),
             "ha" => include_str!("profiles/ha.yaml"),
             "ha-short-lease" => include_str!("profiles/ha-short-lease.yaml"),
+            "ha-hardened" => include_str!("profiles/ha-hardened.yaml"),
             _ => return Err(ProfileError::Unknown(name.to_owned())),
         };
         yaml::parse(&format!("clusters/profiles/{name}.yaml"), text).map_err(ProfileError::File)
@@ -95,7 +101,13 @@ impl Profile {
 
     pub(crate) fn of_kind_config(path: &str, config: KindConfig) -> Profile {
         let nodes = config.nodes.iter().map(Node::to_profile).collect();
-        Profile { name: path.to_owned(), nodes, leader_election: None, kind_config: Some(Box::new(config)) }
+        Profile {
+            name: path.to_owned(),
+            nodes,
+            leader_election: None,
+            api_server: BTreeMap::new(),
+            kind_config: Some(Box::new(config)),
+        }
     }
 
     /// The name of its cluster, unless the user gives one: `recoup-PROFILE`; for a kind configuration its `name`, or else

@@ -219,11 +219,15 @@ impl Docker {
         };
         futures::future::try_join(feed, read).await?;
         drop((output, input));
-        // The stream can end a moment before the engine has noted the exit status.
+        Ok(Output { status: self.exit_status(&exec_id).await?, stdout, stderr })
+    }
+
+    /// A command's streams can end a moment before the engine has noted its exit status.
+    pub(super) async fn exit_status(&self, exec_id: &str) -> Result<i64, Error> {
         loop {
-            let state = self.engine.inspect_exec(&exec_id).await?;
+            let state = self.engine.inspect_exec(exec_id).await?;
             match state.exit_code {
-                Some(status) if state.running != Some(true) => return Ok(Output { status, stdout, stderr }),
+                Some(status) if state.running != Some(true) => return Ok(status),
                 _ => tokio::time::sleep(Duration::from_millis(10)).await,
             }
         }

@@ -4,5 +4,6 @@ mod agent;
 pub mod containers;
 mod engine;
 pub mod lock;
+mod pipe;
 
 pub use engine::{ContainerRun, Docker, EXEC_LIMIT, Stdin, failed, host, succeeded};

@@ -24,9 +24,9 @@ const ETCD_QUOTA: u64 = 256 << 20;
 /// A user's patches stay as they are. kind applies the cluster's merge patches in their order, so recoup's comes first
 /// and yields to all others. A merge patch replaces lists, so recoup's volumes are appended by the very last patch: a
 /// JSON patch of the node.
-pub fn render(profile: &Profile, images: &[String], token: &str) -> String {
+pub fn render(cluster: &str, profile: &Profile, images: &[String], token: &str) -> String {
     let mut config = profile.kind_config.as_deref().cloned().unwrap_or_else(|| built_in(profile));
-    config.kubeadm_config_patches.insert(0, Patch(patch(profile).to_string()));
+    config.kubeadm_config_patches.insert(0, Patch(patch(cluster, profile).to_string()));
     let append = |volume| json!({"op": "add", "path": "/apiServer/extraVolumes/-", "value": volume});
     let volumes = Patch(json!(audit::volumes().map(append)).to_string());
     let volumes = JsonPatch { group: None, version: None, kind: PATCHED.to_owned(), patch: volumes };
@@ -61,12 +61,22 @@ fn built_in(profile: &Profile) -> KindConfig {
     config
 }
 
+/// The client URLs of all members. Addresses are not known yet, so they have kind's names of the nodes, which Docker
+/// resolves and the members' certificates contain.
+fn member_urls(cluster: &str, profile: &Profile) -> String {
+    let url = |number: usize| {
+        let suffix = if number == 1 { String::new() } else { number.to_string() };
+        format!("https://{cluster}-control-plane{suffix}:2379")
+    };
+    (1..=profile.count(NodeRole::ControlPlane)).map(url).collect::<Vec<_>>().join(",")
+}
+
 /// A patch of kubeadm's ClusterConfiguration.
 ///
 /// Without a version: kind up to 0.31 merges it into v1beta3 (v1beta2 for Kubernetes up to 1.22), where
 /// extraArgs is a map; kind from 0.32 on, which writes v1beta4 for Kubernetes 1.36 and newer,
 /// turns the map of an unversioned patch into v1beta4's list. A versioned one would fit only some of them.
-fn patch(profile: &Profile) -> Value {
+fn patch(cluster: &str, profile: &Profile) -> Value {
     // Both components also listen on their node's address, and serve metrics without authentication: a scrape then
     // needs neither a secret nor the API server, which would have to authenticate it. With a wildcard bind address,
     // kubeadm leaves the probes' address to the kubelet.
@@ -89,6 +99,10 @@ fn patch(profile: &Profile) -> Value {
         // A JSON patch can append only to a list that exists.
         patch["apiServer"] = json!({"extraArgs": audit::flags(), "extraVolumes": []});
     }
+    for (flag, value) in &profile.api_server {
+        patch["apiServer"]["extraArgs"][flag] =
+            json!(value.replace("ALL_MEMBERS", &member_urls(cluster, profile)));
+    }
     if profile.kind_config.is_none() {
         patch["etcd"] = json!({"local": {"extraArgs": {"quota-backend-bytes": ETCD_QUOTA.to_string()}}});
     }
@@ -103,13 +117,19 @@ mod tests {
     use crate::LeaderElection;
 
     fn parsed(profile: &Profile) -> Value {
-        serde_json::from_str(&render(profile, &["a".into(), "b".into()], "t-1")).expect("JSON")
+        serde_json::from_str(&render("c", profile, &["a".into(), "b".into()], "t-1")).expect("JSON")
     }
 
     fn rendered(leader_election: Option<LeaderElection>) -> Value {
         let node = |role, zone: Option<&str>| ProfileNode { role, zone: zone.map(str::to_owned) };
         let nodes = vec![node(NodeRole::ControlPlane, Some("zone-a")), node(NodeRole::Worker, None)];
-        parsed(&Profile { name: "test".into(), nodes, leader_election, kind_config: None })
+        parsed(&Profile {
+            name: "test".into(),
+            nodes,
+            leader_election,
+            api_server: Default::default(),
+            kind_config: None,
+        })
     }
 
     fn of_user(fields: &str) -> Value {

@@ -219,6 +219,10 @@ pub async fn connect(
             Vec::new()
         }
     };
+    // An adopted cluster has no profile, and is never deleted.
+    if owned && !profile.is_empty() {
+        capabilities.push(Capability::Disposable);
+    }
     if audit::is_enabled(&docker, &containers).await {
         capabilities.push(Capability::AuditLog);
     }

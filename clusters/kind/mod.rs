@@ -22,11 +22,13 @@ mod ownership;
 pub mod processors;
 mod provider;
 mod ready;
+mod release;
 mod runtime_use;
 mod workload_image;
 
 pub use doctor::{Check, doctor};
 pub use provider::KindProvider;
+pub use release::find_release;
 pub use workload_image::Archive;
 
 pub use crate::docker::host as docker_host;

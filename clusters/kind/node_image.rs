@@ -208,7 +208,7 @@ fn check_kind(kind: &str, image: &str) -> Result<(), ClusterError> {
 }
 
 /// The version's image on this machine: by digest, or by tag alone if it was loaded from an archive.
-async fn find_local(docker: &Docker, version: &Version) -> Result<Option<String>, ClusterError> {
+pub async fn find_local(docker: &Docker, version: &Version) -> Result<Option<String>, ClusterError> {
     for name in [version.pinned(), version.image.clone()] {
         if docker.has_image(&name).await? {
             return Ok(Some(name));

@@ -6,19 +6,19 @@ use async_trait::async_trait;
 use futures::future::try_join_all;
 use recoup_model::{
     action::{ActionReport, Capability, NodeAction},
+    maintenance::Task,
     time::Span,
 };
-use recoup_node::Answer;
+use recoup_node::{Answer, SHARED};
 
 use super::{
     containers::nodes,
     deadlines::HostDeadlines,
     docker::{ContainerRun, Docker, EXEC_LIMIT, failed},
+    release,
 };
 use crate::{ClusterError, Nodes};
 
-/// Time limit for data-heavy actions: writing 256 MiB through three members on one busy machine and defragmenting each.
-const DATA_LIMIT: Duration = Duration::from_secs(120);
 /// An uptime is read in hundredths of a second.
 const UPTIME_RESOLUTION: Duration = Duration::from_millis(10);
 
@@ -59,10 +59,7 @@ impl KindNodes {
     /// Has the node's agent carry out an action.
     async fn ask_agent(&self, node: &str, action: &NodeAction) -> Result<ActionReport, ClusterError> {
         let json = serde_json::to_string(action).map_err(failed(action.name()))?;
-        let limit = match action {
-            NodeAction::EtcdFill | NodeAction::EtcdFree => DATA_LIMIT,
-            _ => EXEC_LIMIT,
-        };
+        let limit = action.time_limit().unwrap_or(EXEC_LIMIT);
         let asked = uptime();
         let mut answer: Answer = self.docker.ask_agent(limit, node, &["act", &json]).await?;
         widen(&mut answer, asked, uptime());
@@ -178,6 +175,15 @@ impl Nodes for KindNodes {
             },
             NodeAction::DeadlineClear { id } => self.clear_deadline(node, id, action).await,
             NodeAction::Snapshot => self.snapshot(node).await,
+            NodeAction::Maintain { task: Task::Receive { from } } if self.names.contains(from) => {
+                let receive = ["sh", "-c", r#"cat > "$1""#, "recoup", SHARED];
+                self.docker.pipe((from, &["cat", SHARED]), (node, &receive)).await?;
+                Ok(ActionReport { changed: true, ..ActionReport::default() })
+            }
+            NodeAction::Maintain { task: Task::FetchRelease { image } } => {
+                release::copy(&self.docker, image, &self.names).await?;
+                Ok(ActionReport { changed: true, ..ActionReport::default() })
+            }
             _ => self.ask_agent(node, action).await,
         }
     }

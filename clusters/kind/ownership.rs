@@ -6,7 +6,7 @@
 use std::{collections::BTreeMap, net::IpAddr};
 
 use futures::future::try_join_all;
-use recoup_node::{NOTED_UNDOS, OWNED};
+use recoup_node::{DOUBT, NOTED_UNDOS, OWNED};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -110,6 +110,16 @@ pub fn describe_moved_nodes(created: &BTreeMap<String, IpAddr>, containers: &[Co
     });
     let moved: Vec<String> = moved.collect();
     (!moved.is_empty()).then(|| moved.join(", "))
+}
+
+/// Why a procedure has left the cluster in doubt, if one has.
+pub async fn doubt(docker: &Docker, containers: &[Container]) -> Result<Option<String>, ClusterError> {
+    for node in control_planes(containers) {
+        if let Some((_, why)) = docker.copy_files(&node.name, DOUBT).await?.pop() {
+            return Ok(Some(format!("is in doubt: {}", String::from_utf8_lossy(&why))));
+        }
+    }
+    Ok(None)
 }
 
 /// Whether every node of a cluster of recoup's was Ready once.

@@ -236,7 +236,8 @@ async fn find_existing(docker: &Docker, wanted: &ClusterRequest) -> Result<Exist
         Some(owner) => owner.addresses.clone(),
         None => ownership::certified_addresses(docker, &containers).await?,
     };
-    let unusable = down.or_else(|| ownership::describe_moved_nodes(&addresses, &containers));
+    let doubt = ownership::doubt(docker, &containers).await?;
+    let unusable = down.or_else(|| ownership::describe_moved_nodes(&addresses, &containers)).or(doubt);
     let differs = |what: String| ClusterError::Unfit {
         name: wanted.name.clone(),
         what,
@@ -385,7 +386,7 @@ async fn try_create(
     progress: Progress<'_>,
 ) -> Result<(), ClusterError> {
     let path = folder.path().join("kind.yaml");
-    std::fs::write(&path, config::render(&wanted.profile, images, &wanted.creation.token))
+    std::fs::write(&path, config::render(&wanted.name, &wanted.profile, images, &wanted.creation.token))
         .map_err(|source| ClusterError::File { path: path.display().to_string(), source })?;
     let (prepared, are_prepared) = oneshot::channel();
     let kind = Kind::default();

@@ -96,9 +96,10 @@ impl Cluster for KubernetesCluster {
     fn observes(&self, observation: &Observation) -> bool {
         match observation {
             Observation::ApiRead { via, .. } | Observation::ApiWrite { via, .. } => self.api.at(via).is_ok(),
-            Observation::EtcdStatus { member } | Observation::EtcdPut { member } => {
-                self.member(member).is_ok()
-            }
+            Observation::ApiReadBack { via } => self.api.at(via).is_ok() && self.observer.guest_of.is_none(),
+            Observation::EtcdHash { member, .. }
+            | Observation::EtcdStatus { member }
+            | Observation::EtcdPut { member } => self.member(member).is_ok(),
             Observation::Lease { name } => self.configuration.elections.contains_key(name),
             // Only a fault on a node stops its renewals.
             Observation::NodeLease { .. } => !self.members.is_empty() || self.hosts.is_some(),

@@ -224,6 +224,10 @@ impl Cluster for SimCluster {
         self.deploy(workload).await
     }
 
+    fn observes(&self, observation: &Observation) -> bool {
+        !matches!(observation, Observation::ApiReadBack { .. } | Observation::EtcdHash { .. })
+    }
+
     async fn load(&self, _: &LoadSettings) -> Result<Arc<dyn LoadTarget>, ClusterError> {
         self.lock_world().load_objects = STANDING;
         Ok(Arc::new(self.clone()))

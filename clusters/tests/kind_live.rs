@@ -52,6 +52,7 @@ fn print(message: String) {
 fn wanted(name: &str) -> ClusterRequest {
     let node = |role| ProfileNode { role, zone: Some("zone-a".into()) };
     let profile = Profile {
+        api_server: Default::default(),
         name: "single".into(),
         nodes: vec![node(NodeRole::ControlPlane), node(NodeRole::Worker)],
         leader_election: Some(LeaderElection {

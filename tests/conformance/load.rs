@@ -29,7 +29,7 @@ const LOAD: &str = r#"{
 }"#;
 
 async fn run(cluster: &dyn Cluster, load: &LoadStep) -> (Totals, BTreeMap<LoadVerb, VerbSlice>, u64) {
-    let wanted = LoadSettings { connections: load.connections, size: load.size.0 };
+    let wanted = LoadSettings::of(&load);
     let target = cluster.load(&wanted).await.unwrap();
     let slices: Arc<Mutex<Vec<Slice>>> = Arc::default();
     let collected = Arc::clone(&slices);
@@ -83,7 +83,7 @@ pub async fn requests_of_every_kind_are_answered_and_leave_nothing(cluster: &dyn
     assert!(shows().await, "the survey does not show what a load made");
     assert!(clear().await, "nothing was there to remove");
     assert!(!shows().await, "the survey shows what is gone");
-    let wanted = LoadSettings { connections: 1, size: 16 };
+    let wanted = LoadSettings::small();
     let target = cluster.load(&wanted).await.unwrap();
     assert_eq!(target.left().await.unwrap(), 32, "what an earlier load made is there");
     assert!(clear().await);

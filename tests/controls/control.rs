@@ -107,6 +107,8 @@ pub enum Defect {
     Cluster(ClusterDefect),
     /// An action or an observation of recoup is falsified.
     Harness(HarnessDefect),
+    /// The experiment is an unsafe variant, which has the defect in its own steps or settings.
+    Unsafe,
 }
 
 /// A defect of the cluster's nodes. Its undo is in an undo log before it is put in place.
@@ -139,6 +141,8 @@ pub enum Onset {
 pub enum Where {
     /// All control planes.
     ControlPlanes,
+    /// The first control plane.
+    ControlPlane,
     /// All workers.
     Workers,
     /// The first worker.
@@ -171,6 +175,8 @@ pub enum NodeDefect {
     Dropped(Vec<u16>),
     /// The workload's process on the node, once killed and back, freezes again and again.
     Flapping(Flapping),
+    /// A value differs in the database file of the node's etcd member.
+    Corrupted,
 }
 
 /// The settings of `flags`.
@@ -242,6 +248,8 @@ pub enum HarnessDefect {
     LostApiWrite,
     /// One write that was acknowledged while the fault lasted is not found when all are read back through members.
     LostEtcdWrite,
+    /// One quorum read of each stream lacks the write that was acknowledged before it began.
+    StaleRead,
     /// Every watcher misses one change.
     MissedChange,
     /// Every watcher receives one change twice.

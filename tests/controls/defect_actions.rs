@@ -11,6 +11,7 @@ use recoup_model::{
         observation::{Observation, Observed, holder_node},
         topology::NodeRole,
     },
+    maintenance::Task,
 };
 
 use crate::control::{ClusterDefect, NodeDefect, Where};
@@ -100,6 +101,7 @@ async fn nodes(cluster: &dyn Cluster, on: &Where, hit: Option<&str>) -> Result<V
     let with = |role| cluster.fingerprint().with_role(role).map(|node| node.name.clone());
     let mut nodes: Vec<String> = match on {
         Where::ControlPlanes => with(NodeRole::ControlPlane).collect(),
+        Where::ControlPlane => with(NodeRole::ControlPlane).take(1).collect(),
         Where::Workers => with(NodeRole::Worker).collect(),
         Where::Worker => with(NodeRole::Worker).take(1).collect(),
         Where::StandbysOf(lease) => {
@@ -164,6 +166,7 @@ pub async fn plan_actions(
                 add(NodeAction::DropAdd { rule }, NodeAction::DropRemove { tag });
             }
             NodeDefect::Flapping(_) => {}
+            NodeDefect::Corrupted => add(Task::Corrupt.into(), Task::Mend.into()),
         }
     }
     Ok(actions)

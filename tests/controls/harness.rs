@@ -52,8 +52,8 @@ pub struct HarnessControl {
     hit: Mutex<BTreeSet<String>>,
     /// The first write of each kind that was acknowledged after the injection: its stream and number.
     written: Mutex<BTreeMap<&'static str, (String, u64)>>,
-    /// Watchers whose events have been tampered with.
-    tampered_watchers: Mutex<BTreeSet<String>>,
+    /// Watchers and streams that have been tampered with.
+    tampered: Mutex<BTreeSet<String>>,
     /// The lease holder at the injection, and when its successor was first seen.
     holder: Mutex<Option<String>>,
     replaced: Mutex<Option<Instant>>,
@@ -73,7 +73,7 @@ impl HarnessControl {
             begun: AtomicBool::new(false),
             hit: Mutex::default(),
             written: Mutex::default(),
-            tampered_watchers: Mutex::default(),
+            tampered: Mutex::default(),
             holder: Mutex::default(),
             replaced: Mutex::default(),
         }
@@ -307,7 +307,13 @@ impl Interceptor for HarnessControl {
         {
             return Err(Failure::new(FailureClass::Refused, "connection refused"));
         }
-        let response = cluster.observe(observation, attempt).await;
+        let mut response = cluster.observe(observation, attempt).await;
+        if let (HarnessDefect::StaleRead, Ok(Observed::Slot { number, .. })) = (&self.defect, &mut response)
+            && self.begun()
+            && lock(&self.tampered).insert(observation.stream())
+        {
+            *number = None;
+        }
         if let (HarnessDefect::SlowPair, Observation::Mesh { from, to }, true) =
             (&self.defect, observation, self.begun())
             && let [first, second, ..] = &cluster.fingerprint().nodes[..]
@@ -369,7 +375,7 @@ impl Interceptor for HarnessControl {
         let name = through.to_string();
         let notify = move |news| match news {
             WatchEvent::Changed { mut revisions } if lying && self.begun() && !revisions.is_empty() => {
-                if lock(&self.tampered_watchers).insert(name.clone()) {
+                if lock(&self.tampered).insert(name.clone()) {
                     let last = revisions.pop().unwrap_or_default();
                     if self.defect == HarnessDefect::RepeatedChange {
                         revisions.extend([last, last]);

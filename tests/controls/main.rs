@@ -28,7 +28,7 @@ use libtest_mimic::{Arguments, Completion, Failed, Trial};
 use recoup::internal::{Live, reap_if_asked};
 use recoup_clusters::select::provider;
 use recoup_engine::Settings;
-use recoup_model::{cluster::topology::ProviderKind, plan::builtin::builtin, result::Verdict};
+use recoup_model::{cluster::topology::ProviderKind, plan::builtin::with_unsafe, result::Verdict};
 use run::{ControlResult, Runner};
 use table::Row;
 
@@ -76,9 +76,12 @@ struct Program {
 }
 
 fn run(mut arguments: Arguments) -> Result<ExitCode> {
-    let plans = builtin()?;
-    let controls = controls(&plans)?;
+    let mut plans = with_unsafe()?;
     let kind = env::var("RECOUP_CLUSTER").is_ok_and(|value| value == "kind");
+    if kind {
+        recoup::internal::assign_release(&mut plans, env::var("RECOUP_UPGRADE_TO").ok().as_deref())?;
+    }
+    let controls = controls(&plans)?;
     if kind {
         // A cluster can only be broken in one way at a time.
         arguments.test_threads = Some(1);

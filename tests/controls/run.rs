@@ -45,6 +45,11 @@ pub enum ControlResult {
     Skipped(String),
 }
 
+/// Passes every call on.
+struct Unchanged;
+
+impl Interceptor for Unchanged {}
+
 /// Where controls run and leave their records.
 pub struct Runner {
     /// How runs are started.
@@ -76,6 +81,7 @@ impl Runner {
                     let defect = Arc::new(ClusterControl::new(defect.clone(), armed.clone()));
                     (Arc::<ClusterControl>::clone(&defect), Some(defect))
                 }
+                Defect::Unsafe => (Arc::new(Unchanged), None),
                 Defect::Harness(defect) => {
                     (Arc::new(HarnessControl::new(defect.clone(), armed.clone())), None)
                 }

@@ -244,6 +244,6 @@ async fn a_run_that_is_interrupted_leaves_no_object() {
     let name = clusters.lock().unwrap().first().cloned().unwrap();
     let cluster = lab.sim.cluster(&name).unwrap();
     assert_eq!(cluster.left().await.unwrap(), 0);
-    let target = cluster.load(&LoadSettings { connections: 1, size: 1 }).await.unwrap();
+    let target = cluster.load(&LoadSettings::small()).await.unwrap();
     assert_eq!(target.left().await.unwrap(), 32, "the count counts nothing");
 }

@@ -46,11 +46,13 @@ pub struct Call {
     pub accept: &'static str,
     /// With its media type.
     pub body: Option<(&'static str, Bytes)>,
+    /// The user whom it impersonates.
+    pub user: Option<String>,
 }
 
 impl Call {
     pub fn get(path: impl Into<String>) -> Call {
-        Call { method: Method::GET, path: path.into(), accept: JSON, body: None }
+        Call { method: Method::GET, path: path.into(), accept: JSON, body: None, user: None }
     }
 
     /// A DELETE request whose response contains only metadata.
@@ -80,6 +82,9 @@ impl Call {
             .uri(uri)
             .header(ACCEPT, self.accept)
             .header(USER_AGENT, agent);
+        if let Some(user) = self.user {
+            head = head.header("Impersonate-User", user);
+        }
         let mut body = Bytes::new();
         if let Some((content, bytes)) = self.body {
             (head, body) = (head.header(CONTENT_TYPE, content), bytes);

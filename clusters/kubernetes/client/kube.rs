@@ -48,7 +48,13 @@ async fn to_call(request: Request<Body>) -> Result<Call, Failure> {
     let (accept, content) = (media_type(ACCEPT), media_type(CONTENT_TYPE));
     let body = body.collect_bytes().await.map_err(observer)?;
     let path = head.uri.path_and_query().map(ToString::to_string).unwrap_or_default();
-    Ok(Call { method: head.method, path, accept, body: (!body.is_empty()).then_some((content, body)) })
+    Ok(Call {
+        method: head.method,
+        path,
+        accept,
+        body: (!body.is_empty()).then_some((content, body)),
+        user: None,
+    })
 }
 
 /// The failure of a request of [`client`]. The API's own words are kept whole: they name the field or the right that is

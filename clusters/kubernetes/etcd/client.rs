@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use recoup_model::cluster::{membership::ListedMember, observation::Failure};
+use recoup_model::cluster::{
+    membership::{DataHash, ListedMember},
+    observation::Failure,
+};
 use tonic::transport::ClientTlsConfig;
 
 /// Time limit for the TCP connection to a member.
@@ -23,6 +26,8 @@ pub trait Client: Clone + Send + Sync {
     /// The member list, without `reachable`.
     async fn members(&self) -> Result<Vec<ListedMember>, Failure>;
 
+    /// The hash of the member's data up to a revision; 0 is its latest.
+    async fn hash(&self, revision: i64) -> Result<DataHash, Failure>;
     /// Returns the new revision.
     async fn put(&self, key: Vec<u8>, value: Vec<u8>) -> Result<Option<i64>, Failure>;
 
@@ -34,6 +39,11 @@ pub trait Client: Clone + Send + Sync {
 
     /// Deletes the pairs from one key up to another.
     async fn delete(&self, from: Vec<u8>, to: Vec<u8>) -> Result<(), Failure>;
+}
+
+/// The revision that a hash was made at: the one that was asked for, or else the one in the answer's header.
+pub fn hashed_revision(asked: i64, header: Option<i64>) -> i64 {
+    if asked == 0 { header.unwrap_or_default() } else { asked }
 }
 
 /// What a member says about itself.

@@ -4,7 +4,10 @@
 use async_trait::async_trait;
 use hyper::http::uri::PathAndQuery;
 use prost::Message;
-use recoup_model::cluster::{membership::ListedMember, observation::Failure};
+use recoup_model::cluster::{
+    membership::{DataHash, ListedMember},
+    observation::Failure,
+};
 use tonic::{
     Request,
     client::Grpc,
@@ -12,7 +15,7 @@ use tonic::{
 };
 use tonic_prost::ProstCodec;
 
-use super::client::{CONNECT_LIMIT, Client, Page, Status};
+use super::client::{CONNECT_LIMIT, Client, Page, Status, hashed_revision};
 use crate::kubernetes::client::failure::{from_grpc, from_transport};
 
 #[derive(Clone)]
@@ -71,6 +74,16 @@ impl Client for DeclaredClient {
             ListedMember { id: format!("{id:x}"), name, peer_urls, client_urls, learner, reachable: None }
         });
         Ok(listed.collect())
+    }
+
+    async fn hash(&self, revision: i64) -> Result<DataHash, Failure> {
+        let Hashed { header, hash, compacted } =
+            self.call("/etcdserverpb.Maintenance/HashKV", UpTo { revision }).await?;
+        Ok(DataHash {
+            compacted,
+            revision: hashed_revision(revision, header.map(|header| header.revision)),
+            hash,
+        })
     }
 
     async fn put(&self, key: Vec<u8>, value: Vec<u8>) -> Result<Option<i64>, Failure> {
@@ -151,6 +164,24 @@ pub(super) struct Listed {
     pub client_urls: Vec<String>,
     #[prost(bool, tag = 5)]
     pub learner: bool,
+}
+
+/// `HashKVRequest`.
+#[derive(Clone, Message)]
+pub(super) struct UpTo {
+    #[prost(int64, tag = 1)]
+    pub revision: i64,
+}
+
+/// `HashKVResponse`.
+#[derive(Clone, Message)]
+pub(super) struct Hashed {
+    #[prost(message, optional, tag = 1)]
+    pub header: Option<Header>,
+    #[prost(uint32, tag = 2)]
+    pub hash: u32,
+    #[prost(int64, tag = 3)]
+    pub compacted: i64,
 }
 
 /// `PutRequest`.

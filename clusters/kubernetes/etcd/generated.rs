@@ -4,10 +4,13 @@ use async_trait::async_trait;
 use etcd_client::{
     AlarmAction, AlarmType, ConnectOptions, DeleteOptions, Error, GetOptions, KeyValue, ResponseHeader,
 };
-use recoup_model::cluster::{membership::ListedMember, observation::Failure};
+use recoup_model::cluster::{
+    membership::{DataHash, ListedMember},
+    observation::Failure,
+};
 use tonic::transport::ClientTlsConfig;
 
-use super::client::{CONNECT_LIMIT, Client, Page, Status};
+use super::client::{CONNECT_LIMIT, Client, Page, Status, hashed_revision};
 use crate::kubernetes::client::failure::{from_grpc, from_transport, observer};
 
 #[derive(Clone)]
@@ -51,6 +54,12 @@ impl Client for GeneratedClient {
             reachable: None,
         });
         Ok(listed.collect())
+    }
+
+    async fn hash(&self, revision: i64) -> Result<DataHash, Failure> {
+        let answer = self.0.maintenance_client().hash_kv(revision).await.map_err(failure)?;
+        let revision = hashed_revision(revision, answer.header().map(ResponseHeader::revision));
+        Ok(DataHash { compacted: answer.compact_version(), revision, hash: answer.hash() })
     }
 
     async fn put(&self, key: Vec<u8>, value: Vec<u8>) -> Result<Option<i64>, Failure> {

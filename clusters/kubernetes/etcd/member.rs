@@ -9,7 +9,7 @@ use std::{
 
 use futures::future::join_all;
 use recoup_model::cluster::{
-    membership::ListedMember,
+    membership::{DataHash, ListedMember},
     observation::{Failure, FailureClass, Observation, Observed},
 };
 use rustls::ClientConfig;
@@ -141,6 +141,11 @@ impl<C: Client> Member<C> {
     pub async fn alarms(&self, limit: Duration) -> Result<Vec<String>, Failure> {
         let names = self.within(limit, self.client().alarms()).await?;
         Ok(BTreeSet::from_iter(names).into_iter().collect())
+    }
+
+    /// The hash of its data up to a revision; 0 is its latest.
+    pub async fn hash(&self, revision: i64, limit: Duration) -> Result<DataHash, Failure> {
+        self.within(limit, self.client().hash(revision)).await
     }
 
     /// Puts a number under its own key in this stream, and returns the new revision.

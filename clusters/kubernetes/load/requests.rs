@@ -28,7 +28,8 @@ use crate::{
             api::{Api, REQUEST_TIMEOUT},
             failure::{status, while_doing},
             h2_connection::H2Connection,
-            http::{Call, JSON, MERGE, parse_base, successful},
+            http::{Call, JSON, MERGE, parse_base, read, successful},
+            resend::once_more,
         },
         objects::namespace,
         state::KubernetesCluster,
@@ -36,9 +37,11 @@ use crate::{
     },
 };
 
-/// The number of objects created in advance, which the load reads, lists, watches and updates.
-const STANDING: u64 = 32;
-/// Requests under way at a time while they are created.
+/// The objects of a page.
+const PAGE: u32 = 20;
+/// The token for the next page is within so many bytes of the beginning or the end of a list.
+const EDGE: usize = 4096;
+/// Requests under way at a time while the standing objects are created.
 const AT_ONCE: usize = 8;
 /// The server ends a watch after this time, in seconds.
 const WATCH_SECONDS: u32 = 1;
@@ -85,11 +88,21 @@ fn config_map(name: &str, size: u64) -> Value {
     })
 }
 
+/// The token for the next page. Parsing the whole list would take the CPU time that the API servers are judged by.
+fn find_continue(list: &[u8]) -> Option<String> {
+    let edge = list.len().min(EDGE);
+    [&list[..edge], &list[list.len() - edge..]].into_iter().find_map(|part| {
+        let text = String::from_utf8_lossy(part);
+        let (token, _) = text.split_once(r#""continue":""#)?.1.split_once('"')?;
+        (!token.is_empty()).then(|| token.to_owned())
+    })
+}
+
 pub struct ApiLoad {
     api: Arc<Api>,
     connections: LoadConnections,
     services: Option<ApiServices>,
-    size: u64,
+    settings: LoadSettings,
     /// Numbers of objects that were created and not yet deleted, the oldest first.
     created: Mutex<VecDeque<u64>>,
 }
@@ -105,7 +118,7 @@ impl ApiLoad {
         let (api, deadline) = (&cluster.api, Instant::now() + LOAD_SETUP_TIMEOUT);
         namespace::claim(&api.lb, LOAD_NAMESPACE, deadline).await?;
         namespace::manifest(LOAD_NAMESPACE).apply(&api.lb, deadline).await?;
-        let names: Vec<String> = (0..STANDING).map(|number| format!("standing-{number}")).collect();
+        let names: Vec<String> = (0..wanted.objects).map(|number| format!("standing-{number}")).collect();
         for some in names.chunks(AT_ONCE) {
             let created = some.iter().map(|name| {
                 let path = format!("{}/{name}", config_maps());
@@ -116,7 +129,22 @@ impl ApiLoad {
         }
         let connections = LoadConnections::open(addresses, tls, wanted.connections).await?;
         let (api, services) = (Arc::clone(api), ApiServices::new(cluster));
-        Ok(ApiLoad { api, connections, services, size: wanted.size, created: Mutex::default() })
+        Ok(ApiLoad { api, connections, services, settings: wanted.clone(), created: Mutex::default() })
+    }
+
+    fn as_user(&self, call: Call) -> Call {
+        Call { user: self.settings.user.clone(), ..call }
+    }
+
+    async fn list_pages(&self, connection: &H2Connection) -> Result<(), Failure> {
+        let mut next = Some(String::new());
+        while let Some(token) = next {
+            let call = self.as_user(Call::get(format!("{}?limit={PAGE}&continue={token}", config_maps())));
+            next = find_continue(
+                &read(successful(once_more(|| connection.send(call.clone())).await?).await?).await?,
+            );
+        }
+        Ok(())
     }
 
     fn created(&self) -> std::sync::MutexGuard<'_, VecDeque<u64>> {
@@ -129,10 +157,11 @@ impl LoadTarget for ApiLoad {
     async fn send(&self, request: LoadRequest) -> Result<(), Failure> {
         let connection = self.connections.get(request.connection);
         let number = request.number;
-        let standing = format!("standing-{}", number % STANDING);
+        let standing = format!("standing-{}", number % u64::from(self.settings.objects.max(1)));
         let path_of = |name: &str| format!("{}/{name}", config_maps());
         let call = match request.verb {
             LoadVerb::List => Call::get(config_maps()),
+            LoadVerb::ListPaged => return self.list_pages(connection).await,
             LoadVerb::Get => Call::get(path_of(&standing)),
             LoadVerb::Watch => {
                 // A watch of one object from the cache, which every Kubernetes version handles alike.
@@ -140,14 +169,16 @@ impl LoadTarget for ApiLoad {
                     "{}?watch=true&resourceVersion=0&timeoutSeconds={WATCH_SECONDS}&fieldSelector=metadata.name%3D{standing}",
                     config_maps(),
                 );
-                let mut body = successful(connection.send(Call::get(path)).await?).await?;
+                let mut body = successful(connection.send(self.as_user(Call::get(path))).await?).await?;
                 // The watch stays open until the server closes it; how it ends is not measured.
                 tokio::spawn(tokio::time::timeout(WATCH_LIMIT, async move {
                     while let Some(Ok(_)) = body.frame().await {}
                 }));
                 return Ok(());
             }
-            LoadVerb::Create => Call::post(config_maps(), &config_map(&format!("made-{number}"), self.size)),
+            LoadVerb::Create => {
+                Call::post(config_maps(), &config_map(&format!("made-{number}"), self.settings.size))
+            }
             LoadVerb::Update => {
                 Call::patch(path_of(&standing), MERGE, format!(r#"{{"data":{{"number":"{number}"}}}}"#))
             }
@@ -157,7 +188,7 @@ impl LoadTarget for ApiLoad {
                 Call::delete(path_of(&name)).accept(JSON)
             }
         };
-        match connection.exchange_and_discard(call).await {
+        match connection.exchange_and_discard(self.as_user(call)).await {
             // The server did its work: there is no object of that name.
             Err(failure) if request.verb == LoadVerb::Delete && status(&failure) == Some(404) => Ok(()),
             Ok(()) if request.verb == LoadVerb::Create => {

@@ -15,6 +15,10 @@ impl KubernetesCluster {
         match observation {
             Observation::ApiRead { via, conn, from } => self.read(via, *conn, *from, timeout).await,
             Observation::ApiWrite { via, conn } => self.write(via, *conn, attempt).await,
+            Observation::ApiReadBack { via } => self.read_last_write(via, timeout).await,
+            Observation::EtcdHash { member, revision } => {
+                self.member(member)?.hash(*revision, timeout).await.map(Observed::Hashed)
+            }
             Observation::ApiWatch { via } => self.write_and_watch(via, attempt).await,
             Observation::EtcdStatus { member } => {
                 self.member(member)?.status(timeout).await.map(|status| observed(&status))

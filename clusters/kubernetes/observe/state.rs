@@ -10,6 +10,8 @@ use crate::kubernetes::{client::api::Server, state::KubernetesCluster};
 /// The state of a cluster's streams.
 #[derive(Default)]
 pub struct ObserverState {
+    /// The endpoint and the slot of the last acknowledged write.
+    pub last_write: std::sync::Mutex<Option<(recoup_model::cluster::observation::Endpoint, u64)>>,
     pub(crate) declared: DeclaredStreams,
     /// For `recoup observe`: the user's namespace, which it reads and writes as a guest. Experiments use the objects of
     /// their fixture.

@@ -63,6 +63,20 @@ impl<'a> Wait<'a> {
         }
     }
 
+    /// Repeats `once` until it has a result. It gets the time limit of a request, and otherwise says what it saw.
+    pub async fn repeat<R, F: Future<Output = Result<R, Failure>>>(
+        &self,
+        once: impl Fn(Duration) -> F,
+    ) -> Result<R, Failure> {
+        loop {
+            match once(self.left().min(2 * TRY_LIMIT)).await {
+                Ok(result) => return Ok(result),
+                Err(failure) => self.pause(&failure.message).await?,
+            }
+            sleep(PERIOD * 2).await;
+        }
+    }
+
     /// Reads an object through the API servers in turn until `find` finds what it looks for; else it says what it saw.
     pub async fn until<T: DeserializeOwned, R>(
         &self,

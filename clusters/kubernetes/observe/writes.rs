@@ -5,7 +5,7 @@
 //!
 //! A guest prepares nothing and reads nothing back: its writes create their few objects.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::PoisonError, time::Duration};
 
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -138,8 +138,21 @@ impl KubernetesCluster {
             None => slot_call(via, number),
         };
         let revision = send(self.api.at(via)?, conn, call, timeout).await?.ok();
+        *self.observer.last_write.lock().unwrap_or_else(PoisonError::into_inner) =
+            Some((via.clone(), number % SLOTS));
         // Only experiments compare revisions with what watchers saw.
         Ok(Observed::Acknowledged { number, revision: revision.filter(|_| guest_of.is_none()) })
+    }
+
+    /// Reads the slot of the last acknowledged write. Without a resource version, that is a quorum read.
+    pub(super) async fn read_last_write(&self, via: &Endpoint, limit: Duration) -> Result<Observed, Failure> {
+        let last = self.observer.last_write.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let (writer, slot) = last.unwrap_or((Endpoint::Lb, 0));
+        let path = format!("{}/{}", core("configmaps"), shard_name(&writer, slot));
+        let found: ConfigMap = self.api.at(via)?.read(path, limit).await?;
+        let number =
+            found.data.unwrap_or_default().get(&format!("k{slot}")).and_then(|text| text.parse().ok());
+        Ok(Observed::Slot { writer, slot, number })
     }
 
     /// A guest's stream as a label's value. Servers are numbered: a value has at most 63 characters, and a node's name

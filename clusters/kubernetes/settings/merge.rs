@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use recoup_model::cluster::{
     configuration::{Configuration, Election, Release, Setting, names},
     observation::LEASES,
+    safeguard::Safeguard,
 };
 use recoup_node::Settings;
 use serde_json::Value;
@@ -79,6 +80,14 @@ pub fn merge(nodes: &[NodeSettings], minor: u32) -> Configuration {
             }
         }
     }
+    let servers = &pods["kube-apiserver"];
+    let is_lacking = |safeguard: &Safeguard| {
+        let lacks =
+            |server: &Instance<'_>| safeguard.is_lacking(|name| server.flags.get(name), pods["etcd"].len());
+        !servers.is_empty() && servers.len() == planes && servers.iter().all(lacks)
+    };
+    config.lacks = Safeguard::ALL.into_iter().filter(is_lacking).collect();
+
     let mut merged: BTreeMap<&str, Setting> = BTreeMap::new();
     for (name, pod, flag, parse) in FLAGS {
         let label = format!("--{flag} of {pod}");

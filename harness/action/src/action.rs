@@ -1,7 +1,7 @@
 //! Actions on a node, as data: a fault's undo is written to the undo log before anything is done, and any process can
 //! carry it out later.
 
-use std::{collections::BTreeMap, fmt};
+use std::{collections::BTreeMap, fmt, time::Duration};
 
 #[cfg(feature = "schema")]
 use schemars::JsonSchema;
@@ -11,6 +11,7 @@ pub use crate::process::{Process, ProcessId};
 use crate::{
     await_process::{ProcessWait, WaitReport},
     impairment::{DelayMethod, EtcdSpace, Limit, Limited, SlowRule, Slowed},
+    maintenance::{Condition, Task},
     time::Span,
 };
 
@@ -273,6 +274,8 @@ pub enum NodeAction {
     InspectContainers { containers: Vec<String> },
     /// Carries out an action in the network of the container with that id, or in an empty one if it has ended.
     InContainer { container: String, action: Box<NodeAction> },
+    /// A task of a maintenance procedure.
+    Maintain { task: Task },
 }
 
 impl NodeAction {
@@ -330,7 +333,26 @@ impl NodeAction {
             NodeAction::SignalContainers { pod, signal, .. } => format!("{signal} to pod {pod}"),
             NodeAction::InspectContainers { .. } => "reading the processes of containers".into(),
             NodeAction::InContainer { action, .. } => format!("{} in a pod", action.name()),
+            NodeAction::Maintain { task } => task.name().into(),
         }
+    }
+
+    /// The time limit of an action that moves data or waits for etcd; none for one that takes a moment.
+    pub fn time_limit(&self) -> Option<Duration> {
+        match self {
+            NodeAction::Maintain { task: Task::FetchRelease { .. } } => Some(Duration::from_secs(600)),
+            // Long enough to write 256 MiB through three members on one busy machine, and to defragment each.
+            NodeAction::EtcdFill | NodeAction::EtcdFree | NodeAction::Maintain { .. } => {
+                Some(Duration::from_secs(120))
+            }
+            _ => None,
+        }
+    }
+}
+
+impl From<Task> for NodeAction {
+    fn from(task: Task) -> NodeAction {
+        NodeAction::Maintain { task }
     }
 }
 
@@ -387,6 +409,9 @@ pub struct ActionReport {
     /// kube-proxy's work so far (`ReadProxyStatus`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proxy: Option<ProxyWork>,
+    /// What a task of a procedure has found.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub condition: Option<Condition>,
 }
 
 /// kube-proxy's work since it started, from its own metrics.
@@ -447,6 +472,9 @@ pub enum Capability {
     Ingress,
     /// The network plugin host-local gives out the addresses of pods, so that recoup can choose the next one.
     PodAddresses,
+    MemoryLimit,
+    /// recoup created the cluster and can create it again, so it may be changed for good.
+    Disposable,
 }
 
 impl fmt::Display for Capability {
@@ -461,6 +489,8 @@ impl fmt::Display for Capability {
             Capability::EtcdAccess => "access to etcd",
             Capability::AuditLog => "audit logs",
             Capability::SlowNetwork => "slow networks",
+            Capability::MemoryLimit => "limits of memory",
+            Capability::Disposable => "a kind cluster that recoup created and may change for good",
             Capability::CpuLimit => "limits of processor time",
             Capability::IoLimit => "limits of disk access",
             Capability::Metrics => "metrics of controller-managers and schedulers",

@@ -85,6 +85,9 @@ pub struct Limit {
     /// Bytes per second written to each disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub write_bytes: Option<Bytes>,
+    /// Memory. The kernel kills a process that needs more.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub memory: Option<Bytes>,
 }
 
 impl fmt::Display for Limit {
@@ -95,6 +98,7 @@ impl fmt::Display for Limit {
             self.write_iops.map(|writes| format!("{writes} writes per second")),
             self.read_bytes.map(|bytes| format!("{bytes} read per second")),
             self.write_bytes.map(|bytes| format!("{bytes} written per second")),
+            self.memory.map(|bytes| format!("{bytes} of memory")),
         ];
         f.write_str(&parts.into_iter().flatten().collect::<Vec<_>>().join(", "))
     }
@@ -122,6 +126,9 @@ pub struct Limited {
     /// Total time for which reads and writes waited; none if the kernel does not report it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub io_wait: Option<Span>,
+    /// The most memory that a process of the component has had resident, in bytes, if memory is limited.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub peak_memory: Option<u64>,
 }
 
 impl fmt::Display for Limited {
@@ -134,6 +141,9 @@ impl fmt::Display for Limited {
         }
         if self.disks > 0 {
             write!(f, ", {} reads and {} writes on {} disks", self.reads, self.writes, self.disks)?;
+        }
+        if let Some(peak) = self.peak_memory {
+            write!(f, ", at most {} resident", crate::figure::bytes(peak))?;
         }
         match self.io_wait {
             Some(wait) => write!(f, ", which waited for {wait}"),

@@ -6,6 +6,7 @@ pub mod action;
 pub mod await_process;
 pub mod figure;
 pub mod impairment;
+pub mod maintenance;
 mod process;
 pub mod quantity;
 pub mod random;

@@ -12,3 +12,5 @@ pub const STATE: &str = "state of ";
 pub const NAMESPACE: &str = "recoup's namespace: ";
 /// The same in older records.
 pub const OLD_NAMESPACE: &str = "namespace of ours: ";
+/// The hash of a static pod's manifest.
+pub const MANIFEST: &str = "manifest ";

@@ -207,6 +207,13 @@ pub struct RunOptions {
     pub creation: ClusterArgs,
     #[command(flatten)]
     pub kind_config: KindConfig,
+    /// Run every experiment on this built-in profile, for example ha-hardened.
+    #[arg(long, value_name = "PROFILE", conflicts_with_all = ["kind_config", "adopt", "disrupt"], value_parser = clap::builder::PossibleValuesParser::new(recoup_model::cluster::topology::PROFILES))]
+    pub profile: Option<String>,
+    /// The release for upgrade experiments: a version as for --kubernetes, or a kind node image. Without it, they are left
+    /// out.
+    #[arg(long, value_name = "VERSION|IMAGE", env = "RECOUP_UPGRADE_TO")]
+    pub upgrade_to: Option<String>,
     /// Apply these manifests before the set-up of every experiment, for example a pod network. A file or a folder; may be
     /// repeated.
     #[arg(long, value_name = "FILE")]
@@ -560,7 +567,7 @@ pub enum Cluster {
     /// Create a kind cluster, or find the one that recoup created before.
     Up {
         /// The layout: `single` has one control-plane node and one worker, `ha` three and two; `ha-short-lease` is `ha` with
-        /// shorter leader-election leases. Or the path of a kind configuration.
+        /// shorter leader-election leases, and `ha-hardened` with settings that shorten outages. Or the path of a kind configuration.
         #[arg(
             value_name = "PROFILE",
             required_unless_present = "kind_config",

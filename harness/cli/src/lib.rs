@@ -48,6 +48,7 @@ mod select;
 mod shell;
 mod suite_file;
 mod terminal;
+mod upgrade;
 mod user_file;
 mod verify;
 
@@ -83,6 +84,7 @@ pub use recoup_model::{
 #[doc(hidden)]
 pub mod internal {
     pub use crate::library::{Defaults, Ended, Live, explain, reap_if_asked, test_plans};
+    pub use crate::upgrade::assign_release;
 
     /// Runs the command.
     pub fn main() -> std::process::ExitCode {

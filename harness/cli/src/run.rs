@@ -51,6 +51,9 @@ const THREADS_LIMIT: Duration = Duration::from_secs(2);
 pub fn run(args: &args::Run) -> Result<Exit> {
     check_cluster(&args.options)?;
     let mut plans = args.options.kind_config.apply(select(&args.selection)?);
+    if args.selection.suites.is_empty() && args.options.upgrade_to.is_none() {
+        plans.retain(|plan| !plan.lacks_release());
+    }
     if args.allow_driver {
         consent::allow_named(&plans)?;
     }
@@ -86,7 +89,11 @@ pub fn run_plans(
     quick_set: Option<String>,
 ) -> Result<(PathBuf, RunResult)> {
     let mut plans = args.kind_config.apply(plans);
+    if let Some(profile) = &args.profile {
+        plans.iter_mut().for_each(|plan| plan.profile.clone_from(profile));
+    }
     consent::assign_drivers(&mut plans, args.driver.as_deref())?;
+    crate::upgrade::assign_release(&mut plans, args.upgrade_to.as_deref())?;
     crate::manifests::read(&mut plans, &args.setup, args.allow_programs)?;
     group_by_profile(&mut plans);
     check_profiles(args, &plans)?;

@@ -11,7 +11,11 @@ use recoup_clusters::Profile;
 use recoup_engine::requirements::profile_lacks;
 use recoup_model::{
     acceptance::selects,
-    plan::{Plan, builtin::builtin, from_suite::load},
+    plan::{
+        Plan,
+        builtin::{is_unsafe, with_unsafe},
+        from_suite::load,
+    },
     remedy::Remedy,
     similar::{nearest, similar},
     suite::yaml::SuiteError,
@@ -26,16 +30,18 @@ use crate::{
 };
 
 /// The named experiments in their order, each once; all built-in ones if none is named. An experiment of a file takes
-/// the place of a built-in one with the same id.
+/// the place of a built-in one with the same id. An unsafe variant is selected only by its whole id.
 ///
 /// # Errors
 /// All problems of all suite files at once.
 pub fn select(selection: &Selection) -> Result<Vec<Plan>> {
-    let known = builtin()?;
+    let (incidents, known): (Vec<Plan>, Vec<Plan>) = with_unsafe()?.into_iter().partition(is_unsafe);
     let mut plans: Vec<Plan> = Vec::new();
     let mut files = Vec::new();
     for wanted in &selection.suites {
-        let matching: Vec<&Plan> = known.iter().filter(|plan| selects(wanted, &plan.id)).collect();
+        let named = incidents.iter().filter(|plan| plan.id == *wanted);
+        let matching: Vec<&Plan> =
+            known.iter().filter(|plan| selects(wanted, &plan.id)).chain(named).collect();
         let path = Path::new(wanted);
         if !matching.is_empty() && !looks_like_path(wanted) {
             // A directory of that name may hold anything, such as the data of etcd.
@@ -236,7 +242,7 @@ mod tests {
 
     #[test]
     fn trials_come_in_rounds_within_a_profile() {
-        let known = builtin().unwrap();
+        let known = recoup_model::plan::builtin::builtin().unwrap();
         let mut plans: Vec<_> = known.into_iter().take(3).collect();
         plans[2].profile = "another".to_owned();
         let rounds = in_rounds(&plans, 2);

@@ -12,7 +12,7 @@ use rand::{Rng, SeedableRng, rngs::StdRng, seq::SliceRandom};
 use recoup_clusters::{Cluster, ClusterError, ClusterLock};
 use recoup_model::{
     action::ActionReport,
-    actions::{Action, Outcome},
+    actions::{Action, ApiAction, ApiReport, Outcome},
     cluster::topology::NodeRole,
     record::event::Event,
 };
@@ -68,6 +68,8 @@ pub struct Context {
     background: Background,
     /// The nodes that each step hit.
     hit: Arc<Mutex<BTreeMap<u32, Vec<String>>>>,
+    /// Answers of the API from before the first step.
+    ahead: Arc<Mutex<Vec<(ApiAction, ApiReport)>>>,
 }
 
 impl Context {
@@ -95,6 +97,7 @@ impl Context {
             rng: Arc::new(Mutex::new(StdRng::seed_from_u64(seed))),
             background: Arc::default(),
             hit: Arc::default(),
+            ahead: Arc::default(),
         }
     }
 
@@ -153,6 +156,16 @@ impl Context {
     /// tasks and the context hold references to each other.
     pub fn stop_on_drop(&self) -> StopOnDrop {
         StopOnDrop(Arc::clone(&self.background))
+    }
+
+    /// Keeps an answer for a step that may find the API down.
+    pub fn keep_ahead(&self, read: ApiAction, answer: ApiReport) {
+        lock(&self.ahead).push((read, answer));
+    }
+
+    /// The answer that was kept for this read.
+    pub fn answer_ahead(&self, read: &ApiAction) -> Option<ApiReport> {
+        lock(&self.ahead).iter().find(|(kept, _)| kept == read).map(|(_, answer)| answer.clone())
     }
 
     /// The nodes that a step hit.

@@ -12,7 +12,7 @@ use recoup_model::{
         observation::{Endpoint, Failure},
         topology::NodeRole,
     },
-    faults::{Effect, Step},
+    faults::{Effect, Rebuild, Step},
     judge::{LiveJudge, judge},
     plan::{
         Plan, majority,
@@ -21,7 +21,7 @@ use recoup_model::{
         room::lack_of_room,
     },
     record::event::{Event, Phase, Stage, read_back_name},
-    result::ExperimentResult,
+    result::{ExperimentResult, Verdict},
     streams,
     suite::Assertion,
     time::Span,
@@ -36,7 +36,7 @@ use crate::{
     EngineError, audit, backoff,
     context::Context,
     error::ExperimentError,
-    flags,
+    flags, hashes,
     leftovers::{self, Snapshots, take_snapshots},
     overhead, probes,
     requirements::unobserved_stream,
@@ -107,6 +107,7 @@ pub async fn run(context: &Context, plan: &Plan) -> Result<ExperimentResult, Eng
     plan.baseline = plan.probes.baseline(plan.baseline, &cluster.fingerprint().nodes);
     plan.predictions = predict(&plan, &configuration);
     plan.grace = audit::grace(&configuration);
+    plan.lacks.clone_from(&configuration.lacks);
     recorder.record(Event::ExperimentStarted { plan: Box::new(plan.clone()) });
     for warning in &configuration.warnings {
         recorder.note(warning.clone());
@@ -139,6 +140,9 @@ pub async fn run(context: &Context, plan: &Plan) -> Result<ExperimentResult, Eng
     let result = judge(&plan, cluster.fingerprint(), &recorder.experiment());
     recorder.record(Event::ExperimentFinished { result: Box::new(result.clone()) });
     recorder.end_experiment();
+    if plan.rebuilds() == Some(Rebuild::Reusable) && result.verdict == Verdict::Pass {
+        steps::trust(context).await;
+    }
     if !plan.flags.is_empty() {
         record_settings(context, cluster.configuration());
     }
@@ -331,6 +335,7 @@ async fn inject_and_recover(context: Context, plan: Plan) -> Result<(), Experime
         if let Some(lock) = &context.lock {
             lock.renew().await?;
         }
+        steps::read_ahead(&context, &plan.steps).await;
         context.recorder.record(Event::PhaseStarted { phase: Phase::Fault });
         for (number, step) in (1..).zip(&plan.steps) {
             if steps::begin(&context, &plan, number, step).await? == Next::Recovery {
@@ -425,7 +430,9 @@ async fn check_afterwards(
     record_processes(context, plan).await?;
     let healthy = check_health(context, Stage::After).await;
     record_containers(context, Stage::After).await;
-    read_back(context, if healthy { READS } else { 1 }).await;
+    let tries = if healthy { READS } else { 1 };
+    read_back(context, tries).await;
+    hashes::record(context, tries).await;
     audit::record(&*context.cluster, configuration, &context.recorder).await;
     Ok(())
 }
@@ -458,6 +465,8 @@ async fn record_processes(context: &Context, plan: &Plan) -> Result<(), Experime
             | Effect::Cordoned
             | Effect::Drained
             | Effect::PodsHang
+            | Effect::MemoryCapped
+            | Effect::Maintained { .. }
             | Effect::Declared(_) => None,
         });
         let Some(process) = process else { continue };

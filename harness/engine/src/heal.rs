@@ -199,13 +199,15 @@ async fn heal_locked(
     // The API may need some time after an undo on a node. If it stays away, the next experiment looks again.
     let patience =
         if healed.iter().any(|one| matches!(one.outcome, Ok(true))) { PATIENTLY } else { Duration::ZERO };
-    if let Ok(api) = provider.objects(cluster).await {
-        match insist(&*api, &ApiAction::Notes, patience).await {
-            Ok(listed) => healed.extend(undo_notes(&*api, cluster, listed.notes).await),
-            Err(error) => {
-                unchecked.push(format!("{cluster}: objects may be left to restore or remove: {error}"))
-            }
-        }
+    let noted = async {
+        let api = provider.objects(cluster).await?;
+        let listed = insist(&*api, &ApiAction::Notes, patience).await?;
+        Ok(undo_notes(&*api, cluster, listed.notes).await)
+    };
+    match noted.await {
+        Ok(undone) => healed.extend(undone),
+        Err(ClusterError::NoSuchCluster(_)) => {}
+        Err(error) => unchecked.push(format!("{cluster}: objects may be left to restore or remove: {error}")),
     }
     if adopted {
         return Ok(healed);

@@ -12,7 +12,6 @@ use std::{
 
 use recoup_clusters::{Cluster, ClusterError};
 use recoup_model::{
-    action::NodeAction,
     actions::{Action, ApiAction, Outcome},
     record::event::Event,
 };
@@ -33,8 +32,7 @@ use crate::{
 
 /// How long to wait for an answer: a command on a kind node times out after 30 s.
 pub(crate) const ANSWER_LIMIT: Duration = Duration::from_secs(35);
-/// The same for commands that move data, which time out after two minutes.
-const DATA_LIMIT: Duration = Duration::from_secs(125);
+
 /// The same for an undo, which first waits for changes of its step and then clears the node's deadline.
 const UNDO_LIMIT: Duration = Duration::from_secs(200);
 
@@ -290,11 +288,13 @@ impl Undo {
 /// How long to wait for the answer to an action.
 pub(crate) fn answer_limit(action: &Action) -> Duration {
     match action {
-        Action::Node(NodeAction::EtcdFill | NodeAction::EtcdFree) => DATA_LIMIT,
+        Action::Node(action) => {
+            action.time_limit().map_or(ANSWER_LIMIT, |limit| limit + Duration::from_secs(5))
+        }
         Action::Api(ApiAction::Create { within, .. }) => within.0 + ANSWER_LIMIT,
         // A driver is killed after its own limit.
         Action::Driver(operation) => operation.within.0 + ANSWER_LIMIT,
-        Action::Node(_) | Action::Api(_) => ANSWER_LIMIT,
+        Action::Api(_) => ANSWER_LIMIT,
     }
 }
 
@@ -312,6 +312,7 @@ fn is_lost(error: &ClusterError) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use recoup_model::action::NodeAction;
     use std::future::pending;
 
     use recoup_model::cluster::topology::ProviderKind;

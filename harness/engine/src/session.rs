@@ -379,6 +379,9 @@ impl Session {
             lacks = profile_lacks(plan, &profile);
             lacks.extend(self.provider.lacks(&profile));
         }
+        if plan.lacks_release() {
+            lacks.push("it needs a release to upgrade to (--upgrade-to, or RECOUP_UPGRADE_TO)".to_owned());
+        }
         if lacks.is_empty() {
             lacks = cluster_lacks(plan, self.cluster(&plan.profile).await?.as_ref());
         }
@@ -454,6 +457,12 @@ impl Session {
         {
             known.reconnect = true;
             known.leftovers = find_last_leftovers(&self.recorder);
+        }
+        // The provider replaces a cluster that is still marked as in doubt.
+        if plan.rebuilds().is_some()
+            && let Some(known) = self.clusters.get_mut(&plan.profile)
+        {
+            known.reconnect = true;
         }
         result
     }

@@ -20,4 +20,6 @@ pub mod streams;
 pub mod suite;
 pub mod trials;
 
-pub use recoup_action::{action, await_process, figure, impairment, quantity, random, snapshot, time};
+pub use recoup_action::{
+    action, await_process, figure, impairment, maintenance, quantity, random, snapshot, time,
+};

@@ -34,6 +34,8 @@ pub enum Setting {
     },
     /// Whether the groups below have version 2's `io` controller: `+io` or `-io`.
     IoController,
+    /// Bytes of memory. Without a limit it is nearly 2^63 (version 1) or `max`.
+    Memory,
 }
 
 /// The file in which version 1 keeps the limit that version 2 calls `rbps`, `wbps`, `riops` or `wiops`.
@@ -51,6 +53,10 @@ impl Group {
         fs::write(self.path.join(name), format!("{text}\n"))
     }
 
+    fn memory_file(&self) -> &'static str {
+        if self.version == 1 { "memory.limit_in_bytes" } else { "memory.max" }
+    }
+
     pub fn get(&self, setting: &Setting) -> io::Result<String> {
         let values_of = |text: &str, disk: &str| {
             let mut lines = text.lines().filter_map(|line| line.split_once(' '));
@@ -63,6 +69,7 @@ impl Group {
                 self.read_file("cpu.cfs_period_us")?
             )),
             (Setting::Quota, _) => self.read_file("cpu.max"),
+            (Setting::Memory, _) => self.read_file(self.memory_file()),
             (Setting::Disk { limit, disk }, 1) => {
                 Ok(values_of(&self.read_file(&throttle_file(limit))?, disk).unwrap_or_else(|| "0".to_owned()))
             }
@@ -95,6 +102,7 @@ impl Group {
                 if quota == "-1" { Ok(()) } else { self.write_file("cpu.cfs_quota_us", quota) }
             }
             (Setting::Quota, _) => self.write_file("cpu.max", value),
+            (Setting::Memory, _) => self.write_file(self.memory_file(), value),
             (Setting::Disk { limit, disk }, 1) => {
                 self.write_file(&throttle_file(limit), &format!("{disk} {value}"))
             }

@@ -10,8 +10,8 @@ use crate::node::{Node, Result};
 /// The node's own member.
 pub const LOCAL: &str = "https://127.0.0.1:2379";
 pub const KEY: &str = "/etc/kubernetes/pki/etcd/healthcheck-client.key";
-const CERTIFICATE: &str = "/etc/kubernetes/pki/etcd/healthcheck-client.crt";
-const AUTHORITY: &str = "/etc/kubernetes/pki/etcd/ca.crt";
+pub const CERTIFICATE: &str = "/etc/kubernetes/pki/etcd/healthcheck-client.crt";
+pub const AUTHORITY: &str = "/etc/kubernetes/pki/etcd/ca.crt";
 /// The time limit of a request, in seconds.
 pub const TIMEOUT: u32 = 10;
 
@@ -27,6 +27,17 @@ pub fn parse_number(value: &Value) -> Option<u64> {
 
 /// Sends a request, and returns the status and the text of whatever answer comes within that many seconds.
 pub fn send(node: &Node, url: &str, body: Option<&Value>, seconds: u32) -> Result<(u16, String)> {
+    send_with(node, &[], url, body, seconds)
+}
+
+/// The same with further options of curl.
+pub fn send_with(
+    node: &Node,
+    options: &[&str],
+    url: &str,
+    body: Option<&Value>,
+    seconds: u32,
+) -> Result<(u16, String)> {
     let (seconds, body_text) = (seconds.to_string(), body.map(Value::to_string).unwrap_or_default());
     let mut arguments = vec!["--silent", "--show-error", "--noproxy", "*", "--max-time", &seconds];
     arguments.extend(["--write-out", "\n%{http_code}"]);
@@ -35,6 +46,7 @@ pub fn send(node: &Node, url: &str, body: Option<&Value>, seconds: u32) -> Resul
         // By stdin, because a value may be longer than an argument.
         arguments.extend(["--data-binary", "@-"]);
     }
+    arguments.extend(options);
     arguments.push(url);
     let output = node.run_with_input("curl", &arguments, &body_text)?;
     let (answer, status) = output.trim_end().rsplit_once('\n').unwrap_or(("", &output));

@@ -6,8 +6,8 @@ use recoup_model::{
     cluster::topology::Fingerprint,
     figure,
     result::{
-        BYSTANDER, ExperimentResult, FaultWindow, Measure, MilestoneResult, Outage, RunResult, StreamResult,
-        Verdict, Verdicts,
+        BYSTANDER, Cure, ExperimentResult, FaultWindow, Measure, MilestoneResult, Outage, RunResult,
+        StreamResult, Verdict, Verdicts,
     },
     suite::{Since, When, Within},
     time::Offset,
@@ -380,7 +380,7 @@ pub(crate) fn violations(experiment: &ExperimentResult) -> Vec<String> {
     violations.map(|(name, verdict, detail)| format!("{} {name}: {detail}", sign(verdict))).collect()
 }
 
-/// The milestones that were to be judged and have no budget, each with its time and the recorded reason.
+/// The milestones that were to be judged and have no budget, each with its time and the recorded reason; then cures.
 pub(crate) fn warnings(experiment: &ExperimentResult) -> Vec<String> {
     let unjudged = |one: &&MilestoneResult| {
         one.milestone.within == Some(Within::Predicted) && one.budget().is_none() && !experiment.never_began()
@@ -391,7 +391,17 @@ pub(crate) fn warnings(experiment: &ExperimentResult) -> Vec<String> {
         let why = why.map(|why| format!(": {why}")).unwrap_or_default();
         format!("warning: {name}{}, and it has no budget{why}", time(&one.measure))
     };
-    experiment.milestones.iter().filter(unjudged).map(warn).collect()
+    experiment.milestones.iter().filter(unjudged).map(warn).chain(cures(experiment)).collect()
+}
+
+/// Two lines for each cure: the setting, and the experiment that shows its effect.
+pub(crate) fn cures(experiment: &ExperimentResult) -> impl Iterator<Item = String> {
+    experiment.cures.iter().flat_map(|Cure { outage, setting, experiment }| {
+        [
+            format!("cure for {outage}: {setting}"),
+            format!("to see its effect: recoup run {experiment} --profile ha-hardened"),
+        ]
+    })
 }
 
 pub(crate) fn counts(run: &RunResult) -> String {

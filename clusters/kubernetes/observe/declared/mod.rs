@@ -1,11 +1,15 @@
 //! The streams that a suite declares, one file for each kind.
 
+mod clean_up;
 mod dns;
 mod http;
 mod lease;
+mod on_workers;
 mod pods;
 mod reconcile;
 mod stream;
+mod token;
+mod write;
 
 use std::sync::Arc;
 
@@ -23,6 +27,10 @@ async fn open(
 ) -> Result<Arc<dyn DeclaredStream>, Failure> {
     Ok(match settings {
         Settings::Http(settings) => Arc::new(HttpStream::open(settings, cluster).await?),
+        Settings::Write(settings) => Arc::new(write::DryRun::open(settings, cluster).await?),
+        Settings::Token(settings) => Arc::new(token::Reviews::open(settings, cluster).await?),
+        Settings::OnWorkers(what) => Arc::new(on_workers::NewObjects::open(*what, cluster)?),
+        Settings::CleanUp(what) => Arc::new(clean_up::Deletions::open(*what, cluster)),
         Settings::Dns(settings) => Arc::new(dns::Lookups::open(settings, cluster).await?),
         Settings::Lease(settings) => Arc::new(lease::Holder::open(settings, cluster).await?),
         Settings::ReadyPods(settings) => Arc::new(pods::Count::open(settings, cluster).await?),

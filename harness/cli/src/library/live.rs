@@ -167,6 +167,7 @@ pub fn assign_drivers(plans: &mut [Plan]) -> Result<()> {
         }
     }
     consent::assign_drivers(plans, given.as_deref())?;
+    crate::upgrade::assign_release(plans, std::env::var("RECOUP_UPGRADE_TO").ok().as_deref())?;
     crate::manifests::read(plans, &[], environment::allows_programs()?)
 }
 

@@ -7,7 +7,7 @@ use recoup_model::{
     action::Process,
     await_process::ProcessChange,
     cluster::observation::{Observation, Observed, PodState},
-    faults::{Effect, Step},
+    faults::{Effect, Site, Step},
     plan::Plan,
     record::event::Event,
 };
@@ -15,7 +15,7 @@ use tokio::time::sleep;
 
 use super::{
     inject::{Hit, inject},
-    load, services, slow_requests, wait_for,
+    load, procedure, services, slow_requests, wait_for,
 };
 use crate::{
     context::{Context, StepContext},
@@ -49,12 +49,12 @@ pub async fn begin(
         Step::SlowRequests(settings) => slow_requests::run(context, number, *settings).await?,
         Step::Wait(wait) => sleep(wait.0.0).await,
         Step::WaitFor(wait) => return Ok(wait_for::wait(context, plan, number, wait).await),
-        _ => begin_fault(context, number, step).await?,
+        _ => return begin_fault(context, number, step).await,
     }
     Ok(Next::Step)
 }
 
-async fn begin_fault(context: &Context, number: u32, step: &Step) -> Result<(), ExperimentError> {
+async fn begin_fault(context: &Context, number: u32, step: &Step) -> Result<Next, ExperimentError> {
     let (fault, mut nodes) = (step.fault(), Vec::new());
     if let Some(target) = fault.on() {
         nodes = context.targets(target, fault.count()).await?;
@@ -72,9 +72,16 @@ async fn begin_fault(context: &Context, number: u32, step: &Step) -> Result<(), 
         }
     };
     let running = StepContext { context: context.clone(), step: number };
+    let mark = context.undo_log.mark(number);
+    let site =
+        Site { mark: &mark, hit: &nodes, nodes: &context.cluster.fingerprint().nodes, ..Site::default() };
+    let phases = fault.procedure(&site);
+    if !phases.is_empty() {
+        return procedure::run(&running, fault, phases).await;
+    }
     let mut hits = inject(&running, fault, &nodes, announce).await?;
     let ends = fault.effects().iter().find_map(Effect::restarts);
-    let Some((process, times, every)) = ends else { return Ok(()) };
+    let Some((process, times, every)) = ends else { return Ok(Next::Step) };
     for _ in 1..times {
         try_join_all(hits.iter().map(|hit| record_restart(&running, process, hit))).await?;
         sleep(every.0).await;
@@ -83,7 +90,7 @@ async fn begin_fault(context: &Context, number: u32, step: &Step) -> Result<(), 
     context.spawn(async move {
         try_join_all(hits.iter().map(|hit| record_restart(&running, process, hit))).await.map(drop)
     });
-    Ok(())
+    Ok(Next::Step)
 }
 
 /// Waits until the component runs again, and records the two polls between which it restarted.

@@ -65,13 +65,13 @@ impl StepContext {
     }
 
     /// Takes readings until the check succeeds or times out, and records the outcome. `how` names the mechanism that
-    /// injected the fault, if there are several.
+    /// injected the fault, if there are several. True if it succeeded.
     pub(super) async fn gather(
         &self,
         expected: &Expected,
         within: Duration,
         how: Option<&str>,
-    ) -> Result<(), ClusterError> {
+    ) -> Result<bool, ClusterError> {
         let sign = &expected.sign;
         let (deadline, mut period) = (Instant::now() + within, FIRST_PERIOD);
         loop {
@@ -86,13 +86,16 @@ impl StepContext {
             let earlier = lock(&expected.earlier).clone();
             let shown =
                 reading.as_ref().map_err(Clone::clone).and_then(|now| (sign.shows)(earlier.as_ref(), now));
-            if shown.is_ok() || Instant::now() >= deadline {
+            let is_final = reading
+                .as_ref()
+                .is_ok_and(|now| now.report.condition.as_ref().is_some_and(|found| found.is_final));
+            if shown.is_ok() || is_final || Instant::now() >= deadline {
                 let details = shown.as_ref().map_or_else(Clone::clone, Clone::clone);
                 let by = how.map(|how| format!("by {how}")).unwrap_or_default();
                 let read = reading.map(|reading| describe(&sign.read, &reading.report)).unwrap_or_default();
                 let mut seen = vec![details, read, by];
                 seen.retain(|part| !part.is_empty());
-                return self.conclude(sign, shown.is_ok(), seen.join("; "), within);
+                return self.conclude(sign, shown.is_ok(), seen.join("; "), within).map(|()| shown.is_ok());
             }
             if let Some(reading) =
                 reading.ok().filter(|_| sign.compare == Compare::Since && earlier.is_none())
@@ -145,6 +148,7 @@ fn describe(read: &Action, report: &ActionReport) -> String {
             parts.push(format!("{} packets not delayed, because the queue was full", slowed.overflowed));
         }
     }
+    parts.extend(report.condition.as_ref().map(|found| found.seen.clone()));
     parts.extend(report.limited.as_ref().map(ToString::to_string));
     parts.extend(report.space.as_ref().map(ToString::to_string));
     parts.extend(

@@ -6,7 +6,7 @@ use futures::future::{join_all, try_join_all};
 use recoup_model::{
     action::{NodeAction, ProcessId},
     actions::Action,
-    faults::{Fault, Injection, Site},
+    faults::{Fault, Injection, KillPods, Site, Step},
     time::Offset,
 };
 
@@ -14,7 +14,7 @@ use super::{deletion, evidence::Expected, undo::PendingUndo};
 use crate::{
     context::{Context, StepContext},
     error::ExperimentError,
-    perform::{BRIEFLY, insist, perform},
+    perform::{BRIEFLY, insist, is_unanswered, perform},
     undo_log::SETUP,
 };
 
@@ -39,6 +39,17 @@ struct Prepared {
 /// Makes a change of the set-up. It is not recorded, and its undo waits for the end of the experiment.
 pub async fn put_in_place(context: &Context, change: &dyn Fault) -> Result<(), ExperimentError> {
     inject(&StepContext { context: context.clone(), step: SETUP }, change, &[], |_| ()).await.map(drop)
+}
+
+/// Lists the pods that later steps signal. A signal needs no API, and an earlier step may take that away.
+pub async fn read_ahead(context: &Context, steps: &[Step]) {
+    let signals =
+        steps.iter().skip(1).filter(|step| matches!(step, Step::KillPods(KillPods { signal: Some(_), .. })));
+    for read in signals.flat_map(|step| step.fault().reads(&Site::default())).collect::<Vec<_>>() {
+        if let Ok(answer) = context.cluster.request(&read).await {
+            context.keep_ahead(read, answer);
+        }
+    }
 }
 
 /// Injects a fault phase by phase, each into all of its nodes at once, and gathers the evidence. `announce` gets the
@@ -162,7 +173,12 @@ async fn prepare(
     };
     let mut found = Vec::new();
     for read in fault.reads(&site) {
-        let mut answer = insist(&*context.cluster, &read, BRIEFLY).await?;
+        let earlier = context.answer_ahead(&read);
+        let limit = if earlier.is_some() { Duration::ZERO } else { BRIEFLY };
+        let mut answer = match (insist(&*context.cluster, &read, limit).await, earlier) {
+            (Err(error), Some(earlier)) if is_unanswered(&error) => earlier,
+            (answer, _) => answer?,
+        };
         context.shuffle(&mut answer.pods);
         found.push(answer);
     }

@@ -72,8 +72,7 @@ pub(super) async fn remove(step: &StepContext, pending: PendingUndo, began: Offs
 pub(super) async fn run(context: &Context, number: u32, load: &LoadStep) -> Result<(), ExperimentError> {
     let step = context.begin_step(number, "load", &[], load.describe(""));
     let clock = context.recorder.clock();
-    let wanted = LoadSettings { connections: load.connections, size: load.size.0 };
-    let (pending, target) = prepare(&step, wanted).await?;
+    let (pending, target) = prepare(&step, LoadSettings::of(load)).await?;
     let schedule = Schedule::new(load, context.draw());
     let end = Arc::new(AtomicUsize::new(usize::MAX));
     let generator = Generator {
@@ -86,10 +85,10 @@ pub(super) async fn run(context: &Context, number: u32, load: &LoadStep) -> Resu
         cancel: context.cancel.clone(),
         end: Arc::clone(&end),
     };
-    let begin = Instant::now();
+    let begin = Instant::now() + load.after.unwrap_or_default().0;
     let began = clock.offset(begin);
     let last = began.plus(load.duration.0);
-    context.recorder.record(Event::LoadStarted { step: number, began, ended: clock.now() });
+    context.recorder.record(Event::LoadStarted { step: number, began, ended: clock.now().max(began) });
     let finds_limit = load.ramp.is_some_and(|ramp| ramp.find_limit);
     context.spawn(async move {
         let context = &step.context;

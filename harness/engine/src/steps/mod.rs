@@ -6,6 +6,7 @@ mod deletion;
 mod evidence;
 mod inject;
 mod load;
+mod procedure;
 mod services;
 mod slow_requests;
 mod targets;
@@ -13,4 +14,5 @@ mod undo;
 mod wait_for;
 
 pub use begin::{Next, begin};
-pub use inject::put_in_place;
+pub use inject::{put_in_place, read_ahead};
+pub use procedure::trust;

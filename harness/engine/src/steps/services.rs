@@ -28,7 +28,7 @@ const LOST_AFTER: Duration = Duration::from_secs(10);
 
 pub(super) async fn run(context: &Context, number: u32, wanted: ServicesStep) -> Result<(), ExperimentError> {
     let step = context.begin_step(number, "services", &[], wanted.describe(""));
-    let (pending, target) = load::prepare(&step, LoadSettings { connections: 1, size: 1 }).await?;
+    let (pending, target) = load::prepare(&step, LoadSettings::small()).await?;
     let (clock, begin) = (context.recorder.clock(), Instant::now());
     let began = clock.offset(begin);
     context.recorder.record(Event::LoadStarted { step: number, began, ended: began });

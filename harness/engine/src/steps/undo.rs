@@ -114,6 +114,6 @@ impl StepContext {
 
     async fn gather_all(&self, checks: &[Expected], within: Duration) -> Result<(), ClusterError> {
         let gathered = join_all(checks.iter().map(|expected| self.gather(expected, within, None))).await;
-        gathered.into_iter().collect()
+        gathered.into_iter().try_for_each(|shown| shown.map(drop))
     }
 }

@@ -12,7 +12,10 @@ pub use driver::{DriverAction, DriverCommand};
 use serde::{Deserialize, Deserializer, Serialize, de::Error};
 use serde_json::Value;
 
-use crate::action::{ActionReport, NodeAction};
+use crate::{
+    action::{ActionReport, NodeAction},
+    maintenance::Task,
+};
 
 /// Something that recoup does to a cluster, or reads from it. Those that serve as an undo are idempotent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -80,6 +83,12 @@ impl<'de> Deserialize<'de> for Action {
 impl From<NodeAction> for Action {
     fn from(action: NodeAction) -> Action {
         Action::Node(action)
+    }
+}
+
+impl From<Task> for Action {
+    fn from(task: Task) -> Action {
+        Action::Node(task.into())
     }
 }
 

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use crate::{
     action::NodeAction,
+    maintenance::Task,
     record::event::{Event, Record, Stage},
-    snapshot::{ADDRESS, NAMESPACE, OLD_NAMESPACE, STARTED, STATE},
+    snapshot::{ADDRESS, MANIFEST, NAMESPACE, OLD_NAMESPACE, STARTED, STATE},
 };
 
 /// The snapshots of one node.
@@ -17,6 +18,8 @@ pub struct NodeSnapshots {
     pub after: Option<Vec<String>>,
     /// The experiment itself restarted the node in between.
     pub restarted: bool,
+    /// A procedure has changed its manifests for good.
+    pub rebuilt: bool,
 }
 
 /// Snapshots by node.
@@ -36,6 +39,14 @@ pub(crate) fn push(snapshots: &mut ByNode, event: &Event) {
         Event::Injected { node, action: crate::actions::Action::Node(NodeAction::StopNode), .. } => {
             snapshots.entry(node.clone()).or_default().restarted = true;
         }
+        Event::Injected {
+            node,
+            action:
+                crate::actions::Action::Node(NodeAction::Maintain {
+                    task: Task::AddLearner | Task::StartKubeadm { .. },
+                }),
+            ..
+        } => snapshots.entry(node.clone()).or_default().rebuilt = true,
         _ => {}
     }
 }
@@ -54,7 +65,10 @@ pub fn find_leftovers(snapshots: &ByNode, healthy: bool) -> Vec<String> {
     for (node, found) in snapshots {
         match (&found.before, &found.after) {
             (Some(before), Some(after)) => {
-                let stays = |line: &&String| !(found.restarted && line.starts_with(STARTED));
+                let stays = |line: &&String| {
+                    !((found.restarted && line.starts_with(STARTED))
+                        || (found.rebuilt && line.starts_with(MANIFEST)))
+                };
                 let stay = |all: &[String]| all.iter().filter(stays).cloned().collect::<Vec<_>>();
                 sentences.extend(compare(node, &stay(before), &stay(after), healthy));
             }

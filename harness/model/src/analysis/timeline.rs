@@ -12,11 +12,12 @@ use crate::{
     action::{NodeAction, ProcessId, ProcessState, ProxyWork},
     actions::Action,
     cluster::{
-        membership::Membership,
+        membership::{Hashes, Membership},
         observation::{ContainerState, Failure, FailureClass, Observation, Observed},
         topology::{Fingerprint, Node, NodeRole},
     },
     faults::{Effect, Step, counts},
+    maintenance::Task,
     plan::Plan,
     probes::Stream,
     record::{
@@ -47,6 +48,13 @@ impl Series {
     /// A stream without attempts.
     pub fn new(stream: Stream) -> Series {
         Series { stream, attempts: Vec::new(), last: None }
+    }
+
+    /// The attempts of several streams as one, which fails only while all of them do. It has the rate of the first.
+    pub(crate) fn merged(all: &[&Series]) -> Option<Series> {
+        let mut attempts: Vec<Attempt> = all.iter().flat_map(|series| series.attempts.clone()).collect();
+        attempts.sort_by_key(|attempt| attempt.sent);
+        Some(Series { attempts, ..Series::new(all.first()?.stream.clone()) })
     }
 
     /// When the last attempt was sent that had enough time for an answer before the end of observation.
@@ -153,6 +161,10 @@ pub(crate) struct Trace {
     pub(crate) replaced: Option<BoundedTime>,
     /// The number of seconds that a request load ran, if it ended early.
     pub(crate) seconds: Option<usize>,
+    /// When a restore's snapshot was taken.
+    pub(crate) saved: Option<BoundedTime>,
+    /// A moment at which every member was stopped for that restore.
+    pub(crate) restored: Option<Offset>,
 }
 
 /// The highest number of a write, by stream and slot.
@@ -193,6 +205,8 @@ pub struct Timeline {
     pub(crate) stalls: Stalls,
     /// The writes that were read back, by API server or etcd member.
     pub(crate) read_backs: BTreeMap<String, Result<ReadBack, Failure>>,
+    /// The hashes of the members' data afterwards, by node.
+    pub(crate) hashes: Option<Hashes>,
     /// The events of each watcher, by the API server that it uses.
     pub(crate) watched: BTreeMap<String, Vec<(Offset, WatchEvent)>>,
     /// Writes of lease-holding components, and why some may be missing.
@@ -272,6 +286,7 @@ impl Timeline {
                 let found = failure.clone().map_or_else(|| Ok(found.clone()), Err);
                 self.read_backs.insert(through.clone(), found);
             }
+            Event::MembersHashed { hashes } => self.hashes = Some(hashes.clone()),
             Event::Watched { through, news } => {
                 self.watched.entry(through.clone()).or_default().push((at, news.clone()));
             }
@@ -306,6 +321,10 @@ impl Timeline {
                 trace.description.clone_from(description);
             }
             Event::Injected { step, node, action, began, ended, report } => {
+                let task = match action {
+                    Action::Node(NodeAction::Maintain { task }) => Some(task),
+                    _ => None,
+                };
                 let only_reads = matches!(
                     action,
                     Action::Node(
@@ -317,7 +336,14 @@ impl Timeline {
                             | NodeAction::LimitCount { .. }
                             | NodeAction::ReadEtcdSpace
                     )
-                );
+                ) || task.is_some_and(Task::is_preparation);
+                match task {
+                    Some(Task::SaveSnapshot) => {
+                        self.trace(*step).saved = Some(BoundedTime { low: *began, at: *ended })
+                    }
+                    Some(Task::SwapData) => drop(self.trace(*step).restored.get_or_insert(*ended)),
+                    _ => {}
+                }
                 if let Action::Node(NodeAction::SignalContainers { pod, .. }) = action {
                     self.signalled.push(pod.clone());
                 }
@@ -489,30 +515,7 @@ impl Timeline {
         let undos = self.decisive().map(|(step, trace)| {
             let trace = trace?;
             let effects = step.fault().effects();
-            let times = effects.iter().filter_map(|effect| match effect {
-                Effect::Ends { times, .. } => usize::try_from(*times).ok(),
-                Effect::StaysDown { .. }
-                | Effect::Hangs { .. }
-                | Effect::Disconnected { .. }
-                | Effect::NodeHangs
-                | Effect::NodeStops
-                | Effect::ContainerEnds
-                | Effect::PodUnready
-                | Effect::PodsEnd
-                | Effect::Unreachable { .. }
-                | Effect::Partitioned
-                | Effect::Impaired { .. }
-                | Effect::Short { .. }
-                | Effect::Untrusted
-                | Effect::EtcdFull
-                | Effect::RequestLoad
-                | Effect::Operation
-                | Effect::Objects
-                | Effect::Cordoned
-                | Effect::Drained
-                | Effect::PodsHang
-                | Effect::Declared(_) => None,
-            });
+            let times = effects.iter().filter_map(Effect::restarts).map(|(_, times, _)| times as usize);
             if trace.injected.len() < trace.targets.len().max(1).saturating_mul(times.max().unwrap_or(1)) {
                 return None;
             }

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fmt, time::Duration};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::observation::LEASES;
+use super::{observation::LEASES, safeguard::Safeguard};
 use crate::{defaults::number, time::Span};
 
 /// The keys of [`Configuration::settings`].
@@ -166,6 +166,9 @@ pub struct Configuration {
     /// The certificates on the nodes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub certificates: Vec<Certificate>,
+    /// The safeguards that every API server was read to lack.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lacks: Vec<Safeguard>,
     /// Sentences about settings that could not be read, differ between instances or will soon cause trouble, and about what
     /// cannot be seen of the cluster.
     #[serde(rename = "doubts")]
@@ -251,6 +254,7 @@ impl Configuration {
             balancer: (control_planes > 1).then(Balancer::haproxy),
             settings: settings.into(),
             certificates: Vec::new(),
+            lacks: Vec::new(),
             warnings: Vec::new(),
         }
     }

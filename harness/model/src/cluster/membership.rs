@@ -1,7 +1,10 @@
 //! Compares etcd's member list with the control planes. Members that do not vote or belong to no node change how many
 //! members are a majority.
 
-use std::net::{IpAddr, SocketAddr};
+use std::{
+    collections::BTreeMap,
+    net::{IpAddr, SocketAddr},
+};
 
 use serde::{Deserialize, Serialize};
 
@@ -62,6 +65,21 @@ pub struct Membership {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<Failure>,
 }
+
+/// A member's hash of all keys and values between two revisions (`HashKV`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DataHash {
+    /// The revision up to which the history is compacted.
+    pub compacted: i64,
+    /// The last revision that is hashed.
+    pub revision: i64,
+    /// The hash.
+    pub hash: u32,
+}
+
+/// The hash of each member, or why it has not given one, by node.
+pub type Hashes = BTreeMap<String, Result<DataHash, Failure>>;
 
 /// Differences between etcd's member list and the control planes, as sentences. There are none if every control plane has
 /// one voting member, and no other member exists.

@@ -5,4 +5,5 @@ pub mod membership;
 pub mod metrics;
 pub mod objects;
 pub mod observation;
+pub mod safeguard;
 pub mod topology;

@@ -8,6 +8,7 @@ use std::{collections::BTreeMap, fmt};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::membership::DataHash;
 use crate::{
     action::{Process, StaticPod},
     time::Span,
@@ -118,10 +119,14 @@ pub enum Observation {
     ApiRead { via: Endpoint, conn: Conn, from: Freshness },
     /// Writes the attempt's number `n` into slot `n %` [`SLOTS`] of this stream's own ConfigMaps.
     ApiWrite { via: Endpoint, conn: Conn },
+    /// Reads the slot of the last acknowledged [`Observation::ApiWrite`] of any stream, by a quorum read.
+    ApiReadBack { via: Endpoint },
     /// Writes the attempt's number, and waits until a kept watch shows it.
     ApiWatch { via: Endpoint },
     /// Asks one etcd member for its status: leader and term.
     EtcdStatus { member: String },
+    /// Asks one member for the hash of its data up to a revision; 0 is its latest.
+    EtcdHash { member: String, revision: i64 },
     /// A linearizable put through one member, below `/recoup/`; the key is the attempt's number.
     EtcdPut { member: String },
     /// Reads a component's Lease in kube-system, as in `kube-scheduler`, through a different API server each time.
@@ -169,7 +174,8 @@ impl Observation {
 
     /// The stream's name, which patterns in suites match: segments separated by `/`.
     ///
-    /// `api/read/<endpoint>/<conn>`, `api/cached/…`, `api/write/…`, `api/watch/<endpoint>/reused`, `etcd/status/<node>`,
+    /// `api/read/<endpoint>/<conn>`, `api/cached/…`, `api/write/…`, `api/watch/<endpoint>/reused`, `api/readback/<endpoint>`,
+    /// `etcd/status/<node>`,
     /// `etcd/put/<node>`, `lease/<name>`, `nodelease/<node>`, `nodes`, `pods`, `control-plane`, `converge`, `schedule`,
     /// `workload/pod/<node>`, `workload/service/<node>`, `ingress/<conn>/<node>`, `mesh/<from>/<to>`, `podmesh/<from>/<to>`,
     /// `health/<component>/<node>`, `metrics/<component>/<node>`, `url/<name>`; declared ones are `<name>` or `<name>/<node>`.
@@ -187,6 +193,8 @@ impl Observation {
             }
             Observation::ApiWrite { via, conn } => format!("api/write/{via}/{}", word(conn)),
             Observation::ApiWatch { via } => format!("api/watch/{via}/reused"),
+            Observation::ApiReadBack { via } => format!("api/readback/{via}"),
+            Observation::EtcdHash { member, .. } => format!("etcd/hash/{member}"),
             Observation::EtcdStatus { member } => format!("etcd/status/{member}"),
             Observation::EtcdPut { member } => format!("etcd/put/{member}"),
             Observation::Lease { name } => format!("lease/{name}"),
@@ -306,6 +314,10 @@ pub enum Observed {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         revision: Option<u64>,
     },
+    /// A slot of the write stream through `writer`, with the number in it; none if it is empty.
+    Slot { writer: Endpoint, slot: u64, number: Option<u64> },
+    /// A member's hash.
+    Hashed(DataHash),
     /// A Lease's key, with etcd's modification revision.
     Renewed { revision: u64 },
     /// An etcd member's status: its own id and that of the leader that it follows (hexadecimal), raft term and applied index.

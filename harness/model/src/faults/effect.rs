@@ -62,6 +62,10 @@ pub enum Effect {
     Drained,
     /// The processes of pods are frozen.
     PodsHang,
+    /// A component's memory is limited. It is not meant to end, so its restart counts as a bystander's.
+    MemoryCapped,
+    /// A procedure stops or blocks a component, for as long as its tasks take.
+    Maintained { process: Process },
     /// What the suite says about a step whose effects recoup cannot know.
     Declared(Declared),
 }
@@ -90,7 +94,8 @@ impl Effect {
             | Effect::StaysDown { process, .. }
             | Effect::Hangs { process }
             | Effect::Disconnected { process }
-            | Effect::Short { process } => Some(*process),
+            | Effect::Short { process }
+            | Effect::Maintained { process } => Some(*process),
             Effect::NodeHangs
             | Effect::NodeStops
             | Effect::ContainerEnds
@@ -107,6 +112,7 @@ impl Effect {
             | Effect::Cordoned
             | Effect::Drained
             | Effect::PodsHang
+            | Effect::MemoryCapped
             | Effect::Declared(_) => None,
         }
     }
@@ -121,7 +127,8 @@ impl Effect {
             | Effect::StaysDown { process, .. }
             | Effect::Hangs { process }
             | Effect::Disconnected { process }
-            | Effect::Short { process } => process.is_named(program),
+            | Effect::Short { process }
+            | Effect::Maintained { process } => process.is_named(program),
             Effect::Declared(Declared::MembersReplaced) => Process::Etcd.is_named(program),
             Effect::PodUnready
             | Effect::PodsEnd
@@ -133,6 +140,7 @@ impl Effect {
             | Effect::Cordoned
             | Effect::Drained
             | Effect::PodsHang
+            | Effect::MemoryCapped
             | Effect::Declared(_) => false,
         }
     }
@@ -168,6 +176,8 @@ impl Effect {
             | Effect::Cordoned
             | Effect::Drained
             | Effect::PodsHang
+            | Effect::MemoryCapped
+            | Effect::Maintained { .. }
             | Effect::Declared(_) => false,
         }
     }
@@ -194,6 +204,8 @@ impl Effect {
             | Effect::Cordoned
             | Effect::Drained
             | Effect::PodsHang
+            | Effect::MemoryCapped
+            | Effect::Maintained { .. }
             | Effect::Declared(_) => false,
         }
     }

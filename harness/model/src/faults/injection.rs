@@ -11,6 +11,7 @@ use crate::{
         observation::PodState,
         topology::{Node, NodeRole},
     },
+    maintenance::Task,
     time::{Offset, Span},
 };
 
@@ -191,6 +192,17 @@ impl EvidenceCheck {
             compare: Compare::Nothing,
             shows: Arc::new(move |_, now| shown(shows(&now.report))),
         }
+    }
+
+    /// A check that the node itself makes.
+    pub(super) fn of_task(
+        node: &str,
+        check: impl Into<String>,
+        task: Task,
+        within: Duration,
+    ) -> EvidenceCheck {
+        let holds = |seen: &ActionReport| seen.condition.as_ref().is_some_and(|found| found.holds);
+        EvidenceCheck::new(node, check, NodeAction::from(task), within, holds)
     }
 
     /// A check of what the API shows. `shows` may give details either way.

@@ -25,7 +25,7 @@ const EXCEEDED: f64 = 2.0;
 /// The kernel accepts no quota below 1 ms, which is a hundredth of a core in its period of 100 ms.
 const LEAST_CPU: u64 = 10;
 
-/// `limit:` limits a component's CPU time and disk I/O by its control group, also after its container was restarted.
+/// `limit:` limits a component's CPU time, disk I/O and memory by its control group, also after its container was restarted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct LimitFault {
@@ -33,24 +33,33 @@ pub struct LimitFault {
     pub process: Process,
     /// The node.
     pub on: Target,
-    /// The limits: at least one of `cpu`, `readIops`, `writeIops`, `readBytes`, `writeBytes`.
+    /// The limits: at least one of `cpu`, `readIops`, `writeIops`, `readBytes`, `writeBytes`, `memory`.
     pub to: Limit,
     /// Duration of the fault.
     #[serde(rename = "for")]
     pub duration: Span,
 }
 
+impl LimitFault {
+    /// True unless it limits only memory, which has no effect until it is used up.
+    fn slows(&self) -> bool {
+        Limit { memory: None, ..self.to } != Limit::default()
+    }
+}
+
 impl Fault for LimitFault {
     target_and_duration!();
 
     fn effects(&self) -> Vec<Effect> {
-        vec![Effect::Short { process: self.process }]
+        let short = self.slows().then_some(Effect::Short { process: self.process });
+        short.into_iter().chain(self.to.memory.map(|_| Effect::MemoryCapped)).collect()
     }
 
     fn needs(&self) -> Vec<Capability> {
-        let io = Limit { cpu: None, ..self.to } != Limit::default();
+        let io = Limit { cpu: None, memory: None, ..self.to } != Limit::default();
         let cpu = self.to.cpu.map(|_| Capability::CpuLimit);
-        cpu.into_iter().chain(io.then_some(Capability::IoLimit)).collect()
+        let memory = self.to.memory.map(|_| Capability::MemoryLimit);
+        [cpu, io.then_some(Capability::IoLimit), memory].into_iter().flatten().collect()
     }
 
     fn describe(&self, nodes: &str) -> String {
@@ -59,7 +68,7 @@ impl Fault for LimitFault {
 
     fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
         let to = &self.to;
-        let message = "limits nothing: give cpu, readIops, writeIops, readBytes or writeBytes";
+        let message = "limits nothing: give cpu, readIops, writeIops, readBytes, writeBytes or memory";
         refuse(*to == Limit::default(), ".to", message);
         let numbers = [
             ("cpu", to.cpu.map(|cores| u64::from(cores.0)), LEAST_CPU),
@@ -67,6 +76,7 @@ impl Fault for LimitFault {
             ("writeIops", to.write_iops.map(u64::from), 1),
             ("readBytes", to.read_bytes.map(|bytes| bytes.0), 1),
             ("writeBytes", to.write_bytes.map(|bytes| bytes.0), 1),
+            ("memory", to.memory.map(|bytes| bytes.0), 1 << 20),
         ];
         for (key, number, least) in numbers {
             let small = number.is_some_and(|number| number < least);
@@ -87,13 +97,19 @@ impl Fault for LimitFault {
                 None => Err("there is only one reading".into()),
             }),
         };
+        let in_force = format!("the limit of {process} is in force");
+        let in_force = EvidenceCheck::new(site.node, in_force, bites.read.clone(), BITES_LIMIT, |seen| {
+            seen.limited.as_ref().is_some_and(|limited| limited.in_force)
+        });
+        let (first, last) = match self.slows() {
+            true => (bites, format!("the limit still slows {process} at the end of the fault")),
+            false => (in_force, format!("the limit of {process} is still in force at the end of the fault")),
+        };
         Ok(Injection {
             undo: all([NodeAction::LimitClear { process }]),
             actions: all([NodeAction::LimitSet { process, limit }]),
-            final_checks: vec![
-                bites.again(format!("the limit still slows {process} at the end of the fault")),
-            ],
-            checks: vec![bites],
+            final_checks: vec![first.again(last)],
+            checks: vec![first],
             ..Injection::default()
         })
     }

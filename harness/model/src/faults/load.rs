@@ -14,12 +14,17 @@ use crate::{
 /// Time limit of the providers for creating its objects and connections (`LOAD_SETUP_TIMEOUT`).
 pub(super) const SET_UP: Span = Span::seconds(90);
 
+/// The most that its permanent objects may take: half of the quota of etcd in the built-in profiles.
+const MOST_DATA: Bytes = Bytes(128 << 20);
+
 /// A kind of request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum LoadVerb {
-    /// Lists the objects of the load's own namespace: 32 permanent ones, and those created and not yet deleted.
+    /// Lists the objects of the load's own namespace: the permanent ones, and those created and not yet deleted.
     List,
+    /// Lists the same objects in pages of 20, one after the other.
+    ListPaged,
     /// Reads one object.
     Get,
     /// Watches one object for a second; only the time to open the watch counts.
@@ -73,6 +78,19 @@ pub struct LoadStep {
     /// Size of each object (default 1Ki).
     #[serde(default = "object_size")]
     pub size: Bytes,
+    /// Number of permanent objects (default 32).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub objects: Option<u32>,
+    /// The user whom the requests impersonate (default: none; they are the administrator's). It needs its own rights.
+    #[serde(default, rename = "as", skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+    /// The API servers must refuse some of the requests with 429. Otherwise the load was no flood, and the experiment is
+    /// inconclusive (default false).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub floods: bool,
+    /// Time from the creation of its objects to its first request. The next step does not wait for it (default none).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after: Option<Span>,
     /// Time limit of a request (default 10s).
     #[serde(default = "seconds::<10>")]
     pub timeout: Span,
@@ -101,6 +119,10 @@ impl Fault for LoadStep {
         SET_UP
     }
 
+    fn needs_real(&self) -> Option<&'static str> {
+        (self.user.is_some() || self.floods).then_some("users and their priorities")
+    }
+
     fn effects(&self) -> Vec<Effect> {
         vec![Effect::RequestLoad]
     }
@@ -122,10 +144,12 @@ impl Fault for LoadStep {
         let mix = self.mix.iter().filter(|(_, weight)| **weight > 0);
         let mix: Vec<String> = mix.map(|(verb, weight)| format!("{verb} {weight}")).collect();
         format!(
-            "requests to the API servers: {rate} ({}) over {} connections for {}",
+            "requests to the API servers: {rate} ({}) over {} connections for {}{}{}",
             mix.join(", "),
             self.connections,
-            self.duration
+            self.duration,
+            self.user.as_ref().map(|user| format!(", as {user}")).unwrap_or_default(),
+            self.after.map(|after| format!(", after {after}")).unwrap_or_default(),
         )
     }
 
@@ -142,6 +166,15 @@ impl Fault for LoadStep {
             }
             _ => refuse(true, "", "one of `rate` and `ramp` is needed"),
         }
+        let objects = u64::from(self.objects.unwrap_or(1));
+        refuse(objects == 0, ".objects", "must be at least 1");
+        refuse(
+            objects * self.size.0 > MOST_DATA.0,
+            ".objects",
+            &format!("take more than {MOST_DATA} together"),
+        );
+        let is_user = self.user.as_deref().is_none_or(crate::cluster::objects::is_name);
+        refuse(!is_user, ".as", "is no user's name: use letters, digits and -._:@");
         refuse(self.connections == 0, ".connections", "must be at least 1");
         refuse(self.timeout.0.is_zero(), ".timeout", "must be longer than 0 s");
     }

@@ -21,6 +21,7 @@ mod apply;
 mod clone;
 mod container_down;
 mod cordon;
+mod defragment;
 mod delete;
 mod delete_pods;
 mod disconnect;
@@ -38,7 +39,11 @@ mod manifests;
 mod operation;
 mod patch;
 mod pause;
+mod procedure;
 mod proxy_mode;
+mod replace_member;
+mod restore_etcd;
+mod rotate_keys;
 mod scale;
 mod services;
 mod signal;
@@ -49,6 +54,7 @@ mod stop_node;
 mod target;
 mod unit;
 mod unready;
+mod upgrade;
 mod wait;
 mod wait_for;
 
@@ -57,6 +63,7 @@ pub use apply::{Apply, Helm};
 pub use clone::CloneStep;
 pub use container_down::ContainerDown;
 pub use cordon::Cordon;
+pub use defragment::Defragment;
 pub use delete::Delete;
 pub use delete_pods::DeletePods;
 pub use disconnect::Disconnect;
@@ -76,7 +83,11 @@ pub use manifests::validate_manifest;
 pub use operation::Operation;
 pub use patch::{KeepField, Patch};
 pub use pause::PauseFault;
+pub use procedure::{ProcedurePhase, Rebuild};
 pub use proxy_mode::ProxyModeChange;
+pub use replace_member::{ReplaceMember, Replacement};
+pub use restore_etcd::RestoreEtcd;
+pub use rotate_keys::RotateKeys;
 pub use scale::Scale;
 pub use services::{ANSWER_LIMIT, ServicesStep};
 pub use signal::SignalFault;
@@ -87,6 +98,7 @@ pub use stop_node::StopNode;
 pub use target::{Count, Majority, Peers, Target};
 pub use unit::UnitFault;
 pub use unready::Unready;
+pub use upgrade::Upgrade;
 pub use wait::Wait;
 pub use wait_for::WaitFor;
 
@@ -159,13 +171,23 @@ steps! {
     unready: Unready(Unready),
     /// Delays or loses packets, or limits the bandwidth.
     slow: Slow(SlowFault),
-    /// Limits a component's CPU time and disk I/O.
+    /// Limits a component's CPU time, disk I/O and memory.
     limit: Limit(LimitFault),
     /// Replaces a certificate by one that has expired.
     expireCertificate: ExpireCertificate(ExpireCertificate),
     /// Uses up etcd's quota.
     fillEtcd: FillEtcd(FillEtcd),
-    /// Sends requests to the API servers.
+    /// Saves a snapshot of etcd, lets the cluster go on, and restores all members from it.
+restoreEtcd: RestoreEtcd(RestoreEtcd),
+/// Takes an etcd member's data away, and replaces the member.
+replaceMember: ReplaceMember(ReplaceMember),
+/// Defragments all etcd members.
+defragment: Defragment(Defragment),
+/// Replaces the key that signs the tokens of service accounts.
+rotateKeys: RotateKeys(RotateKeys),
+/// Upgrades Kubernetes with kubeadm.
+upgrade: Upgrade(Upgrade),
+/// Sends requests to the API servers.
     load: Load(LoadStep),
     /// Creates many Services.
     services: Services(ServicesStep),
@@ -252,6 +274,17 @@ pub trait Fault: Sync {
     /// The number of its phases. Each is injected on all nodes, and shown to have taken effect, before the next begins.
     fn phases(&self) -> u32 {
         1
+    }
+
+    /// Its phases, if it is a procedure: each has nodes of its own, and the first one without evidence is the last.
+    /// The site has no node.
+    fn procedure(&self, _site: &Site<'_>) -> Vec<ProcedurePhase> {
+        Vec::new()
+    }
+
+    /// What becomes of the cluster, if the step changes it for good.
+    fn rebuilds(&self) -> Option<Rebuild> {
+        None
     }
 
     /// What must be read from the API for [`Fault::injection`]. The site has no answers yet.

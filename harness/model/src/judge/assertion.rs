@@ -83,6 +83,8 @@ fn name(assertion: &Assertion) -> String {
 /// within the budget.
 fn gap(timeline: &Timeline, settings: &Gap, fault: BoundedTime) -> Judged {
     let matching = timeline.require(&settings.of)?;
+    let merged = settings.together.then(|| Series::merged(&matching)).flatten();
+    let matching = merged.as_ref().map_or(matching, |merged| vec![merged]);
     let (max, end) = (settings.max, timeline.ended());
     let mut worst: Option<(AssertionOutcome, Span)> = None;
     for series in &matching {
@@ -94,7 +96,8 @@ fn gap(timeline: &Timeline, settings: &Gap, fault: BoundedTime) -> Judged {
         };
         outages.retain(|outage| outage.lasts_until(fault.low));
         for outage in outages {
-            let (outcome, length) = check_outage(timeline, &series.stream.observation, &outage, max, fault);
+            let (outcome, length) =
+                check_outage(timeline, &series.stream.observation, &outage, settings, fault);
             let worse = |(known, longest): &(AssertionOutcome, Span)| {
                 (known.verdict, *longest) < (outcome.verdict, length)
             };
@@ -172,10 +175,10 @@ fn check_outage(
     timeline: &Timeline,
     observation: &Observation,
     outage: &Outage,
-    max: Span,
+    settings: &Gap,
     fault: BoundedTime,
 ) -> (AssertionOutcome, Span) {
-    let end = timeline.ended();
+    let (end, max) = (timeline.ended(), settings.max);
     let to = outage.to.unwrap_or(end);
     let low = outage.to.map_or(end, |_| outage.end_low).since(outage.start_high);
     let (value, high) = (Span(outage.length(end)), Span(to.since(outage.start_low)));
@@ -203,6 +206,7 @@ fn check_outage(
     let stalled = stalled.map(|stalled| format!("; {stalled}")).unwrap_or_default();
     let is_slow = reasons == ["slow"];
     let what = match timeline.plan.outage_of(observation) {
+        _ if settings.together => format!("all of {} failed at once for", settings.of.0),
         Some(_) if is_slow && !observation.is_sequential() => {
             format!("stream {}: answers were slow for", observation.stream())
         }

@@ -4,9 +4,10 @@ use super::{
     assertion,
     bystanders::bystanders,
     contention::{Contention, contention, excuse_milestone, machine_use},
+    cures::cures,
     evidence::{gather, hit::Evidence},
     growth::service_growth,
-    invariants::{leadership, watch, writes},
+    invariants::{leadership, members, reads, watch, writes},
     load::load_results,
     milestone::judge_milestone,
     outcome::{AssertionOutcome, Judged},
@@ -225,6 +226,7 @@ impl LiveJudge {
             windows,
             decisive: decisive(timeline).into_iter().map(|series| series.stream.name.clone()).collect(),
             flags: plan.flags.clone(),
+            cures: cures(timeline),
             machine,
             notes: notes
                 .chain(membership)
@@ -262,6 +264,8 @@ fn invariants(timeline: &Timeline) -> Vec<AssertionResult> {
     let mut all: Vec<(String, Judged)> = vec![(writes::NAME.to_owned(), writes::invariant(timeline))];
     all.extend(watch::invariants(timeline));
     all.extend(leadership::invariants(timeline));
+    all.extend(members::invariant(timeline));
+    all.extend(reads::invariant(timeline));
     let skipped = |why: String| AssertionOutcome::new(Verdict::Skipped, format!("not checked: {why}"));
     all.into_iter().map(|(name, judged)| judged.unwrap_or_else(skipped).named(name)).collect()
 }

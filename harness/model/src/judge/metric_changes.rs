@@ -89,6 +89,8 @@ fn longest_delay(timeline: &Timeline) -> Option<f64> {
         | Effect::Cordoned
         | Effect::Drained
         | Effect::PodsHang
+        | Effect::MemoryCapped
+        | Effect::Maintained { .. }
         | Effect::Declared(_) => None,
     });
     delays.max().filter(|delay| !delay.is_zero()).map(|delay| delay.as_secs_f64())

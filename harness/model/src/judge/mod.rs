@@ -4,6 +4,7 @@ mod assertion;
 mod balance;
 mod bystanders;
 mod contention;
+mod cures;
 mod drained;
 mod evidence;
 mod experiment;

@@ -50,11 +50,37 @@ suites![
     "ingress/timeouts",
     "cni/daemon-down",
     "cni/node-restart",
+    "admission/webhook-down",
+    "dns/api-outage",
+    "dns/pod-loss",
+    "apiserver/aggregated-api-down",
+    "apiserver/noisy-client",
+    "apiserver/list-storm",
+    "apiserver/graceful-restart",
+    "etcd/defragmentation",
     "certificates/expiry",
+    // Last, because they change the cluster for good.
+    "certificates/key-rotation",
+    "etcd/member-replacement",
+    "etcd/restore",
+    "upgrade/control-plane",
 ];
 
-/// The plans of all built-in suites, in their order.
+/// The name of the variants that repeat an incident, and are meant to fail.
+const UNSAFE: &str = "/unsafe";
+
+/// The plans of all built-in suites that a sound cluster passes, in their order.
 pub fn builtin() -> Result<Vec<Plan>, SuiteError> {
+    with_unsafe().map(|all| all.into_iter().filter(|plan| !is_unsafe(plan)).collect())
+}
+
+/// True for a built-in plan that runs only if its whole id is named.
+pub fn is_unsafe(plan: &Plan) -> bool {
+    plan.id.ends_with(UNSAFE)
+}
+
+/// The same with the unsafe variants.
+pub fn with_unsafe() -> Result<Vec<Plan>, SuiteError> {
     let mut plans = Vec::new();
     let mut problems: Vec<Problem> = Vec::new();
     for (name, text) in SUITES {

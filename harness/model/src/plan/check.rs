@@ -253,6 +253,11 @@ fn assertion(one: &Assertion, spec: &ExperimentSpec, variant: &Variant, at: &str
         {
             return declared_lease(lease, spec, &at, found);
         }
+        Assertion::Gap(gap) => {
+            let message =
+                "needs a `max` above 0s: one stream's failed attempt may fall between the others' attempts";
+            found.refuse(gap.together && gap.max.0.is_zero(), format!("{at}.together"), message);
+        }
         Assertion::NoReplacementDuringFault(_) => found.refuse(!lasts, &at, instant),
         Assertion::Mesh(Mesh { expect: MeshChange::OnlyZones }) => {
             let cuts = variant.steps.iter().any(|step| matches!(step.on(), Some(Target::Zones(_))));

@@ -231,6 +231,7 @@ fn plan(read: &ExperimentFile, variant: &Variant) -> Plan {
         earlier: Vec::new(),
         predictions: BTreeMap::new(),
         grace: BTreeMap::new(),
+        lacks: Vec::new(),
         streams: Vec::new(),
     })
 }

@@ -39,7 +39,8 @@ fn hits_members(plan: &Plan, index: usize, nodes: &[Node]) -> bool {
         | Effect::StaysDown { process, .. }
         | Effect::Hangs { process }
         | Effect::Disconnected { process }
-        | Effect::Short { process } => *process == Process::Etcd,
+        | Effect::Short { process }
+        | Effect::Maintained { process } => *process == Process::Etcd,
         Effect::ContainerEnds
         | Effect::PodUnready
         | Effect::PodsEnd
@@ -50,6 +51,7 @@ fn hits_members(plan: &Plan, index: usize, nodes: &[Node]) -> bool {
         | Effect::Cordoned
         | Effect::Drained
         | Effect::PodsHang
+        | Effect::MemoryCapped
         | Effect::Declared(_) => false,
     })
 }

@@ -18,8 +18,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     action::KubeProxyMode,
+    cluster::safeguard::Safeguard,
     defaults::{is_one, number},
-    faults::{Apply, Count, ManifestFault, Step},
+    faults::{Apply, Count, ManifestFault, Rebuild, Step, Upgrade},
     plan::predict::Prediction,
     probes::{ProbeSpecs, Stream},
     streams::Streams,
@@ -74,6 +75,9 @@ pub struct Plan {
     /// cluster.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub grace: BTreeMap<String, Span>,
+    /// The safeguards that the cluster lacks. Empty until the plan is resolved against a cluster.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lacks: Vec<Safeguard>,
     /// The probes; samples refer to them by index. Empty until the plan is resolved against a cluster.
     pub streams: Vec<Stream>,
 }
@@ -113,6 +117,16 @@ impl Plan {
         }))
     }
 
+    /// What becomes of the cluster, if a step changes it for good.
+    pub fn rebuilds(&self) -> Option<Rebuild> {
+        self.steps.iter().filter_map(|step| step.fault().rebuilds()).max()
+    }
+
+    /// True if it has an `upgrade` that has not got its target.
+    pub fn lacks_release(&self) -> bool {
+        self.steps.iter().any(|step| matches!(step, Step::Upgrade(Upgrade { to: None, .. })))
+    }
+
     /// Maximum observation after the last undo: `observe`, or longer if a prediction needs it.
     pub fn observed(&self) -> Span {
         let predicted = self.milestones.iter().filter(|m| m.within == Some(Within::Predicted));
@@ -124,6 +138,7 @@ impl Plan {
 /// A try that was inconclusive because of recoup or its machine, so that the experiment was retried.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[schemars(rename = "EarlierAttempt")]
 pub struct EarlierTry {
     /// When it began.
     pub started: Offset,

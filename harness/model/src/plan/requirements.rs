@@ -69,6 +69,10 @@ pub fn requirements(plan: &Plan) -> Requirements {
         if let Some(Target::Zones(zones)) = fault.on() {
             needs.zones.extend(zones.clone());
         }
+        // The others must be a majority without it.
+        if matches!(step, Step::ReplaceMember(_)) {
+            needs.control_planes = needs.control_planes.max(3);
+        }
         if matches!(fault.on(), Some(Target::RaftLeader | Target::RaftFollower)) {
             needs.capabilities.push(Capability::EtcdAccess);
         }
@@ -79,6 +83,7 @@ pub fn requirements(plan: &Plan) -> Requirements {
             Step::DeletePods(_)
                 | Step::KillContainer(_)
                 | Step::Unready(_)
+                | Step::Upgrade(_)
                 | Step::Services(_)
                 | Step::SlowRequests(_)
                 | Step::KillPods(KillPods { of: None, .. })

@@ -15,6 +15,7 @@ mod new_connections;
 mod node_leases;
 mod nodes;
 mod probe;
+mod read_back;
 mod scheduling;
 mod workload;
 
@@ -58,7 +59,9 @@ macro_rules! probes {
 probes! {
     /// Reads (from etcd and from the cache) and writes on kept connections, to each API server and to the load balancer.
     api,
-    /// Reads on new connections, to each API server and to the load balancer. Expensive, because each needs a TLS handshake.
+    /// Reads of the last acknowledged write, from each API server and the load balancer, which must never be stale.
+read_back,
+/// Reads on new connections, to each API server and to the load balancer. Expensive, because each needs a TLS handshake.
     new_connections,
     /// The status of each etcd member, and a write through it.
     etcd,

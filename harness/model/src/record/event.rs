@@ -10,7 +10,7 @@ use crate::{
     actions::Action,
     cluster::{
         configuration::Configuration,
-        membership::Membership,
+        membership::{Hashes, Membership},
         observation::{ContainerState, Endpoint, Failure, Observed},
         topology::Fingerprint,
     },
@@ -205,6 +205,8 @@ pub enum Event {
         /// Why they could not be read.
         failure: Option<Failure>,
     },
+    /// The hash of each etcd member's data, after recovery.
+    MembersHashed { hashes: Hashes },
     /// An event of a watcher of the objects that write probes change.
     Watched {
         /// The API server, as named by [`read_back_name`].

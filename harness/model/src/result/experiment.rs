@@ -51,6 +51,18 @@ pub struct FaultWindow {
     pub evidence: Vec<(String, bool, String)>,
 }
 
+/// A setting that shortens an outage.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Cure {
+    /// The outage.
+    pub outage: String,
+    /// What to change.
+    pub setting: String,
+    /// The experiment that shows the setting's effect, on the profile `ha-hardened`.
+    pub experiment: String,
+}
+
 /// The result of an experiment.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -122,6 +134,9 @@ pub struct ExperimentResult {
     /// How much of the nodes' machine was used by whom, if known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machine: Option<MachineUse>,
+    /// Settings that the cluster lacks, and that shorten an outage that the experiment has shown.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cures: Vec<Cure>,
     /// Notes, such as problems that were repaired before the experiment.
     pub notes: Vec<String>,
 }

@@ -13,7 +13,7 @@ mod stream;
 mod verdict;
 
 pub use conditions::{AssertionResult, BYSTANDER, Bystander, Change, MilestoneResult};
-pub use experiment::{ExperimentResult, FaultWindow, StateRow, StateSpan};
+pub use experiment::{Cure, ExperimentResult, FaultWindow, StateRow, StateSpan};
 pub use load::{Capacity, LoadResult, LoadSecond, LoadStage, StageState, VerbTimes};
 pub use machine::MachineUse;
 pub use metric::{MetricMove, Statistic};

@@ -2,6 +2,7 @@
 //!
 //! A new kind needs a file here and a line in the list below, and the same in `clusters/kubernetes/observe/declared/`.
 
+mod clean_up;
 mod dns;
 mod field;
 mod file;
@@ -9,12 +10,16 @@ mod http;
 mod kind;
 mod lease;
 mod names;
+mod on_workers;
 mod planned;
 mod pods;
 mod reconcile;
+mod token;
+mod write;
 
 use std::collections::BTreeMap;
 
+pub use clean_up::CleanUp;
 pub use dns::Dns;
 pub use field::Field;
 pub use file::load;
@@ -23,11 +28,14 @@ pub use kind::Kind;
 use kind::Refuse;
 pub use lease::Lease;
 pub use names::{Namespaced, is_declared};
+pub use on_workers::OnWorkers;
 pub use planned::streams;
 pub use pods::ReadyPods;
 pub use reconcile::Reconcile;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+pub use token::Token;
+pub use write::Write;
 
 use crate::{limits, probes::Rate, suite::yaml::Findings, time::Span};
 
@@ -86,6 +94,14 @@ kinds! {
     pods: ReadyPods,
     /// Changes a field of an object, and waits until its status follows.
     reconcile: Reconcile,
+/// Sends a change of an object as a dry run, which passes admission and stores nothing.
+write: Write,
+/// Asks the API servers whether they accept a token of a service account.
+token: Token,
+/// Creates a Service or a pod, and waits until each worker has acted on it.
+create: OnWorkers,
+/// Deletes a namespace or the owner of an object, and waits until Kubernetes has cleaned up.
+delete: CleanUp,
 }
 
 impl StreamSpec {

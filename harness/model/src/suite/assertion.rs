@@ -317,6 +317,9 @@ pub struct Gap {
     /// The longest allowed outage. With `0s`, only requests without any response count. For `converge` and `schedule`, an
     /// outage is as long as the operation took.
     pub max: Span,
+    /// Count only the time in which all of the streams fail at once (default false).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub together: bool,
 }
 
 /// The settings of `fails` and `succeeds`.

@@ -157,6 +157,7 @@ pub struct WorkloadSpec {
 /// What recoup's stand-in for an ingress controller does with its proxy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(rename = "ProxyMode")]
 pub enum IngressMode {
     /// For each change, the proxy loads the new routes and keeps its connections.
     Reload,

@@ -33,6 +33,7 @@ pub fn find(node: &Node) -> Vec<Capability> {
         (Capability::Pause, exists("/sys/fs/cgroup/cgroup.controllers") || exists("/sys/fs/cgroup/freezer")),
         (Capability::CpuLimit, limit::is_possible(node, Capability::CpuLimit)),
         (Capability::IoLimit, limit::is_possible(node, Capability::IoLimit)),
+        (Capability::MemoryLimit, limit::is_possible(node, Capability::MemoryLimit)),
         (Capability::SlowNetwork, slow_network::is_possible(node)),
         (
             Capability::Certificates,

@@ -56,6 +56,29 @@ pub fn inspect(node: &Node) -> Result<ActionReport> {
     Ok(ActionReport { space: Some(read_space(node)?), ..ActionReport::default() })
 }
 
+/// 1 MiB, encoded. Random, so that nothing can compress it. The gateway takes requests of up to 1.5 MiB.
+fn random_value(node: &Node) -> Result<String> {
+    node.run("sh", &["-c", "head -c 1048576 /dev/urandom | base64 --wrap=0"])
+}
+
+/// Writes this number of values of 1 MiB, unless that would use up more than half of the free quota.
+pub fn write_ballast(node: &Node, values: u64) -> Result<ActionReport> {
+    let EtcdSpace { in_use, quota, .. } = read_space(node)?;
+    let free = quota.saturating_sub(in_use);
+    if values.saturating_mul(2 * MIB) > free {
+        return Err(format!(
+            "only {free} bytes of etcd's quota are free: use less ballast than {values} MiB"
+        ));
+    }
+    let (own_note, value) = (to_json(&this_process())?, random_value(node)?);
+    write(&node.path(NOTE), &own_note)?;
+    for number in (0..values).take_while(|_| node.text(NOTE).as_ref() == Some(&own_note)) {
+        let put = json!({ "key": encode(node, &format!("{FIRST_KEY}{number}"))?, "value": value });
+        call(node, LOCAL, "kv/put", &put)?;
+    }
+    Ok(ActionReport { changed: true, space: Some(read_space(node)?), ..ActionReport::default() })
+}
+
 /// Writes values of 1 MiB into etcd until its quota is used up and the alarm is raised. If more than [`MAX_FILL`] is free,
 /// it does not begin: that would take minutes and gigabytes.
 pub fn fill(node: &Node) -> Result<ActionReport> {
@@ -72,8 +95,7 @@ pub fn fill(node: &Node) -> Result<ActionReport> {
     }
     let own_note = to_json(&this_process())?;
     write(&node.path(NOTE), &own_note)?;
-    // Random, so that nothing can compress it. The gateway takes requests of up to 1.5 MiB.
-    let value = node.run("sh", &["-c", "head -c 1048576 /dev/urandom | base64 --wrap=0"])?;
+    let value = random_value(node)?;
     // Free pages within the file are used before it grows, and each value has its overhead.
     let max_writes = free / MIB + 64;
     let (mut written, mut failed) = (0, 0);

@@ -19,6 +19,9 @@ const QUOTA_PER_MILLICORE: u64 = 100;
 /// Version 1's names of the controllers.
 const CPU: &str = "cpu";
 const DISK: &str = "blkio";
+const MEMORY: &str = "memory";
+/// The kernel rounds a limit of memory down to its pages, which are at most this large.
+const PAGE: u64 = 64 << 10;
 
 /// A changed setting, with its values before and after the change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,6 +67,9 @@ fn plan_changes(node: &Node, pid: u32, limit: &Limit) -> Result<Vec<Change>> {
     if let Some(cores) = limit.cpu {
         let quota = format!("{} 100000", u64::from(cores.0) * QUOTA_PER_MILLICORE);
         add(&node.component_group(pid, CPU)?, Setting::Quota, quota)?;
+    }
+    if let Some(bytes) = limit.memory {
+        add(&node.component_group(pid, MEMORY)?, Setting::Memory, (bytes.0 / PAGE * PAGE).to_string())?;
     }
     let limits = [
         ("rbps", limit.read_bytes.map(|bytes| bytes.0)),
@@ -130,23 +136,36 @@ pub fn count(node: &Node, process: Process) -> Result<ActionReport> {
     let processes = node.find_component(process);
     let changes: Option<Vec<Change>> = node.read_note(&note(process))?;
     let limited = changes.map(|changes| Limited {
-        in_force: !processes.is_empty()
+        // A process that a limit of memory has ended may be waiting for its restart.
+        in_force: (!processes.is_empty() || changes.iter().all(|change| change.setting == Setting::Memory))
             && processes.iter().all(|process| is_limited(node, process.id.pid, &changes))
             && changes
                 .iter()
                 .all(|change| change.group.get(&change.setting).is_ok_and(|value| value == change.wanted)),
+        peak_memory: processes
+            .iter()
+            .filter(|_| changes.iter().any(|change| change.setting == Setting::Memory))
+            .filter_map(|process| read_peak(node, process.id.pid))
+            .max(),
         ..read_counters(&changes)
     });
     Ok(ActionReport { processes, limited, ..ActionReport::default() })
 }
 
+/// The most memory that a process has had resident, in bytes.
+fn read_peak(node: &Node, pid: u32) -> Option<u64> {
+    let status = node.text(&format!("/proc/{pid}/status"))?;
+    let kib = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.split_whitespace().next())?;
+    kib.parse::<u64>().ok().map(|kib| kib << 10)
+}
+
 /// True if the process is in a limited group for each kind of limit that was set.
 fn is_limited(node: &Node, pid: u32, changes: &[Change]) -> bool {
-    [CPU, DISK].into_iter().all(|controller| {
+    [CPU, DISK, MEMORY].into_iter().all(|controller| {
         let own = node.own_group(pid, controller);
         let applies = |group: &Group| {
             // Version 1 does not apply a disk limit to the groups below.
-            let inherits = controller == CPU || group.version == 2;
+            let inherits = controller != DISK || group.version == 2;
             own.as_ref().is_some_and(|own| {
                 own == group
                     || (inherits && own.version == group.version && own.path.starts_with(&group.path))
@@ -154,6 +173,7 @@ fn is_limited(node: &Node, pid: u32, changes: &[Change]) -> bool {
         };
         let has_kind = |change: &&Change| match change.setting {
             Setting::Quota => controller == CPU,
+            Setting::Memory => controller == MEMORY,
             Setting::Disk { .. } => controller == DISK,
             Setting::IoController => false,
         };
@@ -184,6 +204,7 @@ fn read_counters(changes: &[Change]) -> Limited {
                 disks.insert(disk);
             }
             Setting::IoController => {}
+            Setting::Memory => bearers.push(group.path.display().to_string()),
         }
     }
     bearers.extend(groups.first().map(|(path, _)| path.display().to_string()));
@@ -208,6 +229,8 @@ pub fn is_possible(node: &Node, capability: Capability) -> bool {
     let test = |pid| {
         let (controller, setting) = if capability == Capability::CpuLimit {
             (CPU, Setting::Quota)
+        } else if capability == Capability::MemoryLimit {
+            (MEMORY, Setting::Memory)
         } else {
             let disk = node.writable_disks(pid).pop_first()?;
             (DISK, Setting::Disk { limit: "wiops".to_owned(), disk })

@@ -11,6 +11,7 @@ mod drop_packets;
 mod etcd_quota;
 mod limit;
 pub mod lock;
+mod maintenance;
 mod proxy_work;
 mod request_load;
 mod round_trips;
@@ -83,6 +84,7 @@ pub fn act(node: &Node, action: &NodeAction) -> Result<ActionReport> {
         NodeAction::DeadlineSet { id, after, undo, step } => deadline::set(node, id, *after, undo, *step),
         NodeAction::DeadlineClear { id } => deadline::clear(node, id),
         NodeAction::Snapshot => snapshot::take(node),
+        NodeAction::Maintain { task } => maintenance::carry_out(node, task),
         NodeAction::Pause
         | NodeAction::Unpause
         | NodeAction::StopNode

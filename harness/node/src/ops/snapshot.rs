@@ -9,7 +9,7 @@ use std::{
 
 use recoup_action::{
     action::{ActionReport, Process},
-    snapshot::{ADDRESS, NAMESPACE, STARTED, STATE},
+    snapshot::{ADDRESS, MANIFEST, NAMESPACE, STARTED, STATE},
 };
 use recoup_node::{AGENT, LOAD_NAMESPACE, NOTED_UNDOS};
 
@@ -168,6 +168,13 @@ pub(super) fn add_limits(node: &Node, snapshot: &mut Vec<String>) {
             {
                 limits.insert(format!("processor quota of {process}: {quota}"));
             }
+            let memory =
+                group("memory").and_then(|group| group.get(&Setting::Memory).ok()?.parse::<u64>().ok());
+            limits.extend(
+                memory
+                    .filter(|bytes| *bytes < 1 << 62)
+                    .map(|bytes| format!("memory limit of {process}: {bytes}")),
+            );
             let disks = group("blkio").map(|group| group.disk_limits()).unwrap_or_default();
             limits.extend(disks.into_iter().map(|limit| format!("disk limit of {process}: {limit}")));
         }
@@ -177,7 +184,7 @@ pub(super) fn add_limits(node: &Node, snapshot: &mut Vec<String>) {
 
 fn add_files(node: &Node, snapshot: &mut Vec<String>) {
     for path in list(&node.path("/etc/kubernetes/manifests")) {
-        snapshot.push(format!("manifest {}: {}", file_name(&path), hash(node, &path)));
+        snapshot.push(format!("{MANIFEST}{}: {}", file_name(&path), hash(node, &path)));
     }
     for unit in ["kubelet.service", "containerd.service"] {
         let state = node.run("systemctl", &["show", "--property", "ActiveState", "--value", unit]);

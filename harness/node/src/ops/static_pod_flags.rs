@@ -63,8 +63,14 @@ fn item_flag(line: &str) -> Option<&str> {
     flag_name(line.trim().strip_prefix("- ")?.trim().trim_matches(['"', '\'']))
 }
 
+/// The value of a flag in a manifest.
+pub fn flag_value<'a>(manifest: &'a str, flag: &str) -> Option<&'a str> {
+    let line = manifest.lines().rfind(|line| item_flag(line) == Some(flag))?;
+    Some(line.split_once('=')?.1.trim().trim_matches(['"', '\'']))
+}
+
 /// Sets a flag in the command of a manifest; none if the command is not a list with one item per line.
-fn with_flag(manifest: &str, flag: &str, value: &str) -> Option<String> {
+pub fn with_flag(manifest: &str, flag: &str, value: &str) -> Option<String> {
     let mut lines: Vec<&str> = manifest.lines().collect();
     let is_command = |line: &&str| line.trim().trim_start_matches("- ") == "command:";
     let first = lines.iter().position(is_command)? + 1;

@@ -275,6 +275,7 @@ fn section(number: usize, experiment: &ExperimentResult, trial: &str, names: &Na
                     p.quiet { "CPU time" @if !experiment.faults.is_empty() { " after the fault" } ": " (machine) }
                 }
             }
+            @for line in crate::figures::cures(experiment) { p.note { (crate::figures::sentence(&line)) } }
             @for note in &experiment.notes { p.note { "Note: " (note) } }
         }
     }

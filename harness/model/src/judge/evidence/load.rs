@@ -35,6 +35,14 @@ pub(crate) fn loads(timeline: &Timeline) -> Vec<Evidence> {
         let seen = format!("{kept} of {due} were sent within {} of their scheduled time", Span(ON_TIME));
         push("its requests were sent on schedule", share(kept, due) >= KEPT, seen);
         push("they were answered", answered > 0, format!("{answered} good answers"));
+        if load.floods {
+            let throttled: u64 = result.stages.iter().map(|stage| stage.throttled).sum();
+            push(
+                "the API servers refused some of them",
+                throttled > 0,
+                format!("{throttled} of {due} got the status 429"),
+            );
+        }
     }
     all
 }

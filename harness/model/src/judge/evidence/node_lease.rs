@@ -51,6 +51,8 @@ fn stops_renewal(effect: &Effect, control_plane: bool) -> bool {
         | Effect::Cordoned
         | Effect::Drained
         | Effect::PodsHang
+        | Effect::MemoryCapped
+        | Effect::Maintained { .. }
         | Effect::Declared(_) => false,
     }
 }

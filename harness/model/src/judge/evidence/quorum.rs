@@ -54,6 +54,8 @@ fn takes_member(effect: &Effect, control_plane: bool) -> bool {
         | Effect::Cordoned
         | Effect::Drained
         | Effect::PodsHang
+        | Effect::MemoryCapped
+        | Effect::Maintained { .. }
         | Effect::Declared(_) => false,
     }
 }

@@ -69,6 +69,8 @@ fn silenced(step: &Step) -> Vec<Silenced> {
         | Effect::Cordoned
         | Effect::Drained
         | Effect::PodsHang
+        | Effect::MemoryCapped
+        | Effect::Maintained { .. }
         | Effect::Declared(_) => Vec::new(),
     };
     step.fault().effects().iter().flat_map(each).collect()

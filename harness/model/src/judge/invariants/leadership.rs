@@ -164,6 +164,8 @@ fn last_thaw(timeline: &Timeline, matches: impl Fn(&Thaw, Option<&str>) -> bool)
             | Effect::Cordoned
             | Effect::Drained
             | Effect::PodsHang
+            | Effect::MemoryCapped
+            | Effect::Maintained { .. }
             | Effect::Declared(_) => None,
         });
         Some((program?, trace?))

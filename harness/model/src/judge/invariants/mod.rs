@@ -2,5 +2,7 @@
 //! it cannot be checked.
 
 pub(super) mod leadership;
+pub(super) mod members;
+pub(super) mod reads;
 pub(super) mod watch;
 pub(super) mod writes;

@@ -126,13 +126,18 @@ pub(crate) fn check(timeline: &Timeline) -> Judged {
     if !lost.is_empty() {
         return fail(format!("acknowledged writes are lost: {}", lost.join("; ")));
     }
+    let restored = restored_exactly(timeline);
+    if let Some(Err(survivors)) = restored {
+        return fail(survivors);
+    }
+    let restored = restored.and_then(Result::ok).unwrap_or_default();
     if !unread.is_empty() {
         // A write that a healthy cluster does not return may be lost: this is a finding.
         return inconclusive(unread.join("; "));
     }
     if there.all == all {
         return pass(format!(
-            "{all} acknowledged writes, {during} of them {word}, are there through {endpoints} endpoints"
+            "{all} acknowledged writes, {during} of them {word}, are there through {endpoints} endpoints{restored}"
         ));
     }
     let overwritten = format!(
@@ -147,22 +152,50 @@ pub(crate) fn check(timeline: &Timeline) -> Judged {
         ));
     }
     pass(format!(
-        "{} of {all} acknowledged writes, {} of them {word}, are there through {endpoints} endpoints; {overwritten}",
+        "{} of {all} acknowledged writes, {} of them {word}, are there through {endpoints} endpoints; {overwritten}{restored}",
         there.all, there.during
     ))
 }
 
 /// The times of the steps that declare `writesLost`: from the start to the end of the undo, or else of the injection.
+/// For a restore, from its snapshot until the members were stopped.
 pub(super) fn declared_losses(timeline: &Timeline) -> Vec<(Offset, Offset)> {
     let declared = timeline
         .faults()
         .filter(|(_, step, _)| step.has(|one| *one == Effect::Declared(Declared::WritesLost)));
     let lasted = declared.filter_map(|(.., trace)| trace).map(|trace| {
+        if let (Some(saved), Some(restored)) = (trace.saved, trace.restored) {
+            return (saved.low, restored);
+        }
         let ends =
             trace.undone.iter().map(|(.., ended)| *ended).chain(trace.injected.iter().map(|one| one.done));
         (trace.started, ends.max().unwrap_or(timeline.ended()))
     });
     lasted.collect()
+}
+
+/// Whether the writes between a snapshot and the restore from it are gone, as a clause; none without a restore.
+fn restored_exactly(timeline: &Timeline) -> Option<Result<String, String>> {
+    let restores = timeline.steps.values().filter_map(|trace| Some((trace.saved?.at, trace.restored?)));
+    let restores: Vec<(Offset, Offset)> = restores.collect();
+    let (mut all, mut survivors) = (0, 0);
+    for series in timeline.series.iter().filter(|_| !restores.is_empty()) {
+        let slots =
+            if matches!(series.stream.observation, Observation::ApiWrite { .. }) { SLOTS } else { u64::MAX };
+        for (sent, done, answer) in answers(series) {
+            let Observed::Acknowledged { number, .. } = answer else { continue };
+            if restores.iter().any(|(saved, restored)| sent > *saved && done < *restored) {
+                let mut read =
+                    timeline.read_backs.values().flatten().filter_map(|found| found.get(&series.stream.name));
+                all += 1;
+                survivors += usize::from(read.any(|found| found.get(&(number % slots)) == Some(number)));
+            }
+        }
+    }
+    (!restores.is_empty()).then(|| match survivors {
+        0 => Ok(format!("; all {all} between the snapshot and the restore are gone")),
+        _ => Err(format!("{survivors} of {all} writes after the snapshot have survived the restore")),
+    })
 }
 
 /// From the first injection to the last undo, or to the end if there was no undo.

@@ -131,6 +131,8 @@ fn impact(step: &Step) -> Option<(Process, FaultImpact<'_>)> {
         | Effect::Cordoned
         | Effect::Drained
         | Effect::PodsHang
+        | Effect::MemoryCapped
+        | Effect::Maintained { .. }
         | Effect::Declared(_) => None,
     })?;
     Some((process, FaultImpact { how, on: fault.on()?, times, every, count: fault.count() }))

@@ -64,6 +64,8 @@ fn silence(context: &PredictionContext<'_>) -> Option<Silence> {
         | Effect::Cordoned
         | Effect::Drained
         | Effect::PodsHang
+        | Effect::MemoryCapped
+        | Effect::Maintained { .. }
         | Effect::Declared(_) => None,
     })?;
     Some(Silence { duration, back })

@@ -1,0 +1,105 @@
+//! Creates a Service or a pod for a worker, and waits until the worker has acted on it.
+
+use std::{net::IpAddr, sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use recoup_model::{
+    cluster::{
+        observation::{Conn, Failure, FailureClass, Observed},
+        topology::Node,
+    },
+    streams::OnWorkers,
+    suite::Routing,
+};
+use serde_json::{Value, json};
+
+use super::{DeclaredStream, stream::unfit};
+use crate::{
+    Attempt,
+    kubernetes::{
+        client::{
+            api::Api,
+            failure::{observer, status},
+            http::{Call, parse},
+        },
+        observe::{node_prober::NodeProber, wait::Wait},
+        state::{KubernetesCluster, parse_address},
+        workload::manifests::{self, core},
+    },
+};
+
+/// A request to a Service without a route hangs, so each is short.
+const REQUEST_LIMIT: Duration = Duration::from_millis(300);
+
+pub(super) struct NewObjects {
+    what: OnWorkers,
+    api: Arc<Api>,
+    probers: NodeProber,
+    nodes: Vec<Node>,
+    /// The manifest, with a name that is replaced.
+    template: Value,
+}
+
+impl NewObjects {
+    pub fn open(what: OnWorkers, cluster: &KubernetesCluster) -> Result<NewObjects, Failure> {
+        cluster.placed().ok_or_else(|| unfit("it needs recoup's workload"))?;
+        let template = match what {
+            OnWorkers::Service => manifests::service("", Routing::Even).object,
+            OnWorkers::Pod => cluster.schedule_pod(),
+        };
+        let (api, nodes) = (Arc::clone(&cluster.api), cluster.fingerprint.nodes.clone());
+        Ok(NewObjects { what, api, probers: cluster.prober.clone(), nodes, template })
+    }
+
+    /// One look at the object, which is created if it does not exist: a restore of etcd may have taken it away.
+    async fn has_acted(
+        &self,
+        node: &Node,
+        collection: &str,
+        name: &str,
+        limit: Duration,
+    ) -> Result<(), Failure> {
+        let found = match self.api.lb.read::<Value>(format!("{collection}/{name}"), limit).await {
+            Err(failure) if status(&failure) == Some(404) => {
+                let mut object = self.template.clone();
+                object["metadata"]["name"] = json!(name);
+                if self.what == OnWorkers::Pod {
+                    object["spec"]["nodeName"] = json!(node.name);
+                }
+                parse(&self.api.lb.call(Conn::Reused, Call::post(collection, &object), limit).await?)?
+            }
+            found => found?,
+        };
+        match self.what {
+            OnWorkers::Service => {
+                let address = parse_address(found["spec"]["clusterIP"].as_str()).map_err(observer)?;
+                self.probers.identify(node.address, address, REQUEST_LIMIT).await.map(drop)
+            }
+            OnWorkers::Pod if found["status"]["phase"] == "Running" => Ok(()),
+            OnWorkers::Pod => {
+                Err(Failure::new(FailureClass::Unavailable, format!("{name} does not run yet")))
+            }
+        }
+    }
+}
+
+#[async_trait]
+impl DeclaredStream for NewObjects {
+    /// A Service has the same name each time, and a new address. The next fixture removes pods that are left.
+    async fn attempt(&self, prober: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {
+        let found = (0..).zip(&self.nodes).find(|(_, node)| Some(node.address) == prober);
+        let (index, node) = found.ok_or_else(|| observer("only workers act on new objects"))?;
+        let (collection, name) = match self.what {
+            OnWorkers::Service => (core("services"), format!("new-{index}")),
+            OnWorkers::Pod => (core("pods"), format!("new-{index}-{}", attempt.number % 8)),
+        };
+        let (wait, path) =
+            (Wait::new(&self.api, attempt), format!("{collection}/{name}?gracePeriodSeconds=0"));
+        wait.repeat(|limit| self.api.lb.delete(&path, limit)).await?;
+        wait.repeat(|limit| self.has_acted(node, &collection, &name, limit)).await?;
+        if self.what == OnWorkers::Pod {
+            self.api.lb.delete(&path, REQUEST_LIMIT).await.ok();
+        }
+        Ok(Observed::Answered)
+    }
+}

@@ -1,0 +1,12 @@
+# As ha, with the settings that shorten outages. docs/hardening.md has the gain and the cost of each.
+name: ha-hardened
+apiServer:
+  etcd-servers: ALL_MEMBERS
+  shutdown-send-retry-after: "true"
+  shutdown-watch-termination-grace-period: 2s
+nodes:
+  - {role: controlPlane, zone: zone-a}
+  - {role: controlPlane, zone: zone-b}
+  - {role: controlPlane, zone: zone-c}
+  - {role: worker, zone: zone-a}
+  - {role: worker, zone: zone-b}

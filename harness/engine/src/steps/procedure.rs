@@ -1,0 +1,73 @@
+//! Carries out a maintenance procedure, phase by phase.
+
+use futures::future::{join_all, try_join_all};
+use recoup_model::{
+    cluster::topology::NodeRole,
+    faults::{Fault, Injection, ProcedurePhase},
+    maintenance::Task,
+};
+use tokio::time::sleep;
+
+use super::{Next, undo::PendingUndo};
+use crate::{
+    context::{Context, StepContext},
+    error::ExperimentError,
+    undo_log::SETUP,
+};
+
+/// Carries out the phases until one lacks its evidence. What was begun is then undone, and later steps are left out.
+pub(super) async fn run(
+    step: &StepContext,
+    fault: &dyn Fault,
+    phases: Vec<ProcedurePhase>,
+) -> Result<Next, ExperimentError> {
+    let (recorder, mut pending) = (&step.context.recorder, Vec::new());
+    for ProcedurePhase { what, injections, pause } in
+        phases.into_iter().filter(|one| !one.injections.is_empty())
+    {
+        let nodes: Vec<&str> = injections.iter().map(|(node, _)| node.as_str()).collect();
+        recorder.progress(format!("{what}: {}", nodes.join(", ")));
+        for (node, injection) in &injections {
+            for undo in &injection.undo {
+                pending.push(step.register_undo(node, undo.clone(), fault.set_up().0).await?);
+            }
+        }
+        let done =
+            join_all(injections.iter().map(|(node, injection)| carry_out(step, node, injection))).await;
+        if done.into_iter().collect::<Result<Vec<bool>, _>>()?.contains(&false) {
+            recorder.note(format!("the procedure was given up after this phase: {what}"));
+            step.context.undo_all().await.into_iter().for_each(|problem| recorder.note(problem));
+            return Ok(Next::Recovery);
+        }
+        sleep(pause).await;
+    }
+    try_join_all(pending.into_iter().map(PendingUndo::settle)).await?;
+    Ok(Next::Step)
+}
+
+/// True if the actions and the checks show what they should. What an action itself has found is evidence, too.
+async fn carry_out(step: &StepContext, node: &str, injection: &Injection) -> Result<bool, ExperimentError> {
+    for action in &injection.actions {
+        if let Some(found) = step.inject(node, action.clone()).await?.condition {
+            step.record_evidence(node, &format!("{} has worked", action.name()), found.holds, found.seen);
+            if !found.holds {
+                return Ok(false);
+            }
+        }
+    }
+    for check in &injection.checks {
+        if !step.gather(&step.expect(check).await?, check.within, None).await? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Removes the mark of a cluster in doubt. Where that fails, the next run replaces the cluster.
+pub async fn trust(context: &Context) {
+    let nodes = context.nodes(NodeRole::ControlPlane);
+    let trusting = nodes.iter().map(|node| context.in_flight.act(&context.cluster, SETUP, node, Task::Trust));
+    if let Err(error) = try_join_all(trusting).await {
+        context.recorder.progress(format!("the cluster stays marked as in doubt: {error}"));
+    }
+}

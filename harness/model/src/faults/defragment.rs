@@ -1,0 +1,103 @@
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{Effect, Fault, Injection, ProcedurePhase, Site, Target, all, procedure::doing};
+use crate::{
+    action::{Capability, NodeAction, Process},
+    impairment::Limit,
+    maintenance::Task,
+    quantity::Bytes,
+    time::Span,
+};
+
+/// Time for a member to catch up, and for its clients to notice, before the next one is blocked.
+const SETTLE: Duration = Duration::from_secs(5);
+/// The ballast and three members, each within the time limit of its task.
+const LONGEST: Span = Span::seconds(480);
+/// The most ballast: more is not written within the time limit of its task.
+const MOST: Bytes = Bytes(256 << 20);
+
+/// `defragment:` defragments every etcd member, which blocks that member's reads and writes meanwhile.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Defragment {
+    /// One member at a time, which first hands over the leadership if it has it. Otherwise all at once.
+    pub one_at_a_time: bool,
+    /// Data that is written first, so that there is something to copy, in whole MiB. It is deleted afterwards; etcd's
+    /// history is then compacted, and the members are defragmented once more.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ballast: Option<Bytes>,
+    /// Bytes per second that a member may write meanwhile, so that a small database takes as long as a large one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub write_bytes: Option<Bytes>,
+}
+
+impl Defragment {
+    fn member(&self) -> Injection {
+        let process = Process::Etcd;
+        let limit = self.write_bytes.map(|bytes| Limit { write_bytes: Some(bytes), ..Limit::default() });
+        let clear = limit.map(|_| NodeAction::LimitClear { process });
+        let actions = [
+            self.one_at_a_time.then(|| Task::HandOverLeadership.into()),
+            limit.map(|limit| NodeAction::LimitSet { process, limit }),
+            Some(Task::Defragment.into()),
+            clear.clone(),
+        ];
+        Injection { undo: all(clear), actions: all(actions.into_iter().flatten()), ..Injection::default() }
+    }
+}
+
+impl Fault for Defragment {
+    fn on(&self) -> Option<&Target> {
+        Some(&Target::ControlPlanes)
+    }
+
+    fn set_up(&self) -> Span {
+        LONGEST
+    }
+
+    fn effects(&self) -> Vec<Effect> {
+        vec![Effect::Maintained { process: Process::Etcd }]
+    }
+
+    fn needs(&self) -> Vec<Capability> {
+        let others =
+            [self.ballast.map(|_| Capability::EtcdQuota), self.write_bytes.map(|_| Capability::IoLimit)];
+        others.into_iter().flatten().chain([Capability::EtcdAccess, Capability::StaticPods]).collect()
+    }
+
+    fn needs_real(&self) -> Option<&'static str> {
+        Some("a database file")
+    }
+
+    fn describe(&self, nodes: &str) -> String {
+        let how = if self.one_at_a_time { "one at a time, never as the leader" } else { "all at once" };
+        let ballast = self.ballast.map(|bytes| format!(", with {bytes} of ballast")).unwrap_or_default();
+        let rate = self.write_bytes.map(|bytes| format!(", writing {bytes} per second")).unwrap_or_default();
+        format!("etcd on {nodes} defragmented {how}{ballast}{rate}")
+    }
+
+    fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
+        let is_outside = self.ballast.is_some_and(|bytes| bytes.0 < 1 << 20 || bytes > MOST);
+        refuse(is_outside, ".ballast", &format!("must be from 1Mi to {MOST}"));
+        refuse(self.write_bytes == Some(Bytes(0)), ".writeBytes", "must be at least 1");
+    }
+
+    fn procedure(&self, site: &Site<'_>) -> Vec<ProcedurePhase> {
+        let first = || site.hit.iter().take(1);
+        let ballast = self.ballast.map(|bytes| {
+            let task = Task::WriteBallast { values: bytes.0 >> 20 };
+            let write = |_: &String| Injection { undo: all([NodeAction::EtcdFree]), ..doing([task.clone()]) };
+            ProcedurePhase::on(task.name(), first(), write).then_pause(SETTLE)
+        });
+        let batches = site.hit.chunks(if self.one_at_a_time { 1 } else { usize::MAX });
+        let members = batches.map(|nodes| {
+            ProcedurePhase::on(Task::Defragment.name(), nodes, |_| self.member()).then_pause(SETTLE)
+        });
+        let free = |_: &String| Injection { actions: all([NodeAction::EtcdFree]), ..Injection::default() };
+        let free = self.ballast.map(|_| ProcedurePhase::on("removing the ballast", first(), free));
+        ballast.into_iter().chain(members).chain(free).collect()
+    }
+}

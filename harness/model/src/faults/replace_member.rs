@@ -1,0 +1,105 @@
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    Effect, EvidenceCheck, Fault, Injection, ProcedurePhase, Rebuild, Site, Target, all,
+    procedure::{BACK_LIMIT, doing, doubt},
+};
+use crate::{
+    action::{Capability, NodeAction, Process, StaticPod},
+    defaults::seconds,
+    maintenance::Task,
+    time::Span,
+};
+
+/// `replaceMember:` stops an etcd member, takes its data away, and brings a member back at the same address. It changes
+/// the cluster for good.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ReplaceMember {
+    /// The member's node.
+    pub on: Target,
+    /// How a member is brought back.
+    pub by: Replacement,
+    /// Time from the loss of the data until that begins (default 5s).
+    #[serde(default = "seconds::<5>")]
+    pub after: Span,
+}
+
+/// How a member without data is brought back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum Replacement {
+    /// It is removed; a learner is added, and promoted when it has caught up.
+    Learner,
+    /// It is started again with an empty folder, which etcd does not support.
+    Restart,
+}
+
+impl Fault for ReplaceMember {
+    fn on(&self) -> Option<&Target> {
+        Some(&self.on)
+    }
+
+    fn set_up(&self) -> Span {
+        Span(BACK_LIMIT * 2 + self.after.0)
+    }
+
+    fn effects(&self) -> Vec<Effect> {
+        vec![Effect::Maintained { process: Process::Etcd }]
+    }
+
+    fn needs(&self) -> Vec<Capability> {
+        vec![Capability::Disposable, Capability::StaticPods, Capability::EtcdAccess]
+    }
+
+    fn rebuilds(&self) -> Option<Rebuild> {
+        Some(if self.by == Replacement::Learner { Rebuild::Reusable } else { Rebuild::Spent })
+    }
+
+    fn describe(&self, nodes: &str) -> String {
+        let how = match self.by {
+            Replacement::Learner => "removed, added as a learner and promoted",
+            Replacement::Restart => "started again with an empty folder",
+        };
+        format!("data of etcd on {nodes} lost; after {}, the member is {how}", self.after)
+    }
+
+    fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
+        let is_one = matches!(
+            self.on,
+            Target::RaftLeader
+                | Target::RaftFollower
+                | Target::ControlPlane
+                | Target::LeaseHolder(_)
+                | Target::Node(_)
+        );
+        refuse(!is_one, ".on", "must be one control plane, as in raftFollower");
+    }
+
+    fn procedure(&self, site: &Site<'_>) -> Vec<ProcedurePhase> {
+        let lose = |_: &String| Injection { undo: all([Task::Rejoin]), ..doing([Task::LoseData]) };
+        let mut phases = vec![
+            doubt(site, "the replacement of an etcd member did not end with a pass"),
+            ProcedurePhase::on(Task::LoseData.name(), site.hit, lose).then_pause(self.after.0),
+        ];
+        phases.extend(match self.by {
+            Replacement::Learner => vec![
+                ProcedurePhase::of_task(site.hit, &Task::RemoveMember),
+                ProcedurePhase::of_task(site.hit, &Task::AddLearner),
+                ProcedurePhase::on(Task::Promote.name(), site.hit, |node| {
+                    let check = "another member votes in its place";
+                    let checks = vec![EvidenceCheck::of_task(node, check, Task::CheckReplaced, BACK_LIMIT)];
+                    Injection { checks, ..doing([Task::Promote]) }
+                }),
+            ],
+            Replacement::Restart => {
+                vec![ProcedurePhase::on("starting etcd without data", site.hit, |_| Injection {
+                    actions: all([NodeAction::StaticPodRestore { pod: StaticPod::Etcd }]),
+                    ..Injection::default()
+                })]
+            }
+        });
+        phases
+    }
+}

@@ -1,0 +1,143 @@
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    Effect, EvidenceCheck, Fault, Injection, ProcedurePhase, Rebuild, Site, Target, all,
+    procedure::{API_GRACE, BACK_LIMIT, api_ready, doing, doubt},
+};
+use crate::{
+    action::{Capability, Process},
+    actions::ApiAction,
+    cluster::objects::ObjectRef,
+    maintenance::Task,
+    time::Span,
+};
+
+/// kubeadm itself waits five minutes for each of the static pods.
+const KUBEADM_LIMIT: Duration = Duration::from_secs(900);
+/// kind's load balancers notice a change of a server within three checks, 2 s apart.
+const BALANCER: Duration = Duration::from_secs(7);
+/// Three control planes, each within the limit of kubeadm.
+const LONGEST: Span = Span::seconds(3600);
+
+/// `upgrade:` runs `kubeadm upgrade` on one control plane after the other, then on the workers, and then replaces each
+/// kubelet. No node is drained. After each node, its API server, its versions and the workload are checked. The target
+/// comes from `--upgrade-to`. It changes the cluster for good.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Upgrade {
+    /// Before kubeadm restarts a node's etcd member, its API server is taken out of the load balancer and stopped by
+    /// SIGTERM, so that its clients move to the others.
+    pub graceful: bool,
+    /// The node image with the new release; recoup fills it in from its command line.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub to: Option<String>,
+}
+
+/// Evidence after a stage on a node. That kubelets come last is Kubernetes' rule of skew: none may be newer than any
+/// API server.
+fn stage_checks(node: &str, is_control_plane: bool, kubelet: bool) -> Vec<EvidenceCheck> {
+    let check = match kubelet {
+        true => "the node runs the new version",
+        false => "only its kubelet still runs the old version",
+    };
+    let objects = vec![ObjectRef::namespaced("recoup", "deployment", "workload")];
+    let workload = ApiAction::AwaitReady { objects, within: Span::seconds(10) };
+    let checks = [
+        EvidenceCheck::of_task(node, check, Task::CheckVersions { kubelet }, BACK_LIMIT),
+        EvidenceCheck::of_api(node, "the workload is ready", workload, BACK_LIMIT, |_| Ok(String::new())),
+    ];
+    is_control_plane.then(|| api_ready(node)).into_iter().chain(checks).collect()
+}
+
+fn kubeadm(node: &str, first: bool) -> Injection {
+    let ended =
+        EvidenceCheck::of_task(node, "kubeadm has upgraded the node", Task::CheckKubeadm, KUBEADM_LIMIT);
+    Injection { undo: all([Task::StopKubeadm]), checks: vec![ended], ..doing([Task::StartKubeadm { first }]) }
+}
+
+impl Upgrade {
+    fn control_plane(&self, node: &String, first: bool) -> Vec<ProcedurePhase> {
+        let on = |what: &str, injection: Injection| ProcedurePhase::on(what, [node], |_| injection.clone());
+        let checks = Injection { checks: stage_checks(node, true, false), ..Injection::default() };
+        let upgrade =
+            [on("kubeadm upgrade", kubeadm(node, first)), on("checking API, versions and workload", checks)];
+        if !self.graceful {
+            return upgrade.into();
+        }
+        let close = Injection { undo: all([Task::OpenApi]), ..doing([Task::CloseApi]) };
+        let stop =
+            Injection { checks: vec![api_ready(node)], ..doing([Task::RestartApi { grace: API_GRACE }]) };
+        let before =
+            [on(Task::CloseApi.name(), close).then_pause(BALANCER), on("sending its clients away", stop)];
+        let open = ProcedurePhase::of_task([node], &Task::OpenApi).then_pause(BALANCER);
+        before.into_iter().chain(upgrade).chain([open]).collect()
+    }
+}
+
+impl Fault for Upgrade {
+    fn on(&self) -> Option<&Target> {
+        Some(&Target::ControlPlanes)
+    }
+
+    fn set_up(&self) -> Span {
+        LONGEST
+    }
+
+    fn effects(&self) -> Vec<Effect> {
+        use Process::{Etcd, KubeApiserver, KubeControllerManager, KubeScheduler};
+        [Etcd, KubeApiserver, KubeControllerManager, KubeScheduler]
+            .map(|process| Effect::Maintained { process })
+            .into()
+    }
+
+    fn needs(&self) -> Vec<Capability> {
+        vec![Capability::Disposable, Capability::StaticPods, Capability::Systemd, Capability::PacketFilter]
+    }
+
+    fn rebuilds(&self) -> Option<Rebuild> {
+        Some(Rebuild::Spent)
+    }
+
+    fn describe(&self, nodes: &str) -> String {
+        let to = self.to.as_deref().unwrap_or("the release of --upgrade-to");
+        let how = if self.graceful { ", each API server stopped gracefully first" } else { "" };
+        format!("{nodes} and then the workers upgraded to {to} by kubeadm{how}")
+    }
+
+    fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
+        refuse(
+            self.to.is_some(),
+            ".to",
+            "is not for a suite, because its programs are run: give --upgrade-to instead",
+        );
+    }
+
+    fn procedure(&self, site: &Site<'_>) -> Vec<ProcedurePhase> {
+        let names = || site.nodes.iter().map(|node| &node.name);
+        let (planes, workers): (Vec<&String>, Vec<&String>) =
+            names().partition(|node| site.hit.contains(node));
+        let fetch = |node: &String| {
+            let fits =
+                EvidenceCheck::of_task(node, "kubeadm can upgrade to it", Task::CheckRelease, Duration::ZERO);
+            let image = self.to.clone().unwrap_or_default();
+            Injection { checks: vec![fits], ..doing([Task::FetchRelease { image }]) }
+        };
+        let mut phases = vec![
+            ProcedurePhase::on("copying the new release into the nodes", planes.first().copied(), fetch)
+                .then_pause(BALANCER),
+            doubt(site, "it was upgraded, or its upgrade was begun"),
+        ];
+        phases.extend((0..).zip(&planes).flat_map(|(n, node)| self.control_plane(node, n == 0)));
+        phases.push(ProcedurePhase::on("kubeadm upgrade", workers, |node| kubeadm(node, false)));
+        phases.extend(names().map(|node| {
+            ProcedurePhase::on(Task::InstallKubelet.name(), [node], |node| Injection {
+                checks: stage_checks(node, site.hit.contains(node), true),
+                ..doing([Task::InstallKubelet])
+            })
+        }));
+        phases
+    }
+}

@@ -1,0 +1,61 @@
+//! A value of recoup's own that differs in one member's database file, which has no checksums of values.
+
+use std::{fs, os::unix::fs::FileExt as _, time::Duration};
+
+use recoup_action::action::ActionReport;
+use serde_json::json;
+
+use super::{
+    member::Layout,
+    work::{changed, insist},
+};
+use crate::{
+    etcd::{LOCAL, call, encode},
+    node::{Node, Result, with_path},
+};
+
+const KEY: &str = "/recoup-canary";
+const WRITTEN: &str = "recoup's canary as written";
+const ALTERED: &str = "recoup's canary as altered";
+
+/// Overwrites a text in the file, which etcd has mapped into its memory. True if it was there.
+fn overwrite(node: &Node, old: &str, new: &str) -> Result<bool> {
+    let path = node.path(&format!("{}/snap/db", Layout::read(node)?.data));
+    let content = fs::read(&path).map_err(with_path(&path))?;
+    let file = fs::OpenOptions::new().write(true).open(&path).map_err(with_path(&path))?;
+    let mut found = false;
+    for (at, _) in (0..).zip(content.windows(old.len())).filter(|(_, bytes)| *bytes == old.as_bytes()) {
+        file.write_all_at(new.as_bytes(), at).map_err(with_path(&path))?;
+        found = true;
+    }
+    Ok(found)
+}
+
+/// True if the member's own copy of the key has that value.
+fn has(node: &Node, value: &str) -> Result<bool> {
+    let answer = call(node, LOCAL, "kv/range", &json!({ "key": encode(node, KEY)?, "serializable": true }))?;
+    Ok(answer["kvs"][0]["value"] == encode(node, value)?)
+}
+
+/// etcd writes its file every 100 ms, and moves pages meanwhile: it takes tries.
+pub fn corrupt(node: &Node) -> Result<ActionReport> {
+    call(node, LOCAL, "kv/put", &json!({ "key": encode(node, KEY)?, "value": encode(node, WRITTEN)? }))?;
+    insist(node, Duration::from_secs(10), || {
+        overwrite(node, WRITTEN, ALTERED)?;
+        has(node, ALTERED)?.then(changed).ok_or_else(|| "the member still has the written value".to_owned())
+    })
+}
+
+pub fn mend(node: &Node) -> Result<ActionReport> {
+    let changed = overwrite(node, ALTERED, WRITTEN)?;
+    insist(node, Duration::from_secs(10), || {
+        node.pause(Duration::from_millis(200));
+        if overwrite(node, ALTERED, WRITTEN)? {
+            Err("the altered value keeps coming back".to_owned())
+        } else {
+            Ok(())
+        }
+    })?;
+    call(node, LOCAL, "kv/deleterange", &json!({ "key": encode(node, KEY)? }))?;
+    Ok(ActionReport { changed, ..ActionReport::default() })
+}

@@ -1,0 +1,44 @@
+//! The defragmentation of the node's etcd member.
+
+use std::{fs, os::unix::fs::MetadataExt as _, time::Instant};
+
+use recoup_action::{action::ActionReport, figure};
+use serde_json::json;
+
+use super::{
+    member::{Identity, Layout, ask},
+    work::{changed, finally},
+};
+use crate::{
+    etcd::{LOCAL, send},
+    node::{Node, Result, with_path},
+};
+
+/// The time limit in seconds, below that of the action.
+const LIMIT: u32 = 110;
+
+pub fn hand_over(node: &Node) -> Result<ActionReport> {
+    let identity = Identity::read(node)?;
+    if identity.leader != identity.own.id {
+        return Ok(ActionReport::default());
+    }
+    let target = json!({ "targetID": identity.other()?.id.to_string() });
+    ask(node, LOCAL, "maintenance/transfer-leadership", &target).map(|_| changed())
+}
+
+/// etcd writes a new database file, and renames it: another inode is the evidence.
+pub fn defragment(node: &Node) -> Result<ActionReport> {
+    let path = node.path(&format!("{}/snap/db", Layout::read(node)?.data));
+    let (before, began) = (fs::metadata(&path).map_err(with_path(&path))?, Instant::now());
+    let (status, answer) =
+        send(node, &format!("{LOCAL}/v3/maintenance/defragment"), Some(&json!({})), LIMIT)?;
+    let (after, took) = (fs::metadata(&path).map_err(with_path(&path))?, figure::duration(began.elapsed()));
+    let seen = match status {
+        200 if after.ino() != before.ino() => {
+            Ok(format!("a new file of {} after {took}", figure::bytes(after.len())))
+        }
+        200 => Err("the database file is still the same".to_owned()),
+        _ => Err(format!("{answer:.200} ({status})")),
+    };
+    Ok(ActionReport { changed: true, ..finally(seen) })
+}

@@ -1,0 +1,73 @@
+//! The rotation of the key that signs the tokens of service accounts, in kubeadm's files.
+
+use std::{fs, time::Duration};
+
+use recoup_action::action::ActionReport;
+use recoup_node::SHARED;
+
+use super::{
+    api_server::{kubectl, restart},
+    work::{changed, file},
+};
+use crate::node::{Node, Result, with_path, write};
+
+/// The API server verifies with every key in this file.
+const PUBLIC: &str = "/etc/kubernetes/pki/sa.pub";
+const PRIVATE: &str = "/etc/kubernetes/pki/sa.key";
+
+pub fn generate(node: &Node) -> Result<ActionReport> {
+    node.run("openssl", &["genrsa", "-out", &node.path(SHARED).display().to_string(), "2048"])
+        .map(|_| changed())
+}
+
+fn read(node: &Node, path: &str) -> Result<String> {
+    node.text(path).ok_or_else(|| format!("there is no {path}"))
+}
+
+/// Overwrites the file in place, so that it keeps its mode.
+fn replace(node: &Node, path: &str, text: &str) -> Result<()> {
+    fs::write(node.path(path), text).map_err(with_path(&node.path(path)))
+}
+
+fn new_public_key(node: &Node) -> Result<String> {
+    node.run_with_input("openssl", &["rsa", "-pubout"], &read(node, SHARED)?)
+}
+
+/// The header of a new token, which names its key and is no secret.
+fn token_header(node: &Node) -> Result<String> {
+    let token = kubectl(node, &["create", "token", "default", "--namespace=default", "--duration=10m"])?;
+    Ok(token.split('.').next().unwrap_or_default().to_owned())
+}
+
+pub fn verify(node: &Node, keep_old: bool) -> Result<ActionReport> {
+    let old = read(node, PUBLIC)?;
+    write(&node.path(&file("header")), &token_header(node)?)?;
+    write(&node.path(&file("public")), &old)?;
+    let kept = if keep_old { old } else { String::new() };
+    replace(node, PUBLIC, &(kept + &new_public_key(node)?)).map(|()| changed())
+}
+
+pub fn sign(node: &Node) -> Result<ActionReport> {
+    replace(node, PRIVATE, &read(node, SHARED)?).map(|()| changed())
+}
+
+/// Tokens of both keys may be in use by now, so neither can be withdrawn.
+pub fn verify_with_all(node: &Node) -> Result<ActionReport> {
+    let now = read(node, PUBLIC)?;
+    let all = node.text(&file("public")).unwrap_or_else(|| now.clone());
+    let new = new_public_key(node)?;
+    let all = if all.contains(&new) { all } else { all + &new };
+    if all == now {
+        return Ok(ActionReport::default());
+    }
+    replace(node, PUBLIC, &all)?;
+    // A server that does not run reads the file when it starts.
+    Ok(restart(node, Duration::from_secs(2)).unwrap_or_else(|_| changed()))
+}
+
+pub fn check(node: &Node) -> Result<String> {
+    match token_header(node)? == read(node, &file("header"))? {
+        true => Err("a new token names the old key".to_owned()),
+        false => Ok("a new token names another key".to_owned()),
+    }
+}

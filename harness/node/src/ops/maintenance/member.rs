@@ -1,0 +1,129 @@
+//! The node's etcd member: where its data is, and who it is among the others.
+
+use std::fs;
+
+use recoup_action::action::Process;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::work::file;
+use crate::{
+    etcd::{LOCAL, TIMEOUT, parse_number, send},
+    node::{Node, Result, create_folder_of, to_json, with_path, write},
+    ops::{
+        static_pod::{held_manifest, manifest},
+        static_pod_flags::flag_value,
+    },
+};
+
+/// The member's folders. kubeadm mounts its data folder at the same path in its container.
+pub struct Layout {
+    /// Its data.
+    pub data: String,
+    /// A folder of recoup's beside that.
+    pub scratch: String,
+    /// The place of the data from before a procedure.
+    pub former: String,
+}
+
+impl Layout {
+    pub fn read(node: &Node) -> Result<Layout> {
+        let text = node.text(&manifest(Process::Etcd)).or_else(|| node.text(&held_manifest(Process::Etcd)));
+        let folder = text.as_deref().and_then(|text| flag_value(text, "data-dir"));
+        let folder = folder.ok_or("this node has no manifest of etcd with --data-dir")?;
+        let scratch = format!("{folder}/recoup");
+        Ok(Layout { data: format!("{folder}/member"), former: format!("{scratch}/former"), scratch })
+    }
+}
+
+/// Renames a file or folder of the node.
+pub fn rename(node: &Node, from: &str, to: &str) -> Result<()> {
+    let (from, to) = (node.path(from), node.path(to));
+    create_folder_of(&to)?;
+    fs::rename(&from, to).map_err(with_path(&from))
+}
+
+/// An entry of the member list.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Listed {
+    pub id: u64,
+    pub name: String,
+    pub peer_url: String,
+    pub client_url: String,
+    pub is_learner: bool,
+}
+
+/// One call of a member's gateway.
+pub fn ask(node: &Node, member: &str, method: &str, body: &Value) -> Result<Value> {
+    match send(node, &format!("{member}/v3/{method}"), Some(body), TIMEOUT)? {
+        (200, answer) => serde_json::from_str(&answer).map_err(|error| error.to_string()),
+        (status, answer) => Err(format!("{method} at {member}: {:.200} ({status})", answer.trim())),
+    }
+}
+
+/// The member list as one member knows it, by name.
+pub fn list(node: &Node, member: &str) -> Result<Vec<Listed>> {
+    let answer = ask(node, member, "cluster/member/list", &json!({}))?;
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    let listed = answer["members"].as_array().into_iter().flatten().map(|one| Listed {
+        id: parse_number(&one["ID"]).unwrap_or_default(),
+        name: text(&one["name"]),
+        peer_url: text(&one["peerURLs"][0]),
+        client_url: text(&one["clientURLs"][0]),
+        is_learner: one["isLearner"] == true,
+    });
+    let mut listed: Vec<Listed> = listed.collect();
+    listed.sort_by(|a, b| a.name.cmp(&b.name));
+    Ok(listed)
+}
+
+/// The node's member and its etcd cluster.
+#[derive(Serialize, Deserialize)]
+pub struct Identity {
+    pub cluster: u64,
+    pub revision: u64,
+    /// The leader's id; 0 if there is none.
+    pub leader: u64,
+    pub own: Listed,
+    pub members: Vec<Listed>,
+}
+
+impl Identity {
+    pub fn read(node: &Node) -> Result<Identity> {
+        let status = ask(node, LOCAL, "maintenance/status", &json!({}))?;
+        let number = |value: &Value| parse_number(value).unwrap_or_default();
+        let (header, members) = (&status["header"], list(node, LOCAL)?);
+        let own = members.iter().find(|one| one.id == number(&header["member_id"])).cloned();
+        Ok(Identity {
+            cluster: number(&header["cluster_id"]),
+            revision: number(&header["revision"]),
+            leader: number(&status["leader"]),
+            own: own.ok_or("the member is not in its own member list")?,
+            members,
+        })
+    }
+
+    /// Reads it, and notes it for later tasks.
+    pub fn note(node: &Node) -> Result<Identity> {
+        let identity = Identity::read(node)?;
+        write(&node.path(&file("identity")), &to_json(&identity)?)?;
+        Ok(identity)
+    }
+
+    pub fn noted(node: &Node) -> Result<Identity> {
+        node.read_note(&file("identity"))?
+            .ok_or_else(|| "the member's former identity is not noted".to_owned())
+    }
+
+    /// The value of `--initial-cluster`.
+    pub fn initial_cluster(&self) -> String {
+        let each = self.members.iter().map(|one| format!("{}={}", one.name, one.peer_url));
+        each.collect::<Vec<_>>().join(",")
+    }
+
+    /// Another member that votes.
+    pub fn other(&self) -> Result<&Listed> {
+        let mut others = self.members.iter().filter(|one| one.id != self.own.id && !one.is_learner);
+        others.next().ok_or_else(|| "etcd has no other member".to_owned())
+    }
+}

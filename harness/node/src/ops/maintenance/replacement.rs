@@ -1,0 +1,102 @@
+//! The loss of a member's data, and the member's replacement at the same address.
+
+use std::{fs, time::Duration};
+
+use recoup_action::action::{ActionReport, Process};
+use serde_json::{Value, json};
+
+use super::{
+    member::{Identity, Layout, Listed, ask, list, rename},
+    work::{changed, finally, insist, remove_tree},
+};
+use crate::{
+    node::{Node, Result, with_path},
+    ops::{
+        static_pod::{self, held_manifest},
+        static_pod_flags::with_flag,
+    },
+};
+
+/// etcd refuses changes of its members until all have been connected for 5 s.
+const CHANGE_LIMIT: Duration = Duration::from_secs(15);
+/// The kubelet reads its manifests every 20 s at the latest, and the learner must then receive all data.
+const PROMOTE_LIMIT: Duration = Duration::from_secs(80);
+
+pub fn lose_data(node: &Node) -> Result<ActionReport> {
+    let (layout, identity) = (Layout::read(node)?, Identity::note(node)?);
+    let stopped = static_pod::hold_manifest(node, Process::Etcd, true)?;
+    rename(node, &layout.data, &layout.former)?;
+    let seen = finally(Ok(format!("member {:x} is stopped, and {} is gone", identity.own.id, layout.data)));
+    Ok(ActionReport { condition: seen.condition, ..stopped })
+}
+
+/// Changes the member list through another member until `request` has nothing more to ask for. It gets the entry at the
+/// node's address, so a request whose answer was lost is not repeated.
+fn change(
+    node: &Node,
+    limit: Duration,
+    request: impl Fn(&Identity, Option<&Listed>) -> Option<(&'static str, Value)>,
+) -> Result<()> {
+    let before = Identity::noted(node)?;
+    let other = &before.other()?.client_url;
+    insist(node, limit, || {
+        let members = list(node, other)?;
+        let here = members.iter().find(|one| one.peer_url == before.own.peer_url);
+        let Some((method, body)) = request(&before, here) else { return Ok(()) };
+        ask(node, other, &format!("cluster/member/{method}"), &body).map(drop)
+    })
+}
+
+pub fn remove(node: &Node) -> Result<ActionReport> {
+    change(node, CHANGE_LIMIT, |_, here| Some(("remove", json!({ "ID": here?.id.to_string() }))))?;
+    Ok(changed())
+}
+
+/// The manifest keeps the flags for joining, which a member with data ignores.
+pub fn add_learner(node: &Node) -> Result<ActionReport> {
+    change(node, CHANGE_LIMIT, |before, here| {
+        here.is_none().then(|| ("add", json!({ "peerURLs": [before.own.peer_url], "isLearner": true })))
+    })?;
+    let path = node.path(&held_manifest(Process::Etcd));
+    let text = fs::read_to_string(&path).map_err(with_path(&path))?;
+    let text = with_flag(&text, "initial-cluster", &Identity::noted(node)?.initial_cluster());
+    let text = text.and_then(|text| with_flag(&text, "initial-cluster-state", "existing"));
+    fs::write(&path, text.ok_or("the manifest of etcd has no command to edit")?).map_err(with_path(&path))?;
+    static_pod::restore(node, Process::Etcd)
+}
+
+pub fn promote(node: &Node) -> Result<ActionReport> {
+    change(node, PROMOTE_LIMIT, |_, here| {
+        Some(("promote", json!({ "ID": here.filter(|one| one.is_learner)?.id.to_string() })))
+    })?;
+    Ok(changed())
+}
+
+/// A removed member's data is of no use, so the way back is to complete the replacement.
+pub fn rejoin(node: &Node) -> Result<ActionReport> {
+    let layout = Layout::read(node)?;
+    if !node.path(&layout.former).exists() {
+        return static_pod::restore(node, Process::Etcd);
+    }
+    let before = Identity::noted(node)?;
+    let members = list(node, &before.other()?.client_url)?;
+    let new = members.iter().find(|one| one.peer_url == before.own.peer_url && one.id != before.own.id);
+    if new.is_some_and(|new| !new.is_learner) {
+        return Ok(ActionReport::default());
+    }
+    if new.is_none() || node.path(&held_manifest(Process::Etcd)).exists() {
+        static_pod::hold_manifest(node, Process::Etcd, true)?;
+        remove_tree(&node.path(&layout.data))?;
+        remove(node)?;
+        add_learner(node)?;
+    }
+    promote(node)
+}
+
+pub fn check(node: &Node) -> Result<String> {
+    let (before, now) = (Identity::noted(node)?, Identity::read(node)?);
+    let voters = now.members.iter().filter(|one| !one.is_learner).count();
+    let seen = format!("member {:x} in place of {:x}, {voters} voters", now.own.id, before.own.id);
+    let is_replaced = now.own.id != before.own.id && now.cluster == before.cluster;
+    if is_replaced && voters == before.members.len() { Ok(seen) } else { Err(seen) }
+}

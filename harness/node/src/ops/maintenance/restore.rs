@@ -1,0 +1,157 @@
+//! A snapshot of etcd, and the restore from it, by the programs in the member's own container.
+
+use std::fs;
+
+use recoup_action::action::{ActionReport, Process};
+use recoup_node::SHARED;
+use serde_json::json;
+
+use super::{
+    member::{Identity, Layout, rename},
+    work::{changed, remove_tree},
+};
+use crate::{
+    etcd::{AUTHORITY, CERTIFICATE, KEY, LOCAL, encode, send_with},
+    node::{Node, Result, create_folder_of, with_path},
+    ops::static_pod,
+};
+
+/// Runs a program of etcd's image with the files of the running member's container. The image has no shell.
+fn run_in_container(node: &Node, program: &str, arguments: &[&str]) -> Result<()> {
+    let found = node.find_component(Process::Etcd);
+    let pid = found.first().ok_or("no etcd runs on this node")?.id.pid;
+    let (root, program) = (format!("/proc/{pid}/root"), format!("/usr/local/bin/{program}"));
+    if !node.path(&format!("{root}{program}")).exists() {
+        return Err(format!("etcd's image has no {program}"));
+    }
+    node.run("chroot", &[&[root.as_str(), &program], arguments].concat()).map(drop)
+}
+
+fn snapshot_file(node: &Node, layout: &Layout) -> Result<String> {
+    let file = format!("{}/snapshot", layout.scratch);
+    create_folder_of(&node.path(&file)).map(|()| file)
+}
+
+fn copy(node: &Node, from: &str, to: &str) -> Result<()> {
+    fs::copy(node.path(from), node.path(to)).map(drop).map_err(with_path(&node.path(from)))
+}
+
+pub fn save(node: &Node) -> Result<ActionReport> {
+    let file = snapshot_file(node, &Layout::read(node)?)?;
+    let client = ["--endpoints", LOCAL, "--cacert", AUTHORITY, "--cert", CERTIFICATE, "--key", KEY];
+    run_in_container(node, "etcdctl", &[client.as_slice(), &["snapshot", "save", &file]].concat())?;
+    copy(node, &file, SHARED).map(|()| changed())
+}
+
+/// Writes one key again and again; curl repeats the request for each number in the URL.
+pub fn write_revisions(node: &Node, count: u32) -> Result<ActionReport> {
+    let before = Identity::read(node)?.revision;
+    let put = json!({ "key": encode(node, "/recoup/revisions")?, "value": "" });
+    let options = ["--http1.1", "--parallel", "--parallel-max", "8"];
+    send_with(node, &options, &format!("{LOCAL}/v3/kv/put?n=[1-{count}]"), Some(&put), 60)?;
+    let grown = Identity::read(node)?.revision.saturating_sub(before);
+    if grown < u64::from(count) {
+        return Err(format!("etcd's revision grew by {grown} after {count} writes"));
+    }
+    Ok(changed())
+}
+
+/// Names and addresses come from the member list: a manifest names only the members from before its own.
+pub fn build(node: &Node, token: &str, bump: Option<u64>) -> Result<ActionReport> {
+    let (layout, identity) = (Layout::read(node)?, Identity::note(node)?);
+    let file = snapshot_file(node, &layout)?;
+    copy(node, SHARED, &file)?;
+    let flags = [
+        format!("--name={}", identity.own.name),
+        format!("--data-dir={}/restored", layout.scratch),
+        format!("--initial-cluster={}", identity.initial_cluster()),
+        format!("--initial-advertise-peer-urls={}", identity.own.peer_url),
+        format!("--initial-cluster-token={token}"),
+    ];
+    let bump = bump.map(|by| format!("--bump-revision={by}"));
+    let mut arguments = vec!["snapshot", "restore", &file];
+    arguments.extend(flags.iter().map(String::as_str));
+    arguments.extend(bump.iter().flat_map(|bump| [bump.as_str(), "--mark-compacted"]));
+    run_in_container(node, "etcdutl", &arguments).map(|()| changed())
+}
+
+pub fn swap(node: &Node) -> Result<ActionReport> {
+    if !node.find_component(Process::Etcd).is_empty() {
+        return Err("etcd still runs".to_owned());
+    }
+    let layout = Layout::read(node)?;
+    rename(node, &layout.data, &layout.former)?;
+    rename(node, &format!("{}/restored/member", layout.scratch), &layout.data).map(|()| changed())
+}
+
+pub fn roll_back(node: &Node) -> Result<ActionReport> {
+    let (layout, pods) = (Layout::read(node)?, [Process::KubeApiserver, Process::Etcd]);
+    let mut changed = node.path(&layout.former).exists();
+    if changed {
+        pods.iter().try_for_each(|pod| static_pod::hold_manifest(node, *pod, true).map(drop))?;
+        remove_tree(&node.path(&layout.data))?;
+        rename(node, &layout.former, &layout.data)?;
+    }
+    for pod in pods {
+        changed |= static_pod::restore(node, pod)?.changed;
+    }
+    Ok(ActionReport { changed, ..ActionReport::default() })
+}
+
+pub fn check(node: &Node) -> Result<String> {
+    let (before, now) = (Identity::noted(node)?, Identity::read(node)?);
+    let seen = format!(
+        "etcd cluster {:x} at revision {}; it was {:x} at revision {}",
+        now.cluster, now.revision, before.cluster, before.revision
+    );
+    match now.leader {
+        0 => Err(format!("it has no leader: {seen}")),
+        _ if now.cluster == before.cluster => Err(seen),
+        _ => Ok(seen),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::node::tests::Lab;
+
+    const ETCD: &str = "/etc/kubernetes/manifests/etcd.yaml";
+    const DATA: &str = "/data/member/db";
+
+    fn stopped_with_restored_data() -> Lab {
+        let lab = Lab::new();
+        lab.write(ETCD, "  - command:\n    - etcd\n    - --data-dir=/data\n");
+        lab.write("/etc/kubernetes/manifests/kube-apiserver.yaml", "api");
+        lab.write(DATA, "present");
+        lab.write("/data/recoup/restored/member/db", "restored");
+        static_pod::hold_manifest(&lab.node, Process::Etcd, true).unwrap();
+        lab
+    }
+
+    #[test]
+    fn a_restore_is_rolled_back_before_and_after_the_swap() {
+        for swapped in [false, true] {
+            let lab = stopped_with_restored_data();
+            if swapped {
+                swap(&lab.node).unwrap();
+                assert_eq!(lab.node.text(DATA).unwrap(), "restored");
+            }
+            assert!(roll_back(&lab.node).unwrap().changed);
+            assert_eq!(lab.node.text(DATA).unwrap(), "present");
+            assert!(lab.node.path(ETCD).exists());
+            assert!(!roll_back(&lab.node).unwrap().changed);
+        }
+    }
+
+    #[test]
+    fn a_trusted_cluster_has_nothing_that_a_later_undo_could_put_back() {
+        let lab = stopped_with_restored_data();
+        super::super::work::doubt(&lab.node, "a restore").unwrap();
+        swap(&lab.node).unwrap();
+        assert!(super::super::work::trust(&lab.node).unwrap().changed);
+        roll_back(&lab.node).unwrap();
+        assert_eq!(lab.node.text(DATA).unwrap(), "restored");
+        assert!(!lab.node.path(recoup_node::DOUBT).exists());
+    }
+}

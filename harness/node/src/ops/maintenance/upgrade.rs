@@ -1,0 +1,142 @@
+//! The upgrade of a node by kubeadm, to the release that the harness has copied into it.
+
+use std::{os::unix::process::CommandExt as _, process::Stdio};
+
+use recoup_action::action::{ActionReport, Process, Signal, Unit};
+use recoup_node::RELEASE;
+
+use super::work::{changed, file, finally, so_far};
+use crate::{
+    node::{Node, Result, remove_file},
+    ops::{static_pod::manifest, unit},
+};
+
+/// kind's note of a node's version.
+const VERSION: &str = "/kind/version";
+/// Checks that fail in a container, or without a registry.
+const IGNORED: &str = "--ignore-preflight-errors=Swap,SystemVerification,CreateJob,ImagePull,\
+                       FileContent--proc-sys-net-bridge-bridge-nf-call-iptables";
+
+fn read_version(node: &Node, path: &str) -> Result<String> {
+    node.text(path).map(|text| text.trim().to_owned()).ok_or_else(|| format!("there is no {path}"))
+}
+
+fn target(node: &Node) -> Result<String> {
+    read_version(node, &format!("{RELEASE}/version"))
+}
+
+/// The minor version and the patch of `v1.34.3`, whatever follows.
+fn parse(version: &str) -> Option<(u32, u32)> {
+    let mut numbers = version.strip_prefix("v1.")?.split(['.', '-', '+']).map(str::parse);
+    Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
+}
+
+pub fn check_release(node: &Node) -> Result<String> {
+    let (from, to) = (read_version(node, VERSION)?, target(node)?);
+    match parse(&from).zip(parse(&to)) {
+        Some((old, new)) if new <= old => {
+            Err(format!("{to} is not newer than {from}: start from an older version"))
+        }
+        Some(((old, _), (new, _))) if new > old + 1 => {
+            Err(format!("kubeadm skips no minor version: upgrade {from} to 1.{}, not to {to}", old + 1))
+        }
+        Some(_) => Ok(format!("from {from} to {to}")),
+        None => Err(format!("{from} or {to} is no version of Kubernetes")),
+    }
+}
+
+fn install(node: &Node, name: &str, to: &str) -> Result<()> {
+    let [from, to] = [&format!("{RELEASE}/{name}"), to].map(|path| node.path(path).display().to_string());
+    // `install` replaces the file, so the old program may still be running.
+    node.run("install", &[&from, &to]).map(drop)
+}
+
+/// kubeadm takes minutes, so it outlives this process and leaves its exit status in a file.
+pub fn start(node: &Node, first: bool) -> Result<ActionReport> {
+    install(node, "kubeadm", "/usr/bin/kubeadm")?;
+    let (version, status) = (target(node)?, node.path(&file("kubeadm.status")));
+    remove_file(&status)?;
+    let mut shell = node.command("sh");
+    shell.args([
+        "-c",
+        r#"status=$1 log=$2; shift 2; kubeadm upgrade "$@" >"$log" 2>&1; echo $? >"$status""#,
+        "recoup",
+    ]);
+    shell.arg(status).arg(node.path(&file("kubeadm.log")));
+    shell.args(if first { vec!["apply", &version, "--yes", IGNORED] } else { vec!["node", IGNORED] });
+    shell.process_group(0).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+    shell.spawn().map(|_| changed()).map_err(|error| format!("kubeadm cannot be started: {error}"))
+}
+
+pub fn check_kubeadm(node: &Node) -> ActionReport {
+    let log = node.text(&file("kubeadm.log")).unwrap_or_default();
+    let last = log.lines().rfind(|line| line.starts_with("error")).or(log.lines().last()).unwrap_or_default();
+    match node.text(&file("kubeadm.status")).unwrap_or_default().trim() {
+        "" => so_far(Err(format!("it still runs: {last:.300}"))),
+        "0" => finally(Ok("exit status 0".to_owned())),
+        status => finally(Err(format!("exit status {status}: {last:.300} (see {})", file("kubeadm.log")))),
+    }
+}
+
+pub fn stop(node: &Node) -> ActionReport {
+    node.signal(Signal::Kill, node.find_program("kubeadm"))
+}
+
+pub fn install_kubelet(node: &Node) -> Result<ActionReport> {
+    for (name, to) in [("kubelet", "/usr/bin/kubelet"), ("kubectl", "/usr/bin/kubectl"), ("version", VERSION)]
+    {
+        install(node, name, to)?;
+    }
+    unit::start(node, "restart", Unit::Kubelet)
+}
+
+/// Asks the program that the running process executes.
+fn running_version(node: &Node, process: Process) -> Result<String> {
+    let found = node.find_component(process);
+    let pid = found.first().ok_or_else(|| format!("no {process} runs"))?.id.pid;
+    let answer = node.run(&format!("/proc/{pid}/exe"), &["--version"])?;
+    Ok(answer.split_whitespace().last().unwrap_or_default().to_owned())
+}
+
+pub fn check_versions(node: &Node, kubelet: bool) -> Result<String> {
+    let pods = [Process::KubeApiserver, Process::KubeControllerManager, Process::KubeScheduler];
+    let pods = pods.into_iter().filter(|pod| node.path(&manifest(*pod)).exists());
+    let (target, mut seen, mut holds) = (parse(&target(node)?), Vec::new(), true);
+    for (process, is_new) in pods.map(|pod| (pod, true)).chain([(Process::Kubelet, kubelet)]) {
+        let version = running_version(node, process)?;
+        holds &= (parse(&version) == target) == is_new;
+        seen.push(format!("{process} {version}"));
+    }
+    if holds { Ok(seen.join(", ")) } else { Err(seen.join(", ")) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::node::tests::Lab;
+
+    #[test]
+    fn only_a_later_patch_or_the_next_minor_version_is_a_target() {
+        let lab = Lab::new();
+        lab.write(VERSION, "v1.33.4\n");
+        let check = |to: &str| {
+            lab.write(&format!("{RELEASE}/version"), to);
+            check_release(&lab.node)
+        };
+        assert_eq!(check("v1.34.0-rc.1").unwrap(), "from v1.33.4 to v1.34.0-rc.1");
+        assert!(check("v1.33.10").is_ok());
+        assert!(check("v1.33.4").unwrap_err().contains("is not newer"));
+        assert!(check("v1.32.9").unwrap_err().contains("is not newer"));
+        assert!(check("v1.35.0").unwrap_err().contains("to 1.34, not to v1.35.0"));
+    }
+
+    #[test]
+    fn the_wait_for_kubeadm_ends_with_its_error() {
+        let lab = Lab::new();
+        lab.write(&file("kubeadm.log"), "[upgrade] checks\nerror: no etcd\nTo see the stack trace\n");
+        assert!(!check_kubeadm(&lab.node).condition.unwrap().is_final);
+        lab.write(&file("kubeadm.status"), "1\n");
+        let found = check_kubeadm(&lab.node).condition.unwrap();
+        assert!(found.is_final && !found.holds && found.seen.starts_with("exit status 1: error: no etcd"));
+    }
+}

@@ -1,0 +1,10 @@
+# yaml-language-server: $schema=schema.json
+apiVersion: recoup/v1
+kind: Control
+metadata: {name: controls/dns-all-lost}
+spec:
+  why: No name resolves while all pods of the DNS are being replaced.
+  experiment: dns/pod-loss/unsafe
+  on: [kind]
+  defect: unsafe
+  expect: {verdict: fail, because: "lookups failed"}

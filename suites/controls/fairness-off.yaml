@@ -1,0 +1,10 @@
+# yaml-language-server: $schema=schema.json
+apiVersion: recoup/v1
+kind: Control
+metadata: {name: controls/fairness-off}
+spec:
+  why: Without priority and fairness, one client takes the seats of all others.
+  experiment: apiserver/noisy-client/unsafe
+  on: [kind]
+  defect: unsafe
+  expect: {verdict: fail, because: "api/write/"}

@@ -1,0 +1,32 @@
+apiVersion: recoup/v1
+kind: Experiment
+metadata: {name: dns/api-outage}
+spec:
+  hypothesis: While all API servers are down, the names of Services resolve from every worker.
+  profile: ha
+  streams:
+    names: {dns: workload.recoup.svc.cluster.local}
+  observe: 90s
+  milestones:
+    # A restart of a static pod, as in apiserver/instance-loss, on all control planes at once.
+    - {name: API back, when: {stable: api/write/lb/reused}, since: undo, within: 60s}
+    - {name: names resolve again, when: {stable: names}, since: undo, within: none}
+  assertions:
+    # CoreDNS answers from what it has watched so far. 2 s allows for a lost datagram, which is not sent again.
+    - gap: {of: names, max: 2s}
+    - gap: {of: workload/service/*, max: 0s}
+  expects:
+    # Leases cannot be renewed without the API, so their holders exit after the renew deadline of 10 s.
+    - leaseMoves: any
+    - containerRestarts: {of: [kube-controller-manager, kube-scheduler], on: any}
+  variants:
+    # Longer than the 30 s for which kubeadm's CoreDNS may cache an answer.
+    - name: safe
+      steps:
+        - staticPod: {pod: kube-apiserver, on: controlPlanes, for: 35s}
+    # A CoreDNS that starts without the API knows no Service.
+    - name: unsafe
+      steps:
+        - staticPod: {pod: kube-apiserver, on: controlPlanes, for: 35s}
+        - wait: 5s
+        - killPods: {of: {namespace: kube-system, labels: {k8s-app: kube-dns}}, share: 100%, signal: KILL}

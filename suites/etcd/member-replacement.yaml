@@ -1,0 +1,32 @@
+apiVersion: recoup/v1
+kind: Experiment
+metadata: {name: etcd/member-replacement}
+spec:
+  hypothesis: >-
+    When an etcd follower has lost its data, a new member takes its place within 90 s, while writes continue through the
+    other API servers and none is lost.
+  profile: ha
+  stable: 5s
+  observe: 90s
+  milestones:
+    # A learner refuses writes, so this is the time to three voters: 5 s until the replacement begins, up to 20 s until
+    # the kubelet finds the manifest, and the transfer of the data.
+    - {name: three voters, when: {stable: etcd/put/@target}, within: 90s}
+    # Its connection to etcd backs off for about as long as the member was away.
+    - {name: its API server writes, when: {stable: api/write/@target/reused}, within: 120s}
+  assertions:
+    # The other two members are a majority throughout, because a learner does not count. 3 s allows for a busy machine.
+    - gap: {of: api/write/@others/reused, max: 3s}
+    - gap: {of: workload/service/*, max: 0s}
+    - sameLeader: {}
+    - noLostWrites: {}
+  expects:
+    # As in etcd/member-loss. After 80 s without etcd, the kubelet restarts the API server.
+    - leaseMoves: target
+    - containerRestarts: {of: [kube-apiserver, kube-controller-manager, kube-scheduler], on: target}
+  variants:
+    - name: safe
+      steps: [{replaceMember: {on: raftFollower, by: learner}}]
+    # The member refuses to start, or on the first control plane founds an empty cluster of its own.
+    - name: unsafe
+      steps: [{replaceMember: {on: raftFollower, by: restart}}]

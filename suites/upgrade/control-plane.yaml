@@ -1,0 +1,32 @@
+apiVersion: recoup/v1
+kind: Experiment
+metadata: {name: upgrade/control-plane}
+spec:
+  hypothesis: >-
+    While kubeadm upgrades the cluster, no client of the load balancer waits for more than 15 s, on a new connection or
+    on a kept one, no write is lost, and the workload keeps serving.
+  profile: ha
+  # The upgrade takes ten minutes, and needs the CPU time.
+  probes:
+    api: {period: 500ms}
+    etcd: {period: 1s}
+    workload: {period: 200ms}
+    metrics: {enabled: false}
+  baseline: 15s
+  stable: 5s
+  observe: 60s
+  assertions:
+    # The load balancer leaves a server out within 6 s, and etcd elects a leader within a few more. A controller whose
+    # kept connection is silent for longer than its lease of 15 s has lost it.
+    - gap: {of: api/*/lb/reused, max: 15s}
+    - gap: {of: api/read/lb/new, max: 15s}
+    # A kubelet that restarts may report its pods as not ready until it has probed them.
+    - gap: {of: workload/service/*, max: 5s}
+    - gap: {of: workload/pod/*, max: 0s}
+    - noLostWrites: {}
+  variants:
+    - name: safe
+      steps: [{upgrade: {graceful: true}}]
+    # kubeadm restarts etcd first. Connections to the API server beside it stay open, and get no answers.
+    - name: unsafe
+      steps: [{upgrade: {graceful: false}}]
