@@ -59,3 +59,13 @@ spec:
       level: should
       experiments: [runtime/containerd-down, kube-proxy/down]
       needs: the right to run privileged pods on the nodes (--node-agent)
+    - question: Does the control plane keep working when an admission webhook or an aggregated API does not answer?
+      level: should
+      experiments: [admission/webhook-down, apiserver/aggregated-api-down]
+      needs: the right to create webhook configurations and APIServices, and recoup's own pods (--workload-image)
+    - question: Do names resolve while a pod of the cluster's DNS is replaced?
+      level: should
+      experiments: [dns/pod-loss]
+      needs: >-
+        the right to delete pods in kube-system, recoup's own pods (--workload-image), and a machine for recoup that
+        reaches the nodes' addresses

@@ -57,3 +57,31 @@ spec:
       level: should
       experiments:
         [etcd/cpu-starved, etcd/slow-member, etcd/full-disk, apiserver/slow-network, apiserver/load, workload/latency]
+    - question: Can etcd be restored from a snapshot, and does every node act on changes again afterwards?
+      level: should
+      experiments: [etcd/restore]
+      needs: a cluster that recoup has created (--kind-config)
+    - question: Can an etcd member that has lost its data be replaced while writes continue?
+      level: should
+      experiments: [etcd/member-replacement]
+      needs: a cluster that recoup has created (--kind-config)
+    - question: Can I still change things while etcd is defragmented, or an API server is restarted?
+      level: should
+      experiments: [etcd/defragmentation, apiserver/graceful-restart]
+    - question: Can I still use kubectl during an upgrade, and do running applications keep serving?
+      level: should
+      experiments: [upgrade/control-plane]
+      needs: a cluster that recoup has created, and a release to upgrade to (--upgrade-to)
+    - question: Are all valid tokens accepted while the key of service accounts is replaced?
+      level: should
+      experiments: [certificates/key-rotation]
+      needs: a cluster that recoup has created (--kind-config)
+    - question: Does the control plane keep working when an admission webhook or an aggregated API does not answer?
+      level: should
+      experiments: [admission/webhook-down, apiserver/aggregated-api-down]
+    - question: Do names resolve while a pod of the cluster's DNS is lost, and while all API servers are down?
+      level: should
+      experiments: [dns/pod-loss, dns/api-outage]
+    - question: Does the API keep serving others while one client floods it, or many list at once?
+      level: should
+      experiments: [apiserver/noisy-client, apiserver/list-storm]

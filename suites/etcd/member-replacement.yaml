@@ -12,7 +12,7 @@ spec:
     # A learner refuses writes, so this is the time to three voters: 5 s until the replacement begins, up to 20 s until
     # the kubelet finds the manifest, and the transfer of the data.
     - {name: three voters, when: {stable: etcd/put/@target}, within: 90s}
-    # Its connection to etcd backs off for about as long as the member was away.
+    # It is started after the promotion, as in apiserver/instance-loss.
     - {name: its API server writes, when: {stable: api/write/@target/reused}, within: 120s}
   assertions:
     # The other two members are a majority throughout, because a learner does not count. 3 s allows for a busy machine.
@@ -21,9 +21,9 @@ spec:
     - sameLeader: {}
     - noLostWrites: {}
   expects:
-    # As in etcd/member-loss. After 80 s without etcd, the kubelet restarts the API server.
+    # As in etcd/member-loss.
     - leaseMoves: target
-    - containerRestarts: {of: [kube-apiserver, kube-controller-manager, kube-scheduler], on: target}
+    - containerRestarts: {of: [kube-controller-manager, kube-scheduler], on: target}
   variants:
     - name: safe
       steps: [{replaceMember: {on: raftFollower, by: learner}}]

@@ -30,6 +30,6 @@ spec:
   variants:
     - name: safe
       steps: [{restoreEtcd: {bumpRevision: true}}]
-    # Revisions go back by 3000 and more. Until they are there again, kubelets and kube-proxies see no change.
+    # Revisions go back by 1000 and more. Until they are there again, kubelets and kube-proxies see no change.
     - name: unsafe
       steps: [{restoreEtcd: {bumpRevision: false}}]

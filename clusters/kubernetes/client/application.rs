@@ -1,6 +1,6 @@
 //! Connections to a user's application: directly or through a proxy, with or without TLS. Nothing is sent twice.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use http_body_util::Full;
 use hyper::{
@@ -9,6 +9,7 @@ use hyper::{
     client::conn::{http1, http2},
     header::{HOST, HeaderValue, PROXY_AUTHORIZATION},
 };
+use hyper_rustls::HttpsConnector;
 use hyper_util::{
     client::{
         legacy::connect::{HttpConnector, proxy::Tunnel},
@@ -20,16 +21,24 @@ use recoup_model::cluster::observation::Failure;
 use rustls::{ClientConfig, pki_types::ServerName};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
-    net::TcpStream,
     task::JoinSet,
 };
 use tokio_rustls::TlsConnector;
 use tower::ServiceExt as _;
 
 use super::{
-    failure::{from_transport, observer},
+    failure::{from_chain, from_transport, observer},
     http::authority,
+    tls::{trust, trust_this_machine},
 };
+use crate::ClusterError;
+
+type SharedTls = LazyLock<Result<Arc<ClientConfig>, ClusterError>>;
+
+/// For a proxy with `https://`.
+static PROXY_TLS: SharedTls = LazyLock::new(|| trust_this_machine().map(Arc::new));
+/// For every other connection, which does not use it: a machine need not have authorities for those.
+static NO_TLS: SharedTls = LazyLock::new(|| trust(Vec::new()).map(Arc::new));
 
 /// Connects from this machine. `secure`: TLS follows, so a proxy must open a tunnel.
 pub async fn connect(
@@ -37,9 +46,13 @@ pub async fn connect(
     port: u16,
     proxy: Option<&Intercept>,
     secure: bool,
-) -> Result<TcpStream, Failure> {
+) -> Result<impl AsyncRead + AsyncWrite + Send + Unpin + use<>, Failure> {
     let mut connector = HttpConnector::new();
     connector.set_nodelay(true);
+    connector.enforce_http(false);
+    let is_tls = proxy.is_some_and(|proxy| proxy.uri().scheme_str() == Some("https"));
+    let tls = if is_tls { &PROXY_TLS } else { &NO_TLS };
+    let connector = HttpsConnector::from((connector, Arc::clone(tls.as_ref().map_err(observer)?)));
     let server: Uri = format!("http://{}", authority(host, port)).parse().map_err(observer)?;
     let connected = match proxy {
         Some(proxy) if secure => {
@@ -52,9 +65,9 @@ pub async fn connect(
         _ => connector
             .oneshot(proxy.map_or(server, |proxy| proxy.uri().clone()))
             .await
-            .map_err(from_transport)?,
+            .map_err(|error| from_chain(&*error))?,
     };
-    Ok(connected.into_inner())
+    Ok(TokioIo::new(connected))
 }
 
 enum Sender {
@@ -71,7 +84,7 @@ pub struct AppConnection {
 impl AppConnection {
     /// Begins HTTP, after a TLS handshake for that name if there is one. The handshake may agree on HTTP/2.
     pub async fn open(
-        stream: TcpStream,
+        stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
         tls: Option<(Arc<ClientConfig>, ServerName<'static>)>,
     ) -> Result<AppConnection, Failure> {
         let Some((tls, name)) = tls else {
@@ -128,5 +141,26 @@ impl AppConnection {
             None => *request.uri_mut() = url.path_and_query().cloned().map(Uri::from).unwrap_or_default(),
         }
         sender.send_request(request).await.map_err(from_transport)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hyper_util::client::proxy::matcher::Matcher;
+    use tokio::{io::AsyncReadExt as _, net::TcpListener};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_proxy_is_spoken_to_as_its_scheme_says() {
+        // The first byte of `CONNECT`, and that of a TLS handshake.
+        for (scheme, first) in [("http", b'C'), ("https", 0x16)] {
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let proxy = Matcher::builder().all(format!("{scheme}://{}", listener.local_addr().unwrap()));
+            let proxy = proxy.build().intercept(&Uri::from_static("https://shop.example"));
+            let received = async { listener.accept().await.unwrap().0.read_u8().await.unwrap() };
+            let (_, received) = tokio::join!(connect("shop.example", 443, proxy.as_ref(), true), received);
+            assert_eq!(received, first, "{scheme}");
+        }
     }
 }

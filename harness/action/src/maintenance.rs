@@ -34,9 +34,9 @@ pub enum Task {
     LoseData,
     /// Removes that member from the member list.
     RemoveMember,
-    /// Adds a learner at the same address, and starts it.
+    /// Adds a learner at the same address, stops the node's API server, and starts the learner.
     AddLearner,
-    /// Promotes the learner as soon as it has caught up.
+    /// Promotes the learner as soon as it has caught up, and starts the API server.
     Promote,
     /// Undoes the loss of a member's data, by replacing the member unless that is complete.
     Rejoin,

@@ -65,6 +65,9 @@ fn after_fault(after: Span) -> String {
 pub fn assertion(assertion: &Assertion) -> String {
     let percent = |share: f64| format!("{:.0} %", share * 100.0);
     match assertion {
+        Assertion::Gap(g) if g.together => {
+            format!("all of {} never fail at once for longer than {}", g.of.0, g.max)
+        }
         Assertion::Gap(g) if g.max.0.is_zero() => format!("not one attempt of {} fails", g.of.0),
         Assertion::Gap(g) => format!("no outage of {} is longer than {}", g.of.0, g.max),
         Assertion::Fails(s) => {
@@ -133,7 +136,10 @@ pub fn duration(plan: &Plan) -> (Duration, Duration) {
     for step in &plan.steps {
         begins += step.fault().delays_next().0;
         soonest = soonest.max(begins + step.fault().shortest_duration().0);
-        over = over.max(begins + step.duration().unwrap_or_default().0);
+        // A procedure has no duration: it lasts at most as long as the time limits of its phases.
+        let is_procedure = step.duration().is_none() && !step.fault().shortest_duration().0.is_zero();
+        let longest = if is_procedure { step.fault().set_up() } else { step.duration().unwrap_or_default() };
+        over = over.max(begins + longest.0);
     }
     let soonest = if plan.until_reached { soonest / 2 } else { soonest };
     let least = plan.baseline.0 + soonest.max(begins) + plan.stable.0;

@@ -1,6 +1,7 @@
 //! `recoup list`: lists experiments.
 
 use anyhow::Result;
+use recoup_model::plan::builtin::{is_unsafe, with_unsafe};
 use serde_json::json;
 
 use crate::{
@@ -28,7 +29,7 @@ pub fn list(args: &args::List) -> Result<()> {
         let rows: Vec<_> = rows.collect::<Result<_>>()?;
         return print(&format!("{:#}\n", serde_json::Value::from(rows)));
     }
-    let mut text = String::new();
+    let (mut text, known) = (String::new(), with_unsafe()?);
     // The variants of an experiment have the same hypothesis.
     for variants in plans.chunk_by(|one, next| one.hypothesis == next.hypothesis) {
         for plan in variants {
@@ -37,6 +38,11 @@ pub fn list(args: &args::List) -> Result<()> {
             text += &format!("{} (profile {}{smoke}, at least {least})\n", plan.id, plan.profile);
         }
         text += &format!("    {}\n", join_lines(&variants[0].hypothesis));
+        let incidents =
+            known.iter().filter(|plan| is_unsafe(plan) && plan.hypothesis == variants[0].hypothesis);
+        for plan in incidents.filter(|plan| variants.iter().all(|listed| listed.id != plan.id)) {
+            text += &format!("    To see it fail, name {}.\n", plan.id);
+        }
     }
     print(&text)
 }

@@ -70,13 +70,15 @@ fn experiments(plans: &[Plan]) -> Vec<(&str, Vec<&Plan>)> {
 
 /// One row per area with its experiments, in bold if a variant is in the quick set. Links are relative to the root.
 fn areas(plans: &[Plan]) -> String {
-    let links = experiments(plans).into_iter().filter_map(|(experiment, variants)| {
+    let names = experiments(plans).into_iter().filter_map(|(experiment, variants)| {
         let (area, name) = experiment.split_once('/')?;
-        let link = format!("[{name}](suites/{experiment}.yaml)");
+
         let smoke = variants.iter().any(|plan| plan.smoke);
-        Some((area, if smoke { format!("**{link}**") } else { link }))
+        Some((area, if smoke { format!("**{name}**") } else { name.to_owned() }))
     });
-    let rows = group(links).into_iter().map(|(area, links)| vec![area.to_owned(), links.join(", ")]);
+    let rows = group(names)
+        .into_iter()
+        .map(|(area, names)| vec![format!("[{area}](suites/{area})"), names.join(", ")]);
     table(&["area", "experiments"], rows)
 }
 

@@ -185,9 +185,13 @@ impl HttpStream {
             HttpStream::new(&Http { tls, ..settings.clone() }, target, Some(host), path, probers)?;
         stream.headers.extend(basic_authorization(&url).map(|value| (AUTHORIZATION, value)));
         stream.proxy = Matcher::from_env().intercept(&server).filter(|_| !settings.is_from_workers());
-        if stream.proxy.as_ref().is_some_and(|proxy| proxy.uri().scheme_str() != Some("http")) {
+        if stream
+            .proxy
+            .as_ref()
+            .is_some_and(|proxy| !matches!(proxy.uri().scheme_str(), Some("http" | "https")))
+        {
             return Err(unfit(
-                "the proxy of the environment must begin with http://: change it, or set NO_PROXY",
+                "the proxy of the environment must begin with http:// or https://: change it, or set NO_PROXY",
             ));
         }
         Ok(stream)

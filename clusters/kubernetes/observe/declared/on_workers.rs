@@ -31,6 +31,9 @@ use crate::{
 /// A request to a Service without a route hangs, so each is short.
 const REQUEST_LIMIT: Duration = Duration::from_millis(300);
 
+/// The annotation with the number of the attempt that has created an object.
+const ATTEMPT: &str = "recoup.dev/attempt";
+
 pub(super) struct NewObjects {
     what: OnWorkers,
     api: Arc<Api>,
@@ -51,18 +54,22 @@ impl NewObjects {
         Ok(NewObjects { what, api, probers: cluster.prober.clone(), nodes, template })
     }
 
-    /// One look at the object, which is created if it does not exist: a restore of etcd may have taken it away.
+    /// One look at the object, which is created if it does not exist: a restore of etcd may have taken it away, or
+    /// brought that of an earlier attempt back.
     async fn has_acted(
         &self,
         node: &Node,
         collection: &str,
         name: &str,
+        number: u64,
         limit: Duration,
     ) -> Result<(), Failure> {
-        let found = match self.api.lb.read::<Value>(format!("{collection}/{name}"), limit).await {
+        let (path, mark) = (format!("{collection}/{name}"), json!(number.to_string()));
+        let found = match self.api.lb.read::<Value>(path.clone(), limit).await {
             Err(failure) if status(&failure) == Some(404) => {
                 let mut object = self.template.clone();
                 object["metadata"]["name"] = json!(name);
+                object["metadata"]["annotations"][ATTEMPT] = mark.clone();
                 if self.what == OnWorkers::Pod {
                     object["spec"]["nodeName"] = json!(node.name);
                 }
@@ -70,6 +77,10 @@ impl NewObjects {
             }
             found => found?,
         };
+        if found["metadata"]["annotations"][ATTEMPT] != mark {
+            self.api.lb.delete(&format!("{path}?gracePeriodSeconds=0"), limit).await?;
+            return Err(Failure::new(FailureClass::Unavailable, format!("{name} was not the new one")));
+        }
         match self.what {
             OnWorkers::Service => {
                 let address = parse_address(found["spec"]["clusterIP"].as_str()).map_err(observer)?;
@@ -96,7 +107,7 @@ impl DeclaredStream for NewObjects {
         let (wait, path) =
             (Wait::new(&self.api, attempt), format!("{collection}/{name}?gracePeriodSeconds=0"));
         wait.repeat(|limit| self.api.lb.delete(&path, limit)).await?;
-        wait.repeat(|limit| self.has_acted(node, &collection, &name, limit)).await?;
+        wait.repeat(|limit| self.has_acted(node, &collection, &name, attempt.number, limit)).await?;
         if self.what == OnWorkers::Pod {
             self.api.lb.delete(&path, REQUEST_LIMIT).await.ok();
         }

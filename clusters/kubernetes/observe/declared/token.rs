@@ -44,16 +44,16 @@ impl Reviews {
 
     /// The status in the answer of the first API server that gives one, from the one with that number on.
     async fn post(&self, first: u64, path: &str, body: &Value) -> Result<Value, Failure> {
-        let mut last = observer("there is no API server");
+        let (mut last, mut all_refuse) = (observer("there is no API server"), true);
         for turn in (first..).take(self.api.servers.len().max(1)) {
             match self.api.in_turn(turn).call(Conn::Reused, Call::post(path, body), TRY_LIMIT).await {
                 Ok(answer) => return Ok(parse::<Value>(&answer)?["status"].take()),
-                Err(failure) if is_final(&failure) => return Err(failure),
-                Err(failure) => last = failure,
+                // A server that has just started refuses recoup itself, until it has read the roles.
+                Err(failure) => (all_refuse, last) = (all_refuse && is_final(&failure), failure),
             }
         }
-        // That says nothing about the token.
-        Err(observer(format!("no API server answers: {last}")))
+        // Silence says nothing about the token.
+        Err(if all_refuse { last } else { observer(format!("no API server answers: {last}")) })
     }
 
     async fn issue(&self, turn: u64, seconds: u32) -> Result<String, Failure> {

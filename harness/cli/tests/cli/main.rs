@@ -9,6 +9,7 @@ mod consent;
 mod exit_zero;
 mod fallback;
 mod files;
+mod incidents;
 mod interrupted;
 mod kind_config;
 mod needs_real;

@@ -54,6 +54,10 @@ impl Fault for Defragment {
         Some(&Target::ControlPlanes)
     }
 
+    fn shortest_duration(&self) -> Span {
+        Span(SETTLE * if self.one_at_a_time { 3 } else { 1 })
+    }
+
     fn set_up(&self) -> Span {
         LONGEST
     }

@@ -232,7 +232,8 @@ pub trait Fault: Sync {
         None
     }
 
-    /// The shortest time that it can last. It is less than [`Fault::duration`] if that is only a time limit.
+    /// The shortest time that it can last. It is less than [`Fault::duration`] if that is only a time limit. A procedure
+    /// has no duration, and gives what it takes on a fast machine.
     fn shortest_duration(&self) -> Span {
         self.duration().unwrap_or_default()
     }

@@ -30,7 +30,7 @@ pub struct ReplaceMember {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Replacement {
-    /// It is removed; a learner is added, and promoted when it has caught up.
+    /// It is removed; a learner is added, and promoted when it has caught up. The node's API server is stopped meanwhile.
     Learner,
     /// It is started again with an empty folder, which etcd does not support.
     Restart,
@@ -41,12 +41,16 @@ impl Fault for ReplaceMember {
         Some(&self.on)
     }
 
+    fn shortest_duration(&self) -> Span {
+        Span(Span::seconds(5).0 + self.after.0)
+    }
+
     fn set_up(&self) -> Span {
         Span(BACK_LIMIT * 2 + self.after.0)
     }
 
     fn effects(&self) -> Vec<Effect> {
-        vec![Effect::Maintained { process: Process::Etcd }]
+        [Process::Etcd, Process::KubeApiserver].map(|process| Effect::Maintained { process }).into()
     }
 
     fn needs(&self) -> Vec<Capability> {

@@ -15,7 +15,7 @@ use crate::{
 /// The number that etcd's guide to disaster recovery suggests: more than a busy cluster writes in a week.
 const BUMP: u64 = 1_000_000_000;
 /// At most so many writes are made within the time limit of their task.
-const MOST_WRITES: u32 = 20_000;
+const MOST_WRITES: u32 = 2000;
 
 /// `restoreEtcd:` saves a snapshot, lets the cluster go on, stops all API servers and members, and restores each member
 /// from the snapshot. Nothing on the workers is restarted. Exactly the writes after the snapshot must be lost. It
@@ -26,8 +26,8 @@ pub struct RestoreEtcd {
     /// Restore with `--bump-revision` and `--mark-compacted`, so that every watcher lists again. Without them, revisions
     /// go back, and watchers miss changes.
     pub bump_revision: bool,
-    /// Writes after the snapshot, in addition to the cluster's own (default 3000).
-    #[serde(default = "number::<3000>")]
+    /// Writes after the snapshot, in addition to the cluster's own (default 1000).
+    #[serde(default = "number::<1000>")]
     pub writes: u32,
     /// Time from these writes to the stop (default 5s).
     #[serde(default = "seconds::<5>")]
@@ -47,6 +47,10 @@ fn stop(node: &str, pod: StaticPod) -> Injection {
 impl Fault for RestoreEtcd {
     fn on(&self) -> Option<&Target> {
         Some(&Target::ControlPlanes)
+    }
+
+    fn shortest_duration(&self) -> Span {
+        Span(Span::seconds(20).0 + self.after.0)
     }
 
     fn set_up(&self) -> Span {

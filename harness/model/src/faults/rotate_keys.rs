@@ -38,6 +38,10 @@ impl Fault for RotateKeys {
         Some(&Target::ControlPlanes)
     }
 
+    fn shortest_duration(&self) -> Span {
+        Span::seconds(if self.overlap { 60 } else { 30 })
+    }
+
     fn set_up(&self) -> Span {
         LONGEST
     }

@@ -82,6 +82,10 @@ impl Fault for Upgrade {
         Some(&Target::ControlPlanes)
     }
 
+    fn shortest_duration(&self) -> Span {
+        Span::seconds(300)
+    }
+
     fn set_up(&self) -> Span {
         LONGEST
     }

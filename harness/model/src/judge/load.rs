@@ -41,7 +41,15 @@ fn load_result(timeline: &Timeline, step: u32, slices: &[Slice]) -> LoadResult {
         stages.entry(slice.stage).or_default().push(slice);
     }
     let mut stages: Vec<LoadStage> = stages.values().map(|slices| stage(slices)).collect();
-    let capacity = judge_stages(timeline, &mut stages);
+    let mut capacity = judge_stages(timeline, &mut stages);
+    // A flood is not meant to be served, so it has no rate that holds.
+    let floods =
+        timeline.faults().any(|(n, one, _)| n == step && matches!(one, Step::Load(load) if load.floods));
+    if let (true, Some(capacity), Some(stage)) =
+        (floods, &mut capacity, stages.iter().find(|stage| !stage.because.is_empty()))
+    {
+        capacity.words = format!("during the flood, {}", stage.because);
+    }
     let mut seconds: Vec<LoadSecond> = slices.iter().map(second).collect();
     seconds.sort_by_key(|second| second.from);
     LoadResult {

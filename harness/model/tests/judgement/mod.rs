@@ -6,6 +6,7 @@ mod common;
 mod declared;
 mod evidence;
 mod growth;
+mod incidents;
 mod ingress;
 mod invariants;
 mod judge;

@@ -53,6 +53,9 @@ pub fn remove(node: &Node) -> Result<ActionReport> {
 }
 
 /// The manifest keeps the flags for joining, which a member with data ignores.
+///
+/// The node's API server is stopped until the promotion. Without its member it leaves requests unanswered, and a kubelet
+/// that uses it would wait for minutes to replace the mirror pod before it starts the changed one.
 pub fn add_learner(node: &Node) -> Result<ActionReport> {
     change(node, CHANGE_LIMIT, |before, here| {
         here.is_none().then(|| ("add", json!({ "peerURLs": [before.own.peer_url], "isLearner": true })))
@@ -62,6 +65,7 @@ pub fn add_learner(node: &Node) -> Result<ActionReport> {
     let text = with_flag(&text, "initial-cluster", &Identity::noted(node)?.initial_cluster());
     let text = text.and_then(|text| with_flag(&text, "initial-cluster-state", "existing"));
     fs::write(&path, text.ok_or("the manifest of etcd has no command to edit")?).map_err(with_path(&path))?;
+    static_pod::hold_manifest(node, Process::KubeApiserver, true)?;
     static_pod::restore(node, Process::Etcd)
 }
 
@@ -69,7 +73,7 @@ pub fn promote(node: &Node) -> Result<ActionReport> {
     change(node, PROMOTE_LIMIT, |_, here| {
         Some(("promote", json!({ "ID": here.filter(|one| one.is_learner)?.id.to_string() })))
     })?;
-    Ok(changed())
+    static_pod::restore(node, Process::KubeApiserver).map(|_| changed())
 }
 
 /// A removed member's data is of no use, so the way back is to complete the replacement.
@@ -82,7 +86,7 @@ pub fn rejoin(node: &Node) -> Result<ActionReport> {
     let members = list(node, &before.other()?.client_url)?;
     let new = members.iter().find(|one| one.peer_url == before.own.peer_url && one.id != before.own.id);
     if new.is_some_and(|new| !new.is_learner) {
-        return Ok(ActionReport::default());
+        return static_pod::restore(node, Process::KubeApiserver);
     }
     if new.is_none() || node.path(&held_manifest(Process::Etcd)).exists() {
         static_pod::hold_manifest(node, Process::Etcd, true)?;

@@ -47,7 +47,7 @@ pub fn save(node: &Node) -> Result<ActionReport> {
 pub fn write_revisions(node: &Node, count: u32) -> Result<ActionReport> {
     let before = Identity::read(node)?.revision;
     let put = json!({ "key": encode(node, "/recoup/revisions")?, "value": "" });
-    let options = ["--http1.1", "--parallel", "--parallel-max", "8"];
+    let options = ["--http1.1", "--parallel", "--parallel-immediate", "--parallel-max", "16"];
     send_with(node, &options, &format!("{LOCAL}/v3/kv/put?n=[1-{count}]"), Some(&put), 60)?;
     let grown = Identity::read(node)?.revision.saturating_sub(before);
     if grown < u64::from(count) {
