@@ -41,6 +41,7 @@ pub fn plans(prefixes: &[&str]) -> Result<Vec<Plan>> {
     let mut plans = BUILTIN.as_ref()?.clone();
     plans.retain(|plan| prefixes.iter().any(|prefix| plan.id.starts_with(prefix)));
     plans.retain(|plan| requirements(plan).capabilities.iter().all(|one| CAPABILITIES.contains(one)));
+    plans.retain(|plan| requirements(plan).real.is_none() && plan.declared.is_empty());
     anyhow::ensure!(!plans.is_empty(), "no experiment fits {prefixes:?}");
     Ok(plans)
 }

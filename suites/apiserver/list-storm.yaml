@@ -24,6 +24,7 @@ spec:
         - load: {mix: {listPaged: 1}, objects: 100, size: 200Ki, rate: 10/s, after: 20s, for: 3s, timeout: 60s}
         - limit: {process: kube-apiserver, on: controlPlanes, to: {memory: 768Mi}, for: 45s}
         - signal: {process: kube-apiserver, on: controlPlane, signal: KILL}
+    # From Kubernetes 1.33 on, servers encode a list item by item, so this passes too.
     - name: unsafe
       steps:
         - load: {mix: {list: 1}, objects: 100, size: 200Ki, rate: 10/s, after: 20s, for: 3s, timeout: 60s}

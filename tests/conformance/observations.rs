@@ -47,6 +47,9 @@ pub async fn every_probe_is_answered(cluster: &dyn Cluster, fixture: &Fixture) {
         {
             continue;
         }
+        if !cluster.observes(&stream.observation) {
+            continue;
+        }
         let seconds = stream.rate.timeout.0.as_secs().max(5);
         let ask = || cluster.observe(&stream.observation, attempt(0, seconds));
         let response = until(&stream.name, ask, Result::is_ok).await.unwrap();
@@ -77,6 +80,9 @@ pub async fn every_probe_is_answered(cluster: &dyn Cluster, fixture: &Fixture) {
             }
             (Observation::Schedule, Observed::Scheduled { node }) => {
                 fingerprint.nodes.iter().any(|known| known.name == *node)
+            }
+            (Observation::ApiReadBack { .. }, Observed::Slot { slot, number, .. }) => {
+                (*slot, *number) == (0, Some(0))
             }
             (Observation::Workload { .. }, Observed::Served { pod }) => !pod.is_empty(),
             (Observation::NodeLease { .. }, Observed::Renewed { revision }) => *revision > 0,

@@ -49,6 +49,8 @@ pub enum Remedy {
     Run(RunOn),
     /// Runs the experiments of a suite file.
     RunFile(PathBuf),
+    /// Runs that experiment on the hardened profile.
+    RunHardened(String),
     /// Answers the questions of an acceptance file.
     Accept(PathBuf),
     /// Checks the acceptance bundle in the current directory.
@@ -113,6 +115,7 @@ impl Remedy {
             Remedy::Run(RunOn::InContainer) => list(&["run", "--in-container"]),
             Remedy::RunFile(file) => list(&["run", &file.to_string_lossy()]),
             Remedy::Accept(file) => list(&["accept", &file.to_string_lossy(), "--out", "bundle"]),
+            Remedy::RunHardened(id) => list(&["run", id, "--profile", "ha-hardened"]),
             Remedy::Verify => list(&["verify", "."]),
         }
     }
@@ -142,6 +145,7 @@ impl Remedy {
             Remedy::Run(RunOn::InContainer),
             Remedy::RunFile(PathBuf::from("my suites/it's.yaml")),
             Remedy::Accept(PathBuf::from("my questions.yaml")),
+            Remedy::RunHardened("etcd/member-loss".to_owned()),
             Remedy::Verify,
         ]
     }
@@ -192,13 +196,14 @@ mod tests {
             Remedy::ImageSave => 17,
             Remedy::RunFile(_) => 18,
             Remedy::Accept(_) => 19,
+            Remedy::RunHardened(_) => 20,
         }
     }
 
     #[test]
     fn there_is_an_example_of_every_remedy() {
         let kinds: BTreeSet<usize> = Remedy::examples().iter().map(kind).collect();
-        assert_eq!(kinds, (0..=19).collect());
+        assert_eq!(kinds, (0..=20).collect());
     }
 
     #[test]

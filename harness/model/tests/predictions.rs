@@ -111,8 +111,13 @@ fn every_recovery_has_a_prediction() {
             assert!(plan.milestones.iter().all(|milestone| milestone.decides()), "{}", plan.id);
             continue;
         }
-        // No setting determines when an API server reads its certificate again.
-        if plan.id == "certificates/expiry/apiserver" {
+        // No setting determines when an API server reads its certificate again, or how long an incident lasts.
+        let is_incident = plan.id.ends_with("/safe") || plan.id == "apiserver/graceful-restart";
+        if plan.id == "upgrade/control-plane/safe" {
+            assert!(plan.milestones.is_empty() && !plan.assertions.is_empty());
+            continue;
+        }
+        if is_incident || plan.id == "certificates/expiry/apiserver" {
             assert!(plan.milestones.iter().any(Milestone::decides), "{}", plan.id);
             continue;
         }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use recoup_model::{
     cluster::topology::Fingerprint,
     figure,
+    remedy::Remedy,
     result::{
         BYSTANDER, Cure, ExperimentResult, FaultWindow, Measure, MilestoneResult, Outage, RunResult,
         StreamResult, Verdict, Verdicts,
@@ -399,7 +400,7 @@ pub(crate) fn cures(experiment: &ExperimentResult) -> impl Iterator<Item = Strin
     experiment.cures.iter().flat_map(|Cure { outage, setting, experiment }| {
         [
             format!("cure for {outage}: {setting}"),
-            format!("to see its effect: recoup run {experiment} --profile ha-hardened"),
+            format!("to see its effect: {}", Remedy::RunHardened(experiment.clone())),
         ]
     })
 }

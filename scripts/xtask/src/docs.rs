@@ -161,7 +161,9 @@ mod tests {
         let plans = builtin().unwrap();
         let (areas, suites) = (areas(&plans), suites(&plans));
         for (name, _) in recoup_model::plan::builtin::SUITES {
-            assert_eq!(areas.matches(&format!("](suites/{name}.yaml)")).count(), 1, "{name}\n{areas}");
+            let (area, own) = name.split_once('/').unwrap();
+            let row = areas.lines().find(|row| row.starts_with(&format!("| [{area}]("))).unwrap();
+            assert_eq!(row.split([' ', ',', '*']).filter(|word| *word == own).count(), 1, "{name}\n{areas}");
             assert_eq!(suites.matches(&format!("| [{name}](")).count(), 1, "{name}\n{suites}");
         }
         for table in [areas, suites] {

@@ -96,21 +96,17 @@ impl NewObjects {
 
 #[async_trait]
 impl DeclaredStream for NewObjects {
-    /// A Service has the same name each time, and a new address. The next fixture removes pods that are left.
+    /// Names take turns: a Service with the name of the one before would use its endpoints, without any controller.
     async fn attempt(&self, prober: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {
         let found = (0..).zip(&self.nodes).find(|(_, node)| Some(node.address) == prober);
         let (index, node) = found.ok_or_else(|| observer("only workers act on new objects"))?;
-        let (collection, name) = match self.what {
-            OnWorkers::Service => (core("services"), format!("new-{index}")),
-            OnWorkers::Pod => (core("pods"), format!("new-{index}-{}", attempt.number % 8)),
-        };
+        let collection = core(if self.what == OnWorkers::Pod { "pods" } else { "services" });
+        let name = format!("new-{index}-{}", attempt.number % 8);
         let (wait, path) =
             (Wait::new(&self.api, attempt), format!("{collection}/{name}?gracePeriodSeconds=0"));
         wait.repeat(|limit| self.api.lb.delete(&path, limit)).await?;
         wait.repeat(|limit| self.has_acted(node, &collection, &name, attempt.number, limit)).await?;
-        if self.what == OnWorkers::Pod {
-            self.api.lb.delete(&path, REQUEST_LIMIT).await.ok();
-        }
+        self.api.lb.delete(&path, REQUEST_LIMIT).await.ok();
         Ok(Observed::Answered)
     }
 }
