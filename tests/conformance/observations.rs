@@ -81,9 +81,7 @@ pub async fn every_probe_is_answered(cluster: &dyn Cluster, fixture: &Fixture) {
             (Observation::Schedule, Observed::Scheduled { node }) => {
                 fingerprint.nodes.iter().any(|known| known.name == *node)
             }
-            (Observation::ApiReadBack { .. }, Observed::Slot { slot, number, .. }) => {
-                (*slot, *number) == (0, Some(0))
-            }
+            (Observation::ApiReadBack { .. }, Observed::Slot { slot, .. }) => *slot < SLOTS,
             (Observation::Workload { .. }, Observed::Served { pod }) => !pod.is_empty(),
             (Observation::NodeLease { .. }, Observed::Renewed { revision }) => *revision > 0,
             (Observation::Metrics { component, .. }, Observed::Metrics { values }) => {

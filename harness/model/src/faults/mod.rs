@@ -178,16 +178,16 @@ steps! {
     /// Uses up etcd's quota.
     fillEtcd: FillEtcd(FillEtcd),
     /// Saves a snapshot of etcd, lets the cluster go on, and restores all members from it.
-restoreEtcd: RestoreEtcd(RestoreEtcd),
-/// Takes an etcd member's data away, and replaces the member.
-replaceMember: ReplaceMember(ReplaceMember),
-/// Defragments all etcd members.
-defragment: Defragment(Defragment),
-/// Replaces the key that signs the tokens of service accounts.
-rotateKeys: RotateKeys(RotateKeys),
-/// Upgrades Kubernetes with kubeadm.
-upgrade: Upgrade(Upgrade),
-/// Sends requests to the API servers.
+    restoreEtcd: RestoreEtcd(RestoreEtcd),
+    /// Takes an etcd member's data away, and replaces the member.
+    replaceMember: ReplaceMember(ReplaceMember),
+    /// Defragments all etcd members.
+    defragment: Defragment(Defragment),
+    /// Replaces the key that signs the tokens of service accounts.
+    rotateKeys: RotateKeys(RotateKeys),
+    /// Upgrades Kubernetes with kubeadm.
+    upgrade: Upgrade(Upgrade),
+    /// Sends requests to the API servers.
     load: Load(LoadStep),
     /// Creates many Services.
     services: Services(ServicesStep),

@@ -60,8 +60,8 @@ probes! {
     /// Reads (from etcd and from the cache) and writes on kept connections, to each API server and to the load balancer.
     api,
     /// Reads of the last acknowledged write, from each API server and the load balancer, which must never be stale.
-read_back,
-/// Reads on new connections, to each API server and to the load balancer. Expensive, because each needs a TLS handshake.
+    read_back,
+    /// Reads on new connections, to each API server and to the load balancer. Expensive, because each needs a TLS handshake.
     new_connections,
     /// The status of each etcd member, and a write through it.
     etcd,

@@ -94,14 +94,14 @@ kinds! {
     pods: ReadyPods,
     /// Changes a field of an object, and waits until its status follows.
     reconcile: Reconcile,
-/// Sends a change of an object as a dry run, which passes admission and stores nothing.
-write: Write,
-/// Asks the API servers whether they accept a token of a service account.
-token: Token,
-/// Creates a Service or a pod, and waits until each worker has acted on it.
-create: OnWorkers,
-/// Deletes a namespace or the owner of an object, and waits until Kubernetes has cleaned up.
-delete: CleanUp,
+    /// Sends a change of an object as a dry run, which passes admission and stores nothing.
+    write: Write,
+    /// Asks the API servers whether they accept a token of a service account.
+    token: Token,
+    /// Creates a Service or a pod, and waits until each worker has acted on it.
+    create: OnWorkers,
+    /// Deletes a namespace or the owner of an object, and waits until Kubernetes has cleaned up.
+    delete: CleanUp,
 }
 
 impl StreamSpec {
