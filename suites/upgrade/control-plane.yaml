@@ -6,7 +6,7 @@ spec:
     While kubeadm upgrades the cluster, no client of the load balancer waits for more than 15 s, on a new connection or
     on a kept one, no write is lost, and the workload keeps serving.
   profile: ha
-  # The upgrade takes ten minutes, and needs the CPU time.
+  # The upgrade takes a quarter of an hour, and needs the CPU time.
   probes:
     api: {period: 500ms}
     etcd: {period: 1s}

@@ -19,6 +19,9 @@ use crate::{
 const KUBEADM_LIMIT: Duration = Duration::from_secs(900);
 /// kind's load balancers notice a change of a server within three checks, 2 s apart.
 const BALANCER: Duration = Duration::from_secs(7);
+/// A kubelet of another version restarts its static pods within this time, because their hashes differ. Checks before
+/// that would see the old ones, and the next control plane would go down beside this one.
+const RESTARTS: Duration = Duration::from_secs(20);
 /// Three control planes, each within the limit of kubeadm.
 const LONGEST: Span = Span::seconds(3600);
 
@@ -38,7 +41,7 @@ pub struct Upgrade {
 
 /// Evidence after a stage on a node. That kubelets come last is Kubernetes' rule of skew: none may be newer than any
 /// API server.
-fn stage_checks(node: &str, is_control_plane: bool, kubelet: bool) -> Vec<EvidenceCheck> {
+fn stage_checks(node: &String, is_control_plane: bool, kubelet: bool) -> ProcedurePhase {
     let check = match kubelet {
         true => "the node runs the new version",
         false => "only its kubelet still runs the old version",
@@ -49,7 +52,11 @@ fn stage_checks(node: &str, is_control_plane: bool, kubelet: bool) -> Vec<Eviden
         EvidenceCheck::of_task(node, check, Task::CheckVersions { kubelet }, BACK_LIMIT),
         EvidenceCheck::of_api(node, "the workload is ready", workload, BACK_LIMIT, |_| Ok(String::new())),
     ];
-    is_control_plane.then(|| api_ready(node)).into_iter().chain(checks).collect()
+    let checks: Vec<_> = is_control_plane.then(|| api_ready(node)).into_iter().chain(checks).collect();
+    ProcedurePhase::on("checking API, versions and workload", [node], |_| Injection {
+        checks: checks.clone(),
+        ..Injection::default()
+    })
 }
 
 fn kubeadm(node: &str, first: bool) -> Injection {
@@ -61,9 +68,8 @@ fn kubeadm(node: &str, first: bool) -> Injection {
 impl Upgrade {
     fn control_plane(&self, node: &String, first: bool) -> Vec<ProcedurePhase> {
         let on = |what: &str, injection: Injection| ProcedurePhase::on(what, [node], |_| injection.clone());
-        let checks = Injection { checks: stage_checks(node, true, false), ..Injection::default() };
-        let upgrade =
-            [on("kubeadm upgrade", kubeadm(node, first)), on("checking API, versions and workload", checks)];
+
+        let upgrade = [on("kubeadm upgrade", kubeadm(node, first)), stage_checks(node, true, false)];
         if !self.graceful {
             return upgrade.into();
         }
@@ -83,7 +89,7 @@ impl Fault for Upgrade {
     }
 
     fn shortest_duration(&self) -> Span {
-        Span::seconds(300)
+        Span::seconds(480)
     }
 
     fn set_up(&self) -> Span {
@@ -136,12 +142,12 @@ impl Fault for Upgrade {
         ];
         phases.extend((0..).zip(&planes).flat_map(|(n, node)| self.control_plane(node, n == 0)));
         phases.push(ProcedurePhase::on("kubeadm upgrade", workers, |node| kubeadm(node, false)));
-        phases.extend(names().map(|node| {
-            ProcedurePhase::on(Task::InstallKubelet.name(), [node], |node| Injection {
-                checks: stage_checks(node, site.hit.contains(node), true),
-                ..doing([Task::InstallKubelet])
-            })
-        }));
+        for node in names() {
+            let is_control_plane = site.hit.contains(node);
+            let pause = if is_control_plane { RESTARTS } else { Duration::ZERO };
+            phases.push(ProcedurePhase::of_task([node], &Task::InstallKubelet).then_pause(pause));
+            phases.push(stage_checks(node, is_control_plane, true));
+        }
         phases
     }
 }

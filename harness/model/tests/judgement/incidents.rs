@@ -6,12 +6,13 @@ use recoup_model::{
         observation::{Endpoint, Observed},
         safeguard::Safeguard,
     },
+    faults::{ProcedurePhase, Site},
     maintenance::Task,
     record::event::Event,
     result::{ExperimentResult, Verdict},
 };
 
-use super::common::{FAULT, Scenario, at};
+use super::common::{FAULT, Scenario, at, cluster, plan};
 
 const KILL: &str = "signal: {process: kube-scheduler, on: controlPlane, signal: KILL}";
 const SERVES: &str = "  assertions:\n    - gap: {of: workload/pod/*, max: 5s}";
@@ -95,4 +96,22 @@ fn a_cure_needs_a_long_outage_of_its_kind_and_a_cluster_that_lacks_it() {
     assert_eq!(cures(HELD, &Safeguard::ALL, "api/write/cp2", 5.0), []);
     assert_eq!(cures(HELD, &Safeguard::ALL, "api/write", 30.0), []);
     assert_eq!(cures(FROZEN, &Safeguard::ALL, "api/write/cp2", 30.0), []);
+}
+
+#[test]
+fn an_upgrade_replaces_kubelets_last_and_lets_each_control_plane_settle() {
+    let (plan, nodes) = (plan("upgrade: {graceful: true}", SERVES), cluster().nodes);
+    let hit = ["cp2", "cp3", "cp1"].map(String::from);
+    let phases = plan.steps[0].fault().procedure(&Site { hit: &hit, nodes: &nodes, ..Site::default() });
+    let does = |phase: &ProcedurePhase, task: Task| phase.injections[0].1.actions.contains(&task.into());
+    let first = phases.iter().position(|phase| does(phase, Task::InstallKubelet)).unwrap();
+    let is_kubeadm = |phase: &&ProcedurePhase| {
+        [true, false].iter().any(|&first| does(phase, Task::StartKubeadm { first }))
+    };
+    assert_eq!(phases[..first].iter().filter(is_kubeadm).flat_map(|phase| &phase.injections).count(), 5);
+    for (pair, node) in phases[first..].chunks(2).zip(["cp1", "cp2", "cp3"]) {
+        let (checked, checks) = &pair[1].injections[0];
+        assert!(does(&pair[0], Task::InstallKubelet) && pair[0].pause.as_secs() >= 10, "{node}");
+        assert!(checked == node && checks.checks.len() == 3, "{node}");
+    }
 }
