@@ -132,6 +132,13 @@ mod tests {
         })
     }
 
+    #[test]
+    fn hardened_api_servers_know_every_member_by_the_name_of_its_node() {
+        let text = parsed(&Profile::load("ha-hardened").unwrap()).to_string();
+        let urls = ["", "2", "3"].map(|number| format!("https://c-control-plane{number}:2379")).join(",");
+        assert!(text.contains(&urls) && !text.contains("ALL_MEMBERS"), "{text}");
+    }
+
     fn of_user(fields: &str) -> Value {
         parsed(&Profile::of_kind_config("./kind.yaml", KindConfig::example(fields).unwrap()))
     }

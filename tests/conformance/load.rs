@@ -29,7 +29,7 @@ const LOAD: &str = r#"{
 }"#;
 
 async fn run(cluster: &dyn Cluster, load: &LoadStep) -> (Totals, BTreeMap<LoadVerb, VerbSlice>, u64) {
-    let wanted = LoadSettings::of(&load);
+    let wanted = LoadSettings::of(load);
     let target = cluster.load(&wanted).await.unwrap();
     let slices: Arc<Mutex<Vec<Slice>>> = Arc::default();
     let collected = Arc::clone(&slices);

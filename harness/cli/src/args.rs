@@ -567,7 +567,8 @@ pub enum Cluster {
     /// Create a kind cluster, or find the one that recoup created before.
     Up {
         /// The layout: `single` has one control-plane node and one worker, `ha` three and two; `ha-short-lease` is `ha` with
-        /// shorter leader-election leases, and `ha-hardened` with settings that shorten outages. Or the path of a kind configuration.
+        /// shorter leader-election leases, and `ha-hardened` with settings that shorten outages. Or the path of a kind
+        /// configuration.
         #[arg(
             value_name = "PROFILE",
             required_unless_present = "kind_config",

@@ -18,7 +18,7 @@ const KILL: &str = "signal: {process: kube-scheduler, on: controlPlane, signal: 
 const SERVES: &str = "  assertions:\n    - gap: {of: workload/pod/*, max: 5s}";
 
 fn invariant(result: &ExperimentResult, name: &str) -> (Verdict, String) {
-    let found = result.invariants.iter().find(|one| one.name == name).unwrap();
+    let found = result.invariants.iter().find(|one| one.name == name).expect("an invariant");
     (found.verdict, found.detail.clone())
 }
 
