@@ -364,6 +364,10 @@ impl Cluster for Faulty {
         self.inner.capabilities()
     }
 
+    fn observes(&self, observation: &Observation) -> bool {
+        self.inner.observes(observation)
+    }
+
     async fn fixture(&self, workload: &WorkloadSpec) -> Result<Fixture, ClusterError> {
         self.interceptor.fixture(&self.inner, workload).await
     }
