@@ -26,11 +26,11 @@ pub const OWNED: &str = "/kind/recoup.json";
 /// The file that says why a cluster must not be used again.
 pub const DOUBT: &str = "/kind/recoup/doubt";
 /// The folder with the files of a maintenance procedure.
-pub const WORK: &str = "/kind/recoup/work";
+pub const WORK: &str = "/kind/recoup/procedure";
 /// The file that one node shares with the others during a procedure.
-pub const SHARED: &str = "/kind/recoup/work/shared";
+pub const SHARED: &str = "/kind/recoup/procedure/shared";
 /// The folder with the programs of the release that a node is upgraded to, and its file `version`.
-pub const RELEASE: &str = "/kind/recoup/work/release";
+pub const RELEASE: &str = "/kind/recoup/procedure/release";
 
 /// The namespace with the objects of a request load.
 pub const LOAD_NAMESPACE: &str = "recoup-load";

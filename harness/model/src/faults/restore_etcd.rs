@@ -3,7 +3,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     AT_ONCE, Declared, Effect, EvidenceCheck, Fault, Injection, ProcedurePhase, Rebuild, Site, Target, all,
-    procedure::{BACK_LIMIT, doing, doubt, share},
+    procedure::{BACK_LIMIT, doubt, share},
 };
 use crate::{
     action::{Capability, HoldMethod, NodeAction, Process, StaticPod},
@@ -112,7 +112,7 @@ impl Fault for RestoreEtcd {
             }),
             ProcedurePhase::of_task(nodes, &restore),
             ProcedurePhase::on("stopping etcd", nodes, |node| stop(node, StaticPod::Etcd)),
-            ProcedurePhase::on(Task::SwapData.name(), nodes, |_| doing([Task::SwapData])),
+            ProcedurePhase::of_task(nodes, &Task::SwapData),
             ProcedurePhase::on("starting etcd and the API servers", nodes, start),
         ]
     }
