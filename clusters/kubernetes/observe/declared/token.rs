@@ -1,6 +1,6 @@
 //! Has API servers review a token of a service account. The token is never recorded.
 
-use std::{net::IpAddr, sync::Arc};
+use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use recoup_model::{
@@ -8,17 +8,17 @@ use recoup_model::{
     streams::{Namespaced, Token},
 };
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use super::DeclaredStream;
 use crate::{
     Attempt,
     kubernetes::{
         client::{
-            api::Api,
+            api::{Api, REQUEST_TIMEOUT},
             failure::{is_final, observer},
             http::{Call, parse},
         },
-        observe::wait::TRY_LIMIT,
         state::KubernetesCluster,
     },
 };
@@ -27,6 +27,24 @@ use crate::{
 const DAY: u32 = 86_400;
 /// The shortest lifetime that Kubernetes allows.
 const TEN_MINUTES: u32 = 600;
+
+/// The time of one attempt. Signing is slow on a busy server, and one that hangs must leave time to ask another.
+struct Limit {
+    each: Duration,
+    end: Instant,
+}
+
+impl Limit {
+    /// It ends a little before the timeout, which would count as a refused token.
+    fn of(timeout: Duration) -> Limit {
+        Limit { each: timeout / 2, end: Instant::now() + timeout * 9 / 10 }
+    }
+
+    /// The time limit of the next request.
+    fn next(&self) -> Duration {
+        self.each.min(self.end.saturating_duration_since(Instant::now()))
+    }
+}
 
 pub(super) struct Reviews {
     api: Arc<Api>,
@@ -38,15 +56,19 @@ pub(super) struct Reviews {
 impl Reviews {
     pub async fn open(settings: &Token, cluster: &KubernetesCluster) -> Result<Reviews, Failure> {
         let stream = Reviews { api: Arc::clone(&cluster.api), account: settings.of.clone(), kept: None };
-        let kept = if settings.renew { None } else { Some(stream.issue(0, DAY).await?) };
+        let kept = if settings.renew {
+            None
+        } else {
+            Some(stream.issue(0, DAY, &Limit::of(REQUEST_TIMEOUT)).await?)
+        };
         Ok(Reviews { kept, ..stream })
     }
 
     /// The status in the answer of the first API server that gives one, from the one with that number on.
-    async fn post(&self, first: u64, path: &str, body: &Value) -> Result<Value, Failure> {
+    async fn post(&self, first: u64, path: &str, body: &Value, limit: &Limit) -> Result<Value, Failure> {
         let (mut last, mut all_refuse) = (observer("there is no API server"), true);
         for turn in (first..).take(self.api.servers.len().max(1)) {
-            match self.api.in_turn(turn).call(Conn::Reused, Call::post(path, body), TRY_LIMIT).await {
+            match self.api.in_turn(turn).call(Conn::Reused, Call::post(path, body), limit.next()).await {
                 Ok(answer) => return Ok(parse::<Value>(&answer)?["status"].take()),
                 // A server that has just started refuses recoup itself, until it has read the roles.
                 Err(failure) => (all_refuse, last) = (all_refuse && is_final(&failure), failure),
@@ -56,10 +78,11 @@ impl Reviews {
         Err(if all_refuse { last } else { observer(format!("no API server answers: {last}")) })
     }
 
-    async fn issue(&self, turn: u64, seconds: u32) -> Result<String, Failure> {
+    async fn issue(&self, turn: u64, seconds: u32, limit: &Limit) -> Result<String, Failure> {
         let Namespaced { namespace, name } = &self.account;
         let path = format!("/api/v1/namespaces/{namespace}/serviceaccounts/{name}/token");
-        let status = self.post(turn, &path, &json!({ "spec": { "expirationSeconds": seconds } })).await?;
+        let status =
+            self.post(turn, &path, &json!({ "spec": { "expirationSeconds": seconds } }), limit).await?;
         status["token"].as_str().map(str::to_owned).ok_or_else(|| observer("the answer has no token"))
     }
 }
@@ -67,12 +90,14 @@ impl Reviews {
 #[async_trait]
 impl DeclaredStream for Reviews {
     async fn attempt(&self, _: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {
+        let limit = Limit::of(attempt.timeout);
         let token = match &self.kept {
             Some(token) => token.clone(),
-            None => self.issue(attempt.number, TEN_MINUTES).await?,
+            None => self.issue(attempt.number, TEN_MINUTES, &limit).await?,
         };
         let path = "/apis/authentication.k8s.io/v1/tokenreviews";
-        let status = self.post(attempt.number + 1, path, &json!({ "spec": { "token": token } })).await?;
+        let status =
+            self.post(attempt.number + 1, path, &json!({ "spec": { "token": token } }), &limit).await?;
         if status["authenticated"] == true {
             return Ok(Observed::Answered);
         }
@@ -80,5 +105,33 @@ impl DeclaredStream for Reviews {
             FailureClass::Rejected,
             format!("401 {}", status["error"].as_str().unwrap_or("Unauthorized")),
         ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use wiremock::{Mock, MockServer, ResponseTemplate, matchers::method};
+
+    use super::*;
+    use crate::kubernetes::example::cluster;
+
+    #[tokio::test]
+    async fn a_busy_server_gets_half_of_the_timeout_and_a_silent_one_refuses_no_token() {
+        let server = MockServer::start().await;
+        let answer = ResponseTemplate::new(201).set_body_json(json!({ "status": { "authenticated": true } }));
+        Mock::given(method("POST"))
+            .respond_with(answer.set_delay(Duration::from_millis(1100)))
+            .mount(&server)
+            .await;
+        let account = Namespaced { namespace: "a".into(), name: "b".into() };
+        let stream = Reviews { api: cluster(&server.uri(), true).api, account, kept: Some("token".into()) };
+        let within = async |seconds| {
+            let attempt = Attempt { number: 0, timeout: Duration::from_secs(seconds) };
+            stream.attempt(None, attempt).await.map_err(|failure| failure.class)
+        };
+        assert_eq!(
+            tokio::join!(within(60), within(1)),
+            (Ok(Observed::Answered), Err(FailureClass::Observer))
+        );
     }
 }
