@@ -25,4 +25,5 @@ pub use ownership::{ClusterLock, Holder, Note, NotedUndo};
 pub use profile::{LeaderElection, PROFILES, Profile, ProfileError, ProfileNode};
 pub use provider::{
     ClusterCreation, ClusterRequest, Discarded, ListedCluster, Nodes, Objects, Progress, Provider,
+    ResourceName,
 };

@@ -10,7 +10,10 @@ use futures::{FutureExt, future::BoxFuture};
 use recoup_model::{
     action::{ActionReport, NodeAction},
     actions::{ApiAction, ApiReport},
-    cluster::{observation::Failure, topology::ProviderKind},
+    cluster::{
+        observation::{Failure, FailureClass},
+        topology::ProviderKind,
+    },
 };
 
 use crate::{
@@ -215,6 +218,11 @@ pub trait Provider: Send + Sync {
         })
     }
 
+    /// A kubeconfig of a cluster's administrator, for people; none if they have their own.
+    async fn kubeconfig(&self, _cluster: &str) -> Result<Option<String>, ClusterError> {
+        Ok(None)
+    }
+
     /// The API of a cluster, to undo what is left in it. Connects at the first request, if it can wait that long.
     async fn objects(&self, cluster: &str) -> Result<Arc<dyn Objects>, ClusterError>;
 
@@ -240,4 +248,23 @@ pub trait Objects: Send + Sync {
     /// # Errors
     /// Why the API did not carry it out, in its own words.
     async fn request(&self, action: &ApiAction) -> Result<ApiReport, Failure>;
+
+    /// The resource of a kind, which is written as for kubectl.
+    ///
+    /// # Errors
+    /// If the cluster has no such kind, or does not say.
+    async fn resource_of(&self, kind: &str) -> Result<ResourceName, Failure> {
+        Err(Failure::new(FailureClass::Observer, format!("the resource of {kind} is not known")))
+    }
+}
+
+/// A kind of objects, as roles name it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ResourceName {
+    /// Its API group; empty for the core group.
+    pub group: String,
+    /// As in `deployments`.
+    pub plural: String,
+    /// Whether its objects are in namespaces.
+    pub namespaced: bool,
 }

@@ -203,6 +203,10 @@ impl Provider for KindProvider {
         super::connect::client_config(&Docker::connect().await?, cluster).await
     }
 
+    async fn kubeconfig(&self, cluster: &str) -> Result<Option<String>, ClusterError> {
+        Kind::default().kubeconfig(cluster, false).await.map(Some)
+    }
+
     async fn objects(&self, cluster: &str) -> Result<Arc<dyn crate::Objects>, ClusterError> {
         let docker = Docker::connect().await?;
         if docker.containers(cluster).await?.is_empty() {

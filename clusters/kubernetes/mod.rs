@@ -11,6 +11,7 @@ pub(crate) mod host;
 pub(crate) mod load;
 pub(crate) mod objects;
 pub(crate) mod observe;
+pub mod rights;
 pub(crate) mod settings;
 pub(crate) mod state;
 pub(crate) mod workload;
@@ -19,7 +20,7 @@ pub use client::{
     resend::noting_resends,
     target::{HttpLoad, HttpTarget},
 };
-pub use objects::api::is_refusal;
+pub use objects::{api::is_refusal, changes::patch_as_kubectl};
 pub use observe::{
     declared::{DeclaredStream, HttpStream, check_local_inputs},
     node_prober::NodeProber,

@@ -47,6 +47,10 @@ spec:
       level: should
       experiments: [slo/pod-start]
       needs: an image registry that the nodes can pull recoup's own pods from (--workload-image)
+    - question: Are deleted pods replaced within 10 s, and is a scaled Deployment ready within 20 s?
+      level: should
+      experiments: [slo/pod-heal, slo/scale]
+      needs: an image registry that the nodes can pull recoup's own pods from (--workload-image)
     - question: Are killed pods replaced, and does the Service keep answering meanwhile?
       level: should
       experiments: [workload/kill]

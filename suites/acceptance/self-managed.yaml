@@ -28,6 +28,9 @@ spec:
     - question: Do pods start within Kubernetes' service level of 5 s?
       level: should
       experiments: [slo/pod-start]
+    - question: Are deleted pods replaced within 10 s, and is a scaled Deployment ready within 20 s?
+      level: should
+      experiments: [slo/pod-heal, slo/scale]
     - question: Are pods replaced when their node is lost?
       experiments: [node/loss, kubelet/down, workload/kill]
     - question: Do pods reach each other again when a node has restarted?

@@ -77,6 +77,15 @@ impl Objects for ObjectApi {
         };
         changed.map(ApiReport::of_change)
     }
+
+    async fn resource_of(&self, kind: &str) -> Result<crate::ResourceName, Failure> {
+        let found = self.resource(kind, None, REQUEST_TIMEOUT).await?;
+        Ok(crate::ResourceName {
+            group: found.api.group,
+            plural: found.api.plural,
+            namespaced: found.namespaced,
+        })
+    }
 }
 
 /// None in place of a failure with the status 404.

@@ -1,6 +1,6 @@
 //! Creates, patches and deletes objects, and undoes each.
 
-use std::time::Duration;
+use std::{sync::OnceLock, time::Duration};
 
 use kube::{
     api::{DeleteParams, DynamicObject, PatchParams, PostParams, Preconditions, PropagationPolicy},
@@ -28,6 +28,14 @@ use crate::kubernetes::client::{
 const CONFLICTS: u32 = 10;
 /// A new CustomResourceDefinition is served, and a new namespace known to every API server, within this time.
 const KNOWN_LIMIT: Duration = Duration::from_secs(10);
+
+/// The name of this process's patches in `managedFields`, if it is not recoup's.
+static PATCHER: OnceLock<&str> = OnceLock::new();
+
+/// Makes the patches of steps look like those of a person, so that `managedFields` does not give a game day's fault away.
+pub fn patch_as_kubectl() {
+    PATCHER.set("kubectl-patch").ok();
+}
 
 impl ObjectApi {
     async fn post(&self, object: &ObjectRef, manifest: &Value) -> Result<(), Failure> {
@@ -83,8 +91,11 @@ impl ObjectApi {
         dry_run: bool,
     ) -> Result<Value, Failure> {
         let api = self.of(object, None, REQUEST_TIMEOUT).await?;
-        let settings =
-            PatchParams { dry_run, field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
+        let settings = PatchParams {
+            dry_run,
+            field_manager: Some((*PATCHER.get().unwrap_or(&MANAGER)).to_owned()),
+            ..PatchParams::default()
+        };
         let (settings, collection) = (settings.validation_strict(), Request::new(api.resource_url()));
         let send = async |media_type: &'static str| {
             let request = match part {

@@ -2,7 +2,7 @@
 
 mod actions;
 pub mod api;
-mod changes;
+pub(super) mod changes;
 pub mod diagnosis;
 mod discovery;
 pub mod namespace;

@@ -19,9 +19,14 @@ use crate::{
             failure::status,
             http::Call,
         },
-        workload::manifests::{MANAGED_BY, Manifest, pods_in},
+        workload::manifests::{
+            AGENT, CONVERGE, INGRESS, MANAGED_BY, Manifest, PROBER, WORKLOAD, agent_key_path, apps, pods_in,
+        },
     },
 };
+
+/// The label of a namespace that has the roles of a watch, which must outlast every run.
+pub const KEEP: &str = "recoup.dev/keep";
 
 pub fn manifest(name: &str) -> Manifest {
     // Lets pods use the host's network, whatever the cluster enforces by default.
@@ -35,6 +40,8 @@ pub fn manifest(name: &str) -> Manifest {
 enum Found {
     Nothing,
     Recoups,
+    /// recoup's, with the label [`KEEP`].
+    Kept,
     SomebodyElses,
     /// With what keeps it.
     Terminating(String),
@@ -48,6 +55,7 @@ async fn find(lb: &Server, name: &str) -> Result<Found, Failure> {
     match lb.read::<Namespace>(path(name), REQUEST_TIMEOUT).await {
         Ok(namespace) => Ok(match label(&namespace.metadata, MANAGED_BY.0) {
             _ if deleting(&namespace.metadata) => Found::Terminating(help_to_go(lb, namespace).await?),
+            Some(by) if by == MANAGED_BY.1 && label(&namespace.metadata, KEEP).is_some() => Found::Kept,
             Some(by) if by == MANAGED_BY.1 => Found::Recoups,
             _ => Found::SomebodyElses,
         }),
@@ -121,7 +129,7 @@ pub async fn claim(lb: &Server, name: &str, deadline: Instant) -> Result<bool, C
         }
     };
     if found != Found::SomebodyElses {
-        return Ok(found == Found::Recoups);
+        return Ok(found != Found::Nothing);
     }
     let (label, value) = MANAGED_BY;
     Err(ClusterError::Missing {
@@ -134,14 +142,32 @@ pub async fn claim(lb: &Server, name: &str, deadline: Instant) -> Result<bool, C
     })
 }
 
+/// Removes what makes pods in recoup's namespace, and the agents' key.
+async fn remove_pods_owners(lb: &Server) -> Result<(), Failure> {
+    let daemons = [AGENT, PROBER, INGRESS].map(|name| apps("daemonsets", name));
+    let deployments = [WORKLOAD, CONVERGE].map(|name| apps("deployments", name));
+    for path in daemons.into_iter().chain(deployments).chain([agent_key_path()]) {
+        match lb.delete(path, REQUEST_TIMEOUT).await {
+            // Who may not delete it could not create it either.
+            Err(failure) if status(&failure) != Some(403) => return Err(failure),
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
 /// Removes a namespace of recoup's with everything in it, and waits until it is gone. False if there was none; somebody
-/// else's stays as it is.
+/// else's stays as it is, and one with the label [`KEEP`] loses only its pods.
 pub async fn remove(lb: &Server, name: &str, deadline: Instant) -> Result<bool, ClusterError> {
     let mut waiting = Waiting::every(lb.period, format!("the namespace {name} to be removed"), deadline);
     let mut found_one = false;
     loop {
         let last = match find(lb, name).await {
             Ok(Found::Nothing | Found::SomebodyElses) => return Ok(found_one),
+            Ok(Found::Kept) => match remove_pods_owners(lb).await {
+                Ok(()) => return Ok(true),
+                Err(failure) => Err(failure),
+            },
             // Another run has created it again.
             Ok(Found::Recoups) if found_one => return Ok(true),
             Ok(Found::Recoups) => {
@@ -240,6 +266,22 @@ mod tests {
         let mock = shows(vec![terminating()]).await;
         let limit = Instant::now() + Duration::from_millis(300);
         assert!(remove(&server(&mock.uri()), "recoup", limit).await.is_err(), "it never goes");
+    }
+
+    #[tokio::test]
+    async fn a_namespace_with_the_roles_of_a_watch_loses_its_pods_and_stays() {
+        let mut kept = manifest("recoup").object;
+        kept["metadata"]["labels"][KEEP] = json!("watch");
+        let mock = shows(vec![kept]).await;
+        assert!(claim(&server(&mock.uri()), "recoup", soon()).await.unwrap());
+        assert!(remove(&server(&mock.uri()), "recoup", soon()).await.unwrap());
+        let requests = mock.received_requests().await.unwrap();
+        let deleted: Vec<_> =
+            requests.iter().filter(|one| one.method == "DELETE").map(|one| one.url.path()).collect();
+        assert!(
+            deleted.contains(&&*apps("daemonsets", AGENT)) && !deleted.contains(&&*path("recoup")),
+            "{deleted:?}"
+        );
     }
 
     #[tokio::test]

@@ -24,7 +24,7 @@ use super::declared::unfit;
 use crate::kubernetes::{
     client::{
         api::{Api, REQUEST_TIMEOUT, Server},
-        failure::observer,
+        failure::{observer, status},
     },
     objects::{api::ObjectApi, states::pod_state},
     workload::manifests::pods_in,
@@ -109,11 +109,12 @@ impl Addresses {
         Namespaced { namespace, name }: &Namespaced,
         port: Option<Port>,
         outside: Option<IpAddr>,
+        may_be_missing: bool,
         api: &Arc<Api>,
     ) -> Result<Arc<Addresses>, Failure> {
         let path = format!("/api/v1/namespaces/{namespace}/services/{name}");
         let reader = Reader { api: Arc::clone(api), turn: AtomicU64::new(0) };
-        Addresses::open(Source::Service { reader, path, outside }, port).await
+        Addresses::open(Source::Service { reader, path, outside }, port, may_be_missing).await
     }
 
     pub async fn of_pods(
@@ -121,20 +122,29 @@ impl Addresses {
         port: Option<Port>,
         api: &Arc<Api>,
     ) -> Result<Arc<Addresses>, Failure> {
-        Addresses::open(Source::Pods(PodList::open(of, api).await?), port).await
+        Addresses::open(Source::Pods(PodList::open(of, api).await?), port, false).await
     }
 
-    async fn open(source: Source, port: Option<Port>) -> Result<Arc<Addresses>, Failure> {
+    async fn open(
+        source: Source,
+        port: Option<Port>,
+        may_be_missing: bool,
+    ) -> Result<Arc<Addresses>, Failure> {
         let addresses =
             Addresses { source, port, known: Mutex::default(), looked: Arc::new(Instant::now().into()) };
-        addresses.look(REQUEST_TIMEOUT).await.map(|()| Arc::new(addresses))
+        match addresses.look(REQUEST_TIMEOUT).await {
+            Err(failure) if !(may_be_missing && status(&failure) == Some(404)) => Err(failure),
+            _ => Ok(Arc::new(addresses)),
+        }
     }
 
     /// The address for the attempt of that number. Looks for changes in the background, so that the API is not part of
     /// what is measured.
     pub fn pick(self: &Arc<Self>, number: u64) -> Result<(String, u16), Failure> {
+        let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_service = matches!(self.source, Source::Service { .. });
         // A Service gets another address only if it is created again.
-        let period = Duration::from_millis(if matches!(self.source, Source::Pods(_)) { 200 } else { 1000 });
+        let period = Duration::from_millis(if is_service && !known.is_empty() { 1000 } else { 200 });
         if let Some(mut looked) =
             Arc::clone(&self.looked).try_lock_owned().ok().filter(|at| at.elapsed() >= period)
         {
@@ -144,9 +154,9 @@ impl Addresses {
                 *looked = Instant::now();
             });
         }
-        let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         let picked = known.get(number as usize % known.len().max(1)).cloned();
-        picked.ok_or_else(|| Failure::new(FailureClass::Unavailable, "no pod is ready"))
+        let why = if is_service { "the Service does not exist" } else { "no pod is ready" };
+        picked.ok_or_else(|| Failure::new(FailureClass::Unavailable, why))
     }
 
     async fn look(&self, limit: Duration) -> Result<(), Failure> {

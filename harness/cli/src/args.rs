@@ -9,7 +9,7 @@ use recoup_clusters::{ClusterRequest, Profile, existing::KubeconfigOptions, sele
 use recoup_engine::profile_of_file;
 use recoup_model::{plan, time::Span};
 
-use crate::{exit, former::TRIES};
+use crate::{exit, former::TRIES, gameday, import, watch};
 
 /// Test how a Kubernetes control plane survives failures.
 ///
@@ -50,6 +50,15 @@ pub enum Command {
     /// Measure how an existing cluster answers, without breaking anything. Needs only a kubeconfig.
     #[command(after_help = OBSERVE_HELP)]
     Observe(Observe),
+    /// Run experiments again and again, with objectives and Prometheus metrics. Stops injecting when it should.
+    #[command(after_help = watch::HELP)]
+    Watch(Box<watch::Args>),
+    /// Translate experiments of PowerfulSeal, Chaos Toolkit or krkn into a suite. Runs nothing.
+    #[command(after_help = import::HELP)]
+    Import(import::Args),
+    /// Let a team find and mend a secret fault, and measure how long that takes.
+    #[command(subcommand)]
+    Gameday(gameday::Command),
     /// Print a Kubernetes manifest with the permissions that `recoup observe` needs.
     Permissions(Permissions),
     /// Test a product against the questions of its customers, and write a bundle that anybody can verify.
@@ -272,6 +281,22 @@ pub struct RunOptions {
     /// Stop after the first experiment that does not pass.
     #[arg(long)]
     pub fail_fast: bool,
+}
+
+impl RunOptions {
+    /// For a command that runs each experiment once, whatever its verdict.
+    pub fn without_repeats(&self) -> Result<RunOptions, exit::CliError> {
+        if self.repeat.is_some() {
+            let message = "this command runs one experiment at a time, so it has no --repeat";
+            return Err(exit::CliError::new(exit::Exit::Usage, message, "leave it out"));
+        }
+        Ok(RunOptions { retries: Some(0), ..self.clone() })
+    }
+}
+
+/// Hides the options that a command takes over from `run`, and has no use for.
+pub fn hidden(names: [&str; 3]) -> impl Fn(clap::Arg) -> clap::Arg {
+    move |option| if names.contains(&option.get_id().as_str()) { option.hide(true) } else { option }
 }
 
 /// `recoup accept`.

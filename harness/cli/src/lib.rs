@@ -20,8 +20,10 @@ mod describe;
 mod doctor;
 mod exit;
 mod former;
+mod gameday;
 mod heal;
 mod image;
+mod import;
 mod init;
 mod judge;
 mod library;
@@ -51,6 +53,7 @@ mod terminal;
 mod upgrade;
 mod user_file;
 mod verify;
+mod watch;
 
 use std::{
     backtrace::{Backtrace, BacktraceStatus},
@@ -133,6 +136,9 @@ fn run_command(command: Command) -> Result<Exit> {
             None => return run::run(&args),
         },
         Command::Observe(args) => return observe::observe(&args),
+        Command::Watch(args) => return watch::watch(&args),
+        Command::Import(args) => return import::import(&args),
+        Command::Gameday(command) => return gameday::gameday(&command),
         Command::Permissions(args) => permissions::permissions(&args)?,
         Command::Accept(args) => return accept::accept(&args),
         Command::Verify { dir } => return verify::verify(&dir),

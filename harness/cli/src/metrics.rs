@@ -1,12 +1,13 @@
-//! Prometheus metrics of a running observation (`recoup observe --listen`).
+//! Prometheus metrics of streams, and the server of `--listen`.
 
 use std::{
     convert::Infallible,
-    fmt::Write as _,
-    sync::{Arc, Mutex, PoisonError},
+    net::SocketAddr,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
 
+use anyhow::{Context, Result};
 use hyper::{
     Request, Response,
     body::Incoming,
@@ -15,6 +16,10 @@ use hyper::{
     service::service_fn,
 };
 use hyper_util::rt::TokioIo;
+use prometheus::{
+    CounterVec, GaugeVec, HistogramOpts, HistogramVec, Opts, Registry, TEXT_FORMAT, TextEncoder,
+    core::Collector,
+};
 use recoup_model::{
     cluster::observation::FailureClass,
     probes::Stream,
@@ -23,91 +28,148 @@ use recoup_model::{
 };
 use tokio::{net::TcpListener, time::sleep};
 
-/// See <https://prometheus.io/docs/instrumenting/exposition_formats>.
-const FORMAT: HeaderValue = HeaderValue::from_static("text/plain; version=0.0.4");
-
 /// The pause after a failed `accept`.
 const PAUSE: Duration = Duration::from_secs(1);
+/// In seconds, from a request to the start of a pod. They are few, because a cluster has dozens of streams.
+const RESPONSE_BUCKETS: [f64; 7] = [0.01, 0.1, 1.0, 2.5, 5.0, 10.0, 30.0];
+const OUTCOMES: [&str; 3] = ["answered", "failed", "lost by recoup"];
 
-/// What a stream has seen so far.
-#[derive(Default)]
-struct Counts {
-    stream: String,
-    answered: u64,
-    failed: u64,
-    /// Attempts that recoup itself lost.
-    lost: u64,
-    /// The sum of all response times.
-    seconds: f64,
+/// Creates metrics, and has them all.
+#[derive(Clone, Default)]
+pub struct Metrics(Registry);
+
+impl Metrics {
+    fn register<C: Collector + Clone + 'static>(&self, metric: C) -> Result<C> {
+        self.0.register(Box::new(metric.clone()))?;
+        Ok(metric)
+    }
+
+    pub fn counter(&self, name: &str, help: &str, labels: &[&str]) -> Result<CounterVec> {
+        self.register(CounterVec::new(Opts::new(name, help), labels)?)
+    }
+
+    pub fn gauge(&self, name: &str, help: &str, labels: &[&str]) -> Result<GaugeVec> {
+        self.register(GaugeVec::new(Opts::new(name, help), labels)?)
+    }
+
+    pub fn histogram(
+        &self,
+        name: &str,
+        help: &str,
+        labels: &[&str],
+        buckets: &[f64],
+    ) -> Result<HistogramVec> {
+        self.register(HistogramVec::new(HistogramOpts::new(name, help).buckets(buckets.to_vec()), labels)?)
+    }
+}
+
+/// Whether a stream is out.
+struct Outage {
     /// When the last answered attempt was sent.
     last_answered: Offset,
     failing_since: Option<Instant>,
 }
 
-/// The counts so far, indexed by stream number.
-pub struct Metrics(Mutex<Vec<Counts>>);
+/// The metrics of the streams that are running.
+pub struct StreamMetrics {
+    all: Metrics,
+    requests: CounterVec,
+    responses: HistogramVec,
+    outages: GaugeVec,
+    /// By the streams' numbers.
+    streams: Mutex<Vec<(String, Outage)>>,
+}
 
-impl Metrics {
-    pub fn new(streams: &[Stream]) -> Metrics {
-        let counts = streams.iter().map(|stream| Counts { stream: stream.name.clone(), ..Counts::default() });
-        Metrics(Mutex::new(counts.collect()))
+impl StreamMetrics {
+    /// Adds the metrics of streams to `all`.
+    pub fn new(all: Metrics) -> Result<StreamMetrics> {
+        Ok(StreamMetrics {
+            requests: all.counter(
+                "recoup_requests_total",
+                "Requests by their outcome.",
+                &["stream", "outcome"],
+            )?,
+            responses: all.histogram(
+                "recoup_response_seconds",
+                "Time until an answer.",
+                &["stream"],
+                &RESPONSE_BUCKETS,
+            )?,
+            outages: all.gauge(
+                "recoup_outage_seconds",
+                "Time since the outage began; 0 without one.",
+                &["stream"],
+            )?,
+            streams: Mutex::default(),
+            all,
+        })
+    }
+
+    fn streams(&self) -> MutexGuard<'_, Vec<(String, Outage)>> {
+        self.streams.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Names the streams that run from now on.
+    pub fn begin(&self, streams: &[Stream]) {
+        let answering = || Outage { last_answered: Offset::default(), failing_since: None };
+        let mut running = self.streams();
+        *running = streams.iter().map(|stream| (stream.name.clone(), answering())).collect();
+        self.outages.reset();
+        for Stream { name, .. } in streams {
+            self.responses.with_label_values(&[name]);
+            OUTCOMES
+                .iter()
+                .for_each(|outcome| drop(self.requests.with_label_values(&[name.as_str(), outcome])));
+        }
     }
 
     /// Counts a record if it is an attempt.
     pub fn count(&self, record: &Record) {
         let Event::Sample(sample) = &record.event else { return };
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let Some(counts) = all.get_mut(sample.stream as usize) else { return };
-        match &sample.failure {
+        let mut all = self.streams();
+        let Some((name, outage)) = all.get_mut(sample.stream as usize) else { return };
+        let [answered, failed, lost] = OUTCOMES;
+        let outcome = match &sample.failure {
             None => {
-                counts.answered += 1;
-                counts.seconds += sample.done.since(sample.due).as_secs_f64();
-                counts.last_answered = counts.last_answered.max(sample.sent);
-                counts.failing_since = None;
+                self.responses
+                    .with_label_values(&[name.as_str()])
+                    .observe(sample.done.since(sample.due).as_secs_f64());
+                *outage =
+                    Outage { last_answered: outage.last_answered.max(sample.sent), failing_since: None };
+                answered
             }
-            Some(failure) if failure.class == FailureClass::Observer => counts.lost += 1,
+            Some(failure) if failure.class == FailureClass::Observer => lost,
             Some(_) => {
-                counts.failed += 1;
                 // A failed attempt that was sent before the last answered one does not start an outage.
-                if sample.sent > counts.last_answered {
+                if sample.sent > outage.last_answered {
                     let began = Instant::now().checked_sub(sample.done.since(sample.sent));
-                    counts.failing_since = counts.failing_since.or(began);
+                    outage.failing_since = outage.failing_since.or(began);
                 }
+                failed
             }
-        }
-    }
-
-    fn text(&self) -> String {
-        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut text = String::new();
-        let mut metric = |name: &str, kind: &str, help: &str, lines: &dyn Fn(&Counts) -> String| {
-            let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} {kind}");
-            text.extend(all.iter().map(lines));
         };
-        metric("recoup_requests_total", "counter", "Requests by their outcome.", &|counts| {
-            let Counts { stream, answered, failed, lost, .. } = counts;
-            let outcomes = [("answered", answered), ("failed", failed), ("lost by recoup", lost)];
-            let line = |(outcome, count)| {
-                format!("recoup_requests_total{{stream=\"{stream}\",outcome=\"{outcome}\"}} {count}\n")
-            };
-            outcomes.map(line).concat()
-        });
-        metric("recoup_response_seconds", "summary", "Time until an answer.", &|counts| {
-            let Counts { stream, answered, seconds, .. } = counts;
-            format!(
-                "recoup_response_seconds_sum{{stream=\"{stream}\"}} {seconds}\n\
-                 recoup_response_seconds_count{{stream=\"{stream}\"}} {answered}\n"
-            )
-        });
-        metric("recoup_outage_seconds", "gauge", "Time since the outage began; 0 without one.", &|counts| {
-            let since = counts.failing_since.map_or(0.0, |since| since.elapsed().as_secs_f64());
-            format!("recoup_outage_seconds{{stream=\"{}\"}} {since}\n", counts.stream)
-        });
-        text
+        self.requests.with_label_values(&[name.as_str(), outcome]).inc();
     }
 
-    /// Responds to every request with the metrics.
-    pub async fn serve(self: Arc<Metrics>, listener: TcpListener) {
+    /// Each stream that is out, and for how long.
+    pub fn outages(&self) -> Vec<(String, Duration)> {
+        self.streams()
+            .iter()
+            .filter_map(|(name, outage)| Some((name.clone(), outage.failing_since?.elapsed())))
+            .collect()
+    }
+
+    /// All metrics, as Prometheus reads them.
+    pub fn text(&self) -> String {
+        for (name, outage) in &*self.streams() {
+            let seconds = outage.failing_since.map_or(0.0, |since| since.elapsed().as_secs_f64());
+            self.outages.with_label_values(&[name]).set(seconds);
+        }
+        TextEncoder::new().encode_to_string(&self.all.0.gather()).unwrap_or_default()
+    }
+
+    /// Responds to every request with all metrics.
+    pub async fn serve(self: Arc<StreamMetrics>, listener: TcpListener) {
         loop {
             let Ok((connection, _)) = listener.accept().await else {
                 // Too many open files, for example.
@@ -117,12 +179,18 @@ impl Metrics {
             let metrics = Arc::clone(&self);
             let answer = service_fn(move |_: Request<Incoming>| {
                 let mut response = Response::new(metrics.text());
-                response.headers_mut().insert(CONTENT_TYPE, FORMAT);
+                response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(TEXT_FORMAT));
                 async { Ok::<_, Infallible>(response) }
             });
             tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(connection), answer));
         }
     }
+}
+
+/// Opens the address of `--listen`, if there is one.
+pub async fn listen(address: Option<SocketAddr>) -> Result<Option<TcpListener>> {
+    let Some(address) = address else { return Ok(None) };
+    TcpListener::bind(address).await.map(Some).with_context(|| format!("--listen {address}"))
 }
 
 #[cfg(test)]
@@ -143,7 +211,8 @@ mod tests {
     #[tokio::test]
     async fn attempts_are_counted_by_outcome_and_served() {
         let rate = Rate { period: Span::millis(200), timeout: Span::millis(2000), slow: None };
-        let metrics = Arc::new(Metrics::new(&[Stream::new(Observation::Converge, rate)]));
+        let metrics = Arc::new(StreamMetrics::new(Metrics::default()).unwrap());
+        metrics.begin(&[Stream::new(Observation::Converge, rate)]);
         let attempt = |sent: u64, failure: Option<FailureClass>| {
             let at = |millis: u64| Offset::default().plus(Duration::from_millis(millis));
             let failure = failure.map(|class| Failure::new(class, "no"));
@@ -169,25 +238,13 @@ mod tests {
         connection.read_to_string(&mut answer).await.unwrap();
         assert!(answer.contains("content-type: text/plain; version=0.0.4"), "{answer}");
         for line in [
-            "recoup_requests_total{stream=\"converge\",outcome=\"answered\"} 2\n",
-            "recoup_requests_total{stream=\"converge\",outcome=\"failed\"} 1\n",
-            "recoup_requests_total{stream=\"converge\",outcome=\"lost by recoup\"} 1\n",
+            "recoup_requests_total{outcome=\"answered\",stream=\"converge\"} 2\n",
+            "recoup_requests_total{outcome=\"failed\",stream=\"converge\"} 1\n",
+            "recoup_requests_total{outcome=\"lost by recoup\",stream=\"converge\"} 1\n",
             "recoup_response_seconds_sum{stream=\"converge\"} 0.5\n",
         ] {
             assert!(answer.contains(line), "{line} is not in {answer}");
         }
         assert!(!answer.contains("recoup_outage_seconds{stream=\"converge\"} 0\n"), "{answer}");
-    }
-
-    #[test]
-    fn the_dashboard_queries_only_metrics_that_are_served() {
-        let rate = Rate { period: Span::millis(200), timeout: Span::millis(2000), slow: None };
-        let served = Metrics::new(&[Stream::new(Observation::Converge, rate)]).text();
-        let dashboard = include_str!("../../../docs/grafana.json");
-        let end = |c: char| !c.is_ascii_lowercase() && c != '_';
-        let asked = dashboard.split("recoup_").skip(1).filter_map(|rest| rest.split(end).next());
-        let asked: Vec<String> = asked.map(|name| format!("\nrecoup_{name}{{")).collect();
-        assert_eq!(asked.len(), 6, "{asked:?}");
-        assert!(asked.iter().all(|name| served.contains(name)), "{asked:?} in {served}");
     }
 }

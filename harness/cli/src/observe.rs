@@ -16,13 +16,13 @@ use recoup_model::{
     time::Span,
 };
 use recoup_report::{observation, write_all};
-use tokio::{net::TcpListener, time::sleep};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
     args,
     exit::{CliError, Exit},
-    metrics::Metrics,
+    metrics::{self, Metrics, StreamMetrics},
     observed_command::{self, Shortfall},
     output::print,
     progress,
@@ -78,12 +78,7 @@ pub fn observe(args: &args::Observe) -> Result<Exit> {
 
 async fn observe_until_over(args: &args::Observe, declared: Streams, budgets: &[Budget]) -> Result<Exit> {
     // Bind before creating anything on the cluster: the address may be in use.
-    let requests = match args.listen {
-        Some(address) => {
-            Some(TcpListener::bind(address).await.with_context(|| format!("--listen {address}"))?)
-        }
-        None => None,
-    };
+    let requests = metrics::listen(args.listen).await?;
     let rate = Rate { period: args.period, timeout: args.timeout, slow: None };
     let options = ObservationOptions {
         kubeconfig: KubeconfigOptions { file: args.kubeconfig.clone(), context: args.context.clone() },
@@ -123,7 +118,8 @@ async fn observe_until_over(args: &args::Observe, declared: Streams, budgets: &[
     };
     let mut listener = progress::listener();
     if let Some(requests) = requests {
-        let (metrics, next) = (Arc::new(Metrics::new(&plan.streams)), listener);
+        let (metrics, next) = (Arc::new(StreamMetrics::new(Metrics::default())?), listener);
+        metrics.begin(&plan.streams);
         tokio::spawn(Arc::clone(&metrics).serve(requests));
         listener = Arc::new(move |record| {
             metrics.count(record);

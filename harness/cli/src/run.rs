@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeSet,
     io::{self, IsTerminal},
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::Arc,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
@@ -15,7 +15,7 @@ use recoup_clusters::{
     select::{ClusterOption, SelectedProvider, provider, select_provider},
 };
 use recoup_engine::{
-    EngineError, Session, Settings, TRIES,
+    EngineError, Session, Settings, TRIES, Teardown,
     reader::read_run,
     runtime,
     signals::{self, Signals},
@@ -46,7 +46,7 @@ use crate::{
 };
 
 /// How long to wait at the end for threads that are writing to a disk.
-const THREADS_LIMIT: Duration = Duration::from_secs(2);
+pub const THREADS_LIMIT: Duration = Duration::from_secs(2);
 
 pub fn run(args: &args::Run) -> Result<Exit> {
     check_cluster(&args.options)?;
@@ -82,12 +82,17 @@ pub fn run(args: &args::Run) -> Result<Exit> {
     Ok(Exit::of_verdict(results.verdict()))
 }
 
-/// Runs experiments, and returns the run's directory with their results. `quick_set` is printed before they run.
-pub fn run_plans(
-    args: &args::RunOptions,
-    plans: Vec<Plan>,
-    quick_set: Option<String>,
-) -> Result<(PathBuf, RunResult)> {
+/// Experiments that are ready to run, and where they run.
+pub struct Prepared {
+    pub plans: Vec<Plan>,
+    pub settings: Settings,
+    /// The cluster of the first plan.
+    pub wanted: ClusterRequest,
+    pub kind: ProviderKind,
+}
+
+/// Applies the options to the plans, reads what they name, and says which provider is used. Changes nothing.
+pub fn prepare(args: &args::RunOptions, plans: Vec<Plan>) -> Result<Prepared> {
     let mut plans = args.kind_config.apply(plans);
     if let Some(profile) = &args.profile {
         plans.iter_mut().for_each(|plan| plan.profile.clone_from(profile));
@@ -112,26 +117,39 @@ pub fn run_plans(
     let warning = selected.warning();
     let real = format!("cluster: {}, because {}", selected.kind, selected.why);
     terminal().say(warning.as_ref().unwrap_or(&real));
-    if let Some(text) = quick_set {
-        terminal().say(&text);
-    }
     if selected.kind.simulated() {
         refuse_real_options(args.adopt.as_ref(), &args.creation, &Remedy::Run(RunOn::Kind))?;
     }
-    // Connections belong to a runtime, so the provider is created in the one that uses it.
-    let runtime = runtime::of(selected.kind)?;
+    Ok(Prepared { plans, settings, wanted, kind: selected.kind })
+}
+
+/// Creates a provider. Connections belong to a runtime, so call this in the one that uses it.
+pub fn provider_of(args: &args::RunOptions, kind: ProviderKind) -> Arc<dyn Provider> {
+    match kind {
+        ProviderKind::Existing => {
+            Arc::new(ExistingProvider::new(kubeconfig(args), args.workload_image.clone(), args.node_agent))
+        }
+        kind => provider(kind),
+    }
+}
+
+/// Runs experiments, and returns the run's directory with their results. `quick_set` is printed before they run.
+pub fn run_plans(
+    args: &args::RunOptions,
+    plans: Vec<Plan>,
+    quick_set: Option<String>,
+) -> Result<(PathBuf, RunResult)> {
+    let Prepared { plans, settings, wanted, kind } = prepare(args, plans)?;
+    if let Some(text) = quick_set {
+        terminal().say(&text);
+    }
+    let runtime = runtime::of(kind)?;
     let ended = runtime.block_on(async {
         let signals = signals::listen(settings.cancel.clone(), |line| terminal().say(line));
         let signals = signals.context("signals cannot be received")?;
-        let provider: Arc<dyn Provider> = match selected.kind {
-            ProviderKind::Existing => {
-                let image = args.workload_image.clone();
-                Arc::new(ExistingProvider::new(kubeconfig(args), image, args.node_agent))
-            }
-            kind => provider(kind),
-        };
+        let provider = provider_of(args, kind);
         // The preview is only useful at a terminal, not in a log.
-        if selected.kind == ProviderKind::Kind && io::stderr().is_terminal() {
+        if kind == ProviderKind::Kind && io::stderr().is_terminal() {
             let (provider, name, plan) = (Arc::clone(&provider), wanted.name.clone(), plans[0].clone());
             tokio::spawn(async move {
                 preview(&*provider, &name, plan).await.iter().for_each(|text| terminal().say(text));
@@ -282,22 +300,13 @@ async fn run_session(
     // As the record has it.
     let cause = cause.map(|cause| hide_in_urls(&cause.to_string()).to_string());
     let (finished, teardown) = session.finish().await;
-    // Report everything that was recorded, even if finishing the run failed.
-    let results = match &finished {
-        Ok(results) => Some(results.clone()),
-        Err(_) => read_run(&dir, false).ok().map(|reading| reading.recorded),
-    };
+    let results = recorded(&finished, &dir);
     terminal().finish();
     let written = results.as_ref().map_or(Ok(Vec::new()), |results| write_all(&dir, results));
     for path in written.iter().flatten() {
         terminal().say(&format!("written: {}", path.display()));
     }
-    let say = |message: String| terminal().say(&message);
-    let left = teardown.tear_down(&say, signals.next()).await;
-    for (name, _) in left.iter().flatten().filter(|(_, what)| !simulated && *what == Discarded::Complete) {
-        let down = Remedy::cluster_down(name);
-        say(format!("cluster {name} is kept for the next run; to delete it: {down}"));
-    }
+    let left = tear_down(teardown, simulated, signals).await;
     terminal().finish();
     // Last, because the reader of stdout may be slow.
     let text =
@@ -309,6 +318,22 @@ async fn run_session(
     written?;
     ran.map_err(|error| if cause.is_some() { error.context(Printed) } else { error })?;
     Ok((dir, results))
+}
+
+/// Everything that was recorded, even if finishing the run failed.
+pub fn recorded(finished: &Result<RunResult, EngineError>, dir: &Path) -> Option<RunResult> {
+    finished.as_ref().ok().cloned().or_else(|| read_run(dir, false).ok().map(|reading| reading.recorded))
+}
+
+/// Ends a run, and names the clusters that it has created and keeps.
+pub async fn tear_down(teardown: Teardown, simulated: bool, signals: &Signals) -> Result<(), EngineError> {
+    let say = |message: String| terminal().say(&message);
+    let left = teardown.tear_down(&say, signals.next()).await?;
+    for (name, _) in left.iter().filter(|(_, what)| !simulated && *what == Discarded::Complete) {
+        let down = Remedy::cluster_down(name);
+        say(format!("cluster {name} is kept for the next run; to delete it: {down}"));
+    }
+    Ok(())
 }
 
 /// The results for the terminal, which has shown the cause that ended the run.

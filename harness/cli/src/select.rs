@@ -110,6 +110,17 @@ pub fn in_rounds(plans: &[Plan], times: u32) -> Vec<Plan> {
     profiles.flat_map(|plans| (1..=times).flat_map(move |trial| round(trial, plans))).collect()
 }
 
+/// The files that a word of the command line selects; none if it names built-in experiments.
+pub fn files_named(wanted: &str) -> Result<Vec<PathBuf>> {
+    let is_built_in = !looks_like_path(wanted) && with_unsafe()?.iter().any(|plan| selects(wanted, &plan.id));
+    let path = Path::new(wanted);
+    if !path.exists() || is_built_in && !wanted.ends_with('/') {
+        Ok(Vec::new())
+    } else {
+        find_suite_files(path)
+    }
+}
+
 /// `etcd` is an area even if there is a directory of that name; `./etcd` is the directory.
 fn looks_like_path(wanted: &str) -> bool {
     wanted.starts_with(['.', '/']) || has_extension(Path::new(wanted), &["yaml", "yml", "json"])

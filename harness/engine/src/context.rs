@@ -57,6 +57,8 @@ pub struct Context {
     pub reached: CancellationToken,
     /// Set if a program controls the experiment.
     pub remote: Option<RemoteControl>,
+    /// People look for the faults and mend them: the API gets no notes of their undos, and they need not last.
+    pub is_game: bool,
     /// Actions that nodes have not answered yet.
     pub in_flight: InFlight,
     /// The probes' last good answers.
@@ -91,6 +93,7 @@ impl Context {
             cancel: RemoteControl::current().map_or(cancel, |remote| remote.abort),
             reached: CancellationToken::new(),
             remote: RemoteControl::current(),
+            is_game: false,
             in_flight,
             latest: Latest::default(),
             flag_deadlines: Arc::default(),
@@ -204,7 +207,8 @@ impl Context {
         after: Duration,
     ) -> Result<Entry, ExperimentError> {
         let undo = undo.into();
-        let Context { cluster, undo_log, in_flight, .. } = self.clone();
+        let Context { cluster, undo_log, in_flight, is_game, .. } = self.clone();
+        let is_secret = is_game && step != SETUP && matches!(undo, Action::Api(_));
         let to = node.to_owned();
         // Tracked as an in-flight change, so that a delayed request cannot set the deadline after it was cleared.
         let arming = self.in_flight.change(node, step, DISK_LIMIT + ANSWER_LIMIT, async move {
@@ -213,7 +217,7 @@ impl Context {
             let register_undo =
                 move |undo_log: &UndoLog| undo_log.register_undo(provider, &name, &on, step, undo);
             let entry = undo_log.write_within_limit(register_undo).await?;
-            if let Some(note) = entry.note(after) {
+            if let Some(note) = entry.note(after).filter(|_| !is_secret) {
                 let answer = match &note {
                     Action::Api(note) => insist(&*cluster, note, BRIEFLY).await.map(Outcome::from),
                     Action::Node(_) | Action::Driver(_) => perform(&cluster, &to, &note).await,

@@ -36,7 +36,7 @@ use crate::{
     EngineError, audit, backoff,
     context::Context,
     error::ExperimentError,
-    flags, hashes,
+    flags, gameday, hashes,
     leftovers::{self, Snapshots, take_snapshots},
     overhead, probes,
     requirements::unobserved_stream,
@@ -414,6 +414,9 @@ async fn recover(context: &Context, plan: &Plan) -> Result<(), ExperimentError> 
         if !undone && !context.reached.is_cancelled() && live.reached(recorder.clock().now()) {
             recorder.note("the faults end before their time, because every milestone until then was reached");
             context.reached.cancel();
+        }
+        if context.is_game && !undone && !context.reached.is_cancelled() {
+            gameday::end_if_over(context, &live).await;
         }
         if (undone && live.settled(recorder.clock().now())) || Instant::now() >= deadline {
             return Ok(());

@@ -21,6 +21,7 @@ mod context;
 mod error;
 mod experiment;
 mod flags;
+mod gameday;
 mod hashes;
 mod in_flight;
 mod leftovers;

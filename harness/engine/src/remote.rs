@@ -74,7 +74,7 @@ impl RemoteControl {
         self.injected.cancel();
         task.spawn(async move {
             undo.cancelled().await;
-            recorder.note("the faults end before their time, because the test asked for it");
+            recorder.note("the faults end before their time, on request");
             reached.cancel();
         });
         task

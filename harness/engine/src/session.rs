@@ -189,6 +189,11 @@ impl Session {
         PendingUndos { undo_log: Arc::clone(&self.undo_log.state), in_flight: self.in_flight.0.clone() }
     }
 
+    /// The run's recorder, for events that come from outside while an experiment runs.
+    pub fn recorder(&self) -> Recorder {
+        self.recorder.clone()
+    }
+
     /// The run's directory.
     pub fn dir(&self) -> &Path {
         &self.dir
@@ -436,7 +441,7 @@ impl Session {
         let cancel = self.settings.cancel.clone();
         unless_cancelled(&cancel, self.lock(&cluster.fingerprint().cluster)).await??;
         let lock = self.locks.get(&cluster.fingerprint().cluster).cloned();
-        let context = Context::new(
+        let mut context = Context::new(
             cluster,
             lock,
             self.recorder.clone(),
@@ -445,6 +450,7 @@ impl Session {
             self.in_flight.0.clone(),
             trial_seed(self.settings.seed, &plan.id, plan.trial),
         );
+        context.is_game = plan.gameday.is_some();
         let result = experiment::run(&context, plan).await;
         let failures = self.set_up_failures.entry(plan.profile.clone()).or_default();
         match &result {
@@ -525,7 +531,7 @@ impl Session {
         let results = synced.and_then(|()| Ok(read_results(&self.dir)?));
         let clusters = self.clusters.into_values().map(|known| known.handle).collect();
         let Session { undo_log, provider, reaper, locks, .. } = self;
-        (results, Teardown { undo_log, provider, reaper, clusters, locks })
+        (results, Teardown { undo_log, provider, reaper, clusters, locks, keeps_objects: false })
     }
 }
 

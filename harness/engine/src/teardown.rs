@@ -19,9 +19,16 @@ pub struct Teardown {
     pub(crate) locks: Locks,
     /// All clusters that the run has used.
     pub(crate) clusters: Vec<Arc<dyn Cluster>>,
+    pub(crate) keeps_objects: bool,
 }
 
 impl Teardown {
+    /// Leaves recoup's own objects in the clusters, for a run that follows soon.
+    #[must_use]
+    pub fn keeping_objects(self) -> Teardown {
+        Teardown { keeps_objects: true, ..self }
+    }
+
     /// Removes the run's objects from clusters that recoup did not create, deletes its own clusters if they are
     /// unfinished or not to be kept, and dismisses the reaper. If undos are pending, or once `called_off` completes,
     /// the remaining work is left to the reaper. Returns what happened to each cluster that the run created, by name.
@@ -38,6 +45,9 @@ impl Teardown {
         }
         let mut called_off = std::pin::pin!(called_off);
         let withdrawing = async {
+            if self.keeps_objects {
+                return;
+            }
             for cluster in &self.clusters {
                 let name = &cluster.fingerprint().cluster;
                 // If another run has taken over the cluster, it needs its objects, which have the same names.

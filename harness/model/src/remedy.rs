@@ -53,6 +53,16 @@ pub enum Remedy {
     RunHardened(String),
     /// Answers the questions of an acceptance file.
     Accept(PathBuf),
+    /// Runs experiments again and again, with these arguments.
+    Watch(Vec<String>),
+    /// Starts a game day.
+    GameStart,
+    /// Notes what the team of a game day has found.
+    GameNote(String),
+    /// Gives that team a hint.
+    GameHint,
+    /// Ends a game day.
+    GameStop,
     /// Checks the acceptance bundle in the current directory.
     Verify,
 }
@@ -116,6 +126,11 @@ impl Remedy {
             Remedy::RunFile(file) => list(&["run", &file.to_string_lossy()]),
             Remedy::Accept(file) => list(&["accept", &file.to_string_lossy(), "--out", "bundle"]),
             Remedy::RunHardened(id) => list(&["run", id, "--profile", "ha-hardened"]),
+            Remedy::Watch(arguments) => [list(&["watch"]), arguments.clone()].concat(),
+            Remedy::GameStart => list(&["gameday", "start"]),
+            Remedy::GameNote(text) => list(&["gameday", "note", text]),
+            Remedy::GameHint => list(&["gameday", "hint"]),
+            Remedy::GameStop => list(&["gameday", "stop"]),
             Remedy::Verify => list(&["verify", "."]),
         }
     }
@@ -146,6 +161,11 @@ impl Remedy {
             Remedy::RunFile(PathBuf::from("my suites/it's.yaml")),
             Remedy::Accept(PathBuf::from("my questions.yaml")),
             Remedy::RunHardened("etcd/member-loss".to_owned()),
+            Remedy::Watch(vec![name(), "--interval".to_owned(), "5s..10s".to_owned()]),
+            Remedy::GameStart,
+            Remedy::GameNote(name()),
+            Remedy::GameHint,
+            Remedy::GameStop,
             Remedy::Verify,
         ]
     }
@@ -197,13 +217,18 @@ mod tests {
             Remedy::RunFile(_) => 18,
             Remedy::Accept(_) => 19,
             Remedy::RunHardened(_) => 20,
+            Remedy::Watch(_) => 21,
+            Remedy::GameStart => 22,
+            Remedy::GameNote(_) => 23,
+            Remedy::GameHint => 24,
+            Remedy::GameStop => 25,
         }
     }
 
     #[test]
     fn there_is_an_example_of_every_remedy() {
         let kinds: BTreeSet<usize> = Remedy::examples().iter().map(kind).collect();
-        assert_eq!(kinds, (0..=20).collect());
+        assert_eq!(kinds, (0..=25).collect());
     }
 
     #[test]

@@ -244,8 +244,13 @@ fn user_outages(experiment: &ExperimentResult) -> [Option<String>; 2] {
 /// The longest outage of each declared stream since the fault, as clauses, and then one for those that had none.
 pub(crate) fn declared_outages(experiment: &ExperimentResult) -> Vec<String> {
     let name = |stream: &StreamResult| stream.name.split('/').next().unwrap_or_default().to_owned();
+    // Its outage includes the baseline. A milestone has its time.
+    let fails_at_first = |stream: &StreamResult| {
+        let began = stream.outages.first().zip(experiment.faults.first());
+        stream.p50.is_none() && began.is_some_and(|(outage, fault)| outage.start_high < fault.from)
+    };
     let declared: Vec<&StreamResult> =
-        experiment.streams.iter().filter(|one| one.outage_means.is_some()).collect();
+        experiment.streams.iter().filter(|one| one.outage_means.is_some() && !fails_at_first(one)).collect();
     let (mut clauses, mut calm) = (Vec::new(), Vec::new());
     for senders in declared.chunk_by(|a, b| name(a) == name(b)) {
         let outages = senders
@@ -277,6 +282,9 @@ pub fn summarize(experiment: &ExperimentResult) -> String {
         // The name of a `gap` is a pattern, and its detail a sentence.
         let detail = reason.strip_prefix("gap ").and_then(|rest| rest.split_once(": "));
         return sentence(detail.map_or(reason, |(_, detail)| detail));
+    }
+    if let Some(debrief) = &experiment.debrief {
+        return sentence(&crate::debrief::summary(experiment.verdict, debrief));
     }
     let failed = |verdict: Verdict| verdict == Verdict::Fail;
     let (missed, reached): (Vec<&MilestoneResult>, Vec<&MilestoneResult>) =

@@ -6,6 +6,7 @@
 mod acceptance;
 mod brief;
 mod comparison;
+mod debrief;
 mod distributions;
 mod figures;
 mod files;
@@ -26,6 +27,7 @@ mod tradeoff;
 pub use acceptance::{answers_terminal, readme};
 pub use brief::brief;
 pub use comparison::{comparison_json, comparison_markdown, comparison_terminal};
+pub use debrief::{debrief_text, stopwatch};
 pub use figures::summarize;
 pub use files::{FILES, ReportError, write_all};
 pub use html::{html, html_with_answers};

@@ -51,25 +51,25 @@ pub fn rows(root: &Path) -> Result<String> {
         rows.push(row(&name, spec, caught.remove(&*name).unwrap_or_default()));
     }
     anyhow::ensure!(caught.is_empty(), "{CAUGHT} names what is no control: {:?}", caught.keys());
-    Ok(table(&["control", "defect that must be noticed", "experiment", "expected verdict", "noticed"], rows))
+    Ok(table(
+        &["control", "defect that must be noticed", "experiment", "expected verdict", "noticed on"],
+        rows,
+    ))
 }
 
 /// `real` has the results on real clusters, by Kubernetes version.
 fn row(name: &str, Spec { why, experiment, on, expect }: Spec, real: BTreeMap<String, bool>) -> Vec<String> {
     let mut due = expect.verdict.to_string();
-    // Every `cargo test` asserts the results on the simulation.
-    let mut caught: Vec<String> =
-        on.contains(&ProviderKind::Sim).then(|| "sim: yes".to_owned()).into_iter().collect();
-    if on.contains(&ProviderKind::Kind) {
-        if let Some(kind) = expect.on_kind {
-            due = format!("{due} (kind: {kind}, with a note)");
-        }
-        if real.is_empty() {
-            caught.push("kind: not run yet".to_owned());
-        }
-        let said = |caught| if caught { "yes" } else { "**no**" };
-        caught.extend(real.into_iter().map(|(version, caught)| format!("kind {version}: {}", said(caught))));
+    if let Some(kind) = expect.on_kind.filter(|_| on.contains(&ProviderKind::Kind)) {
+        due = format!("{due} (kind: {kind}, with a note)");
     }
+    let kind = match real.iter().find(|(_, caught)| !**caught) {
+        Some((version, _)) => Some(format!("**missed on kind {version}**")),
+        None => (!real.is_empty()).then(|| "kind".to_owned()),
+    };
+    // Every `cargo test` asserts the results on the simulation.
+    let caught: Vec<String> =
+        on.contains(&ProviderKind::Sim).then(|| "sim".to_owned()).into_iter().chain(kind).collect();
     vec![format!("[{name}](../suites/controls/{name}.yaml)"), why, experiment, due, caught.join(", ")]
 }
 
@@ -84,8 +84,8 @@ mod tests {
         let real = BTreeMap::from([("v1".to_owned(), false)]);
         assert_eq!(
             row("a", spec(), real)[3..],
-            ["FAIL (kind: PASS, with a note)", "sim: yes, kind v1: **no**"]
+            ["FAIL (kind: PASS, with a note)", "sim, **missed on kind v1**"]
         );
-        assert_eq!(row("a", spec(), BTreeMap::new())[4], "sim: yes, kind: not run yet");
+        assert_eq!(row("a", spec(), BTreeMap::new())[4], "sim");
     }
 }

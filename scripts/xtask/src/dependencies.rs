@@ -38,6 +38,12 @@ const RULES: &[Rule] = &[
         why: "a report is made from what was recorded and cannot reach a cluster",
     },
     Rule {
+        package: "recoup-import",
+        direct: false,
+        forbidden: &["recoup-clusters", "recoup-engine", "tokio", "reqwest"],
+        why: "an import runs nothing and cannot reach a cluster",
+    },
+    Rule {
         package: "recoup-clusters",
         direct: false,
         forbidden: &["recoup-engine", "recoup-report"],

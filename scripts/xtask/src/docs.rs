@@ -30,9 +30,9 @@ pub fn run(root: &Path, check: bool) -> Result<()> {
         ("docs/experiments.md", "suites", suites(&plans)),
         ("docs/experiments.md", "times", times(&plans)),
         ("docs/controls.md", "controls", controls::rows(root)?),
-        ("docs/recovery.md", "exit codes", table(&["code", "meaning"], codes)),
+        ("docs/exit-codes.md", "exit codes", table(&["code", "meaning"], codes)),
     ];
-    let mut pages = BTreeMap::from([("docs/reference.md", reference::page(&exit_rs)?)]);
+    let mut pages = BTreeMap::from([("docs/reference.md", reference::page()?)]);
     for (path, name, block) in blocks {
         // A page may have several blocks.
         let old = pages.remove(path).map_or_else(|| read(path), Ok)?;

@@ -140,7 +140,11 @@ fn trusted(tls: &Tls) -> Result<ClientConfig, Failure> {
 }
 
 impl HttpStream {
-    pub(super) async fn open(settings: &Http, cluster: &KubernetesCluster) -> Result<HttpStream, Failure> {
+    pub(super) async fn open(
+        settings: &Http,
+        may_be_missing: bool,
+        cluster: &KubernetesCluster,
+    ) -> Result<HttpStream, Failure> {
         let (api, port, probers) = (&cluster.api, settings.port.clone(), cluster.prober.clone());
         let is_inside = settings.is_from_workers();
         let (addresses, host) = match (&settings.service, &settings.pods) {
@@ -149,7 +153,7 @@ impl HttpStream {
                 let lacks = || unfit("the API shows no nodes: request the Service by a `url`");
                 let outside = if is_inside { None } else { Some(node.ok_or_else(lacks)?) };
                 let host = format!("{}.{}.svc", service.name, service.namespace);
-                (Addresses::of_service(service, port, outside, api).await?, Some(host))
+                (Addresses::of_service(service, port, outside, may_be_missing, api).await?, Some(host))
             }
             (_, Some(pods)) => (Addresses::of_pods(pods, port, api).await?, None),
             _ => {

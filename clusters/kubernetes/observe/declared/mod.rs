@@ -20,13 +20,14 @@ pub(crate) use stream::{DeclaredStreams, unfit};
 
 use crate::kubernetes::state::KubernetesCluster;
 
-/// Finds what a stream names in the cluster.
+/// Finds what a stream names in the cluster. With `may_be_missing`, a Service need not exist yet.
 async fn open(
     settings: Settings<'_>,
+    may_be_missing: bool,
     cluster: &KubernetesCluster,
 ) -> Result<Arc<dyn DeclaredStream>, Failure> {
     Ok(match settings {
-        Settings::Http(settings) => Arc::new(HttpStream::open(settings, cluster).await?),
+        Settings::Http(settings) => Arc::new(HttpStream::open(settings, may_be_missing, cluster).await?),
         Settings::Write(settings) => Arc::new(write::DryRun::open(settings, cluster).await?),
         Settings::Token(settings) => Arc::new(token::Reviews::open(settings, cluster).await?),
         Settings::OnWorkers(what) => Arc::new(on_workers::NewObjects::open(*what, cluster)?),

@@ -118,7 +118,10 @@ impl KubernetesCluster {
         try_join_all(declared.iter().map(|(name, spec)| async move {
             let (Some(settings), Some(kind)) = (spec.settings(), spec.kind()) else { return Ok(()) };
             let doing = kind.describe();
-            self.observer.declared.insert(name, patiently(name, &doing, |_| open(settings, self)).await?);
+            self.observer.declared.insert(name, patiently(name, &doing, |_| open(settings, spec.fails_at_first, self)).await?);
+            if spec.fails_at_first {
+                return Ok(());
+            }
             let is_own = |stream: &&Stream| matches!(&stream.observation, Observation::Declared { name: of, .. } if of == name);
             let tries = streams.iter().filter(is_own).map(|stream| {
                 let timeout = stream.rate.timeout.0.min(FIRST_ANSWER);

@@ -9,6 +9,7 @@ mod consent;
 mod exit_zero;
 mod fallback;
 mod files;
+mod import;
 mod incidents;
 mod interrupted;
 mod kind_config;
@@ -23,6 +24,7 @@ mod several_faults;
 mod unfit;
 #[cfg(target_os = "linux")]
 mod unread;
+mod watch;
 
 use std::{
     fs,

@@ -32,6 +32,12 @@ impl Context {
             Target::Worker => self.shuffled_nodes(NodeRole::Worker),
             Target::WorkloadNode => self.workload_nodes().await,
             Target::WorkloadZone => self.workload_zone().await,
+            Target::Zone(zone) => {
+                let nodes = self.cluster.fingerprint().nodes.iter().filter(|node| node.has_zone_like(zone));
+                let mut nodes: Vec<String> = nodes.map(|node| node.name.clone()).collect();
+                self.shuffle(&mut nodes);
+                nodes
+            }
             Target::Zones(zones) => {
                 let nodes = self.cluster.fingerprint().nodes.iter().filter(|node| node.is_in(zones));
                 nodes.map(|node| node.name.clone()).collect()

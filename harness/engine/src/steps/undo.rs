@@ -35,6 +35,9 @@ impl PendingUndo {
     pub async fn undo(self) -> Result<(), ClusterError> {
         let PendingUndo { step, entry } = self;
         let effective = step.context.undo(&entry).await?;
+        if step.context.is_game {
+            return Ok(());
+        }
         let seen = if effective { "there was something to undo" } else { "nothing was left to undo" };
         step.record_evidence(&entry.node, "the fault lasted until it was undone", effective, seen.to_owned());
         Ok(())
@@ -76,6 +79,7 @@ impl StepContext {
         last: Vec<Expected>,
         over: Vec<EvidenceCheck>,
     ) {
+        let (last, over) = if self.context.is_game { Default::default() } else { (last, over) };
         let (counters, states): (Vec<Expected>, Vec<Expected>) =
             last.into_iter().partition(|expected| expected.sign.compare == Compare::Since);
         for expected in &counters {

@@ -25,6 +25,7 @@ use crate::{
         load_slice::Slice,
         processors::Processors,
     },
+    result::RemarkKind,
     suite::Pattern,
     time::{Offset, Span},
 };
@@ -189,6 +190,8 @@ pub struct Timeline {
     /// Health problems after the undo; none if the health was not checked.
     pub(crate) after: Option<Vec<String>>,
     pub(crate) notes: Vec<String>,
+    /// The remarks of a game day.
+    pub(crate) remarks: Vec<(Offset, RemarkKind, String)>,
     /// The seconds of each step's request load, in order.
     pub(crate) loads: BTreeMap<u32, Vec<Slice>>,
     /// For each new Service that was measured: when that was over, the number of others, and the times by node.
@@ -274,6 +277,7 @@ impl Timeline {
             Event::Health { stage: Stage::After, problems } => self.after = Some(problems.clone()),
             Event::MembersListed(listed) => self.membership = Some(listed.clone()),
             Event::Precondition { finding, remedy } => self.notes.push(format!("{finding}: {remedy}")),
+            Event::Remarked { kind, text } => self.remarks.push((at, *kind, text.clone())),
             Event::Note { message } => self.notes.push(message.clone()),
             Event::Containers { stage: Stage::Before, containers } => {
                 self.containers.0 = Some(containers.clone())

@@ -70,6 +70,12 @@ pub struct Node {
 }
 
 impl Node {
+    /// True if its zone has that name in any case. A `*` at the end of the name stands for any text.
+    pub fn has_zone_like(&self, name: &str) -> bool {
+        let (name, zone) = (name.to_lowercase(), self.zone.as_deref().map(str::to_lowercase));
+        zone.is_some_and(|zone| name.strip_suffix('*').map_or(zone == name, |begin| zone.starts_with(begin)))
+    }
+
     /// True if its zone is one of these.
     pub fn is_in(&self, zones: &[String]) -> bool {
         self.zone.as_ref().is_some_and(|zone| zones.contains(zone))

@@ -30,6 +30,9 @@ pub enum Target {
     WorkloadNode,
     /// All nodes, including control planes, of a zone (`topology.kubernetes.io/zone`) in which the workload runs.
     WorkloadZone,
+    /// A node of that zone (`topology.kubernetes.io/zone`), chosen by the run's seed. Case is ignored, and a `*` at the end
+    /// stands for any text.
+    Zone(String),
     /// All nodes of two zones.
     #[serde(skip)]
     Zones([String; 2]),
@@ -53,6 +56,7 @@ impl Target {
         match self {
             Target::Worker | Target::WorkloadNode | Target::SameAs(_) => false,
             Target::WorkloadZone => planes.any(|plane| plane.zone.is_some()),
+            Target::Zone(zone) => planes.any(|plane| plane.has_zone_like(zone)),
             Target::Zones(zones) => planes.any(|plane| plane.is_in(zones)),
             Target::Node(name) => planes.any(|plane| plane.name == *name),
             _ => true,
@@ -71,6 +75,7 @@ impl fmt::Display for Target {
             Target::Worker => f.write_str("a worker, chosen by the seed"),
             Target::WorkloadNode => f.write_str("a worker that runs the workload"),
             Target::WorkloadZone => f.write_str("all nodes of a zone that runs the workload"),
+            Target::Zone(zone) => write!(f, "a node of the zone {zone}, chosen by the seed"),
             Target::Zones([one, other]) => write!(f, "all nodes of {one} and {other}"),
             Target::Node(name) => write!(f, "the node {name}"),
             Target::SameAs(step) => write!(f, "the nodes of step {step}"),

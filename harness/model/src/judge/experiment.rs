@@ -193,7 +193,8 @@ impl LiveJudge {
         let machine = machine_use(timeline);
         let contention = contention(machine.as_ref(), timeline);
         let contention = contention.as_ref();
-        let evidence = gather(timeline);
+        // People may mend a game day's fault at any time, so it need not show for its whole duration.
+        let evidence = if plan.gameday.is_some() { Vec::new() } else { gather(timeline) };
         let windows = windows(timeline);
         let milestones = plan.milestones.iter().map(|one| judge_milestone(timeline, one));
         let assertions = plan.assertions.iter().map(|one| assertion::check(timeline, one, contention));
@@ -227,6 +228,7 @@ impl LiveJudge {
             decisive: decisive(timeline).into_iter().map(|series| series.stream.name.clone()).collect(),
             flags: plan.flags.clone(),
             cures: cures(timeline),
+            debrief: None,
             machine,
             notes: notes
                 .chain(membership)
@@ -237,6 +239,7 @@ impl LiveJudge {
                 .collect(),
         };
         decide(&mut result, timeline, contention);
+        plan.gameday.iter().for_each(|scenario| super::gameday::conclude(&mut result, timeline, scenario));
         let unmeasured = unmeasured(&result, timeline).filter(|_| result.verdict == Verdict::Pass);
         for reason in self.shortfall.iter().cloned().chain(unmeasured) {
             result.verdict = result.verdict.max(Verdict::Inconclusive);

@@ -8,6 +8,7 @@ mod cures;
 mod drained;
 mod evidence;
 mod experiment;
+mod gameday;
 mod growth;
 mod invariants;
 mod load;
@@ -22,4 +23,5 @@ mod slowdown;
 mod steps;
 
 pub use experiment::{LiveJudge, judge};
+pub use gameday::Users;
 pub use steps::BLOCKED;

@@ -116,7 +116,8 @@ pub(crate) fn decisive(timeline: &Timeline) -> Vec<&Series> {
 
 fn decisive_patterns(timeline: &Timeline) -> Vec<Pattern> {
     let plan = &timeline.plan;
-    let milestones = plan.milestones.iter().filter(|m| m.decides() && !matches!(m.when, When::Deleted));
+    let milestones =
+        plan.milestones.iter().filter(|m| plan.depends_on(m) && !matches!(m.when, When::Deleted));
     let patterns = milestones.filter_map(|milestone| milestone.pattern());
     patterns.chain(plan.assertions.iter().flat_map(Assertion::patterns)).collect()
 }
@@ -284,7 +285,14 @@ fn baseline(timeline: &Timeline, series: &Series, reasons: &mut Vec<String>) {
         (expected * 8 / 10).max(FEWEST.min(expected.saturating_sub(2)))
     };
     let name = &series.stream.name;
-    if (counted as u128) < wanted.max(1) {
+    if timeline.plan.fails_at_first(&series.stream.observation) {
+        // Otherwise its first answer would not be the step's doing.
+        if counted > bad {
+            reasons.push(format!(
+                "{name}: it was answered before the first step, although it has `failsAtFirst`"
+            ));
+        }
+    } else if (counted as u128) < wanted.max(1) {
         reasons.push(format!("{name}: {counted} attempts before the fault, at least {wanted} are needed"));
     } else if failed > 0 && may_lose_nothing(timeline, series) {
         reasons.push(format!(

@@ -41,6 +41,8 @@ suites![
     "workload/kill",
     "workload/latency",
     "slo/pod-start",
+    "slo/pod-heal",
+    "slo/scale",
     "slo/api-server-down",
     "kube-proxy/down",
     "kube-proxy/balance",
@@ -77,6 +79,11 @@ pub fn builtin() -> Result<Vec<Plan>, SuiteError> {
 /// True for a built-in plan that runs only if its whole id is named.
 pub fn is_unsafe(plan: &Plan) -> bool {
     plan.id.ends_with(UNSAFE)
+}
+
+/// The built-in scenarios of game days.
+pub fn scenarios() -> Result<Vec<Plan>, SuiteError> {
+    load("suites/gameday/scenarios.yaml", include_str!("../../../../suites/gameday/scenarios.yaml"))
 }
 
 /// The same with the unsafe variants.
@@ -132,9 +139,10 @@ mod tests {
         let prefix = format!("{}/", root.display());
         let found = found.iter().filter_map(|path| path.strip_prefix(&prefix));
         // Controls are tests of the harness, and acceptance files have suites of their own. Those in `scale` take too
-        // long for `--all`.
-        let others =
-            |name: &&str| ["controls/", "acceptance/", "scale/"].iter().any(|dir| name.starts_with(dir));
+        // long for `--all`, and a game day needs people.
+        let others = |name: &&str| {
+            ["controls/", "acceptance/", "scale/", "gameday/"].iter().any(|dir| name.starts_with(dir))
+        };
         let found: BTreeSet<&str> = found.filter(|name| !others(name)).collect();
         assert_eq!(found, SUITES.iter().map(|(name, _)| *name).collect());
         for (name, text) in SUITES {

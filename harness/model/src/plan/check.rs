@@ -294,6 +294,11 @@ fn assertion(one: &Assertion, spec: &ExperimentSpec, variant: &Variant, at: &str
         _ => {}
     }
     for pattern in one.patterns() {
+        let name = pattern.0.split('/').next().unwrap_or_default();
+        let message = format!(
+            "{name} has `failsAtFirst`, so only a milestone can judge it, as in `when: {{succeeds: {name}}}`"
+        );
+        found.refuse(spec.streams.get(name).is_some_and(|stream| stream.fails_at_first), &at, message);
         matches_something(&pattern, spec, &at, found);
     }
 }

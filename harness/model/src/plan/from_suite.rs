@@ -100,6 +100,7 @@ fn plans_of(read: &ExperimentFile, document: &Document<'_>) -> Result<Vec<Plan>,
         check::variant(spec, variant, &at, &mut found);
         suite::check(&spec.expects, &variant.expects, &format!("{at}.expects"), &mut found);
         check_predicted(read, variant, &at, &mut found);
+        variant.gameday.iter().for_each(|game| game.check(spec, variant, &at, &mut found));
     }
     SuiteError::check(found.into_problems())?;
     Ok(spec.variants.iter().map(|variant| plan(read, variant)).collect())
@@ -190,10 +191,11 @@ fn with_budgets(mut plan: Plan) -> Plan {
     let usual = predict::predict(&plan, &Configuration::documented(predict::DEFAULT_MINOR, 3));
     let is_foreign = |step: &Step| matches!(step, Step::KillPods(kill) if !kill.is_predictable());
     let kills_others = plan.steps.iter().any(is_foreign);
+    let is_game = plan.gameday.is_some();
     for milestone in &mut plan.milestones {
         milestone.within = match milestone.within {
             None if kills_others && milestone.when == When::Replaced => None,
-            None if usual.contains_key(&milestone.name) => Some(Within::Predicted),
+            None if usual.contains_key(&milestone.name) && !is_game => Some(Within::Predicted),
             None | Some(Within::Unlimited) => None,
             given => given,
         };
@@ -228,6 +230,7 @@ fn plan(read: &ExperimentFile, variant: &Variant) -> Plan {
         milestones: merged_milestones(&spec.milestones, &variant.milestones),
         assertions: spec.assertions.iter().chain(&variant.assertions).cloned().collect(),
         expects: Some(spec.expects.iter().chain(&variant.expects).cloned().collect()),
+        gameday: variant.gameday.clone(),
         earlier: Vec::new(),
         predictions: BTreeMap::new(),
         grace: BTreeMap::new(),

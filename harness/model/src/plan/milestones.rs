@@ -35,8 +35,8 @@ impl Plan {
     /// A warning if it has milestones and none of them can fail the experiment, unless assertions judge its only fault.
     pub fn budget_warning(&self) -> Option<String> {
         let several = self.faults().len() > 1;
-        let is_judged =
-            self.milestones.iter().any(Milestone::decides) || (!several && !self.assertions.is_empty());
+        let is_judged = self.milestones.iter().any(|one| self.depends_on(one))
+            || (!several && !self.assertions.is_empty());
         if is_judged || self.milestones.is_empty() {
             return None;
         }

@@ -18,13 +18,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     action::KubeProxyMode,
-    cluster::safeguard::Safeguard,
+    cluster::{observation::Observation, safeguard::Safeguard},
     defaults::{is_one, number},
     faults::{Apply, Count, ManifestFault, Rebuild, Step, Upgrade},
     plan::predict::Prediction,
     probes::{ProbeSpecs, Stream},
     streams::Streams,
-    suite::{Assertion, Expected, Flags, Milestone, SetupStep, Within, WorkloadSpec},
+    suite::{Assertion, Expected, Flags, GameDay, Milestone, SetupStep, Within, WorkloadSpec},
     time::{Offset, Span},
 };
 
@@ -65,6 +65,8 @@ pub struct Plan {
     pub steps: Vec<Step>,
     pub milestones: Vec<Milestone>,
     pub assertions: Vec<Assertion>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gameday: Option<GameDay>,
     /// None in older records, where bystanders do not affect the verdict.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expects: Option<Vec<Expected>>,
@@ -115,6 +117,17 @@ impl Plan {
             Step::Apply(apply) => Some(apply),
             _ => None,
         }))
+    }
+
+    /// True if the verdict depends on this milestone. Those of a game day need no budget for that.
+    pub(crate) fn depends_on(&self, milestone: &Milestone) -> bool {
+        milestone.decides() || self.gameday.is_some()
+    }
+
+    /// True for a declared stream that fails until a step creates what it asks for.
+    pub fn fails_at_first(&self, observation: &Observation) -> bool {
+        let Observation::Declared { name, .. } = observation else { return false };
+        self.declared.get(name).is_some_and(|stream| stream.fails_at_first)
     }
 
     /// What becomes of the cluster, if a step changes it for good.

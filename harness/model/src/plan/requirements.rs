@@ -132,7 +132,7 @@ pub fn requirements(plan: &Plan) -> Requirements {
     if asked.any(|pattern| pattern.0.starts_with("etcd/")) {
         needs.capabilities.push(Capability::EtcdAccess);
     }
-    let decisive = plan.milestones.iter().filter(|one| one.decides()).filter_map(Milestone::pattern);
+    let decisive = plan.milestones.iter().filter(|one| plan.depends_on(one)).filter_map(Milestone::pattern);
     let decisive: Vec<Pattern> =
         decisive.chain(plan.assertions.iter().flat_map(Assertion::patterns)).collect();
     needs.workload |= decisive.iter().any(Pattern::is_from_nodes);

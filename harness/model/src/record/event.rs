@@ -15,7 +15,7 @@ use crate::{
         topology::Fingerprint,
     },
     plan::Plan,
-    result::ExperimentResult,
+    result::{ExperimentResult, RemarkKind},
     time::{Offset, Span},
 };
 
@@ -233,6 +233,8 @@ pub enum Event {
     Processors(Processors),
     /// recoup itself was not scheduled: it was to run at `from` and ran at `to`. Responses in between were read late.
     Stalled { from: Offset, to: Offset },
+    /// Something that was said or found during a game day.
+    Remarked { kind: RemarkKind, text: String },
     /// Information for readers of the record.
     Note { message: String },
     /// An experiment ended and was judged. `recoup judge` computes the result again.

@@ -4,8 +4,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AssertionResult, Bystander, Cause, LoadResult, MachineUse, MetricMove, MilestoneResult, ServiceGrowth,
-    StreamResult, Verdict, WindowSpan,
+    AssertionResult, Bystander, Cause, Debrief, LoadResult, MachineUse, MetricMove, MilestoneResult,
+    ServiceGrowth, StreamResult, Verdict, WindowSpan,
 };
 use crate::{defaults::number, plan::EarlierTry, suite::Flags, time::Offset};
 
@@ -137,6 +137,9 @@ pub struct ExperimentResult {
     /// Settings that the cluster lacks, and that shorten an outage that the experiment has shown.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cures: Vec<Cure>,
+    /// The result of a game day.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub debrief: Option<Debrief>,
     /// Notes, such as problems that were repaired before the experiment.
     pub notes: Vec<String>,
 }

@@ -1,6 +1,7 @@
 //! The data types of `results.json`. The modules `judge` and `trials` compute them.
 
 mod conditions;
+mod debrief;
 mod experiment;
 pub mod former_keys;
 mod load;
@@ -13,6 +14,7 @@ mod stream;
 mod verdict;
 
 pub use conditions::{AssertionResult, BYSTANDER, Bystander, Change, MilestoneResult};
+pub use debrief::{Debrief, Remark, RemarkKind};
 pub use experiment::{Cure, ExperimentResult, FaultWindow, StateRow, StateSpan};
 pub use load::{Capacity, LoadResult, LoadSecond, LoadStage, StageState, VerbTimes};
 pub use machine::MachineUse;

@@ -59,6 +59,9 @@ macro_rules! kinds {
             /// A slower response counts as an outage from the request to the response.
             #[serde(default, skip_serializing_if = "Option::is_none")]
             pub slow: Option<Span>,
+            /// For `http` and `pods`: it fails until a step creates what it asks for (default false).
+            #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+            pub fails_at_first: bool,
         }
 
         /// The settings of a stream, by its kind.
@@ -125,6 +128,8 @@ impl StreamSpec {
     fn check(&self, refuse: &mut Refuse<'_>) {
         let given = self.given();
         refuse(given.len() != 1, "", &format!("needs exactly one of {}", Self::KEYS.join(", ")));
+        let may_fail = self.http.is_some() || self.pods.is_some();
+        refuse(self.fails_at_first && !may_fail, ".failsAtFirst", "is only for `http` and `pods`");
         for (key, kind) in given {
             kind.check(&mut |condition, field, message| {
                 refuse(condition, &format!(".{key}{field}"), message)

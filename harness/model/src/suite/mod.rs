@@ -2,6 +2,7 @@
 
 mod assertion;
 mod expects;
+mod gameday;
 mod setup;
 pub mod yaml;
 
@@ -11,6 +12,7 @@ pub use assertion::{
 };
 pub(crate) use expects::check;
 pub use expects::{CONTAINERS, ContainerRestarts, Expected};
+pub use gameday::GameDay;
 pub use setup::SetupStep;
 
 use std::{
@@ -225,6 +227,9 @@ pub struct Variant {
     /// Its own assertions.
     #[serde(default)]
     pub assertions: Vec<Assertion>,
+    /// Makes it the scenario of a game day.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gameday: Option<GameDay>,
     /// Its own expected changes of bystanders.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub expects: Vec<Expected>,

@@ -124,3 +124,14 @@ fn observe_reads_a_map_or_a_suite() {
         assert!(found.contains(expected), "{found}");
     }
 }
+
+#[test]
+fn a_stream_that_fails_at_first_is_timed_only_if_it_did() {
+    let judged = |from| {
+        let mut scenario =
+            scenario(KUBELET, "  milestones: [{name: up, when: {succeeds: web}, within: 10s}]");
+        scenario.plan.declared.entry("web".into()).and_modify(|stream| stream.fails_at_first = true);
+        scenario.down("web", from, 15.0).judged().verdict
+    };
+    assert_eq!([0.0, 5.0, 15.0].map(judged), [Verdict::Pass, Verdict::Inconclusive, Verdict::Inconclusive]);
+}

@@ -5,6 +5,7 @@ mod bystanders;
 mod common;
 mod declared;
 mod evidence;
+mod gameday;
 mod growth;
 mod incidents;
 mod ingress;

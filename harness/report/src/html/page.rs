@@ -22,6 +22,7 @@ use super::{
 };
 use crate::{
     acceptance::answers_html,
+    debrief::{debrief_html, headline},
     figures::{self, INCOMPLETE, SIMULATED},
     repetition::{self, Group},
 };
@@ -57,6 +58,7 @@ pub(super) fn page(run: &RunResult, answers: &[Answered<'_>]) -> Markup {
                 main {
                     (head(run, &names))
                     @if !answers.is_empty() { (answers_html(answers)) }
+                    @for debrief in run.experiments.iter().filter_map(|one| one.debrief.as_ref()) { (debrief_html(debrief)) }
                     (compared(run))
                     (compared_services(run))
                     @for group in &Group::all(run) {
@@ -89,6 +91,8 @@ fn head(run: &RunResult, names: &Names) -> Markup {
         Verdict::Inconclusive => "some experiments were inconclusive",
         Verdict::Skipped => "no experiment ran",
     };
+    let debrief = run.experiments.iter().find_map(|one| one.debrief.as_ref());
+    let summary = debrief.map_or(summary, |debrief| headline(run.verdict(), debrief));
     html! {
         header {
             h1 { (chip(run.verdict())) " " (figures::sentence(summary)) }

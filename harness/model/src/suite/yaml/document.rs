@@ -225,6 +225,11 @@ impl Document<'_> {
         self.node(path).is_some()
     }
 
+    /// The line of each field in the file, by its path.
+    pub(super) fn lines(&self) -> BTreeMap<String, usize> {
+        self.by_path.iter().map(|(path, n)| (path.clone(), self.nodes[*n].at.0 + self.lines_before)).collect()
+    }
+
     /// The paths of the entries of the map at that path.
     pub(crate) fn entries(&self, path: &str) -> impl Iterator<Item = &str> {
         let paths = self.nodes.iter().map(|node| node.path.as_str());

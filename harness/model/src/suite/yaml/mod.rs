@@ -4,6 +4,7 @@
 
 mod document;
 mod findings;
+mod foreign;
 mod problem;
 mod scan;
 mod text;
@@ -12,5 +13,6 @@ mod wording;
 pub(crate) use document::{Document, documents, only_document};
 pub use document::{parse, parse_manifests};
 pub(crate) use findings::Findings;
+pub use foreign::{Untyped, parse_untyped, write};
 pub use problem::{Problem, SuiteError};
 pub use text::decode;

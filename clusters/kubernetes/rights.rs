@@ -1,0 +1,345 @@
+//! The least rights with which plans run on a cluster that is known by its kubeconfig.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use recoup_model::{
+    cluster::{
+        objects::{ObjectRef, PodSelector},
+        observation::LEASES,
+    },
+    faults::{Apply, Step, Target},
+    plan::Plan,
+    streams::{CleanUp, Settings, StreamSpec},
+    suite::SetupStep,
+};
+use serde_json::{Value, json};
+
+use super::{objects::namespace, workload::manifests::NAMESPACE};
+use crate::{ClusterError, Objects, cluster::LOAD_NAMESPACE};
+
+/// What recoup may put into its namespace, beyond the objects of its probes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum OwnPods {
+    /// No pods.
+    #[default]
+    None,
+    /// Its workload and probers.
+    Workload,
+    /// Also a privileged agent on every node.
+    Agents,
+}
+
+/// The API group and resource of a rule, and the one object that it is for.
+type Subject = (String, String, Option<String>);
+
+/// Verbs by namespace and subject. Those without a namespace hold in the whole cluster.
+#[derive(Debug, Default)]
+pub struct Rights(BTreeMap<Option<String>, BTreeMap<Subject, BTreeSet<&'static str>>>);
+
+const SYSTEM: Option<&str> = Some("kube-system");
+const OWN: Option<&str> = Some(NAMESPACE);
+const LEASE: &str = "leases.coordination.k8s.io";
+const DEPLOYMENT: &str = "deployments.apps";
+/// The verbs with which recoup keeps objects of its own.
+const MANAGE: &[&str] = &["get", "list", "create", "patch", "delete"];
+
+impl Rights {
+    /// The rights for these plans, whose manifests are read.
+    ///
+    /// # Errors
+    /// If `api` does not know a kind that they name.
+    pub async fn of(plans: &[Plan], pods: OwnPods, api: &dyn Objects) -> Result<Rights, ClusterError> {
+        let mut rights = Rights::of_any_plan(pods);
+        let mut named = Vec::new();
+        for plan in plans {
+            for step in &plan.setup {
+                if let SetupStep::Apply(apply) = step {
+                    rights.add_apply(apply, &mut named);
+                }
+            }
+            plan.steps.iter().for_each(|step| rights.add_step(step, &mut named));
+            plan.declared
+                .values()
+                .filter_map(StreamSpec::settings)
+                .for_each(|one| rights.add_stream(one, &mut named));
+            if plan.workload.ingress.is_some() {
+                rights.add(OWN, "ingresses.networking.k8s.io", None, MANAGE);
+            }
+        }
+        let mut created = BTreeSet::new();
+        for Named { object, part, verbs } in named {
+            let doing = format!("find the rights for {object}");
+            let found = api
+                .resource_of(&object.kind)
+                .await
+                .map_err(|failure| ClusterError::Api { doing, failure })?;
+            let resource = format!("{}{part}.{}", found.plural, found.group);
+            let namespace = object.namespace.as_deref().filter(|_| found.namespaced);
+            rights.add(namespace, &resource, Some(&object.name), verbs);
+            // A name cannot limit a creation.
+            if verbs.contains(&"delete") {
+                rights.add(namespace, &resource, None, &["create"]);
+                created.extend((resource == "namespaces.").then_some(object.name));
+            }
+        }
+        // A role would go with its namespace.
+        for rules in created.into_iter().filter_map(|name| rights.0.remove(&Some(name))).collect::<Vec<_>>() {
+            for (subject, verbs) in rules {
+                rights.0.entry(None).or_default().entry(subject).or_default().extend(verbs);
+            }
+        }
+        Ok(rights)
+    }
+
+    /// Allows verbs on a resource, which is written as `PLURAL.GROUP`.
+    pub fn add(
+        &mut self,
+        namespace: Option<&str>,
+        resource: &str,
+        name: Option<&str>,
+        verbs: &[&'static str],
+    ) {
+        let (plural, group) = resource.split_once('.').unwrap_or((resource, ""));
+        let subject = (group.to_owned(), plural.to_owned(), name.map(str::to_owned));
+        let rules = self.0.entry(namespace.map(str::to_owned)).or_default();
+        rules.entry(subject).or_default().extend(verbs);
+    }
+
+    fn of_any_plan(pods: OwnPods) -> Rights {
+        let mut rights = Rights::default();
+        rights.add(None, "nodes", None, &["list"]);
+        rights.add(None, "ingressclasses.networking.k8s.io", None, &["list"]);
+        for name in [SYSTEM, Some(LOAD_NAMESPACE)] {
+            rights.add(None, "namespaces", name, &["get"]);
+        }
+        rights.add(None, "namespaces", OWN, &["get", "patch"]);
+        rights.add(Some("default"), "endpoints", Some("kubernetes"), &["get"]);
+        for lease in LEASES {
+            rights.add(SYSTEM, LEASE, Some(lease), &["get"]);
+        }
+        rights.add(SYSTEM, "daemonsets.apps", Some("kube-proxy"), &["get"]);
+        for resource in ["pods", "events"] {
+            rights.add(SYSTEM, resource, None, &["list"]);
+            rights.add(OWN, resource, None, &["list"]);
+        }
+        rights.add(OWN, "configmaps", None, &[MANAGE, &["watch", "deletecollection"]].concat());
+        rights.add(OWN, LEASE, None, &["get", "create", "patch", "delete"]);
+        rights.add(OWN, "secrets", None, &["get", "list", "create", "delete"]);
+        rights.add(OWN, "serviceaccounts", Some("default"), &["get"]);
+        rights.add(OWN, "daemonsets.apps", None, &["get"]);
+        if pods >= OwnPods::Workload {
+            for resource in ["pods", "services", DEPLOYMENT, "daemonsets.apps", "poddisruptionbudgets.policy"]
+            {
+                rights.add(OWN, resource, None, MANAGE);
+            }
+            rights.add(OWN, "deployments/scale.apps", None, &["get", "patch"]);
+            rights.add(OWN, "endpointslices.discovery.k8s.io", None, MANAGE);
+            rights.add(OWN, "pods/log", None, &["get"]);
+        }
+        if pods == OwnPods::Agents {
+            rights.add(OWN, "secrets", None, &["patch"]);
+            rights.add(Some("kube-node-lease"), LEASE, None, &["get", "list"]);
+        }
+        rights
+    }
+
+    fn add_pods(&mut self, of: &PodSelector, verbs: &[&'static str]) {
+        let lease = of.holder_of.as_deref().and_then(|lease| lease.split_once('/'));
+        lease.iter().for_each(|(namespace, name)| self.add(Some(namespace), LEASE, Some(name), &["get"]));
+        let namespace =
+            Some(&*of.namespace).filter(|name| !name.is_empty()).or(lease.map(|(namespace, _)| namespace));
+        self.add(namespace, "pods", None, verbs);
+        of.deployment.iter().for_each(|name| self.add(namespace, DEPLOYMENT, Some(name), &["get"]));
+    }
+
+    /// The rights to say why the pods of a namespace are not ready.
+    fn add_diagnosis(&mut self, namespace: Option<&str>) {
+        self.add(namespace, "pods", None, &["list"]);
+        self.add(namespace, "events", None, &["list"]);
+    }
+
+    fn add_apply(&mut self, apply: &Apply, named: &mut Vec<Named>) {
+        for manifest in apply.loaded.iter().flatten().chain(&apply.objects) {
+            let object =
+                ObjectRef::of_manifest(manifest, Some(apply.namespace.as_deref().unwrap_or("default")));
+            if manifest["kind"] == "Pod" || manifest["spec"]["template"].is_object() {
+                self.add_diagnosis(object.namespace.as_deref());
+            }
+            named.push(Named::whole(&object, &["get", "patch", "delete"]));
+        }
+    }
+
+    fn add_step(&mut self, step: &Step, named: &mut Vec<Named>) {
+        if let Some(Target::NodeOf(pods)) = step.on() {
+            self.add_pods(pods, &["list"]);
+        }
+        match step {
+            Step::Apply(apply) => self.add_apply(apply, named),
+            Step::Patch(patch) => named.push(Named::whole(&patch.object, &["get", "patch"])),
+            Step::Delete(delete) => named.push(Named::whole(&delete.object, &["get", "delete"])),
+            Step::Scale(scale) => {
+                named.push(Named { part: "/scale", ..Named::whole(&scale.object, &["get", "patch"]) })
+            }
+            Step::KillPods(kill) => {
+                let verbs: &[&str] = if kill.signal.is_some() { &["list"] } else { &["list", "delete"] };
+                kill.of.iter().for_each(|of| self.add_pods(of, verbs));
+            }
+            Step::Cordon(_) => self.add(None, "nodes", None, &["get", "patch"]),
+            Step::Drain(drain) => {
+                self.add(None, "nodes", None, &["get", "patch"]);
+                self.add(None, "pods", None, &["list"]);
+                let namespace = drain.of.as_ref().map(|of| &*of.namespace).filter(|name| !name.is_empty());
+                self.add(namespace, "pods/eviction", None, &["create"]);
+                drain.of.iter().for_each(|of| self.add_pods(of, &["list"]));
+            }
+            Step::Clone(clone) => {
+                let namespace = clone.deployment.split('/').next();
+                self.add(namespace, DEPLOYMENT, None, &["get", "create", "delete"]);
+                self.add_diagnosis(namespace);
+            }
+            // The others act on nodes, or in recoup's own namespace.
+            _ => {}
+        }
+    }
+
+    fn add_stream(&mut self, settings: Settings<'_>, named: &mut Vec<Named>) {
+        match settings {
+            Settings::Http(http) => {
+                http.service
+                    .iter()
+                    .for_each(|one| self.add(Some(&one.namespace), "services", Some(&one.name), &["get"]));
+                http.pods.iter().for_each(|of| self.add_pods(of, &["list"]));
+                if http.url.is_some() && http.from.is_some() {
+                    self.add(SYSTEM, "services", None, &["list"]);
+                }
+            }
+            Settings::Dns(_) => self.add(SYSTEM, "services", None, &["list"]),
+            Settings::Lease(lease) => {
+                self.add(Some(&lease.0.namespace), LEASE, Some(&lease.0.name), &["get"])
+            }
+            Settings::ReadyPods(pods) => self.add_pods(&pods.of(), &["list"]),
+            Settings::Reconcile(reconcile) => named.push(Named::whole(&reconcile.object, &["get", "patch"])),
+            Settings::Write(write) => named.push(Named::whole(&write.0, &["get", "patch"])),
+            Settings::Token(token) => {
+                self.add(
+                    Some(&token.of.namespace),
+                    "serviceaccounts/token",
+                    Some(&token.of.name),
+                    &["create"],
+                );
+                self.add(None, "tokenreviews.authentication.k8s.io", None, &["create"]);
+            }
+            Settings::CleanUp(CleanUp::Namespace) => {
+                self.add(None, "namespaces", Some("recoup-deleted"), MANAGE)
+            }
+            Settings::CleanUp(CleanUp::Owner) | Settings::OnWorkers(_) => {}
+        }
+    }
+
+    /// recoup's namespace, and roles of that name that give these rights to the service account of the same name in the
+    /// namespace of the same name.
+    pub fn manifests(&self, name: &str) -> Vec<Value> {
+        let mut own = namespace::manifest(NAMESPACE).object;
+        own["metadata"]["labels"][namespace::KEEP] = json!(name);
+        let roles = self.0.iter().flat_map(|(namespace, rules)| {
+            let rules: Vec<Value> = rules.iter().map(|(subject, verbs)| rule(subject, verbs)).collect();
+            let (kind, group) =
+                (if namespace.is_some() { "Role" } else { "ClusterRole" }, "rbac.authorization.k8s.io");
+            let mut metadata = json!({ "name": name });
+            namespace.iter().for_each(|namespace| metadata["namespace"] = json!(namespace));
+            let version = format!("{group}/v1");
+            let binding = json!({
+                "apiVersion": version, "kind": format!("{kind}Binding"), "metadata": metadata,
+                "roleRef": { "apiGroup": group, "kind": kind, "name": name },
+                "subjects": [{ "kind": "ServiceAccount", "name": name, "namespace": name }],
+            });
+            [json!({ "apiVersion": version, "kind": kind, "metadata": metadata, "rules": rules }), binding]
+        });
+        std::iter::once(own).chain(roles).collect()
+    }
+}
+
+fn rule((group, resource, name): &Subject, verbs: &BTreeSet<&str>) -> Value {
+    let mut rule = json!({ "apiGroups": [group], "resources": [resource], "verbs": verbs });
+    name.iter().for_each(|name| rule["resourceNames"] = json!([name]));
+    rule
+}
+
+/// An object of a kind that only the cluster can name the resource of.
+struct Named {
+    object: ObjectRef,
+    /// Its subresource with a slash, or nothing.
+    part: &'static str,
+    /// With `delete`, it is also created.
+    verbs: &'static [&'static str],
+}
+
+impl Named {
+    fn whole(object: &ObjectRef, verbs: &'static [&'static str]) -> Named {
+        Named { object: object.clone(), part: "", verbs }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use async_trait::async_trait;
+    use recoup_model::{
+        actions::{ApiAction, ApiReport},
+        cluster::observation::Failure,
+        plan::from_suite::load,
+    };
+
+    use super::*;
+    use crate::ResourceName;
+
+    struct Kinds;
+
+    #[async_trait]
+    impl Objects for Kinds {
+        async fn request(&self, action: &ApiAction) -> Result<ApiReport, Failure> {
+            panic!("{action:?}")
+        }
+
+        async fn resource_of(&self, kind: &str) -> Result<ResourceName, Failure> {
+            let (group, plural) = if kind == "deploy" { ("apps", "deployments") } else { ("", "namespaces") };
+            Ok(ResourceName { group: group.into(), plural: plural.into(), namespaced: kind == "deploy" })
+        }
+    }
+
+    async fn rights(setup: &str) -> Rights {
+        let suite = format!(
+            "{{apiVersion: recoup/v1, kind: Experiment, metadata: {{name: a/b}}, spec: {{hypothesis: h, profile: ha, \
+             setup: [{setup}], assertions: [noLostWrites], variants: [{{name: default, steps: [\
+             scale: {{object: shop/deploy/web, replicas: 0}}, killPods: {{of: {{namespace: shop}}, count: 1}}]}}]}}}}"
+        );
+        Rights::of(&load("f", &suite).unwrap(), OwnPods::None, &Kinds).await.unwrap()
+    }
+
+    #[tokio::test]
+    async fn a_step_gets_rights_on_what_it_names_and_nothing_else_is_changed_outside_of_recoups_namespace() {
+        let rights = rights("").await;
+        let changes = rights.0.iter().filter(|(namespace, _)| namespace.as_deref() != OWN).flat_map(
+            |(namespace, rules)| {
+                let changing = rules
+                    .iter()
+                    .filter(|(_, verbs)| verbs.iter().any(|verb| !["get", "list"].contains(verb)));
+                changing
+                    .map(move |((_, resource, name), _)| (namespace.as_deref(), &**resource, name.as_deref()))
+            },
+        );
+        let expected = [
+            (None, "namespaces", OWN),
+            (Some("shop"), "pods", None),
+            (Some("shop"), "deployments/scale", Some("web")),
+        ];
+        assert_eq!(changes.collect::<Vec<_>>(), expected);
+    }
+
+    #[tokio::test]
+    async fn no_role_is_put_into_a_namespace_that_a_set_up_creates() {
+        let rights =
+            rights("apply: {objects: [{apiVersion: v1, kind: Namespace, metadata: {name: shop}}]}").await;
+        assert!(!rights.0.contains_key(&Some("shop".into())));
+        assert!(rights.0[&None][&(String::new(), "pods".into(), None)].contains("delete"));
+    }
+}

@@ -1,0 +1,34 @@
+//! Requests to the user's own servers: the webhook and Prometheus.
+
+use std::{error::Error, time::Duration};
+
+use anyhow::Result;
+use reqwest::{Client, Url, redirect::Policy};
+
+use crate::exit::{CliError, Exit};
+
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The URL of an option. Errors do not repeat it, because it may be a secret.
+pub fn url(option: &str, text: &str) -> Result<Url, CliError> {
+    let url = Url::parse(text.trim()).ok().filter(|url| ["http", "https"].contains(&url.scheme()));
+    url.ok_or_else(|| {
+        CliError::new(Exit::Usage, format!("{option} is no URL"), "begin it with http:// or https://")
+    })
+}
+
+/// A client for that URL.
+pub fn client(url: &Url) -> Result<Client> {
+    rustls::crypto::ring::default_provider().install_default().ok();
+    // After a redirect, a POST would arrive as a GET, and count as delivered.
+    let builder = Client::builder().timeout(TIMEOUT).redirect(Policy::none());
+    // An image may have no authorities.
+    Ok(if url.scheme() == "http" { builder.tls_certs_only([]) } else { builder }.build()?)
+}
+
+/// The last cause of an error, without the URL.
+pub fn cause(error: reqwest::Error) -> String {
+    let error = error.without_url();
+    let causes = std::iter::successors(Some(&error as &dyn Error), |error| (*error).source());
+    causes.last().map(ToString::to_string).unwrap_or_default()
+}

@@ -1,0 +1,193 @@
+//! Actions and probes.
+
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::values::Values;
+use crate::{
+    draft::{Check, Fault, Item},
+    faults::{Pods, header, node_named, one_namespace, url, with},
+    source::{Field, Read},
+    text::{literal, mapping, scalar, time},
+};
+
+/// The function of chaostoolkit-kubernetes that an activity calls.
+fn function(provider: &Field<'_>) -> Read<String> {
+    provider.skip(&["secrets"]);
+    match &*provider.at("type").required()? {
+        "python" if provider.at("module").required()?.starts_with("chaosk8s.") => {
+            provider.at("func").required()
+        }
+        "python" => Err(provider
+            .at("module")
+            .refuse("recoup knows only the functions of chaosk8s, and runs no Python")),
+        "process" => Err(provider.refuse("a suite runs no commands")),
+        _ => Err(provider.refuse("recoup sends requests only to measure")),
+    }
+}
+
+fn namespace(arguments: &Field<'_>, values: &Values<'_>) -> Read<String> {
+    let field = arguments.at("ns");
+    one_namespace(&field, values.text(&field)?.or(Some("default".to_owned())))
+}
+
+fn pods(arguments: &Field<'_>, values: &Values<'_>) -> Read<Pods> {
+    Ok(Pods {
+        namespace: namespace(arguments, values)?,
+        selector: values.text(&arguments.at("label_selector"))?,
+        deployment: None,
+    })
+}
+
+pub fn action(activity: &Field<'_>, values: &Values<'_>) -> Read<Item> {
+    let provider = activity.at("provider");
+    let arguments = provider.at("arguments");
+    let name = || values.required(&arguments.at("name"));
+    let object = |kind: &str| {
+        Ok(("object", scalar(&format!("{}/{kind}/{}", namespace(&arguments, values)?, name()?))))
+    };
+    let (key, fields) = match &*function(&provider)? {
+        "terminate_pods" => return terminate(&arguments, values),
+        "scale_deployment" | "scale_microservice" => {
+            let replicas = values
+                .count(&arguments.at("replicas"))?
+                .ok_or_else(|| arguments.at("replicas").refuse("it is missing"))?;
+            ("scale", vec![object("deployment")?, ("replicas", replicas.to_string())])
+        }
+        "delete_deployment" => ("delete", vec![object("deployment")?]),
+        "delete_service" | "remove_service_endpoint" => ("delete", vec![object("service")?]),
+        "cordon_node" => ("cordon", vec![("on", node_named(&name()?))]),
+        "drain_nodes" => {
+            arguments.skip(&["delete_pods_with_local_storage"]);
+            let within = arguments.at("timeout").seconds()?.unwrap_or(Duration::from_secs(120));
+            ("drain", vec![("on", node_named(&name()?)), ("within", time(within))])
+        }
+        _ => return Err(provider.at("func").refuse("recoup does not translate this function")),
+    };
+    Ok(Item::from(Fault { key, fields, ..Fault::default() }).differs(true, "recoup undoes it at the end."))
+}
+
+fn terminate(arguments: &Field<'_>, values: &Values<'_>) -> Read<Item> {
+    let (number, is_share) = (
+        values.count(&arguments.at("qty"))?.unwrap_or(1),
+        arguments.at("mode").text()?.as_deref() == Some("percentage"),
+    );
+    let is_all = arguments.at("all").flag()? == Some(true);
+    let amount = match (is_all, is_share) {
+        (true, _) => ("share", "100%".to_owned()),
+        (false, true) => ("share", format!("{number}%")),
+        (false, false) => ("count", number.to_string()),
+    };
+    let grace = arguments.at("grace_period");
+    let grace = if grace.take() == -1 { None } else { grace.seconds()? };
+    let how = Some(grace.unwrap_or(Duration::from_secs(30))).filter(|grace| !grace.is_zero());
+    arguments.skip(&["order"]);
+    let is_ordered = arguments.at("rand").flag()? != Some(true) && !is_all;
+    Ok(Item::from(pods(arguments, values)?.kill(amount, how.map(|grace| ("grace", time(grace)))))
+        .differs(
+            is_ordered,
+            "There, the pods are taken in order. Here, the run's seed chooses among the ready ones.",
+        )
+        .differs(grace.is_none(), "There, the pods get their own grace period. 30s is Kubernetes' default."))
+}
+
+pub fn probe(activity: &Field<'_>, values: &Values<'_>) -> Read<Item> {
+    let (provider, tolerance) = (activity.at("provider"), activity.at("tolerance"));
+    let name = activity.at("name").text()?.unwrap_or_default();
+    if provider.value["type"] == "http" {
+        return http(name, &provider, &tolerance, values);
+    }
+    let arguments = provider.at("arguments");
+    match &*function(&provider)? {
+        "count_pods" if arguments.at("phase").text()?.is_none_or(|phase| phase == "Running") => {
+            let least = if tolerance.items().len() == 2 {
+                tolerance.items().swap_remove(0)
+            } else {
+                tolerance.clone()
+            };
+            let least = least
+                .count()?
+                .filter(|count| *count > 0)
+                .ok_or_else(|| tolerance.refuse("recoup checks a least number of pods"))?;
+            tolerance.take();
+            Ok(Item::from(pods(&arguments, values)?.count(&name, least))
+                .differs(true, "Only ready pods count, and more of them are no failure."))
+        }
+        "deployment_available_and_healthy" | "microservice_available_and_healthy" => {
+            Err(provider.at("func").refuse(
+                "recoup checks a number of ready pods, which this does not give: declare a `pods` stream",
+            ))
+        }
+        _ => Err(provider.at("func").refuse("recoup does not translate this function")),
+    }
+}
+
+fn http(name: String, provider: &Field<'_>, tolerance: &Field<'_>, values: &Values<'_>) -> Read<Item> {
+    provider.skip(&["type", "secrets"]);
+    let mut differences = vec!["Redirects are not followed.".to_owned()];
+    let address = values.required(&provider.at("url"))?;
+    let mut settings = vec![("url", url(&provider.at("url"), &address)?)];
+    if let Some(method) =
+        provider.at("method").text()?.map(|method| method.to_uppercase()).filter(|method| method != "GET")
+    {
+        differences.push(format!(
+            "recoup repeats this {method} ten times a second: give the stream a `period` if that does harm."
+        ));
+        settings.push(("method", scalar(&method)));
+    }
+    let mut headers = Vec::new();
+    for (name, field) in provider.at("headers").entries() {
+        headers.push(match values.variable(&field.text()?.unwrap_or_default()) {
+            Some((prefix, variable)) => {
+                (scalar(name), mapping(&[("env", scalar(&variable)), ("prefix", scalar(&prefix))]))
+            }
+            None => header(name, &values.text(&field)?.unwrap_or_default(), &mut differences),
+        });
+    }
+    settings.extend((!headers.is_empty()).then(|| ("headers", mapping(&headers))));
+    let is_insecure = provider.at("verify_tls").flag()? == Some(false) && address.starts_with("https");
+    settings.extend(is_insecure.then(|| ("tls", "{insecure: true}".to_owned())));
+    settings.push(("expect", expectation(tolerance, &mut differences)?));
+    // A list has the limits for the connection and for the answer.
+    let limits = Some(provider.at("timeout").items())
+        .filter(|parts| !parts.is_empty())
+        .unwrap_or_else(|| vec![provider.at("timeout")]);
+    let timeout =
+        limits.iter().map(Field::seconds).collect::<Read<Option<Vec<_>>>>()?.map(|parts| parts.iter().sum());
+    differences.extend(timeout.is_none().then(|| {
+        "There, a request has no time limit. Here, an answer after 1 s counts as an outage.".to_owned()
+    }));
+    Ok(with(Check { name, kind: "http", settings, timeout, ..Check::default() }, &differences))
+}
+
+fn expectation(tolerance: &Field<'_>, differences: &mut Vec<String>) -> Read<String> {
+    let statuses = |list: &Field<'_>| {
+        list.items().iter().map(|one| one.count().map(Option::unwrap_or_default)).collect::<Read<Vec<u32>>>()
+    };
+    let listed = |statuses: Vec<u32>| format!("{{status: {statuses:?}}}");
+    let range = |ends: Vec<u32>| match ends[..] {
+        [low, high] if low <= high && high - low < 100 => Ok(listed((low..=high).collect())),
+        _ => Err(tolerance.refuse("a range must have at most 100 statuses")),
+    };
+    match tolerance.value {
+        Value::Number(_) => Ok(format!("{{status: {}}}", tolerance.count()?.unwrap_or_default())),
+        Value::Array(ends) if ends.len() == 2 => {
+            differences.push("A tolerance of two values is a range.".to_owned());
+            range(statuses(tolerance)?)
+        }
+        Value::Array(_) => Ok(listed(statuses(tolerance)?)),
+        _ if tolerance.at("type").take() == "range" && tolerance.at("target").take() == "status" => {
+            range(statuses(&tolerance.at("range"))?)
+        }
+        _ if tolerance.value["type"] == "regex" && tolerance.at("target").take() == "body" => {
+            let pattern = tolerance.at("pattern").required()?;
+            let text = literal(&pattern)
+                .filter(|text| *text == pattern)
+                .ok_or_else(|| tolerance.at("pattern").refuse("recoup takes no regular expression"))?;
+            differences.push("The status must also be from 200 to 299.".to_owned());
+            Ok(mapping(&[("body", scalar(&text))]))
+        }
+        _ => Err(tolerance.refuse("recoup checks a status, and a text in the body")),
+    }
+}

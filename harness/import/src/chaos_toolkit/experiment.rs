@@ -1,0 +1,64 @@
+//! An experiment: its method, and the hypothesis that is checked before and after it.
+
+use std::collections::BTreeMap;
+
+use super::{activities, values::Values};
+use crate::{
+    draft::{Draft, Item},
+    source::{Field, Read},
+};
+
+pub fn recognizes(root: &Field<'_>) -> bool {
+    root.value["method"].is_array() || root.value["steady-state-hypothesis"].is_object()
+}
+
+pub fn translate(root: &Field<'_>, given: &BTreeMap<String, String>) -> Draft {
+    let mut draft = Draft::new(root.at("title").text().ok().flatten(), root);
+    let (values, hypothesis) = (Values { root: root.clone(), given }, root.at("steady-state-hypothesis"));
+    root.skip(&["version", "description", "tags", "contributions", "configuration", "secrets"]);
+    hypothesis.skip(&["title"]);
+    for activity in root.at("method").items() {
+        let is_probe = activity.value["type"] == "probe";
+        if is_probe {
+            activity.take();
+            draft.untranslated.push(
+                activity.refuse("a probe of the method only gathers data for the journal, and is left out"),
+            );
+        }
+        let translated =
+            || activities::action(&activity, &values).and_then(|item| with_pauses(&activity, item));
+        if is_probe || !draft.add(&activity, true, translated()) {
+            // The time that the original takes is part of what its hypothesis means.
+            let pauses =
+                ["before", "after"].map(|key| activity.at("pauses").at(key).seconds().ok().flatten());
+            draft.items.extend(pauses.into_iter().flatten().map(Item::from));
+        }
+    }
+    for probe in hypothesis.at("probes").items() {
+        draft.add(
+            &probe,
+            false,
+            activities::probe(&probe, &values).and_then(|item| with_pauses(&probe, item)),
+        );
+    }
+    if hypothesis.is_given() {
+        let before = "If the hypothesis does not hold before the faults, Chaos Toolkit says `failed`, and recoup INCONCLUSIVE.";
+        draft.differences.push(before.to_owned());
+    }
+    if root.at("rollbacks").is_given() && !draft.lost_fault {
+        root.skip(&["rollbacks"]);
+        let line = root.at("rollbacks").line();
+        draft.differences.push(format!(
+            "The rollbacks at line {line} are not needed: recoup undoes its own steps, and nothing else."
+        ));
+    }
+    draft.close(root)
+}
+
+fn with_pauses(activity: &Field<'_>, item: Item) -> Read<Vec<Item>> {
+    activity.skip(&["type", "name", "secrets"]);
+    let is_beside = activity.at("background").flag()? == Some(true);
+    let item = item.differs(is_beside, "The next step begins when this one has taken effect.");
+    let [before, after] = ["before", "after"].map(|key| activity.at("pauses").at(key).seconds());
+    Ok(before?.map(Item::from).into_iter().chain([item]).chain(after?.map(Item::from)).collect())
+}

@@ -1,0 +1,214 @@
+//! krkn's scenarios for pods, containers, nodes and the packet filters of nodes. Each becomes an experiment.
+
+use std::time::Duration;
+
+use crate::{
+    draft::{Draft, Fault, Item},
+    faults::{Pods, node_named, on_node, one_namespace},
+    source::{Field, Read},
+    text::{literal, mapping, scalar, time},
+};
+
+/// For how long a node or a kubelet stays down if krkn only restarts it.
+const RESTART: Duration = Duration::from_secs(5);
+/// The same if krkn never starts it again.
+const STOPPED: Duration = Duration::from_secs(120);
+
+pub fn recognizes(root: &Field<'_>) -> bool {
+    ["scenarios", "node_scenarios"].iter().any(|key| root.value[key].is_array())
+        || root.items().iter().any(|one| one.value["id"].is_string())
+}
+
+pub fn translate(root: &Field<'_>) -> Vec<Draft> {
+    let draft = |title: &str, field: &Field<'_>, item: Read<Item>| {
+        let mut draft = Draft::new(Some(title.to_owned()), field);
+        draft.add(field, true, item.map(|item| vec![item]));
+        draft
+    };
+    let mut drafts = Vec::new();
+    for scenario in root.at("scenarios").items() {
+        drafts.push(draft(
+            scenario.at("name").take().as_str().unwrap_or("kill containers"),
+            &scenario,
+            containers(&scenario),
+        ));
+    }
+    for scenario in root.at("node_scenarios").items() {
+        let actions: Vec<String> =
+            scenario.at("actions").items().iter().map(|one| one.required().unwrap_or_default()).collect();
+        // All of them first: a scenario counts as read once one of its actions is added.
+        let mut items: Vec<Read<Item>> = actions.iter().map(|action| node(&scenario, action)).collect();
+        if let Some(unread) = scenario.unread().into_iter().next() {
+            items.iter_mut().filter(|item| item.is_ok()).for_each(|item| *item = Err(unread.clone()));
+        }
+        drafts.extend(actions.iter().zip(items).map(|(action, item)| draft(action, &scenario, item)));
+    }
+    for scenario in root.items() {
+        let id = scenario.at("id").take().as_str().unwrap_or_default();
+        let item = match id {
+            "kill-pods" => pods(&scenario.at("config")),
+            "node_network_filter" => filter(&scenario),
+            "pod_network_filter" => {
+                Err(scenario.at("id").refuse("recoup filters the packets of nodes, not those of one pod"))
+            }
+            _ => Err(scenario.at("id").refuse("recoup does not translate this kind of scenario")),
+        };
+        drafts.push(draft(id, &scenario, item));
+    }
+    drafts
+}
+
+fn selected(scenario: &Field<'_>, namespace: String) -> Read<Pods> {
+    let excluded = scenario.at("exclude_label");
+    let others = match excluded.text()? {
+        Some(label) if label.contains([',', '!', ' ']) => {
+            return Err(excluded.refuse("recoup excludes by one label"));
+        }
+        Some(label) => Some(label.split_once('=').map_or(format!("!{label}"), |(name, value)| {
+            format!("{name}!={}", value.trim_start_matches('='))
+        })),
+        None => None,
+    };
+    let terms: Vec<String> = scenario.at("label_selector").text()?.into_iter().chain(others).collect();
+    Ok(Pods { namespace, selector: (!terms.is_empty()).then(|| terms.join(",")), deployment: None })
+}
+
+fn pods(config: &Field<'_>) -> Read<Item> {
+    let pattern = config.at("namespace_pattern");
+    let written = pattern.required()?;
+    let pods = selected(config, one_namespace(&pattern, literal(&written))?)?;
+    let count = config.at("kill").count()?.unwrap_or(1);
+    let within = config.at("krkn_pod_recovery_time").seconds()?.or(Some(Duration::from_secs(60)));
+    config.skip(&["timeout", "duration", "backoff"]);
+    let is_serial = config.at("execution").text()?.as_deref() != Some("parallel") && count > 1;
+    let is_static = |selector: &String| {
+        ["etcd", "kube-apiserver", "kube-scheduler", "kube-controller-manager"]
+            .iter()
+            .any(|name| selector.contains(name))
+    };
+    let mirror = "If these are static pods, this deletes only their mirror pods, here as there: the processes keep running. \
+                  The step `staticPod` stops them, as in the built-in experiment etcd/quorum-loss.";
+    Ok(Item::from(Fault {
+        within,
+        ..pods.kill(("count", count.to_string()), Some(("grace", "30s".to_owned())))
+    })
+    .differs(
+        !(written.starts_with('^') && written.ends_with('$')),
+        "This is the namespace's whole name, not a pattern.",
+    )
+    .differs(true, "There, the pods get their own grace period. 30s is Kubernetes' default.")
+    .differs(is_serial, "There, they are deleted one after the other. Here, at once.")
+    .differs(pods.selector.as_ref().is_some_and(is_static), mirror))
+}
+
+fn containers(scenario: &Field<'_>) -> Read<Item> {
+    let namespace = scenario.at("namespace");
+    let pods = selected(scenario, one_namespace(&namespace, namespace.text()?)?)?;
+    let signal = match scenario.at("action").text()?.as_deref() {
+        None | Some("1" | "15" | "kill 1") => "TERM",
+        Some("9") => "KILL",
+        Some(_) => return Err(scenario.at("action").refuse("recoup sends TERM (1 or 15) or KILL (9)")),
+    };
+    let count = scenario.at("count").count()?.unwrap_or(1);
+    let [expected, waited] = ["expected_recovery_time", "retry_wait"].map(|key| scenario.at(key).seconds());
+    let within = expected?.or(waited?).or(Some(Duration::from_secs(60)));
+    scenario.skip(&["container_name"]);
+    Ok(Item::from(Fault { within, ..pods.kill(("count", count.to_string()), Some(("signal", signal.to_owned()))) })
+        .differs(true, "krkn runs `kill` in one container. recoup signals all containers of the pod from their node, which it needs access to."))
+}
+
+/// The node of a scenario, by the field with its name or by its labels.
+fn target(scenario: &Field<'_>, name: &str) -> Read<String> {
+    let (labels, count) = (scenario.at("label_selector"), scenario.at("instance_count"));
+    if count.count()?.is_some_and(|count| count != 1) {
+        return Err(count.refuse("recoup takes one node in a step"));
+    }
+    let Some(selector) = labels.text()? else {
+        let named = scenario.at(name).required()?;
+        return if named.contains(',') {
+            Err(scenario.at(name).refuse("recoup takes one node in a step"))
+        } else {
+            Ok(node_named(&named))
+        };
+    };
+    if name == "node_name" && scenario.at(name).is_given() {
+        return Ok(node_named(&scenario.at(name).required()?));
+    }
+    scenario.skip(&[name]);
+    match selector.split_once('=').unwrap_or((&selector, "")) {
+        (_, value) if value.contains([',', '=', '*']) => {
+            Err(labels.refuse("recoup finds a node by one label"))
+        }
+        ("kubernetes.io/hostname", name) => Ok(node_named(name)),
+        ("topology.kubernetes.io/zone", zone) => Ok(mapping(&[("zone", scalar(zone))])),
+        ("node-role.kubernetes.io/worker", _) => Ok("worker".to_owned()),
+        ("node-role.kubernetes.io/control-plane" | "node-role.kubernetes.io/master", _) => {
+            Ok("controlPlane".to_owned())
+        }
+        _ => Err(labels.refuse("recoup finds a node by its name, its role or its zone")),
+    }
+}
+
+fn node(scenario: &Field<'_>, action: &str) -> Read<Item> {
+    let on = target(scenario, "node_name")?;
+    let (duration, runs) = (scenario.at("duration").seconds()?, scenario.at("runs").count()?.unwrap_or(1));
+    let within = scenario.at("timeout").seconds()?.or(Some(Duration::from_secs(120)));
+    let is_cloud = scenario.at("cloud_type").text()?.is_some_and(|cloud| cloud != "docker");
+    scenario.skip(&["kube_check", "parallel", "poll_interval"]);
+    let (key, lasts, how) = match action {
+        "node_stop_start_scenario" => {
+            ("stopNode", duration.unwrap_or(STOPPED), "The node loses power without a shutdown.")
+        }
+        "node_reboot_scenario" => {
+            ("stopNode", RESTART, "The node loses power for a moment, without a shutdown.")
+        }
+        "node_stop_scenario" | "node_crash_scenario" => {
+            ("stopNode", STOPPED, "recoup starts the node again.")
+        }
+        "stop_start_kubelet_scenario" | "stop_kubelet_scenario" => {
+            ("unit", STOPPED, "recoup starts the kubelet again, and reboots no node.")
+        }
+        "restart_kubelet_scenario" => ("unit", RESTART, "The kubelet stays down for a moment."),
+        _ => return Err(scenario.at("actions").refuse(format!("recoup does not translate {action}"))),
+    };
+    let mut fault = Fault { within, ..on_node(key, on) };
+    fault.fields.extend(
+        (key == "unit").then(|| ("unit", "kubelet".to_owned())).into_iter().chain([("for", time(lasts))]),
+    );
+    Ok(Item::from(fault)
+        .differs(true, how)
+        .differs(
+            is_cloud && key == "stopNode",
+            "recoup stops nodes of kind. For a cloud's, use the step `operation` with a driver.",
+        )
+        .differs(runs > 1, format!("The original does it {runs} times: add --repeat {runs}.")))
+}
+
+fn filter(scenario: &Field<'_>) -> Read<Item> {
+    let mut fault = Fault { recovery: None, ..on_node("drop", target(scenario, "target")?) };
+    let ports = scenario
+        .at("ports")
+        .items()
+        .iter()
+        .map(|port| port.count().map(Option::unwrap_or_default))
+        .collect::<Read<Vec<_>>>()?;
+    let protocols = scenario.at("protocols").items().iter().map(Field::required).collect::<Read<Vec<_>>>()?;
+    if ports.is_empty() {
+        return Err(scenario.at("ports").refuse("it has none"));
+    }
+    if protocols.iter().any(|protocol| protocol != "tcp") {
+        return Err(scenario.at("protocols").refuse("recoup filters the ports of TCP only"));
+    }
+    let lasts = scenario
+        .at("test_duration")
+        .seconds()?
+        .ok_or_else(|| scenario.at("test_duration").refuse("it is missing"))?;
+    fault.fields.extend([("ports", format!("{ports:?}")), ("for", time(lasts))]);
+    let is_both = [scenario.at("ingress").flag()?, scenario.at("egress").flag()?] == [Some(true); 2];
+    // They are about krkn's own pod, and the pause before its next scenario.
+    scenario.skip(&["image", "namespace", "service_account", "taints", "execution", "wait_duration"]);
+    Ok(Item::from(fault).differs(
+        !is_both,
+        "There, one direction is filtered. Here, connections to these ports are cut in both.",
+    ))
+}

@@ -1,0 +1,218 @@
+//! Actions on the pods or nodes that matches and filters select.
+
+use std::time::Duration;
+
+use super::{policy::Repeats, steps::wait};
+use crate::{
+    draft::{Check, Fault, Item},
+    faults::{Pods, node_named, on_node, one_namespace, with},
+    source::{Field, Read},
+    text::{literal, mapping, scalar},
+};
+
+const NOTHING_FOUND: &str = "There, a match that finds nothing counts as success. Here, it is never a pass.";
+
+/// How many of the matches the filters leave.
+#[derive(Clone, Copy, PartialEq)]
+enum Sample {
+    All,
+    Size(u32),
+    Ratio(f64),
+}
+
+/// Reads the filters, and adds how their meaning differs.
+fn sample(action: &Field<'_>, repeats: &mut Repeats, differences: &mut Vec<String>) -> Read<Sample> {
+    let mut sample = Sample::All;
+    for filter in action.at("filters").items() {
+        match filter.only_entry()? {
+            ("randomSample", field) if sample == Sample::All => {
+                let ratio = field.at("ratio").number()?.map(Sample::Ratio);
+                sample = field
+                    .at("size")
+                    .count()?
+                    .map(Sample::Size)
+                    .or(ratio)
+                    .ok_or_else(|| field.refuse("it needs `size` or `ratio`"))?;
+            }
+            ("randomSample", field) => return Err(field.refuse("recoup draws only one sample")),
+            ("probability", field) => {
+                field.take();
+                differences
+                    .push("There, it happens only with some probability. Here, it always does.".to_owned());
+            }
+            ("dayTime", field) => {
+                repeats.times = times(&field)?;
+                differences.push(
+                    "It keeps to its hours only with the command at the top; put in your time zone there."
+                        .to_owned(),
+                );
+            }
+            // recoup takes only ready pods, and begins only if all nodes are ready.
+            ("property", field)
+                if field.value["name"] == "state"
+                    && ["Running", "UP"].iter().any(|up| field.value["value"] == *up) =>
+            {
+                field.skip(&["name", "value"]);
+            }
+            (_, field) => return Err(field.refuse("recoup cannot filter by that")),
+        }
+    }
+    Ok(sample)
+}
+
+/// The options for a `dayTime`, with its defaults.
+fn times(filter: &Field<'_>) -> Read<Vec<String>> {
+    let clock = |key: &str, hour: u32, minute: u32| {
+        let time = filter.at(key);
+        time.skip(&["second"]);
+        Ok(format!(
+            "{:02}:{:02}",
+            time.at("hour").count()?.unwrap_or(hour),
+            time.at("minute").count()?.unwrap_or(minute)
+        ))
+    };
+    let hours = format!("{}-{}", clock("startTime", 10, 0)?, clock("endTime", 15, 59)?);
+    let days = filter.at("onlyDays").items().iter().map(Field::required).collect::<Read<Vec<_>>>()?.join(",");
+    let days = (!days.is_empty()).then(|| ["--days".to_owned(), days]).into_iter().flatten();
+    Ok(["--hours".to_owned(), hours]
+        .into_iter()
+        .chain(days)
+        .chain(["--time-zone", "UTC"].map(str::to_owned))
+        .collect())
+}
+
+/// The match, if there is only one.
+fn only_match<'a>(action: &Field<'a>) -> Read<(&'a str, Field<'a>)> {
+    match &action.at("matches").items()[..] {
+        [only] => only.only_entry(),
+        _ => Err(action.at("matches").refuse("recoup takes exactly one match in a step")),
+    }
+}
+
+/// For how long a step is tried again.
+fn retries(action: &Field<'_>) -> Read<Duration> {
+    let (by_count, by_time) =
+        (action.at("retries").at("retriesCount"), action.at("retries").at("retriesTimeout"));
+    let by_time = Some(action.at("retriesTimeout")).filter(Field::is_given).unwrap_or(by_time);
+    by_time.skip(&["sleep"]);
+    let pause = by_count.at("sleep").seconds()?.unwrap_or(Duration::from_secs(30));
+    let counted = pause * by_count.at("count").count()?.unwrap_or(1).saturating_sub(1);
+    Ok(by_time.at("timeout").seconds()?.unwrap_or(if by_time.is_given() {
+        Duration::from_secs(60)
+    } else {
+        counted
+    }))
+}
+
+fn stop(settings: &Field<'_>, target: String) -> Read<Item> {
+    let stays_off = settings.at("autoRestart").flag()? == Some(false);
+    settings.skip(&["force"]);
+    let item = Item::from(Fault { lasts_to_the_end: true, ..on_node("stopNode", target) });
+    let item =
+        item.differs(true, "The node loses power without a shutdown. recoup can do that to nodes of kind.");
+    Ok(item.differs(stays_off, "The original leaves the node off. recoup starts it again."))
+}
+
+pub fn on_pods(action: &Field<'_>, repeats: &mut Repeats) -> Read<Vec<Item>> {
+    let named = |field: Field<'_>| one_namespace(&field, field.text()?);
+    let pods = match only_match(action)? {
+        ("namespace", field) => Pods { namespace: named(field)?, ..Pods::default() },
+        ("deployment", field) => Pods {
+            namespace: named(field.at("namespace"))?,
+            deployment: Some(field.at("name").required()?),
+            selector: None,
+        },
+        ("labels", field) => Pods {
+            namespace: named(field.at("namespace"))?,
+            selector: Some(field.at("selector").required()?),
+            deployment: None,
+        },
+        (_, field) => return Err(field.refuse("recoup cannot match by that")),
+    };
+    let mut differences = vec![NOTHING_FOUND.to_owned()];
+    let (sample, retries) = (sample(action, repeats, &mut differences)?, retries(action)?);
+    let actions = action.at("actions").items();
+    let is_counted = actions.iter().any(|one| one.at("checkPodCount").is_given());
+    let mut items = Vec::new();
+    for one in &actions {
+        items.push(match one.only_entry()? {
+            ("wait", field) => wait(&field)?,
+            ("kill", field) => {
+                let amount = match sample {
+                    Sample::All => ("share", "100%".to_owned()),
+                    Sample::Size(size) => ("count", size.to_string()),
+                    Sample::Ratio(ratio) => ("share", format!("{}%", (ratio * 10_000.0).round() / 100.0)),
+                };
+                let is_gentle = field.at("force").flag()? == Some(false);
+                with(pods.kill(amount, is_gentle.then(|| ("grace", "30s".to_owned()))), &differences)
+                    .differs(
+                        matches!(sample, Sample::Ratio(_)),
+                        "There, the number of pods is rounded down. Here, it is rounded up.",
+                    )
+                    .differs(
+                        field.at("probability").number()?.is_some_and(|one| one < 1.0),
+                        "There, each of these pods may be spared. Here, none is.",
+                    )
+            }
+            ("stopHost", field) if sample == Sample::Size(1) => {
+                with(stop(&field, mapping(&[("nodeOf", mapping(&pods.fields()))]))?, &differences)
+            }
+            ("stopHost", field) => {
+                return Err(field.refuse("recoup stops one node in a step: add a `randomSample` of size 1"));
+            }
+            ("checkPodCount", field) if sample == Sample::All => {
+                let count = field.at("count").count()?.filter(|count| *count > 0);
+                let check = pods.count(
+                    "count",
+                    count
+                        .ok_or_else(|| field.refuse("recoup checks that pods are there, not that none is"))?,
+                );
+                with(Check { retries, ..check }, &differences)
+                    .differs(true, "Only ready pods count, and more of them are no failure.")
+            }
+            // The count is that of ready pods.
+            ("checkPodState", field) if is_counted && field.at("state").take() == "Running" => continue,
+            ("checkPodState", field) => {
+                return Err(
+                    field.refuse("recoup checks only that a number of pods is running: add `checkPodCount`")
+                );
+            }
+            (_, field) => return Err(field.refuse("recoup has nothing like it")),
+        });
+    }
+    Ok(items)
+}
+
+pub fn on_nodes(action: &Field<'_>, repeats: &mut Repeats) -> Read<Vec<Item>> {
+    let (_, property) = only_match(action)?;
+    let (pattern, mut differences) = (property.at("value").required()?, vec![NOTHING_FOUND.to_owned()]);
+    let sample = sample(action, repeats, &mut differences)?;
+    // PowerfulSeal matches the beginning of a value, in any case.
+    let text = literal(pattern.trim_end_matches(".*"))
+        .ok_or_else(|| property.at("value").refuse("recoup takes no regular expression"))?;
+    let target = match &*property.at("name").required()? {
+        "az" if sample == Sample::Size(1) => {
+            differences.push("The zone is the node's label topology.kubernetes.io/zone.".to_owned());
+            mapping(&[("zone", scalar(&format!("{text}{}", if pattern.ends_with('$') { "" } else { "*" })))])
+        }
+        "az" => return Err(action.refuse("recoup stops one node in a step: add a `randomSample` of size 1")),
+        "name" if !pattern.ends_with(".*") => {
+            differences.push("This is the node's whole name, not its beginning.".to_owned());
+            node_named(&text)
+        }
+        _ => return Err(property.refuse("recoup finds a node by its whole name, or by its zone")),
+    };
+    retries(action)?;
+    let mut items = Vec::new();
+    for one in action.at("actions").items() {
+        items.push(match one.only_entry()? {
+            ("wait", field) => wait(&field)?,
+            ("stop", field) => with(stop(&field, target.clone())?, &differences),
+            ("execute", field) => return Err(field.refuse("a suite runs no commands")),
+            (_, field) => {
+                return Err(field.refuse("recoup starts a node again by itself, after the `for` of its step"));
+            }
+        });
+    }
+    Ok(items)
+}

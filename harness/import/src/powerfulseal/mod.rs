@@ -1,0 +1,7 @@
+//! Policies of PowerfulSeal.
+
+mod actions;
+mod policy;
+mod steps;
+
+pub use policy::{recognizes, translate};

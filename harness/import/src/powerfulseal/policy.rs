@@ -1,0 +1,105 @@
+//! A policy: its scenarios, and how often they run.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
+use super::steps;
+use crate::{
+    draft::Draft,
+    source::{Field, Read},
+    text::time,
+};
+
+/// The options of a watch that does what the policy's runner does.
+#[derive(Default)]
+pub struct Repeats {
+    /// How often each scenario runs; none for ever.
+    runs: Option<u32>,
+    options: Vec<String>,
+    /// The options of a `dayTime` filter.
+    pub(super) times: Vec<String>,
+}
+
+impl Repeats {
+    pub fn arguments(self, scenarios: usize) -> Vec<String> {
+        let rounds = self
+            .runs
+            .iter()
+            .flat_map(|runs| ["--rounds".to_owned(), (*runs as usize * scenarios).max(1).to_string()]);
+        rounds.chain(self.options).chain(self.times).collect()
+    }
+}
+
+fn is_resource(root: &Field<'_>) -> bool {
+    root.value["kind"] == "Scenario" && root.value["spec"]["steps"].is_array()
+}
+
+pub fn recognizes(root: &Field<'_>) -> bool {
+    is_resource(root)
+        || root.at("scenarios").items().iter().any(|scenario| scenario.value.get("steps").is_some())
+}
+
+/// Sets `repeats` if running each scenario once is not all that the policy asks for.
+pub fn translate(roots: &[Field<'_>], repeats: &mut Option<Repeats>) -> Vec<Draft> {
+    let is_manifest = |root: &&Field<'_>| {
+        !recognizes(root) && root.value["kind"].as_str().is_some_and(|kind| kind != "Secret")
+    };
+    let manifests: Vec<Value> = roots.iter().filter(is_manifest).map(|root| root.take().clone()).collect();
+    let setup: Vec<Value> = namespaces(&manifests).into_iter().chain(manifests).collect();
+    let mut drafts = Vec::new();
+    for root in roots.iter().filter(|root| recognizes(root)) {
+        let (scenarios, strategy) = if is_resource(root) {
+            root.skip(&["apiVersion", "kind", "metadata"]);
+            (vec![root.at("spec")], Ok(Repeats { runs: Some(1), ..Repeats::default() }))
+        } else {
+            (root.at("scenarios").items(), strategy(&root.at("config")))
+        };
+        let refusal = strategy.as_ref().err().cloned();
+        let mut strategy = strategy.unwrap_or_default();
+        for scenario in scenarios {
+            let mut draft = Draft {
+                setup: setup.clone(),
+                ..Draft::new(scenario.at("name").text().ok().flatten(), &scenario)
+            };
+            scenario.skip(&["description"]);
+            draft.untranslated.extend(refusal.clone());
+            draft.differences.extend(
+                (!setup.is_empty())
+                    .then(|| "The file's other manifests, and their namespaces, are the set-up.".to_owned()),
+            );
+            scenario.at("steps").items().iter().for_each(|step| steps::add(&mut draft, step, &mut strategy));
+            drafts.push(draft.close(&scenario));
+        }
+        if strategy.runs != Some(1) || !strategy.times.is_empty() {
+            *repeats = Some(strategy);
+        }
+    }
+    drafts
+}
+
+/// The namespaces that these manifests need, and neither create nor find in every cluster.
+fn namespaces(manifests: &[Value]) -> Vec<Value> {
+    let is_there = |name: &str| {
+        ["default", "kube-system"].contains(&name)
+            || manifests.iter().any(|one| one["kind"] == "Namespace" && one["metadata"]["name"] == name)
+    };
+    let named: BTreeSet<&str> =
+        manifests.iter().filter_map(|one| one["metadata"]["namespace"].as_str()).collect();
+    let missing = named.into_iter().filter(|name| !is_there(name));
+    missing
+        .map(|name| json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": name } }))
+        .collect()
+}
+
+/// The defaults are PowerfulSeal's.
+fn strategy(config: &Field<'_>) -> Read<Repeats> {
+    let run = config.at("runStrategy");
+    let min = run.at("minSecondsBetweenRuns").seconds()?.unwrap_or_default();
+    let max = run.at("maxSecondsBetweenRuns").seconds()?.unwrap_or(std::time::Duration::from_secs(300));
+    let mut options = vec!["--interval".to_owned(), format!("{}..{}", time(min), time(max.max(min)))];
+    options.extend((run.at("strategy").text()?.as_deref() == Some("random")).then(|| "--random".to_owned()));
+    let stops = config.at("exitStrategy").at("strategy").text()?.as_deref() == Some("fail-fast");
+    options.extend(stops.then(|| "--fail-fast".to_owned()));
+    Ok(Repeats { runs: run.at("runs").count()?, options, times: Vec::new() })
+}

@@ -1,0 +1,177 @@
+//! The steps of a scenario, except those on selected pods and nodes.
+
+use std::time::Duration;
+
+use recoup_model::{cluster::objects::ObjectRef, faults::validate_manifest, suite::yaml::parse_manifests};
+
+use super::{actions, policy::Repeats};
+use crate::{
+    draft::{Check, Draft, Fault, Item, Recovery},
+    faults::{Pods, header, url, with},
+    source::{Field, Read},
+    text::{mapping, scalar, time},
+};
+
+pub fn add(draft: &mut Draft, step: &Field<'_>, repeats: &mut Repeats) {
+    let key = step.only_entry().map_or("", |(key, _)| key);
+    let settings = step.at(key);
+    let translated = match key {
+        "wait" => wait(&settings).map(|wait| vec![wait]),
+        "probeHTTP" => probe(&settings).map(|check| vec![check]),
+        "kubectl" => kubectl(&settings),
+        "clone" => clone(&settings).map(|fault| vec![fault]),
+        "podAction" => actions::on_pods(&settings, repeats),
+        "nodeAction" => actions::on_nodes(&settings, repeats),
+        _ => Err(step
+            .only_entry()
+            .map_or_else(|refusal| refusal, |(_, field)| field.refuse("recoup has nothing like it"))),
+    };
+    let actions = settings.at("actions").items();
+    let only_checks = !actions.is_empty()
+        && actions.iter().all(|action| action.entries().iter().all(|(key, _)| key.starts_with("check")));
+    draft.add(step, key != "probeHTTP" && !only_checks, translated);
+}
+
+pub fn wait(settings: &Field<'_>) -> Read<Item> {
+    Ok(settings.at("seconds").seconds()?.unwrap_or_default().into())
+}
+
+fn probe(probe: &Field<'_>) -> Read<Item> {
+    let path = format!("/{}", probe.at("endpoint").text()?.unwrap_or_default().trim_start_matches('/'));
+    let (service, address) = (probe.at("target").at("service"), probe.at("target").at("url"));
+    let mut check = Check { name: "probe".to_owned(), kind: "http", ..Check::default() };
+    let (mut differences, mut is_https) = (Vec::new(), false);
+    if service.is_given() {
+        let (namespace, name) = (service.at("namespace").required()?, service.at("name").required()?);
+        let port = service.at("port").count()?.unwrap_or(80);
+        check.settings = vec![
+            ("service", scalar(&format!("{namespace}/{name}"))),
+            ("port", port.to_string()),
+            ("path", scalar(&path)),
+        ];
+        is_https = service.at("protocol").text()?.as_deref() == Some("https");
+        differences.push("Every worker sends its own requests.".to_owned());
+        (check.name, check.asks_for) = (name.clone(), (namespace, Some(name)));
+    } else {
+        check
+            .settings
+            .push(("url", url(&address, &format!("{}{path}", address.required()?.trim_end_matches('/')))?));
+    }
+    differences.push("Redirects are not followed.".to_owned());
+    let method =
+        probe.at("method").text()?.map(|method| method.to_uppercase()).filter(|method| method != "GET");
+    let headers = probe.at("headers").items().into_iter();
+    let headers = headers.map(|one| {
+        Ok(header(
+            &one.at("name").required()?,
+            &one.at("value").text()?.unwrap_or_default(),
+            &mut differences,
+        ))
+    });
+    let headers = headers.collect::<Read<Vec<_>>>()?;
+    let is_insecure = probe.at("insecure").flag()? == Some(true)
+        && (is_https || address.value.as_str().is_some_and(|url| url.starts_with("https")));
+    differences.extend(method.iter().map(|method| {
+        format!(
+            "recoup repeats this {method} ten times a second: give the stream a `period` if that does harm."
+        )
+    }));
+    let more = [
+        ("method", method.as_deref().map(scalar)),
+        ("headers", (!headers.is_empty()).then(|| mapping(&headers))),
+        ("body", probe.at("body").text()?.as_deref().map(scalar)),
+        (
+            "tls",
+            if is_insecure { Some("{insecure: true}".to_owned()) } else { is_https.then(|| "{}".to_owned()) },
+        ),
+        ("expect", Some(format!("{{status: {}}}", probe.at("code").count()?.unwrap_or(200)))),
+    ];
+    check.settings.extend(more.into_iter().filter_map(|(key, value)| Some((key, value?))));
+    check.timeout = Some(probe.at("timeout").millis()?.unwrap_or(Duration::from_secs(1)));
+    let delay = probe.at("delay").millis()?.unwrap_or(Duration::from_millis(100));
+    check.retries = delay * probe.at("retries").count()?.unwrap_or(1).saturating_sub(1);
+    // recoup sends more requests than that.
+    probe.skip(&["count"]);
+    Ok(with(check, &differences))
+}
+
+fn kubectl(settings: &Field<'_>) -> Read<Vec<Item>> {
+    let payload = settings.at("payload");
+    let objects = parse_manifests("", &payload.text()?.unwrap_or_default(), validate_manifest);
+    let objects = objects.map_err(|error| {
+        payload.refuse(error.0.first().map(|one| one.message.clone()).unwrap_or_default())
+    })?;
+    let stays = settings.at("autoDelete").flag()? == Some(false);
+    // recoup needs no kubectl, and uses the kubeconfig's proxy.
+    settings.skip(&["kubectlBinary", "proxy"]);
+    match &*settings.at("action").required()? {
+        _ if objects.is_empty() => Ok(Vec::new()),
+        "apply" if objects.iter().any(|object| object["kind"] == "Secret") => {
+            Err(payload
+                .refuse("it has a Secret, which recoup does not copy: apply the manifests with `files`"))
+        }
+        "apply" => {
+            let item = Item::from(Fault { key: "apply", objects, ..Fault::default() });
+            let item = item.differs(true, "recoup overwrites no object that exists.");
+            Ok(vec![item.differs(stays, "The original leaves the objects in place. recoup removes them.")])
+        }
+        "delete" => Ok(objects
+            .iter()
+            .map(|manifest| {
+                let is_global = manifest["kind"].as_str().is_some_and(|kind| {
+                    kind.starts_with("Cluster") || kind.ends_with("WebhookConfiguration")
+                });
+                let object = ObjectRef::of_manifest(manifest, (!is_global).then_some("default"));
+                let fault = Fault {
+                    key: "delete",
+                    fields: vec![("object", scalar(&object.to_string()))],
+                    ..Fault::default()
+                };
+                Item::from(fault).differs(true, "recoup creates it again at the end.")
+            })
+            .collect()),
+        _ => Err(settings.at("action").refuse("it must be apply or delete")),
+    }
+}
+
+fn clone(settings: &Field<'_>) -> Read<Item> {
+    let source = settings.at("source").at("deployment");
+    let (namespace, name) = (source.at("namespace").required()?, source.at("name").required()?);
+    let only = |list: Field<'_>| {
+        list.refuse("recoup's copy has exactly one change: a `latency` of toxiproxy on one port")
+    };
+    let (mutations, toxics) = (settings.at("mutations"), |mutation: &Field<'_>| {
+        mutation.at("toxiproxy").at("toxics").items().len()
+    });
+    let [mutation] = &mutations.items()[..] else { return Err(only(mutations)) };
+    let Some(toxic) = mutation.at("toxiproxy").at("toxics").items().pop().filter(|_| toxics(mutation) == 1)
+    else {
+        return Err(only(mutations));
+    };
+    let attribute =
+        toxic.at("toxicAttributes").items().into_iter().find(|one| one.value["name"] == "latency");
+    let Some(attribute) = attribute.filter(|_| toxic.at("toxicType").take() == "latency") else {
+        return Err(only(toxic));
+    };
+    attribute.skip(&["name"]);
+    mutation.at("toxiproxy").skip(&["imageToxiproxy", "imageIptables", "toxiproxyCli", "user"]);
+    let proxy = toxic.at("targetProxy");
+    let port: u16 = proxy
+        .required()?
+        .trim_start_matches("auto")
+        .parse()
+        .map_err(|_| proxy.refuse("it must name a port of the containers"))?;
+    let fields = vec![
+        ("deployment", scalar(&format!("{namespace}/{name}"))),
+        ("replicas", settings.at("replicas").count()?.unwrap_or(1).to_string()),
+        ("port", port.to_string()),
+        ("delay", time(attribute.at("value").millis()?.unwrap_or_default())),
+    ];
+    let pods = Pods { namespace, deployment: Some(name), selector: None };
+    let recovery = Some(Recovery::PodsStay(mapping(&pods.fields())));
+    let fault = Fault { key: "clone", fields, lasts_to_the_end: true, recovery, ..Fault::default() };
+    Ok(Item::from(fault).differs(
+        true,
+        "toxiproxy delays each answer. recoup delays each round trip, so a new connection is late twice.",
+    ))
+}

@@ -1,0 +1,124 @@
+//! A whole file: which tool it is for, and what becomes of it.
+
+use std::{collections::BTreeMap, fmt};
+
+use recoup_model::{
+    plan::from_suite::load,
+    remedy::Remedy,
+    suite::yaml::{Problem, SuiteError, parse_untyped},
+};
+
+use crate::{
+    chaos_toolkit, krkn, powerfulseal,
+    source::Source,
+    suite,
+    text::{comment, slug},
+};
+
+/// What the file itself does not say.
+#[derive(Clone, Debug, Default)]
+pub struct Options {
+    /// Values of Chaos Toolkit's `configuration`, by their names.
+    pub values: BTreeMap<String, String>,
+    /// The name of the suite's file, for the command in its first lines.
+    pub suite_file: String,
+}
+
+/// A part of a file that the suite does not have.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Untranslated {
+    /// Its line, from 1.
+    pub line: usize,
+    /// Its path; empty for a whole experiment.
+    pub field: String,
+    /// Why.
+    pub why: String,
+}
+
+impl fmt::Display for Untranslated {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let key = self.field.rsplit('.').next().filter(|key| !key.is_empty()).map(|key| format!("{key}: "));
+        write!(f, "line {}: {}{}", self.line, key.unwrap_or_default(), self.why)
+    }
+}
+
+/// The result of [`translate`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Translation {
+    /// The tool that the file is for.
+    pub tool: &'static str,
+    /// The number of experiments in the suite.
+    pub experiments: usize,
+    /// The text of a valid suite file, unless there is no experiment.
+    pub suite: String,
+    /// What is left out, in the order of the file.
+    pub untranslated: Vec<Untranslated>,
+}
+
+/// Translates the text of a file.
+///
+/// # Errors
+/// If it is no YAML or JSON, or of none of the three tools.
+pub fn translate(file: &str, text: &str, options: &Options) -> Result<Translation, SuiteError> {
+    let sources: Vec<Source> = parse_untyped(file, text)?.into_iter().map(Source::new).collect();
+    let roots: Vec<_> = sources.iter().map(Source::root).collect();
+    let mut repeats = None;
+    let (tool, drafts) = if roots.iter().any(powerfulseal::recognizes) {
+        ("PowerfulSeal", powerfulseal::translate(&roots, &mut repeats))
+    } else if roots.iter().any(chaos_toolkit::recognizes) {
+        let known = roots.iter().filter(|root| chaos_toolkit::recognizes(root));
+        ("Chaos Toolkit", known.map(|root| chaos_toolkit::translate(root, &options.values)).collect())
+    } else if roots.iter().any(krkn::recognizes) {
+        ("krkn", roots.iter().flat_map(krkn::translate).collect())
+    } else {
+        let message = "this is no policy of PowerfulSeal, experiment of Chaos Toolkit, or scenario of krkn";
+        return Err(Problem::of_file(file, message).into());
+    };
+    let elsewhere: Vec<Untranslated> = roots.iter().flat_map(|root| root.unread()).collect();
+    let (mut untranslated, mut suites, mut names) = (elsewhere.clone(), Vec::new(), Vec::new());
+    for (number, draft) in (1..).zip(&drafts) {
+        let mut name = format!("imported/{}", slug(&draft.title, "experiment"));
+        if names.contains(&name) {
+            name += &format!("-{number}");
+        }
+        untranslated.extend(draft.untranslated.clone());
+        match suite::write(draft, &name).map_err(str::to_owned).and_then(checked) {
+            Ok(text) => suites.push(text),
+            Err(why) => {
+                let why = format!("the experiment {:?} is left out: {why}", draft.title);
+                untranslated.push(Untranslated { line: draft.line, field: String::new(), why });
+            }
+        }
+        names.push(name);
+    }
+    untranslated.sort();
+    untranslated.dedup();
+    let mut head =
+        comment(0, &format!("Translated from {file}, for {tool}. Comments say where the meaning differs."));
+    if let Some(repeats) = repeats {
+        let command =
+            Remedy::Watch([vec![options.suite_file.clone()], repeats.arguments(suites.len())].concat());
+        head += &format!(
+            "# The original repeats, or keeps to certain hours. For that, run:\n#   {}\n",
+            command.to_string().replace(char::is_control, " ")
+        );
+    }
+    let written = suites.concat();
+    let is_written = |one: &&Untranslated| written.contains(&comment(0, &format!("NOT TRANSLATED, {one}")));
+    head.extend(
+        untranslated
+            .iter()
+            .filter(|one| !is_written(one))
+            .map(|one| comment(0, &format!("NOT TRANSLATED, {one}"))),
+    );
+    Ok(Translation { tool, experiments: suites.len(), suite: head + &suites.join("---\n"), untranslated })
+}
+
+/// The suite, if recoup accepts it.
+fn checked(suite: String) -> Result<String, String> {
+    let Err(SuiteError(problems)) = load("", &suite) else { return Ok(suite) };
+    let each = problems
+        .iter()
+        .map(|one| format!("{}: {}", one.field.rsplit('.').next().unwrap_or_default(), one.message));
+    Err(format!("its suite would be invalid ({})", each.collect::<Vec<_>>().join("; ")))
+}

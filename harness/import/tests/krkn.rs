@@ -1,0 +1,48 @@
+use serde_json::json;
+
+use super::{import, lines, plans, steps};
+
+#[test]
+fn the_time_to_recover_is_the_budget_and_an_excluded_label_stays_excluded() {
+    let text = "- id: kill-pods\n  config: {namespace_pattern: ^shop$, label_selector: app=web, exclude_label: tier=gold, krkn_pod_recovery_time: 45}";
+    assert_eq!(
+        steps(text)[0]["killPods"]["of"],
+        json!({ "namespace": "shop", "selector": "app=web,tier!=gold" })
+    );
+    assert_eq!(json!(plans(text)[0].milestones)[0]["within"], "45s");
+    assert_eq!(import(&text.replace("^shop$", "shop-.*")).experiments, 0);
+    assert!(import(&text.replace("app=web", "component=etcd")).suite.contains("mirror pods"));
+}
+
+#[test]
+fn a_container_gets_a_signal() {
+    let text =
+        "scenarios: [{name: a, namespace: shop, label_selector: app=web, container_name: web, action: 9}]";
+    assert_eq!(steps(text)[0]["killPods"]["signal"], "KILL");
+}
+
+#[test]
+fn each_action_on_a_node_is_an_experiment_and_an_unknown_field_leaves_all_of_them_out() {
+    let text = "node_scenarios:\n  - actions: [node_stop_start_scenario, restart_kubelet_scenario]\n    label_selector: node-role.kubernetes.io/worker\n    duration: 20\n";
+    let steps: Vec<_> = plans(text).iter().map(|plan| json!(plan.steps[0])).collect();
+    assert_eq!(
+        steps,
+        [
+            json!({ "stopNode": { "on": "worker", "for": "20s" } }),
+            json!({ "unit": { "unit": "kubelet", "on": "worker", "for": "5s" } })
+        ]
+    );
+    assert_eq!(import(&format!("{text}    exclude_label: a=b\n")).experiments, 0);
+}
+
+#[test]
+fn a_filter_of_a_node_drops_its_ports_and_that_of_a_pod_is_refused() {
+    let text = "- {id: node_network_filter, target: w1, test_duration: 15, ports: [2049], protocols: [tcp], egress: true}\n";
+    let drop = &steps(text)[0]["drop"];
+    assert_eq!(
+        (&drop["on"], &drop["ports"], &drop["for"]),
+        (&json!({ "node": "w1" }), &json!([2049]), &json!("15s"))
+    );
+    let both = import(&format!("{text}{}", text.replace("node_", "pod_")));
+    assert_eq!((both.experiments, lines(&both)), (1, vec![2, 2]));
+}

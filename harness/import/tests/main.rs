@@ -1,0 +1,49 @@
+//! Files in the shapes of the three tools become suites that recoup accepts, and nothing is lost silently.
+#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+
+mod chaos_toolkit;
+mod krkn;
+mod powerfulseal;
+
+use recoup_import::{Options, Translation, translate};
+use recoup_model::plan::{Plan, from_suite::load};
+use serde_json::{Value, json};
+
+fn import(text: &str) -> Translation {
+    let values = [("address".to_owned(), "http://shop.example.com".to_owned())].into();
+    translate("theirs.yaml", text, &Options { values, suite_file: "ours.yaml".to_owned() }).unwrap()
+}
+
+/// The plans of a file that is translated whole.
+fn plans(text: &str) -> Vec<Plan> {
+    let translation = import(text);
+    assert_eq!(translation.untranslated, [], "{}", translation.suite);
+    load("ours.yaml", &translation.suite).unwrap()
+}
+
+/// The steps of its first plan.
+fn steps(text: &str) -> Value {
+    json!(plans(text)[0].steps)
+}
+
+/// The lines of what is left out.
+fn lines(translation: &Translation) -> Vec<usize> {
+    translation.untranslated.iter().map(|one| one.line).collect()
+}
+
+#[test]
+fn a_file_of_no_known_tool_is_refused() {
+    for text in ["", "kind: Pod", "[1, 2]", "a: ["] {
+        assert!(translate("f", text, &Options::default()).is_err(), "{text}");
+    }
+}
+
+#[test]
+fn no_text_of_the_original_can_add_a_step() {
+    let name = "x\n    - name: more\n      steps: [pause: {on: worker, for: 1h}]";
+    let probe = json!({ "probeHTTP": { "target": { "url": "http://a" }, "body": name } });
+    let translation =
+        import(&json!({ "scenarios": [{ "name": name, "steps": [probe], name: 1 }] }).to_string());
+    let plans = load("ours.yaml", &translation.suite).unwrap();
+    assert_eq!((plans.len(), json!(plans[0].steps)), (1, json!([{ "wait": "10s" }])));
+}

@@ -1,0 +1,77 @@
+//! Game days.
+
+use recoup_model::{
+    judge::Users,
+    plan::builtin::scenarios,
+    record::event::Event,
+    result::{RemarkKind, Verdict},
+};
+
+use super::common::{Scenario, at};
+use crate::bad_suites::problems;
+
+const USERS: &str = "workload/service/";
+
+/// The kubelet of w1 is stopped from second 10 to second 50.
+fn game() -> Scenario {
+    let milestones = "  milestones: [{name: users, when: {stable: workload/service/*}, within: none}]";
+    let mut game = Scenario::new("unit: {unit: kubelet, on: worker, for: 40s}", milestones, "w1");
+    (game.plan.gameday, game.undo) = (scenarios().expect("they load").remove(0).gameday, Some(50.0));
+    game
+}
+
+fn remark(kind: RemarkKind) -> Event {
+    Event::Remarked { kind, text: String::new() }
+}
+
+#[test]
+fn a_repair_counts_from_the_fault_to_the_end_of_the_last_outage() {
+    let relapses = |_, t| (10.0..20.0).contains(&t) || (25.0..30.0).contains(&t);
+    let game = game().fails(USERS, recoup_model::cluster::observation::FailureClass::Refused, relapses);
+    let game = game.and(12.1, remark(RemarkKind::Noticed)).and(14.1, remark(RemarkKind::Diagnosed));
+    let result = game.and(27.1, remark(RemarkKind::Diagnosed)).and(45.0, remark(RemarkKind::Mended)).judged();
+    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
+    let debrief = result.debrief.expect("a debrief");
+    let times = [debrief.noticed, debrief.diagnosed, debrief.repaired, Some(debrief.outage)];
+    assert_eq!(
+        times.map(|time| time.map(|time| time.0.as_secs_f64().round())),
+        [2.0, 17.0, 20.0, 15.0].map(Some)
+    );
+}
+
+#[test]
+fn what_the_undo_has_mended_is_not_the_teams_repair() {
+    for mended in [None, Some(55.0)] {
+        let game = mended.into_iter().fold(game(), |game, at| game.and(at, remark(RemarkKind::Mended)));
+        let result = game.down(USERS, 10.0, 51.0).judged();
+        assert_eq!((result.verdict, result.debrief.expect("a debrief").repaired), (Verdict::Fail, None));
+    }
+}
+
+#[test]
+fn a_fault_that_no_user_felt_or_that_had_no_effect_judges_no_team() {
+    assert_eq!(game().judged().verdict, Verdict::Inconclusive);
+    let ineffective = Scenario { effective: false, ..game() };
+    assert_eq!(ineffective.down(USERS, 10.0, 51.0).judged().verdict, Verdict::Inconclusive);
+}
+
+#[test]
+fn users_are_served_only_after_an_outage_and_a_window_without_one() {
+    let users = |game: &Scenario, second| game.live(second).users(at(second));
+    let mended = game().down(USERS, 15.0, 20.0);
+    assert_eq!(
+        [14.0, 19.0, 22.0, 24.0].map(|second| users(&mended, second) == Users::Served),
+        [false, false, false, true]
+    );
+    assert_eq!(users(&game(), 140.0), Users::Unaffected);
+}
+
+#[test]
+fn a_scenario_needs_its_users_streams() {
+    let problems =
+        problems(&[("      steps:", "      gameday: {symptom: a, cause: b, repair: ''}\n      steps:")]);
+    assert!(
+        problems.contains("name the users' streams") && problems.contains("gameday.repair"),
+        "{problems}"
+    );
+}
