@@ -21,6 +21,7 @@ mod doctor;
 mod exit;
 mod former;
 mod gameday;
+mod hash;
 mod heal;
 mod image;
 mod import;

@@ -12,6 +12,7 @@ use serde_json::json;
 
 use crate::{
     exit::{CliError, Exit},
+    hash,
     output::print,
     select::{load_files, require_suite_files},
 };
@@ -77,7 +78,7 @@ pub fn select(named: &[String], limit: Option<Span>) -> Result<Vec<Plan>> {
 
 /// Puts the scenarios into the order in which they are tried.
 pub fn shuffle(plans: &mut [Plan], seed: u64) {
-    plans.sort_by_key(|plan| plan.id.bytes().fold(mixed(seed), |hash, byte| mixed(hash ^ u64::from(byte))));
+    plans.sort_by_key(|plan| hash::stable(mixed(seed), &plan.id));
 }
 
 #[cfg(test)]

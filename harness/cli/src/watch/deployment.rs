@@ -7,7 +7,6 @@ use recoup_clusters::kubernetes::rights::{OwnPods, Rights};
 use recoup_model::{
     cluster::topology::ProviderKind,
     plan::Plan,
-    random::mixed,
     suite::{is_kind_config, yaml},
 };
 use serde_json::{Value, json};
@@ -15,6 +14,7 @@ use serde_json::{Value, json};
 use super::Args;
 use crate::{
     exit::{CliError, Exit},
+    hash,
     run::provider_of,
     select::files_named,
     user_file,
@@ -63,8 +63,7 @@ pub async fn manifests(args: &Args, image: &str, plans: &[Plan]) -> Result<Strin
     let secrets: BTreeMap<_, _> =
         secrets.into_iter().filter_map(|(name, value)| Some((name, value.as_ref()?))).collect();
     // Other content gives other pods.
-    let version =
-        json!([files, secrets]).to_string().bytes().fold(0, |hash, byte| mixed(hash ^ u64::from(byte)));
+    let version = hash::stable(0, &json!([files, secrets]).to_string());
     let mut all = vec![
         json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": NAME } }),
         object("v1", "ServiceAccount", NAME, json!({})),
