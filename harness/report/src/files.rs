@@ -35,11 +35,14 @@ pub enum ReportError {
 pub fn write_all(dir: &Path, run: &RunResult) -> Result<Vec<PathBuf>, ReportError> {
     let texts = [crate::json(run)?, crate::junit(run)?, crate::summary(run), crate::html(run)];
     fs::create_dir_all(dir).map_err(|source| ReportError::File { path: dir.into(), source })?;
-    FILES.iter().zip(texts).map(|(name, text)| replace(dir, name, &text)).collect()
+    FILES.iter().zip(texts).map(|(name, text)| replace_file(dir, name, &text)).collect()
 }
 
 /// Writes a temporary file and renames it, so that nobody reads a partial file.
-fn replace(dir: &Path, name: &str, text: &str) -> Result<PathBuf, ReportError> {
+///
+/// # Errors
+/// If the file cannot be written. The old one then stays.
+pub fn replace_file(dir: &Path, name: &str, text: &str) -> Result<PathBuf, ReportError> {
     let path = dir.join(name);
     let temporary = dir.join(format!(".{name}.{}.part", std::process::id()));
     let written = File::create(&temporary).and_then(|mut file| {

@@ -1,6 +1,6 @@
 //! Reports of a run: JSON, JUnit, Markdown, HTML and plain text.
 //!
-//! All of them are pure functions of [`recoup_model::result::RunResult`]; only [`write_all`] writes files. Reports of simulated
+//! All of them are pure functions of [`recoup_model::result::RunResult`]; only [`write_all`] and [`replace_file`] write files. Reports of simulated
 //! runs say SIMULATED.
 
 mod acceptance;
@@ -29,7 +29,7 @@ pub use brief::brief;
 pub use comparison::{comparison_json, comparison_markdown, comparison_terminal};
 pub use debrief::{debrief_text, stopwatch};
 pub use figures::summarize;
-pub use files::{FILES, ReportError, write_all};
+pub use files::{FILES, ReportError, replace_file, write_all};
 pub use html::{html, html_with_answers};
 pub use json::{json, schema};
 pub use junit::junit;

@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeMap,
     fs::{self, File, TryLockError},
-    io::{ErrorKind, Write},
+    io::ErrorKind,
     path::{Path, PathBuf},
 };
 
@@ -142,13 +142,8 @@ impl Store {
 
     /// Replaces the file, so that a crash leaves the old one or the new one.
     pub fn save(&self, state: &State) -> Result<()> {
-        let (part, file) = (self.runs.join(format!(".{FILE}.part")), self.runs.join(FILE));
-        let written = File::create(&part).and_then(|mut new| {
-            new.write_all(state.text().as_bytes())?;
-            new.sync_all()?;
-            fs::rename(&part, &file)
-        });
-        written.with_context(|| file.display().to_string())
+        recoup_report::replace_file(&self.runs, FILE, &state.text())?;
+        Ok(())
     }
 
     /// Writes the ConfigMap. Call this with the cluster's lock, so that no other replica does.
