@@ -100,7 +100,7 @@ fn suites(plans: &[Plan]) -> String {
 /// The time limit for the first milestone of each variant's recovery, one row per variant. The columns are Kubernetes
 /// versions whose defaults differ.
 fn times(plans: &[Plan]) -> String {
-    const MINORS: [u32; 4] = [20, 31, 36, 37];
+    const MINORS: [u32; 3] = [33, 36, 37];
     // An experiment that sets flags does not use the defaults.
     let plans = plans.iter().filter(|plan| plan.flags.is_empty()).map(|plan| plan.for_control_planes(3));
     let rows = plans.filter_map(|plan| {

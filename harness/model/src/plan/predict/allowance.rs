@@ -27,14 +27,13 @@ allowances! {
         "allowance: Kubernetes' service level for a whole pod is 5s, about 1s measured";
     /// Ready 1.3 s after SIGKILL, including the start of the container (Kubernetes 1.36 in kind).
     ETCD_START: 5000, "etcd opens its log and its ports", "allowance: about 1s measured";
-    /// Ready 5.7 s after SIGKILL (1.36), 4.6 to 5.7 s (1.20).
+    /// Ready 5.7 s after SIGKILL (1.36).
     API_START: 20_000, "the API server starts and fills its caches", "allowance: 4 to 6s measured";
-    /// 2.1 s (1.36), 5 to 6 s (1.20) from the start to a successful health check.
-    KUBELET_START: 10_000, "the kubelet starts", "allowance: 2 to 6s measured";
+    /// From the start to a successful health check.
+    KUBELET_START: 5000, "the kubelet starts", "allowance: 1 to 2s measured";
     NODE_START: 40_000, "the node boots and starts its kubelet", "allowance: about 10s measured with kind";
-    /// The controllers start one after the other, with a client that is limited to 20 requests per second.
-    CONTROLLERS_START: 20_000, "the new lease holder starts its controllers",
-        "allowance: 10 to 15s measured on Kubernetes 1.20";
+    /// The controllers fill their caches first.
+    CONTROLLERS_START: 10_000, "the new lease holder starts its controllers", "allowance: about 2s measured";
     SCHEDULER_START: 5000, "the new lease holder fills its caches", "allowance: less than 1s measured";
     /// A vote is written before it is given, and the new leader's first entry before it counts.
     VOTES: 500, "votes are written to disk", "allowance: 5 to 25ms measured";
