@@ -38,6 +38,9 @@ impl SimCluster {
             world.toleration =
                 workload.toleration_seconds.map_or(timing::TOLERATION, |s| timing::secs(s.into()));
             world.raft.written.clear();
+            // No experiment asks for those of an earlier one, and a watch runs thousands.
+            world.raft.changes.clear();
+            world.writes.clear();
             world.pods.iter_mut().for_each(|pod| pod.deleting = true);
             (world.replicas, world.converged, world.routing) = (replicas, 0, workload.routing);
             // The next experiment opens new connections through the load balancer.

@@ -36,7 +36,7 @@ pub struct Raft {
     revision: u64,
     /// What write probes wrote since the last fixture.
     pub written: ReadBack,
-    /// Revisions of what write probes wrote through API servers.
+    /// Revisions of what write probes wrote through API servers since the last fixture.
     pub changes: Vec<u64>,
 }
 

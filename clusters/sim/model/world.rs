@@ -109,7 +109,7 @@ pub struct World {
     pub load_objects: u64,
     /// The undos that are noted in the API, by name.
     pub notes: BTreeMap<String, recoup_model::actions::ApiNote>,
-    /// The two components' writes, except for leader election, as API servers log them, with their time.
+    /// The two components' writes, except for leader election, as API servers log them, with their time; since the last fixture.
     pub writes: Vec<(Duration, AuditedWrite)>,
     /// Members that etcd lists and that do not exist.
     pub phantom_members: Vec<ListedMember>,
