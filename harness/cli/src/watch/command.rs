@@ -135,8 +135,14 @@ fn check(args: &Args, plans: &mut [Plan], guards: &Guards) -> Result<()> {
         }
     }
     for plan in plans {
-        if plan.gameday.is_some() || plan.lacks_release() {
+        if plan.gameday.is_some() {
             return refuse(format!("{} cannot be repeated without people", plan.id), "leave it out");
+        }
+        if plan.lacks_release() {
+            return refuse(
+                format!("{} upgrades the cluster, which cannot be repeated", plan.id),
+                "leave it out",
+            );
         }
         for (name, stream) in &guards.streams {
             if stream.fails_at_first {
