@@ -1,12 +1,8 @@
 //! `recoup import`: translates a file of another tool into a suite.
 
-use std::{
-    fs::OpenOptions,
-    io::{ErrorKind, Write},
-    path::{Path, PathBuf},
-};
+use std::path::PathBuf;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Result, bail};
 use recoup_import::{Options, translate};
 use recoup_model::figure::count;
 
@@ -55,7 +51,7 @@ pub fn import(args: &Args) -> Result<Exit> {
         ));
     }
     match &args.out {
-        Some(out) => write_new(out, &translation.suite)?,
+        Some(out) => user_file::create(out, &translation.suite, "name a new file; nothing was written")?,
         None => print(&translation.suite)?,
     }
     let translated =
@@ -67,19 +63,4 @@ pub fn import(args: &Args) -> Result<Exit> {
         tell(&format!("{translated}, and {} left out", count(translation.untranslated.len(), "part")));
         Exit::Inconclusive
     })
-}
-
-fn write_new(path: &Path, text: &str) -> Result<()> {
-    match OpenOptions::new().write(true).create_new(true).open(path) {
-        Err(error) if error.kind() == ErrorKind::AlreadyExists => {
-            bail!(CliError::new(
-                Exit::Usage,
-                format!("{} exists", path.display()),
-                "name a new file; nothing was written"
-            ))
-        }
-        file => file
-            .and_then(|mut file| file.write_all(text.as_bytes()))
-            .with_context(|| path.display().to_string()),
-    }
 }

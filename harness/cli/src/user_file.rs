@@ -1,8 +1,8 @@
-//! Reads a file that a user names: a suite, an acceptance file or budgets.
+//! Reads and creates files that a user names, such as suites, acceptance files and budgets.
 
 use std::{
     fs::{self, File},
-    io::Read,
+    io::{ErrorKind, Read, Write},
     path::Path,
 };
 
@@ -11,6 +11,20 @@ use recoup_model::{
     limits,
     suite::yaml::{Problem, SuiteError, decode},
 };
+
+use crate::exit::{CliError, Exit};
+
+/// Writes a new file, and never replaces one. `help` says what to do if it exists.
+pub fn create(path: &Path, text: &str, help: &str) -> Result<()> {
+    let name = || path.display().to_string();
+    let mut file = File::create_new(path).map_err(|error| match error.kind() {
+        ErrorKind::AlreadyExists => {
+            CliError::new(Exit::Usage, format!("{} exists already", name()), help).into()
+        }
+        _ => anyhow::Error::new(error).context(name()),
+    })?;
+    file.write_all(text.as_bytes()).with_context(name)
+}
 
 /// The text of a regular file or a pipe, in any of YAML's encodings. No more than the limit of its size is read.
 ///
