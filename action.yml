@@ -14,6 +14,12 @@ inputs:
   kind-version:
     description: The kind release, as in v0.33.0. Without one, that of clusters/versions.yaml.
     default: ""
+  baseline:
+    description: The path of a file of `recoup baseline`. A recovery that is slower than its limit there fails.
+    default: ""
+  shard:
+    description: K/N, as in 2/6, runs part K of N parts that take equally long. Without it, all experiments run.
+    default: ""
   fail-on:
     description: "`inconclusive` also fails the job if an experiment gave no verdict; `fail` only if the cluster failed one, or if none passed."
     default: inconclusive
@@ -65,6 +71,8 @@ runs:
         SUITES: ${{ inputs.suites }}
         KUBERNETES: ${{ inputs.kubernetes }}
         KIND_CONFIG: ${{ inputs.kind-config }}
+        BASELINE: ${{ inputs.baseline }}
+        SHARD: ${{ inputs.shard }}
         FAIL_ON: ${{ inputs.fail-on }}
       run: '"$GITHUB_ACTION_PATH/scripts/github-run"'
     - name: node logs

@@ -1,4 +1,5 @@
-# One job per Kubernetes version; live.yml and nightly.yml say how much of the experiments.
+# One job per Kubernetes version and shard, and one table of all in the summary. live.yml and nightly.yml call it, and so
+# may other repositories: see docs/regressions.md.
 name: clusters
 on:
   workflow_call:
@@ -8,9 +9,29 @@ on:
         type: string
         required: true
       minutes:
-        description: A job's limit.
+        description: The limit of a job that runs experiments.
         type: number
         required: true
+      kubernetes:
+        description: Versions of clusters/versions.yaml, separated by spaces. Without any, all of them.
+        type: string
+        default: ""
+      shards:
+        description: The number of jobs that share the experiments of a version.
+        type: number
+        default: 1
+      baseline:
+        description: The path of a file of `recoup baseline`.
+        type: string
+        default: ""
+      repository:
+        description: recoup's repository, as in OWNER/recoup, if the caller is another one.
+        type: string
+        default: ""
+      ref:
+        description: Its tag or commit.
+        type: string
+        default: ""
 
 permissions:
   contents: read
@@ -25,10 +46,14 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     outputs:
-      versions: ${{ steps.versions.outputs.json }}
+      versions: ${{ steps.matrix.outputs.versions }}
+      shards: ${{ steps.matrix.outputs.shards }}
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
-        with: {persist-credentials: false}
+        with:
+          repository: ${{ inputs.repository || github.repository }}
+          ref: ${{ inputs.ref }}
+          persist-credentials: false
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
       - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
@@ -37,11 +62,18 @@ jobs:
             target
           key: build-${{ runner.os }}-${{ env.RUSTUP_TOOLCHAIN }}-${{ hashFiles('Cargo.lock') }}
           restore-keys: build-${{ runner.os }}-${{ env.RUSTUP_TOOLCHAIN }}-
-      - id: versions
+      - id: matrix
+        shell: bash
+        env:
+          KUBERNETES: ${{ inputs.kubernetes }}
+          SHARDS: ${{ inputs.shards }}
         run: |
-          versions=$(cargo xtask versions --json)
-          echo "$versions"
-          echo "json=$versions" >> "$GITHUB_OUTPUT"
+          versions=$(cargo xtask versions --json | jq -c --arg wanted "$KUBERNETES" '
+            . as $all | [$wanted | scan("[^[:space:],]+")] | unique
+            | if . == [] then $all else map(. as $one
+              | first($all[] | select(.kubernetes == $one)) // error("unknown version of Kubernetes: \($one)")) end')
+          shards=$(jq -cn --argjson n "$SHARDS" '[range(1; $n + 1) | {number: ., of: $n}]')
+          printf 'versions=%s\nshards=%s\n' "$versions" "$shards" | tee -a "$GITHUB_OUTPUT"
       - run: cargo build --locked --package recoup --features etcd-client
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
@@ -52,27 +84,70 @@ jobs:
 
   run:
     needs: build
-    name: Kubernetes ${{ matrix.kubernetes }}
+    name: Kubernetes ${{ matrix.version.kubernetes }}, shard ${{ matrix.shard.number }}/${{ matrix.shard.of }}
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ inputs.minutes }}
     strategy:
       fail-fast: false
       matrix:
-        include: ${{ fromJSON(needs.build.outputs.versions) }}
+        version: ${{ fromJSON(needs.build.outputs.versions) }}
+        shard: ${{ fromJSON(needs.build.outputs.shards) }}
     steps:
+      # The caller's suites and baseline, and beside them recoup's action.
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: {persist-credentials: false}
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          repository: ${{ inputs.repository || github.repository }}
+          ref: ${{ inputs.ref }}
+          path: .recoup
+          persist-credentials: false
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with:
+          name: recoup
+          path: ${{ runner.temp }}/bin
+      - run: |
+          chmod +x "$RUNNER_TEMP/bin/recoup"
+          echo "$RUNNER_TEMP/bin" >> "$GITHUB_PATH"
+      - uses: ./.recoup/
+        with:
+          suites: ${{ inputs.arguments }}
+          kubernetes: ${{ matrix.version.kubernetes }}
+          kind-version: ${{ matrix.version.kind }}
+          baseline: ${{ inputs.baseline }}
+          shard: ${{ matrix.shard.number }}/${{ matrix.shard.of }}
+          name: run-${{ matrix.version.kubernetes }}-${{ matrix.shard.number }}
+
+  table:
+    needs: [build, run]
+    if: ${{ !cancelled() && needs.build.result == 'success' }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
       - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with:
           name: recoup
           path: bin
-      - run: |
-          chmod +x bin/recoup
-          echo "$PWD/bin" >> "$GITHUB_PATH"
-      # The action that others use, too.
-      - uses: ./
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with:
-          suites: ${{ inputs.arguments }}
-          kubernetes: ${{ matrix.kubernetes }}
-          kind-version: ${{ matrix.kind }}
-          name: run-${{ matrix.kubernetes }}
+          pattern: run-*
+          path: runs
+      - name: merge
+        shell: bash
+        env:
+          VERSIONS: ${{ needs.build.outputs.versions }}
+        run: |
+          chmod +x bin/recoup
+          mapfile -t records < <(find runs -name events.jsonl.zst)
+          status=0
+          bin/recoup merge "${records[@]}" --out report --kubernetes "$(jq -r 'map(.kubernetes) | join(",")' <<<"$VERSIONS")" ||
+            status=$?
+          if [ -f report/versions.md ]; then cat report/versions.md; else echo 'There is no table: the log says why.'; fi \
+            >> "$GITHUB_STEP_SUMMARY"
+          exit "$status"
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        if: always()
+        with:
+          name: report
+          path: report
+          if-no-files-found: warn

@@ -17,4 +17,5 @@ jobs:
     uses: ./.github/workflows/clusters.yml
     with:
       arguments: --all
-      minutes: 240
+      shards: 6
+      minutes: 75

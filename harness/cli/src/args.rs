@@ -7,9 +7,13 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
 use recoup_clusters::{ClusterRequest, Profile, existing::KubeconfigOptions, select::ClusterOption};
 use recoup_engine::profile_of_file;
-use recoup_model::{plan, time::Span};
+use recoup_model::{
+    plan::{self, shard::Shard},
+    time::Span,
+    trials::versions::is_version,
+};
 
-use crate::{exit, former::TRIES, gameday, import, watch};
+use crate::{baseline, exit, former::TRIES, gameday, import, watch};
 
 /// Test how a Kubernetes control plane survives failures.
 ///
@@ -96,8 +100,11 @@ pub enum Command {
     Judge(Judge),
     /// Print a recorded run as text, HTML, JUnit XML, JSON or Markdown.
     Report(Report),
-    /// Merge several recorded runs into one report, for example those of tests that ran on several machines.
+    /// Merge several recorded runs into one report, with a table of recovery times by Kubernetes version.
     Merge(Merge),
+    /// Derive limits for recovery times from repeated trials, so that `run --baseline` fails what has become slower.
+    #[command(after_help = baseline::HELP)]
+    Baseline(baseline::Args),
     /// Compare the recovery times of two recorded runs, and show which differences are statistically significant.
     #[command(after_help = "The exit code is 0 whatever the result, unless --fail-on-slower is set.")]
     Compare(Compare),
@@ -203,6 +210,13 @@ pub struct Run {
     /// Run the programs that the suite files name as the `driver` of an operation. They run on this machine.
     #[arg(long)]
     pub allow_driver: bool,
+    /// Also fail recoveries that are slower than the limits in this file of `recoup baseline`. A slow one is tried up to five
+    /// times.
+    #[arg(long, value_name = "FILE", env = "RECOUP_BASELINE")]
+    pub baseline: Option<PathBuf>,
+    /// Split the experiments into N parts that take equally long, and run part K.
+    #[arg(long, value_name = "K/N")]
+    pub shard: Option<Shard>,
     #[command(flatten)]
     pub options: RunOptions,
 }
@@ -540,6 +554,13 @@ pub struct Merge {
     /// The directory for the reports.
     #[arg(long, value_name = "DIR")]
     pub out: PathBuf,
+    /// The versions that must have runs, as in 1.35,1.36. If one has none, the result is inconclusive.
+    #[arg(long, value_name = "VERSIONS", value_delimiter = ',', value_parser = version)]
+    pub kubernetes: Vec<String>,
+}
+
+fn version(text: &str) -> Result<String, &'static str> {
+    if is_version(text) { Ok(text.to_owned()) } else { Err("expected a version, as in 1.36") }
 }
 
 #[derive(Debug, Args)]

@@ -136,14 +136,18 @@ pub fn duration(plan: &Plan) -> (Duration, Duration) {
     for step in &plan.steps {
         begins += step.fault().delays_next().0;
         soonest = soonest.max(begins + step.fault().shortest_duration().0);
-        // A procedure has no duration: it lasts at most as long as the time limits of its phases.
-        let is_procedure = step.duration().is_none() && !step.fault().shortest_duration().0.is_zero();
-        let longest = if is_procedure { step.fault().set_up() } else { step.duration().unwrap_or_default() };
+        let longest =
+            if is_procedure(step) { step.fault().set_up() } else { step.duration().unwrap_or_default() };
         over = over.max(begins + longest.0);
     }
     let soonest = if plan.until_reached { soonest / 2 } else { soonest };
     let least = plan.baseline.0 + soonest.max(begins) + plan.stable.0;
     (least, plan.baseline.0 + over.max(begins) + plan.observed().0)
+}
+
+/// A procedure has no duration: it lasts at most as long as the time limits of its phases.
+pub fn is_procedure(step: &Step) -> bool {
+    step.duration().is_none() && !step.fault().shortest_duration().0.is_zero()
 }
 
 /// The sum of these experiments' durations, as in `95 s to 4 min`.

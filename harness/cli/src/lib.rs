@@ -11,6 +11,7 @@
 mod accept;
 mod args;
 mod bars;
+mod baseline;
 mod claims;
 mod cluster;
 mod compare;
@@ -48,6 +49,7 @@ mod remedy_tests;
 mod report;
 mod run;
 mod select;
+mod shard;
 mod shell;
 mod suite_file;
 mod terminal;
@@ -152,6 +154,7 @@ fn run_command(command: Command) -> Result<Exit> {
         Command::Judge(args) => return judge::judge(&args),
         Command::Report(args) => report::report(&args)?,
         Command::Merge(args) => return merge::merge(&args),
+        Command::Baseline(args) => return baseline::baseline(&args),
         Command::Compare(args) => return compare::compare(&args),
         Command::Reap(args) => return reap::reap(&args),
         Command::Cluster(args) => cluster::cluster(&args)?,

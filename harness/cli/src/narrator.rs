@@ -173,6 +173,9 @@ impl Narrator {
         let title = self.title(&plan.id, plan.trial);
         let line = match plan.earlier.len() {
             0 => format!("{title}: {}", join_lines(&plan.hypothesis)),
+            earlier if plan.suspects() > 0 => {
+                format!("{title}: try {}, because it was slower than its baseline", earlier + 1)
+            }
             earlier => format!("{title}: try {}, after an inconclusive one", earlier + 1),
         };
         let (total, number) = (self.total, self.number);

@@ -124,3 +124,19 @@ pub fn read(run: &Path, judge_again: bool) -> Result<Reading> {
     }
     Ok(reading)
 }
+
+/// Reads recorded runs by their directories or names. A run that is named twice counts once.
+pub fn read_distinct(dir: &Path, named: &[PathBuf]) -> Result<Vec<RunResult>> {
+    let (mut runs, mut paths) = (Vec::new(), Vec::new());
+    for path in named {
+        let run = read(&find_run(dir, path)?, false)?.recorded;
+        // By content: a copy has another path, and shards that start together with one seed have the same name.
+        if let Some((_, first)) = runs.iter().zip(&paths).find(|(known, _)| **known == run) {
+            tell(&format!("warning: {} is the same run as {first}, and counts once", path.display()));
+        } else {
+            runs.push(run);
+            paths.push(path.display());
+        }
+    }
+    Ok(runs)
+}

@@ -25,8 +25,8 @@ use recoup_model::{
     cluster::topology::ProviderKind,
     faults::Step,
     figure::count,
-    plan::Plan,
-    record::credentials::hide_in_urls,
+    plan::{Plan, shard::Shard},
+    record::{credentials::hide_in_urls, event::Event},
     remedy::{Remedy, RunOn},
     result::{RunResult, Verdict},
 };
@@ -34,7 +34,7 @@ use recoup_report::write_all;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    args, consent,
+    args, baseline, consent,
     describe::durations,
     exit::{CliError, Exit, Printed, explain},
     output::{print_until, results_text},
@@ -42,6 +42,7 @@ use crate::{
     preview::preview,
     progress, reap,
     select::{in_rounds, select},
+    shard,
     terminal::terminal,
 };
 
@@ -75,7 +76,13 @@ pub fn run(args: &args::Run) -> Result<Exit> {
             durations(&predicted)
         ));
     }
-    let (_, results) = run_plans(&args.options, plans, quick_set)?;
+    if let Some(file) = &args.baseline {
+        baseline::apply(file, &mut plans)?;
+    }
+    if let Some(part) = args.shard {
+        plans = shard::take(part, plans)?;
+    }
+    let (_, results) = run_plans(&args.options, plans, quick_set, args.shard)?;
     if results.verdict() == Verdict::Pass {
         check_named_ones_ran(&args.selection.suites, &results)?;
     }
@@ -138,6 +145,7 @@ pub fn run_plans(
     args: &args::RunOptions,
     plans: Vec<Plan>,
     quick_set: Option<String>,
+    shard: Option<Shard>,
 ) -> Result<(PathBuf, RunResult)> {
     let Prepared { plans, settings, wanted, kind } = prepare(args, plans)?;
     if let Some(text) = quick_set {
@@ -155,7 +163,7 @@ pub fn run_plans(
                 preview(&*provider, &name, plan).await.iter().for_each(|text| terminal().say(text));
             });
         }
-        run_session(args, &plans, settings, provider, &signals).await
+        run_session(args, &plans, shard, settings, provider, &signals).await
     });
     runtime.shutdown_timeout(THREADS_LIMIT);
     terminal().finish();
@@ -282,6 +290,7 @@ fn settings(args: &args::RunOptions) -> Settings {
 async fn run_session(
     args: &args::RunOptions,
     plans: &[Plan],
+    shard: Option<Shard>,
     settings: Settings,
     provider: Arc<dyn Provider>,
     signals: &Signals,
@@ -289,6 +298,9 @@ async fn run_session(
     let simulated = provider.kind().simulated();
     let mut session = Session::start(settings, provider, plans, progress::listener())?;
     let dir = session.dir().to_owned();
+    if let Some(shard) = shard {
+        session.recorder().record(Event::Sharded { shard });
+    }
     signals.watch_undos(session.undoing());
     let ran = run_all(args, plans, &mut session).await.map_err(anyhow::Error::from);
     // At once, because cleaning up a broken cluster takes its time.

@@ -8,7 +8,7 @@ use std::{fs::File, io::Read, path::Path};
 use recoup_model::{limits, similar::similar, suite::yaml::decode};
 
 /// recoup's kinds of files that are no suites.
-const OTHER_KINDS: [&str; 2] = ["Acceptance", "Control"];
+const OTHER_KINDS: [&str; 3] = ["Acceptance", "Baseline", "Control"];
 
 /// Whether a file is meant as a suite. True if it cannot be read, so that loading it reports why.
 pub fn is_suite(path: &Path) -> bool {

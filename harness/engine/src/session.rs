@@ -406,8 +406,8 @@ impl Session {
         Ok(Err(lacks))
     }
 
-    /// Runs and judges one experiment. Retries it if recoup or its machine made it inconclusive. An error in the
-    /// harness makes the result inconclusive.
+    /// Runs and judges one experiment. Retries it if recoup or its machine made it inconclusive, and while it is
+    /// slower than its baseline and that is not confirmed. An error in the harness makes the result inconclusive.
     ///
     /// # Errors
     /// If the record cannot be written, the run was cancelled, or there is no usable cluster.
@@ -420,7 +420,12 @@ impl Session {
             let healthy = self.recorder.experiment().iter().any(
                 |record| matches!(&record.event, Event::Health { stage: Stage::After, problems } if problems.is_empty()),
             );
-            if plan.earlier.len() >= self.settings.tries as usize || !result.spoiled() || !healthy {
+            if let Some(check) = &mut plan.regression {
+                check.suspects.extend(result.suspect.clone());
+            }
+            let spoiled_tries = plan.earlier.len() - plan.suspects();
+            let may_retry = result.suspect.is_some() || spoiled_tries < self.settings.tries as usize;
+            if !may_retry || !result.spoiled() || !healthy {
                 return Ok(result);
             }
             match self.cluster(&plan.profile).await {
@@ -448,7 +453,8 @@ impl Session {
             self.undo_log.clone(),
             self.settings.cancel.clone(),
             self.in_flight.0.clone(),
-            trial_seed(self.settings.seed, &plan.id, plan.trial),
+            // A try that confirms a suspect makes its own choices.
+            trial_seed(self.settings.seed, &plan.id, plan.trial).wrapping_add(plan.suspects() as u64),
         );
         context.is_game = plan.gameday.is_some();
         let result = experiment::run(&context, plan).await;

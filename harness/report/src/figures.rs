@@ -7,8 +7,8 @@ use recoup_model::{
     figure,
     remedy::Remedy,
     result::{
-        BYSTANDER, Cure, ExperimentResult, FaultWindow, Measure, MilestoneResult, Outage, RunResult,
-        StreamResult, Verdict, Verdicts,
+        BASELINE, BYSTANDER, Cure, ExperimentResult, FaultWindow, Measure, MilestoneResult, Outage,
+        RunResult, StreamResult, Verdict, Verdicts,
     },
     suite::{Since, When, Within},
     time::Offset,
@@ -17,7 +17,7 @@ use recoup_model::{
 pub(crate) const SIMULATED: &str = "SIMULATED: these results prove nothing about a real cluster.";
 
 pub(crate) const INCOMPLETE: &str =
-    "The run was interrupted or its record is cut, so experiments may be missing.";
+    "The run was interrupted, its record is cut or a shard is missing, so experiments may be missing.";
 
 /// The mark after the name of a simulated experiment.
 pub(crate) fn mark(simulated: bool) -> &'static str {
@@ -318,6 +318,10 @@ pub fn summarize(experiment: &ExperimentResult) -> String {
     let is_new = |clause: &String| said.as_ref().is_none_or(|said| !clause.starts_with(said));
     parts.extend(declared_outages(experiment).into_iter().filter(is_new));
     parts.extend(workload);
+    let mut compared = experiment.assertions.iter().filter(|one| one.name.starts_with(BASELINE));
+    if experiment.verdict == Verdict::Pass && compared.next().is_some() {
+        parts.insert(0, "no slower than the baseline".to_owned());
+    }
     if !experiment.earlier.is_empty() {
         parts.push(format!("verdict after {} attempts", experiment.earlier.len() + 1));
     }

@@ -1,7 +1,7 @@
 //! Reports of a run: JSON, JUnit, Markdown, HTML and plain text.
 //!
-//! All of them are pure functions of [`recoup_model::result::RunResult`]; only [`write_all`] and [`replace_file`] write files. Reports of simulated
-//! runs say SIMULATED.
+//! All of them are pure functions of [`recoup_model::result::RunResult`]; only [`write_all`], [`write_versions`] and
+//! [`replace_file`] write files. Reports of simulated runs say SIMULATED.
 
 mod acceptance;
 mod brief;
@@ -23,6 +23,7 @@ mod repetition;
 mod summary;
 mod terminal;
 mod tradeoff;
+mod versions;
 
 pub use acceptance::{answers_terminal, readme};
 pub use brief::brief;
@@ -37,3 +38,4 @@ pub use observation::observation;
 pub use printable::printable;
 pub use summary::summary;
 pub use terminal::terminal;
+pub use versions::{versions_terminal, write_versions};

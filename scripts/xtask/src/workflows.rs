@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result};
 use crate::output;
 
 /// Prefixes that stand for the root of the repository.
-const ROOTS: [&str; 3] = ["$GITHUB_ACTION_PATH/", "$GITHUB_WORKSPACE/", "./"];
+const ROOTS: [&str; 4] = ["$GITHUB_ACTION_PATH/", "$GITHUB_WORKSPACE/", "./.recoup/", "./"];
 
 /// Every named path that is not in the repository.
 pub fn check(root: &Path) -> Result<Vec<String>> {

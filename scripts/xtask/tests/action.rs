@@ -102,6 +102,8 @@ fn every_line_of_an_input_counts() {
     assert_eq!(step(&[("SUITES", "\n")], 0, &["pass"]).1, "run|--cluster|kind|--runs|recoup-runs|");
     let own = step(&[("KIND_CONFIG", "my ci/kind.yaml\n")], 0, &["pass"]).1;
     assert_eq!(own, "run|--cluster|kind|--runs|recoup-runs|--kind-config|my ci/kind.yaml|");
+    let part = step(&[("BASELINE", "ci/baseline.yaml"), ("SHARD", "2/6\n")], 0, &["pass"]).1;
+    assert_eq!(part, "run|--cluster|kind|--runs|recoup-runs|--baseline|ci/baseline.yaml|--shard|2/6|");
     for several in [("KUBERNETES", "1.35\n1.36\n"), ("FAIL_ON", "fail\ninconclusive")] {
         assert_eq!(step(&[several], 0, &["pass"]), (Some(2), String::new()), "{several:?}");
     }

@@ -68,6 +68,11 @@ pub fn driver() -> Option<PathBuf> {
     read("RECOUP_DRIVER").map(PathBuf::from)
 }
 
+/// The baseline file.
+pub fn baseline() -> Option<PathBuf> {
+    read("RECOUP_BASELINE").map(PathBuf::from)
+}
+
 /// Whether suites may run `helm` and `kubectl`.
 pub fn allows_programs() -> Result<bool> {
     Ok(switch("RECOUP_ALLOW_PROGRAMS")? == Some(true))

@@ -10,8 +10,9 @@ use anyhow::{Result, ensure};
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
 use recoup_model::plan::Plan;
 
-use super::{Defaults, Ended, Live, error::describe, reap_if_asked};
+use super::{Defaults, Ended, Live, environment, error::describe, reap_if_asked};
 use crate::{
+    baseline,
     output::tell,
     select::{load_files, require_suite_files},
     terminal::terminal,
@@ -58,6 +59,14 @@ pub fn test_plans(load: impl FnOnce() -> Result<Vec<Plan>>, defaults: &Defaults)
     let mut arguments = Arguments::from_args();
     // Experiments disturb each other, and a cluster can only be broken in one way at a time.
     arguments.test_threads = Some(1);
+    let load = || {
+        let mut plans = load()?;
+        // Before the filters: under nextest, each process selects one experiment.
+        if let Some(file) = environment::baseline().filter(|_| !arguments.list) {
+            baseline::apply(&file, &mut plans)?;
+        }
+        anyhow::Ok(plans)
+    };
     load().and_then(|plans| run(&arguments, &plans, defaults)).unwrap_or_else(|error| {
         terminal().finish();
         tell(&format!("error: {}", describe(&error)));

@@ -115,7 +115,7 @@ impl Contention {
     }
 
     /// True if a measurement might have stayed within its limit without contention.
-    fn explains(&self, measure: Measure, limit: Span, (from, to): (Offset, Offset)) -> bool {
+    pub(super) fn explains(&self, measure: Measure, limit: Span, (from, to): (Offset, Offset)) -> bool {
         let time = self.during(from, to);
         match measure {
             _ if time.is_zero() => false,

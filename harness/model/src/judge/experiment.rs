@@ -29,7 +29,7 @@ use crate::{
         topology::Fingerprint,
     },
     faults::{Effect, Step},
-    plan::Plan,
+    plan::{Plan, regression::Layout},
     record::event::{Event, Record},
     result::{
         AssertionResult, Bystander, Cause, ExperimentResult, FaultWindow, LoadResult, MachineUse,
@@ -56,6 +56,7 @@ pub struct LiveJudge {
     pub(super) timeline: Timeline,
     simulated: bool,
     instance: String,
+    layout: Layout,
     /// Why an observation fell short of what was asked for. What it did measure is valid.
     shortfall: Option<String>,
 }
@@ -67,6 +68,7 @@ impl LiveJudge {
             timeline: Timeline::new(plan, fingerprint),
             simulated: fingerprint.provider.simulated(),
             instance: fingerprint.instance.clone(),
+            layout: Layout::of(fingerprint),
             shortfall: None,
         }
     }
@@ -229,6 +231,7 @@ impl LiveJudge {
             flags: plan.flags.clone(),
             cures: cures(timeline),
             debrief: None,
+            suspect: None,
             machine,
             notes: notes
                 .chain(membership)
@@ -244,6 +247,9 @@ impl LiveJudge {
         for reason in self.shortfall.iter().cloned().chain(unmeasured) {
             result.verdict = result.verdict.max(Verdict::Inconclusive);
             result.reasons.push(reason);
+        }
+        if let Some(check) = &plan.regression {
+            super::regression::compare(&mut result, check, self.layout, contention);
         }
         result
     }

@@ -100,14 +100,9 @@ fn too_soon(milestone: &Milestone, least: Span, measure: Measure) -> bool {
     match measure {
         Measure::Measured { high, .. } => high < least,
         // It took no longer than that, but may not have happened at all.
-        Measure::NotSeen { resolution } => !is_failure(milestone) && resolution < least,
+        Measure::NotSeen { resolution } => !milestone.when.is_failure() && resolution < least,
         Measure::Censored { .. } | Measure::Unknown => false,
     }
-}
-
-/// True if the milestone waits for a failure. Such a milestone is missed if it is not seen, unlike a recovery.
-fn is_failure(milestone: &Milestone) -> bool {
-    matches!(milestone.when, When::Fails(_) | When::NoLeader)
 }
 
 /// Fails only if even the more favourable bound misses the budget, which is the prediction if there is one.
@@ -147,7 +142,7 @@ fn compare_bounds(
         (Measure::NotSeen { .. }, ..) if matches!(milestone.when, When::LastWrongAnswer(_)) => {
             unclear("no pod of another Service responded, so no outdated route was tested".to_owned())
         }
-        (Measure::NotSeen { .. }, Some(within), _) if is_failure(milestone) => {
+        (Measure::NotSeen { .. }, Some(within), _) if milestone.when.is_failure() => {
             (Verdict::Fail, Some(format!("expected within {within}")))
         }
         (Measure::NotSeen { resolution }, Some(within), _) if resolution > within => {

@@ -18,6 +18,7 @@ mod milestone;
 mod outcome;
 mod precondition;
 mod process_return;
+mod regression;
 pub mod run;
 mod slowdown;
 mod steps;

@@ -146,6 +146,7 @@ impl ResultCollector {
                     ..ExperimentResult::default()
                 });
             }
+            Event::Sharded { shard } => run.shard = Some(*shard),
             Event::PhaseStarted { .. } | Event::Overhead { .. } => self.used.push(record.clone()),
             Event::ExperimentAborted { reason, .. } if self.live.is_none() => {
                 self.given_up = Some(reason.clone());

@@ -231,6 +231,7 @@ fn plan(read: &ExperimentFile, variant: &Variant) -> Plan {
         assertions: spec.assertions.iter().chain(&variant.assertions).cloned().collect(),
         expects: Some(spec.expects.iter().chain(&variant.expects).cloned().collect()),
         gameday: variant.gameday.clone(),
+        regression: None,
         earlier: Vec::new(),
         predictions: BTreeMap::new(),
         grace: BTreeMap::new(),

@@ -8,8 +8,10 @@ pub mod load_schedule;
 pub mod majority;
 mod milestones;
 pub mod predict;
+pub mod regression;
 pub mod requirements;
 pub mod room;
+pub mod shard;
 
 use std::collections::BTreeMap;
 
@@ -21,7 +23,7 @@ use crate::{
     cluster::{observation::Observation, safeguard::Safeguard},
     defaults::{is_one, number},
     faults::{Apply, Count, ManifestFault, Rebuild, Step, Upgrade},
-    plan::predict::Prediction,
+    plan::{predict::Prediction, regression::RegressionCheck},
     probes::{ProbeSpecs, Stream},
     streams::Streams,
     suite::{Assertion, Expected, Flags, GameDay, Milestone, SetupStep, Within, WorkloadSpec},
@@ -67,6 +69,9 @@ pub struct Plan {
     pub assertions: Vec<Assertion>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gameday: Option<GameDay>,
+    /// From a baseline file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub regression: Option<RegressionCheck>,
     /// None in older records, where bystanders do not affect the verdict.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expects: Option<Vec<Expected>>,
@@ -128,6 +133,11 @@ impl Plan {
     pub fn fails_at_first(&self, observation: &Observation) -> bool {
         let Observation::Declared { name, .. } = observation else { return false };
         self.declared.get(name).is_some_and(|stream| stream.fails_at_first)
+    }
+
+    /// The number of earlier tries that were slower than its baseline.
+    pub fn suspects(&self) -> usize {
+        self.regression.as_ref().map_or(0, |check| check.suspects.len())
     }
 
     /// What becomes of the cluster, if a step changes it for good.

@@ -14,7 +14,7 @@ use crate::{
         observation::{ContainerState, Endpoint, Failure, Observed},
         topology::Fingerprint,
     },
-    plan::Plan,
+    plan::{Plan, shard::Shard},
     result::{ExperimentResult, RemarkKind},
     time::{Offset, Span},
 };
@@ -63,6 +63,8 @@ pub enum Event {
         /// The experiments' ids, in order.
         experiments: Vec<String>,
     },
+    /// The run's experiments are one shard of a selection.
+    Sharded { shard: Shard },
     /// A message about the creation or adoption of a cluster, or a line that an observed command printed.
     ClusterProgress { message: String },
     /// The cluster is healthy.

@@ -70,6 +70,9 @@ impl AssertionResult {
     }
 }
 
+/// How the names of the assertions begin that compare an experiment with a baseline file.
+pub const BASELINE: &str = "baseline";
+
 /// The prefix of reasons that are about bystanders.
 pub const BYSTANDER: &str = "bystander";
 

@@ -7,7 +7,13 @@ use super::{
     AssertionResult, Bystander, Cause, Debrief, LoadResult, MachineUse, MetricMove, MilestoneResult,
     ServiceGrowth, StreamResult, Verdict, WindowSpan,
 };
-use crate::{defaults::number, plan::EarlierTry, suite::Flags, time::Offset};
+use crate::{
+    defaults::number,
+    plan::{EarlierTry, regression::Suspect},
+    stats::median,
+    suite::Flags,
+    time::{Offset, Span},
+};
 
 /// A state of the cluster over time, as in `holder of kube-scheduler`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -75,7 +81,7 @@ pub struct ExperimentResult {
     /// The number of the trial, from 1.
     #[serde(default = "number::<1>")]
     pub trial: u32,
-    /// Earlier tries, which recoup or its machine spoiled.
+    /// Earlier tries, which recoup or its machine spoiled, or which were slower than a baseline.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<EarlierTry>,
     /// The hypothesis.
@@ -140,6 +146,9 @@ pub struct ExperimentResult {
     /// The result of a game day.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub debrief: Option<Debrief>,
+    /// It was slower than a baseline, and is inconclusive because further tries must confirm that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub suspect: Option<Suspect>,
     /// Notes, such as problems that were repaired before the experiment.
     pub notes: Vec<String>,
 }
@@ -156,6 +165,12 @@ impl ExperimentResult {
         // An observation has no faults, and is judged by its assertions.
         let observed = self.milestones.is_empty() && self.assertions.iter().any(|one| one.measure.is_some());
         is_open(self.verdict) && self.faults.is_empty() && !observed
+    }
+
+    /// How long a write to the API took before the fault: the median over the streams that write.
+    pub fn write_time(&self) -> Option<Span> {
+        let writing = self.streams.iter().filter(|stream| stream.name.starts_with("api/write/"));
+        median(writing.filter_map(|stream| stream.p50))
     }
 
     /// Every condition that decides: its verdict, its cause, and its result as a reason.

@@ -13,7 +13,7 @@ mod services;
 mod stream;
 mod verdict;
 
-pub use conditions::{AssertionResult, BYSTANDER, Bystander, Change, MilestoneResult};
+pub use conditions::{AssertionResult, BASELINE, BYSTANDER, Bystander, Change, MilestoneResult};
 pub use debrief::{Debrief, Remark, RemarkKind};
 pub use experiment::{Cure, ExperimentResult, FaultWindow, StateRow, StateSpan};
 pub use load::{Capacity, LoadResult, LoadSecond, LoadStage, StageState, VerbTimes};

@@ -4,7 +4,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{ExperimentResult, Repetition, Verdict};
-use crate::cluster::{configuration::Certificate, topology::Fingerprint};
+use crate::{
+    cluster::{configuration::Certificate, topology::Fingerprint},
+    plan::shard::Shard,
+};
 
 /// `results.json`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -20,6 +23,9 @@ pub struct RunResult {
     pub started: String,
     /// The random seed.
     pub seed: u64,
+    /// The shard that it ran, if the experiments were split.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shard: Option<Shard>,
     /// A part of it ran on the simulated cluster, and proves nothing about a real one.
     pub simulated: bool,
     /// The clusters, in the order in which they were used.
@@ -33,7 +39,7 @@ pub struct RunResult {
     /// Statistics of experiments with more than one trial.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub repetitions: Vec<Repetition>,
-    /// The run was interrupted, or its record is incomplete.
+    /// The run was interrupted, its record is incomplete, or a merge lacks a shard or a version.
     pub incomplete: bool,
     /// The resources that recoup itself used.
     pub overhead: Option<Overhead>,
@@ -57,6 +63,11 @@ impl RunResult {
             Verdict::Pass if self.incomplete => Verdict::Inconclusive,
             worst => worst,
         }
+    }
+
+    /// The cluster that an experiment ran on; the first one if that is not known.
+    pub fn cluster_of(&self, experiment: &ExperimentResult) -> Option<&Fingerprint> {
+        self.clusters.iter().find(|cluster| cluster.instance == experiment.instance).or(self.clusters.first())
     }
 
     /// Adds certificates, in place of those that were read earlier on the same nodes.

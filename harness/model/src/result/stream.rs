@@ -103,7 +103,7 @@ fn is_zero(number: &u64) -> bool {
 }
 
 /// The results of a probe stream.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct StreamResult {
     /// The name of the stream.

@@ -22,6 +22,14 @@ pub const ALPHA: f64 = 0.05;
 /// The percentiles in reports.
 pub(crate) const PERCENTS: [u8; 3] = [50, 90, 99];
 
+/// The middle value, or the larger one of the two in the middle.
+pub fn median<T: Ord>(values: impl IntoIterator<Item = T>) -> Option<T> {
+    let mut all: Vec<T> = values.into_iter().collect();
+    all.sort();
+    let middle = all.len() / 2;
+    all.into_iter().nth(middle)
+}
+
 #[cfg(test)]
 mod tests {
     use crate::stats::Value;

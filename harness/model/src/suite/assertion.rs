@@ -474,6 +474,13 @@ impl Assertion {
     }
 }
 
+impl When {
+    /// True if it is a failure. Such a milestone is missed if it is not seen, unlike a recovery, and a later one is no worse.
+    pub fn is_failure(&self) -> bool {
+        matches!(self, When::Fails(_) | When::NoLeader)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -246,7 +246,7 @@ impl MilestonePair<'_> {
             test: self.difference.test,
             p,
             finding,
-            slower_is_worse: !matches!(first, Some(When::Fails(_) | When::NoLeader)),
+            slower_is_worse: !first.is_some_and(When::is_failure),
             would_have_shown: reach.filter(|x| x.is_finite()),
             needs: u32::try_from(shift::enough(level)).unwrap_or(u32::MAX),
         }

@@ -10,6 +10,7 @@ pub fn merge(runs: Vec<RunResult>) -> Option<RunResult> {
     let mut merged = runs.next()?;
     if number > 1 {
         merged.run += &format!(" and {} more", number - 1);
+        merged.shard = None;
     }
     for run in runs {
         merged.format = merged.format.max(run.format);

@@ -1,7 +1,9 @@
-//! Statistics over several trials: repetitions of a run, and the comparison of two runs.
+//! Statistics over several trials: repetitions of a run, baselines, and comparisons of runs and of versions.
 
+pub mod baseline;
 pub mod compare;
 pub mod merge;
 pub mod repetition;
+pub mod versions;
 
 pub use compare::simulated;

@@ -12,9 +12,10 @@ mod svg;
 mod tables;
 mod timeline;
 mod tradeoff;
+mod versions;
 mod waterfall;
 
-use recoup_model::{acceptance::Answered, result::RunResult};
+use recoup_model::{acceptance::Answered, result::RunResult, trials::versions::Versions};
 
 /// A page with all styles, drawings and scripts inside. The page can be read without the scripts.
 pub fn html(run: &RunResult) -> String {
@@ -24,4 +25,9 @@ pub fn html(run: &RunResult) -> String {
 /// Like [`html`], with the questions of an acceptance.
 pub fn html_with_answers(run: &RunResult, answers: &[Answered<'_>]) -> String {
     page::page(run, answers).into_string()
+}
+
+/// The page with the table and the chart of versions.
+pub(crate) fn versions(table: &Versions) -> String {
+    versions::page(table).into_string()
 }

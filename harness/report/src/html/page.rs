@@ -42,14 +42,7 @@ pub(super) fn page(run: &RunResult, answers: &[Answered<'_>]) -> Markup {
     html! {
         (DOCTYPE)
         html lang="en" {
-            head {
-                meta charset="utf-8";
-                meta http-equiv="Content-Security-Policy" content=(POLICY);
-                meta name="viewport" content="width=device-width, initial-scale=1";
-                meta name="color-scheme" content="light dark";
-                title { (prefix) "recoup: " (run.verdict()) " (" (figures::counts(run)) ")" }
-                style { (PreEscaped(STYLE)) }
-            }
+            (document_head(&format!("{prefix}recoup: {} ({})", run.verdict(), figures::counts(run))))
             body class=(if simulated { "simulated" } else { "real" }) {
                 @if simulated {
                     div.banner role="alert" { (SIMULATED) }
@@ -74,6 +67,20 @@ pub(super) fn page(run: &RunResult, answers: &[Answered<'_>]) -> Markup {
                 }
                 script { (PreEscaped(SCRIPT)) }
             }
+        }
+    }
+}
+
+/// The element `head` of a page.
+pub(super) fn document_head(title: &str) -> Markup {
+    html! {
+        head {
+            meta charset="utf-8";
+            meta http-equiv="Content-Security-Policy" content=(POLICY);
+            meta name="viewport" content="width=device-width, initial-scale=1";
+            meta name="color-scheme" content="light dark";
+            title { (title) }
+            style { (PreEscaped(STYLE)) }
         }
     }
 }

@@ -1,0 +1,82 @@
+//! Shards: parts of a selection of experiments, which run on separate machines.
+
+use std::{cmp::Reverse, fmt, str::FromStr, time::Duration};
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// The most shards; GitHub runs no more jobs in one matrix.
+const MOST: u32 = 256;
+
+/// One of several shards, written as `2/6`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Shard {
+    /// Its number, from 1.
+    pub number: u32,
+    /// The number of all shards.
+    pub of: u32,
+}
+
+impl FromStr for Shard {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Shard, String> {
+        let shard = text
+            .split_once('/')
+            .and_then(|(number, of)| Some(Shard { number: number.parse().ok()?, of: of.parse().ok()? }));
+        let shard = shard.filter(|shard| (1..=shard.of).contains(&shard.number) && shard.of <= MOST);
+        shard.ok_or_else(|| format!("expected K/N with K from 1 to N and N up to {MOST}, as in 2/6"))
+    }
+}
+
+impl fmt::Display for Shard {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.number, self.of)
+    }
+}
+
+impl Shard {
+    /// This one and all others, in order.
+    pub fn all(self) -> impl Iterator<Item = Shard> {
+        (1..=self.of.min(MOST)).map(move |number| Shard { number, ..self })
+    }
+
+    /// The ids that belong to this shard, from all ids with their durations. Each goes to the shard with the least work,
+    /// the longest first. The order in which they are given does not matter.
+    pub fn take<'a>(self, experiments: impl Iterator<Item = (&'a str, Duration)>) -> Vec<&'a str> {
+        let mut experiments: Vec<_> = experiments.collect();
+        experiments.sort_by_key(|(id, duration)| (Reverse(*duration), *id));
+        let mut work: Vec<(Duration, Shard)> = self.all().map(|shard| (Duration::ZERO, shard)).collect();
+        let mut own = Vec::new();
+        for (id, duration) in experiments {
+            let Some((sum, shard)) = work.iter_mut().min() else { break };
+            *sum += duration;
+            own.extend((*shard == self).then_some(id));
+        }
+        own
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shard_is_one_of_its_number() {
+        assert_eq!("2/6".parse(), Ok(Shard { number: 2, of: 6 }));
+        for wrong in ["0/6", "7/6", "1/0", "2", "a/b", "1/2/3", "1/257", ""] {
+            assert!(wrong.parse::<Shard>().is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn shards_get_equal_time_and_not_equal_numbers_in_any_order() {
+        let all =
+            [("a", 1), ("b", 9), ("c", 3), ("d", 5)].map(|(id, seconds)| (id, Duration::from_secs(seconds)));
+        let [first, second] = [1, 2].map(|number| Shard { number, of: 2 });
+        assert_eq!(first.take(all.into_iter()), ["b"]);
+        assert_eq!(second.take(all.into_iter()), ["d", "c", "a"]);
+        assert_eq!(second.take(all.into_iter().rev()), ["d", "c", "a"]);
+    }
+}

@@ -1,0 +1,248 @@
+//! Baseline files: limits for milestones, derived from repeated trials.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use serde::{Deserialize, Serialize};
+
+use super::repetition::{group, value};
+use crate::{
+    figure::count,
+    plan::{
+        Plan,
+        regression::{Layout, Limit, Limits, RegressionCheck},
+    },
+    result::{ExperimentResult, Length, MachineUse, MilestoneResult, RunResult, Verdict},
+    stats::median,
+    suite::yaml::{self, Problem, SuiteError},
+    time::Span,
+};
+
+/// The fewest trials behind a limit.
+pub const LEAST_TRIALS: usize = 5;
+/// A limit is at least this multiple of the median: halfway to a time that has doubled.
+const FACTOR: f64 = 1.5;
+/// And at least this much above it, for times near the probes' periods.
+const MARGIN: Duration = Duration::from_millis(500);
+
+/// The limit that follows from these times: no shorter than the slowest, after one in ten is left out. It is rounded up to
+/// 100 ms.
+pub fn limit(times: &[Span]) -> Option<Limit> {
+    let mut sorted = times.to_vec();
+    sorted.sort();
+    let slow = sorted.iter().rev().nth(sorted.len() / 10)?.0;
+    let median = median(sorted)?.0;
+    let least = slow.max(median.mul_f64(FACTOR)).max(median + MARGIN);
+    Some(Limit { limit: rounded_up(least, 100), median: rounded_up(median, 10), trials: times.len() })
+}
+
+fn rounded_up(time: Duration, millis: u64) -> Span {
+    let steps = u64::try_from(time.as_micros()).unwrap_or(u64::MAX).div_ceil(millis * 1000);
+    Span::millis(steps * millis)
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+enum ApiVersion {
+    #[default]
+    #[serde(rename = "recoup/v1")]
+    V1,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+enum Kind {
+    #[default]
+    Baseline,
+}
+
+/// A baseline file.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Baseline {
+    api_version: ApiVersion,
+    kind: Kind,
+    /// By the ids of the experiments.
+    pub experiments: BTreeMap<String, Limits>,
+}
+
+/// A baseline, and what it could not take from its runs.
+#[derive(Debug, Default)]
+pub struct Derived {
+    /// The baseline.
+    pub baseline: Baseline,
+    /// The experiments and milestones that have no limit, each with the reason.
+    pub left_out: Vec<String>,
+}
+
+/// The trials of an experiment are not one sample.
+#[derive(Debug, thiserror::Error)]
+#[error("{id} has trials on different clusters: {}", clusters.join("; and "))]
+pub struct Mixed {
+    id: String,
+    clusters: Vec<String>,
+}
+
+/// Derives limits from the trials that passed on a machine without contention.
+///
+/// # Errors
+/// If an experiment ran on several layouts or versions of Kubernetes.
+pub fn derive(runs: &[RunResult]) -> Result<Derived, Mixed> {
+    let trials =
+        runs.iter().flat_map(|run| run.experiments.iter().map(move |one| (one.id.as_str(), (run, one))));
+    let mut derived = Derived::default();
+    for (id, trials) in group(trials) {
+        let is_valid = |one: &ExperimentResult| {
+            one.verdict == Verdict::Pass && !one.machine.as_ref().is_some_and(MachineUse::was_contended)
+        };
+        let placed = trials.iter().filter(|(_, one)| is_valid(one)).filter_map(|(run, one)| {
+            let cluster = run.cluster_of(one)?;
+            Some(((Layout::of(cluster), cluster.kubernetes.as_str()), *one))
+        });
+        match &group(placed)[..] {
+            [((cluster, kubernetes), valid)] if valid.len() >= LEAST_TRIALS => {
+                let milestones = milestones(id, valid, &mut derived.left_out);
+                let write =
+                    median(valid.iter().filter_map(|one| one.write_time())).map(|time| rounded_up(time.0, 1));
+                if !milestones.is_empty() {
+                    let limits =
+                        Limits { kubernetes: (*kubernetes).to_owned(), cluster: *cluster, write, milestones };
+                    derived.baseline.experiments.insert(id.to_owned(), limits);
+                }
+            }
+            few @ ([] | [_]) => {
+                let (valid, all) =
+                    (few.first().map_or(0, |(_, valid)| valid.len()), count(trials.len(), "trial"));
+                let why =
+                    format!("{valid} of {all} passed on a quiet machine, and a limit needs {LEAST_TRIALS}");
+                derived.left_out.push(format!("{id}: {why}"));
+            }
+            several => {
+                let clusters =
+                    several.iter().map(|((layout, version), _)| format!("{layout}, Kubernetes {version}"));
+                return Err(Mixed { id: id.to_owned(), clusters: clusters.collect() });
+            }
+        }
+    }
+    Ok(derived)
+}
+
+/// The times of each milestone that waits for a recovery, in the plan's order.
+pub(super) fn recoveries<'a>(trials: &[&'a ExperimentResult]) -> Vec<(&'a str, Vec<Length>)> {
+    let all =
+        trials.iter().flat_map(|trial| &trial.milestones).filter(|one| !one.milestone.when.is_failure());
+    let length = |one: &MilestoneResult| {
+        value(&one.measure).filter(|_| one.verdict != Verdict::Skipped).map(Length::from)
+    };
+    let by_name = group(all.map(|one| (one.milestone.name.as_str(), length(one))));
+    by_name.into_iter().map(|(name, times)| (name, times.into_iter().flatten().collect())).collect()
+}
+
+fn milestones(id: &str, trials: &[&ExperimentResult], left_out: &mut Vec<String>) -> BTreeMap<String, Limit> {
+    let mut limits = BTreeMap::new();
+    for (name, times) in recoveries(trials) {
+        let has_ended = times.iter().all(|time| !matches!(time, Length::MoreThan { .. }));
+        let times: Vec<Span> = times.into_iter().map(Length::span).collect();
+        match limit(&times).filter(|_| has_ended && times.len() == trials.len()) {
+            Some(limit) => drop(limits.insert(name.to_owned(), limit)),
+            None => left_out.push(format!("{id}: {name} was not measured to its end in every trial")),
+        }
+    }
+    limits
+}
+
+impl Baseline {
+    /// Reads a baseline file.
+    ///
+    /// # Errors
+    /// If the text is not one.
+    pub fn parse(file: &str, text: &str) -> Result<Baseline, SuiteError> {
+        yaml::parse(file, text)
+    }
+
+    /// The file, with a line for each milestone.
+    pub fn text(&self) -> String {
+        // JSON's strings are YAML's too.
+        let quoted = |text: &str| serde_json::Value::from(text).to_string();
+        let mut text = "# Written by `recoup baseline`, for `recoup run --baseline`. A limit may be changed, or its line removed.\n\
+                        apiVersion: recoup/v1\nkind: Baseline\nexperiments:\n"
+            .to_owned();
+        for (id, Limits { kubernetes, cluster, write, milestones }) in &self.experiments {
+            let Layout { provider, control_planes, workers, processors } = cluster;
+            let provider = serde_json::json!(provider);
+            let workers = workers.map(|number| format!(", workers: {number}")).unwrap_or_default();
+            let processors = processors.map(|number| format!(", processors: {number}")).unwrap_or_default();
+            text += &format!("  {}:\n    kubernetes: {}\n", quoted(id), quoted(kubernetes));
+            text += &format!(
+                "    cluster: {{provider: {provider}, controlPlanes: {control_planes}{workers}{processors}}}\n"
+            );
+            text.extend(write.map(|time| format!("    write: {}\n", time.written())));
+            text += "    milestones:\n";
+            for (name, one) in milestones {
+                let (limit, median, trials) = (one.limit.written(), one.median.written(), one.trials);
+                let remark = if shows_doubling(one) { "" } else { " # twice the median passes" };
+                text += &format!(
+                    "      {}: {{limit: {limit}, median: {median}, trials: {trials}}}{remark}\n",
+                    quoted(name)
+                );
+            }
+        }
+        text
+    }
+
+    /// Gives the plans their limits. Returns the ids of those that have milestones and get none.
+    ///
+    /// # Errors
+    /// If the file names a milestone that its experiment does not have: what it is meant to check would pass unchecked.
+    pub fn apply(&self, file: &str, plans: &mut [Plan]) -> Result<Vec<String>, SuiteError> {
+        let (mut problems, mut unlimited) = (Vec::new(), Vec::new());
+        for plan in plans.iter_mut() {
+            let Some(limits) = self.experiments.get(&plan.id).filter(|limits| !limits.milestones.is_empty())
+            else {
+                unlimited.extend(
+                    plan.milestones.iter().any(|one| !one.when.is_failure()).then(|| plan.id.clone()),
+                );
+                continue;
+            };
+            let unknown =
+                limits.milestones.keys().filter(|name| plan.milestones.iter().all(|one| one.name != **name));
+            problems.extend(unknown.map(|name| {
+                let message = format!(
+                    "{} has no milestone {name:?}: remove its line, or write the baseline again",
+                    plan.id
+                );
+                Problem::of_file(file, message)
+            }));
+            plan.regression = Some(RegressionCheck { limits: limits.clone(), suspects: Vec::new() });
+        }
+        if problems.is_empty() { Ok(unlimited) } else { Err(SuiteError(problems)) }
+    }
+}
+
+/// True if a time of twice the median exceeds the limit.
+pub fn shows_doubling(limit: &Limit) -> bool {
+    limit.median.0 * 2 > limit.limit.0
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn limit_of(millis: &[u64]) -> Span {
+        limit(&Vec::from_iter(millis.iter().copied().map(Span::millis))).unwrap().limit
+    }
+
+    #[test]
+    fn a_limit_is_above_the_median_by_half_and_by_half_a_second_and_covers_the_slowest_trial() {
+        assert_eq!(limit_of(&[15_000, 16_000, 17_000, 14_000, 18_000]), Span::seconds(24));
+        assert_eq!(limit_of(&[100, 110, 120, 130, 140]), Span::millis(700));
+        assert_eq!(limit_of(&[1000, 1000, 1000, 1000, 8010]), Span::millis(8100));
+        assert_eq!(limit(&[]), None);
+    }
+
+    #[test]
+    fn one_outlier_in_ten_trials_does_not_widen_the_limit() {
+        let mut times = vec![2000; 8];
+        times.push(9000);
+        assert_eq!(limit_of(&times), Span::seconds(9));
+        times.push(2000);
+        assert_eq!(limit_of(&times), Span::seconds(3));
+    }
+}

@@ -1,0 +1,206 @@
+//! Recovery times by version of Kubernetes, from the runs of a matrix of versions and shards.
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+
+use super::{
+    baseline::{LEAST_TRIALS, limit, recoveries},
+    repetition::{counts, group},
+    simulated,
+};
+use crate::{
+    plan::shard::Shard,
+    result::{ExperimentResult, Length, RunResult, Verdicts},
+    time::Span,
+};
+
+/// The table of versions.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Versions {
+    /// Its columns, the oldest version first.
+    pub versions: Vec<String>,
+    /// A part of it is simulated, and proves nothing about a real cluster.
+    pub simulated: bool,
+    /// The versions and shards that have no run, each in a sentence.
+    pub missing: Vec<String>,
+    /// Other differences between the versions' runs that may explain the times, each in a sentence.
+    pub warnings: Vec<String>,
+    /// The experiments, by id.
+    pub experiments: Vec<Experiment>,
+}
+
+/// An experiment on every version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Experiment {
+    /// Its id.
+    pub id: String,
+    /// The verdicts of its trials, for each version.
+    pub verdicts: Vec<Verdicts>,
+    /// Its milestones that wait for a recovery.
+    pub milestones: Vec<Row>,
+}
+
+/// A milestone on every version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Row {
+    /// Its name.
+    pub name: String,
+    /// For each version; none without a valid trial.
+    pub cells: Vec<Option<Cell>>,
+}
+
+/// A milestone on one version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Cell {
+    /// The median.
+    pub median: Length,
+    /// The times of the valid trials, the shortest first.
+    pub times: Vec<Length>,
+    /// The difference from the last version before it that has times.
+    pub difference: Option<Difference>,
+}
+
+/// All trials of one version exceed the limit that a baseline of the other would have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Difference {
+    /// The newer version is the slower one.
+    pub slower: bool,
+    /// Both have as many trials as a baseline needs. Otherwise it may well be chance.
+    pub confirmed: bool,
+}
+
+/// Makes the table. `expected` are versions that must have runs, as in `1.34`.
+pub fn versions(runs: &[RunResult], expected: &[String]) -> Versions {
+    let trials = runs.iter().flat_map(|run| {
+        run.experiments.iter().filter_map(|one| Some((run.cluster_of(one)?.kubernetes.as_str(), one)))
+    });
+    let mut columns = group(trials);
+    columns.sort_by_key(|(version, _)| (numbers(version), *version));
+    let versions: Vec<String> = columns.iter().map(|(version, _)| (*version).to_owned()).collect();
+    let ids: BTreeSet<&str> =
+        columns.iter().flat_map(|(_, trials)| trials).map(|one| one.id.as_str()).collect();
+    let experiments = ids.into_iter().map(|id| {
+        let by_version =
+            columns.iter().map(|(_, all)| all.iter().copied().filter(|one| one.id == id).collect());
+        experiment(id, &by_version.collect::<Vec<_>>())
+    });
+    Versions {
+        simulated: runs.iter().any(simulated),
+        missing: missing(runs, &versions, expected),
+        warnings: Vec::from_iter(machines(runs)),
+        experiments: experiments.collect(),
+        versions,
+    }
+}
+
+/// The numbers of `v1.34.3-eks-1`, `1.34` and the like, up to the first part that is none.
+fn numbers(version: &str) -> Vec<u32> {
+    version.trim_start_matches('v').split(['.', '-', '+']).map_while(|part| part.parse().ok()).collect()
+}
+
+/// True if the text names a version as [`versions`] expects it.
+pub fn is_version(text: &str) -> bool {
+    numbers(text).len() >= 2
+}
+
+fn missing(runs: &[RunResult], versions: &[String], expected: &[String]) -> Vec<String> {
+    let absent = expected
+        .iter()
+        .filter(|wanted| !versions.iter().any(|have| numbers(have).starts_with(&numbers(wanted))));
+    let mut missing: Vec<String> = absent.map(|version| format!("Kubernetes {version} has no run")).collect();
+    for version in versions {
+        let own =
+            runs.iter().filter(|run| run.clusters.first().is_some_and(|one| one.kubernetes == *version));
+        let have: BTreeSet<Shard> = own.filter_map(|run| run.shard).collect();
+        let all: BTreeSet<Shard> = have.iter().flat_map(|shard| shard.all()).collect();
+        let lacking: Vec<String> = all.difference(&have).map(Shard::to_string).collect();
+        if !lacking.is_empty() {
+            let shards = if lacking.len() == 1 { "shard" } else { "shards" };
+            missing.push(format!("Kubernetes {version} lacks the {shards} {}", lacking.join(", ")));
+        }
+    }
+    missing
+}
+
+/// Says so if the runs had machines of different sizes.
+fn machines(runs: &[RunResult]) -> Option<String> {
+    let sizes: BTreeSet<u32> =
+        runs.iter().flat_map(|run| &run.clusters).map(|cluster| cluster.cpus).collect();
+    let sizes: Vec<String> = sizes.iter().map(u32::to_string).collect();
+    (sizes.len() > 1).then(|| format!("the machines differ: they had {} processors", sizes.join(" or ")))
+}
+
+fn experiment(id: &str, by_version: &[Vec<&ExperimentResult>]) -> Experiment {
+    let valid =
+        by_version.iter().map(|trials| Vec::from_iter(trials.iter().copied().filter(|one| counts(one))));
+    let times: Vec<Vec<(&str, Vec<Length>)>> = valid.map(|trials| recoveries(&trials)).collect();
+    let names = group(times.iter().flatten().map(|(name, _)| (*name, ())));
+    let rows = names.into_iter().map(|(name, _)| {
+        let mut cells: Vec<Option<Cell>> = Vec::new();
+        for version in &times {
+            let own = version.iter().find(|(other, _)| *other == name);
+            let before = cells.iter().flatten().next_back();
+            let next = own.and_then(|(_, times)| cell(times.clone(), before));
+            cells.push(next);
+        }
+        Row { name: name.to_owned(), cells }
+    });
+    Experiment {
+        id: id.to_owned(),
+        verdicts: by_version.iter().map(|trials| Verdicts::of(trials.iter().copied())).collect(),
+        milestones: rows.collect(),
+    }
+}
+
+fn cell(mut times: Vec<Length>, before: Option<&Cell>) -> Option<Cell> {
+    times.sort_by_key(|time| time.span());
+    let difference = before.and_then(|before| {
+        let slower = exceeds(&times, &before.times);
+        let confirmed = times.len().min(before.times.len()) >= LEAST_TRIALS;
+        (slower || exceeds(&before.times, &times)).then_some(Difference { slower, confirmed })
+    });
+    Some(Cell { median: *times.get(times.len() / 2)?, times, difference })
+}
+
+/// True if each of these times certainly exceeds the limit that follows from the others.
+fn exceeds(these: &[Length], others: &[Length]) -> bool {
+    let spans: Vec<Span> = others.iter().map(|time| time.span()).collect();
+    let have_ended = others.iter().all(|time| !matches!(time, Length::MoreThan { .. }));
+    limit(&spans).filter(|_| have_ended).is_some_and(|limit| {
+        these.iter().all(|time| !matches!(time, Length::LessThan { .. }) && time.span() > limit.limit)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn difference(before: &[u64], after: &[u64]) -> Option<(bool, bool)> {
+        let times =
+            |all: &[u64]| all.iter().map(|time| Length::Exactly { value: Span::seconds(*time) }).collect();
+        let found = cell(times(after), cell(times(before), None).as_ref()).unwrap().difference;
+        found.map(|one| (one.slower, one.confirmed))
+    }
+
+    #[test]
+    fn a_difference_needs_every_trial_beyond_the_limit_and_five_of_them_to_be_confirmed() {
+        assert_eq!(difference(&[10; 5], &[20; 5]), Some((true, true)));
+        assert_eq!(difference(&[20; 5], &[10; 5]), Some((false, true)));
+        assert_eq!(difference(&[10; 5], &[20]), Some((true, false)));
+        assert_eq!(difference(&[10; 5], &[20, 20, 20, 20, 14]), None);
+        assert_eq!(difference(&[10; 5], &[14; 5]), None);
+    }
+
+    #[test]
+    fn versions_are_compared_by_their_numbers() {
+        assert!(numbers("v1.9.11") < numbers("v1.34.3-eks-1"));
+        let lacking = missing(&[], &["v1.34.3+k3s1".to_owned()], &["1.34".to_owned(), "1.3".to_owned()]);
+        assert_eq!(lacking, ["Kubernetes 1.3 has no run"]);
+    }
+}

@@ -1,0 +1,114 @@
+//! The table of versions, as text, Markdown and JSON.
+
+use std::path::{Path, PathBuf};
+
+use recoup_model::{
+    result::{Length, Verdicts},
+    trials::versions::{Cell, Difference, Versions},
+};
+
+use crate::{
+    ReportError,
+    figures::{SIMULATED, sentence},
+    html, replace_file,
+    summary::{escape, head},
+    terminal::{clean, wrap_at},
+};
+
+/// How to read the table.
+pub(crate) const LEGEND: &str = "A time is the median of the valid trials, with their range. ▲ is slower than the \
+    version before it and ▼ is faster: every trial is beyond the limit that a baseline of the other would have. \
+    With a question mark, there are fewer than five trials, and it may be chance.";
+
+/// Writes `versions.json`, `versions.md` and `versions.html` into a directory that exists.
+///
+/// # Errors
+/// If a file cannot be written.
+pub fn write_versions(dir: &Path, table: &Versions) -> Result<Vec<PathBuf>, ReportError> {
+    let json = serde_json::to_string_pretty(table)? + "\n";
+    let files =
+        [("versions.json", json), ("versions.md", markdown(table)), ("versions.html", html::versions(table))];
+    files.iter().map(|(name, text)| replace_file(dir, name, text)).collect()
+}
+
+/// What a reader must know before the times.
+pub(crate) fn cautions(table: &Versions) -> Vec<String> {
+    let missing = table.missing.iter().map(|what| format!("MISSING: {what}."));
+    let simulated = table.simulated.then(|| SIMULATED.to_owned());
+    simulated.into_iter().chain(missing).chain(table.warnings.iter().map(|text| sentence(text))).collect()
+}
+
+pub(crate) fn time(length: Length) -> String {
+    length.to_string().replace("less than ", "< ").replace("more than ", "> ")
+}
+
+pub(crate) fn mark(difference: Option<Difference>) -> String {
+    let Some(Difference { slower, confirmed }) = difference else { return String::new() };
+    format!(" {}{}", if slower { "▲" } else { "▼" }, if confirmed { "" } else { "?" })
+}
+
+/// As in `2.1 s (1.9 s to 2.4 s) ▲`.
+pub(crate) fn cell(cell: Option<&Cell>) -> String {
+    let Some(Cell { median, times, difference }) = cell else { return "–".to_owned() };
+    let range = match times[..] {
+        [first, .., last] => format!(" ({} to {})", time(first), time(last)),
+        _ => String::new(),
+    };
+    format!("{}{range}{}", time(*median), mark(*difference))
+}
+
+pub(crate) fn verdicts(verdicts: Verdicts) -> String {
+    if verdicts == Verdicts::default() { "not run".to_owned() } else { verdicts.to_string() }
+}
+
+/// The rows: whether it begins an experiment, its name, and its cells.
+fn rows(table: &Versions) -> Vec<(bool, &str, Vec<String>)> {
+    let mut rows = Vec::new();
+    for experiment in &table.experiments {
+        rows.push((
+            true,
+            experiment.id.as_str(),
+            experiment.verdicts.iter().copied().map(verdicts).collect(),
+        ));
+        for row in &experiment.milestones {
+            rows.push((false, row.name.as_str(), row.cells.iter().map(|one| cell(one.as_ref())).collect()));
+        }
+    }
+    rows
+}
+
+fn markdown(table: &Versions) -> String {
+    let mut text = "## recoup: recovery times by version of Kubernetes\n\n".to_owned();
+    text.extend(cautions(table).iter().map(|caution| format!("**{}**\n\n", escape(caution))));
+    let versions: Vec<String> = table.versions.iter().map(|version| escape(version)).collect();
+    text += &head(&Vec::from_iter(
+        ["experiment, milestone"].into_iter().chain(versions.iter().map(String::as_str)),
+    ));
+    for (is_experiment, name, cells) in rows(table) {
+        let name = if is_experiment { format!("**{}**", escape(name)) } else { escape(name) };
+        let cells: String = cells.iter().map(|cell| format!(" {} |", escape(cell))).collect();
+        text += &format!("| {name} |{cells}\n");
+    }
+    format!("{text}\n{LEGEND}\n")
+}
+
+/// The table in columns, for a terminal.
+pub fn versions_terminal(table: &Versions) -> String {
+    let mut lines =
+        vec![Vec::from_iter([String::new()].into_iter().chain(table.versions.iter().map(|one| clean(one))))];
+    for (is_experiment, name, cells) in rows(table) {
+        let name = format!("{}{}", if is_experiment { "" } else { "  " }, clean(name));
+        lines.push([name].into_iter().chain(cells).collect());
+    }
+    let width = |column: usize| lines.iter().map(|line| line[column].chars().count()).max().unwrap_or(0);
+    let widths: Vec<usize> = (0..=table.versions.len()).map(width).collect();
+    let mut text = String::new();
+    for line in &lines {
+        let padded: String =
+            line.iter().zip(&widths).map(|(cell, width)| format!("{cell:<width$}  ")).collect();
+        text += &format!("{}\n", padded.trim_end());
+    }
+    text += &format!("\n{}", wrap_at(LEGEND, "", 120));
+    text.extend(cautions(table).iter().map(|caution| format!("{}\n", clean(caution))));
+    text
+}
