@@ -22,7 +22,7 @@ impl Objects for SimCluster {
                 let pods = self.read_pods(None, LIMIT).await?.into_iter().map(Pod::from).collect();
                 return Ok(ApiReport { pods, ..ApiReport::default() });
             }
-            ApiAction::DeletePods { pods, grace } => {
+            ApiAction::DeletePods { pods, grace, .. } => {
                 self.delete_pods(&Pod::names(pods), *grace).await.map(|()| true)?
             }
             ApiAction::ReuseAddress { pod, within } => {

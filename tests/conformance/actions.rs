@@ -264,8 +264,11 @@ async fn pods(cluster: &dyn Cluster, nodes: &Arc<dyn Nodes>) {
     let restarted = |answer: &Result<Observed, _>| matches!(answer, Ok(Observed::Pods(pods)) if pods.iter().any(|now| now.name == pod.name && now.ready && now.restarts > pod.restarts));
     drop(until("a restarted container", poll, restarted).await);
     let gone = [before[1].name.clone()];
-    let deletion =
-        ApiAction::DeletePods { pods: vec![before[1].clone().into()], grace: Some(Span::seconds(1)) };
+    let deletion = ApiAction::DeletePods {
+        pods: vec![before[1].clone().into()],
+        grace: Some(Span::seconds(1)),
+        own_grace: false,
+    };
     cluster.request(&deletion).await.unwrap();
     let replaced = |answer: &Result<Observed, _>| matches!(answer, Ok(Observed::Pods(pods)) if pods.iter().all(|now| now.name != gone[0]) && pods.iter().filter(|now| now.serves()).count() == 2);
     drop(until("a replaced pod", poll, replaced).await);

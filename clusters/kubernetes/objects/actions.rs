@@ -61,7 +61,9 @@ impl Objects for ObjectApi {
                 self.patch(object, *part, patch, *kind, false).await.map(|_| true)
             }
             ApiAction::Delete { object, uid } => self.delete(object, uid, false).await,
-            ApiAction::DeletePods { pods, grace } => self.delete_pods(pods, *grace).await,
+            ApiAction::DeletePods { pods, grace, own_grace } => {
+                self.delete_pods(pods, *grace, *own_grace).await
+            }
             ApiAction::Evict { pods } => self.evict(pods).await,
             ApiAction::Remove { object, mark, with_dependents } => {
                 self.remove(object, mark.as_deref(), *with_dependents).await

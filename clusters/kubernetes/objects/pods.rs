@@ -70,12 +70,18 @@ impl ObjectApi {
         Ok(self.within(REQUEST_TIMEOUT, all.list(&there)).await?.iter().map(read).collect())
     }
 
-    pub(super) async fn delete_pods(&self, pods: &[Pod], grace: Option<Span>) -> Result<bool, Failure> {
+    pub(super) async fn delete_pods(
+        &self,
+        pods: &[Pod],
+        grace: Option<Span>,
+        own_grace: bool,
+    ) -> Result<bool, Failure> {
         // With 0, the objects are removed at once, while the pods still serve.
         let grace = grace.map_or(0, |grace| u32::try_from(grace.0.as_secs()).unwrap_or(u32::MAX).max(1));
         let deletions = pods.iter().map(|pod| async move {
             let preconditions = Preconditions { uid: pod.uid.clone(), resource_version: None };
-            let (api, settings) = (self.collection_of(pod), DeleteParams::default().grace_period(grace));
+            let (api, grace_period_seconds) = (self.collection_of(pod), (!own_grace).then_some(grace));
+            let settings = DeleteParams { grace_period_seconds, ..DeleteParams::default() };
             let settings = settings.preconditions(preconditions);
             unless_gone(self.within(DELETE_TIMEOUT, api.delete(&pod.state.name, &settings)).await)
         });

@@ -103,3 +103,8 @@ pub fn url(field: &Field<'_>, url: &str) -> Read<String> {
 pub fn with(item: impl Into<Item>, differences: &[String]) -> Item {
     differences.iter().fold(item.into(), |item, how| item.differs(true, how))
 }
+
+/// The field with which `killPods` leaves pods the grace period of their manifests.
+pub fn own_grace() -> (&'static str, String) {
+    ("ownGrace", "true".to_owned())
+}

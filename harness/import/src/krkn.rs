@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::{
     draft::{Draft, Fault, Item},
-    faults::{Pods, node_named, on_node, one_namespace},
+    faults::{Pods, node_named, on_node, one_namespace, own_grace},
     source::{Field, Read},
     text::{literal, mapping, scalar, time},
 };
@@ -88,17 +88,13 @@ fn pods(config: &Field<'_>) -> Read<Item> {
     };
     let mirror = "If these are static pods, this deletes only their mirror pods, here as there: the processes keep running. \
                   The step `staticPod` stops them, as in the built-in experiment etcd/quorum-loss.";
-    Ok(Item::from(Fault {
-        within,
-        ..pods.kill(("count", count.to_string()), Some(("grace", "30s".to_owned())))
-    })
-    .differs(
-        !(written.starts_with('^') && written.ends_with('$')),
-        "This is the namespace's whole name, not a pattern.",
-    )
-    .differs(true, "There, the pods get their own grace period. 30s is Kubernetes' default.")
-    .differs(is_serial, "There, they are deleted one after the other. Here, at once.")
-    .differs(pods.selector.as_ref().is_some_and(is_static), mirror))
+    Ok(Item::from(Fault { within, ..pods.kill(("count", count.to_string()), Some(own_grace())) })
+        .differs(
+            !(written.starts_with('^') && written.ends_with('$')),
+            "This is the namespace's whole name, not a pattern.",
+        )
+        .differs(is_serial, "There, they are deleted one after the other. Here, at once.")
+        .differs(pods.selector.as_ref().is_some_and(is_static), mirror))
 }
 
 fn containers(scenario: &Field<'_>) -> Read<Item> {

@@ -22,7 +22,7 @@ fn the_hypothesis_is_a_budget_after_the_method() {
     let plan = plans(EXPERIMENT).remove(0);
     assert_eq!(
         json!(plan.steps),
-        json!([{ "killPods": { "of": { "namespace": "shop" }, "count": 2, "grace": "30s" } }, { "wait": "4s" }])
+        json!([{ "killPods": { "of": { "namespace": "shop" }, "count": 2, "ownGrace": true } }, { "wait": "4s" }])
     );
     assert_eq!(json!(plan.milestones)[0]["within"], "7s");
     let http = &json!(plan.declared)["answers"]["http"];

@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::values::Values;
 use crate::{
     draft::{Check, Fault, Item},
-    faults::{Pods, header, node_named, one_namespace, url, with},
+    faults::{Pods, header, node_named, one_namespace, own_grace, url, with},
     source::{Field, Read},
     text::{literal, mapping, scalar, time},
 };
@@ -81,15 +81,13 @@ fn terminate(arguments: &Field<'_>, values: &Values<'_>) -> Read<Item> {
     };
     let grace = arguments.at("grace_period");
     let grace = if grace.take() == -1 { None } else { grace.seconds()? };
-    let how = Some(grace.unwrap_or(Duration::from_secs(30))).filter(|grace| !grace.is_zero());
+    let how = grace.map_or(Some(own_grace()), |grace| (!grace.is_zero()).then(|| ("grace", time(grace))));
     arguments.skip(&["order"]);
     let is_ordered = arguments.at("rand").flag()? != Some(true) && !is_all;
-    Ok(Item::from(pods(arguments, values)?.kill(amount, how.map(|grace| ("grace", time(grace)))))
-        .differs(
-            is_ordered,
-            "There, the pods are taken in order. Here, the run's seed chooses among the ready ones.",
-        )
-        .differs(grace.is_none(), "There, the pods get their own grace period. 30s is Kubernetes' default."))
+    Ok(Item::from(pods(arguments, values)?.kill(amount, how)).differs(
+        is_ordered,
+        "There, the pods are taken in order. Here, the run's seed chooses among the ready ones.",
+    ))
 }
 
 pub fn probe(activity: &Field<'_>, values: &Values<'_>) -> Read<Item> {

@@ -38,8 +38,14 @@ pub enum ApiAction {
     Patch { object: ObjectRef, part: Part, patch: Value, kind: PatchKind, dry_run: bool },
     /// Deletes an object.
     Delete { object: ObjectRef, uid: String },
-    /// Deletes pods. They keep responding for `grace`, in whole seconds; without it, they get no grace period.
-    DeletePods { pods: Vec<Pod>, grace: Option<Span> },
+    /// Deletes pods. They keep responding for `grace`, in whole seconds; without it, they get no grace period, or
+    /// with `own_grace` that of their manifests.
+    DeletePods {
+        pods: Vec<Pod>,
+        grace: Option<Span>,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        own_grace: bool,
+    },
     /// Evicts pods. Fails if a PodDisruptionBudget keeps one of them, after the others were evicted.
     Evict { pods: Vec<Pod> },
     /// Waits until a deleted pod of the workload is replaced, and gives its address to a pod of another Service.

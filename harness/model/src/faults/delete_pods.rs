@@ -62,7 +62,7 @@ impl Fault for DeletePods {
         let first = pods.first().ok_or("no ready pod of the workload to delete")?.state.clone();
         let then = self.reuse_address.then_some(ApiAction::ReuseAddress { pod: first, within: self.within });
         let chosen = Pod::names(&pods);
-        let request = ApiAction::DeletePods { pods, grace: Some(self.grace) };
+        let request = ApiAction::DeletePods { pods, grace: Some(self.grace), own_grace: false };
         let deletion = Some(Deletion { pods: chosen.clone(), request, within: self.within, then });
         Ok(Injection { chosen, deletion, ..Injection::default() })
     }

@@ -37,6 +37,9 @@ pub struct KillPods {
     /// Their grace period, in whole seconds (default none: the API removes them at once).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grace: Option<Span>,
+    /// Each pod gets the grace period of its own manifest, as with `kubectl delete`.
+    #[serde(default, rename = "ownGrace", skip_serializing_if = "std::ops::Not::not")]
+    pub own_grace: bool,
     /// A signal to their containers, in place of the deletion: `KILL`, `TERM`, or `STOP` with `for`. It needs access to
     /// the nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -59,7 +62,11 @@ impl KillPods {
 
     /// True if its pods are the workload's and are removed at once: only for those does recoup know how soon they return.
     pub(crate) fn is_predictable(&self) -> bool {
-        self.of.is_none() && self.grace.is_none() && self.signal.is_none()
+        self.of.is_none() && !self.has_grace() && self.signal.is_none()
+    }
+
+    fn has_grace(&self) -> bool {
+        self.grace.is_some() || self.own_grace
     }
 
     fn hits_holder(&self) -> bool {
@@ -91,7 +98,7 @@ impl KillPods {
     }
 
     fn delete(&self, pods: Vec<Pod>, before: usize) -> Injection {
-        let (hit, has_grace) = (pods.clone(), self.grace.is_some());
+        let (hit, has_grace) = (pods.clone(), self.has_grace());
         let check = if has_grace { "the killed pods are being deleted" } else { "the killed pods are gone" };
         let gone = EvidenceCheck::of_api("", check, self.list(), AT_ONCE, move |seen| {
             let stays = |pod: &&Pod| hit.iter().any(|old| old.is(pod)) && !(has_grace && pod.state.deleting);
@@ -99,7 +106,8 @@ impl KillPods {
             let seen = format!("{} of {}, of {before} that were ready", hit.len() - left, hit.len());
             if left == 0 { Ok(seen) } else { Err(seen) }
         });
-        let (chosen, request) = (Pod::names(&pods), ApiAction::DeletePods { pods, grace: self.grace });
+        let (chosen, request) =
+            (Pod::names(&pods), ApiAction::DeletePods { pods, grace: self.grace, own_grace: self.own_grace });
         let deletion = Some(Deletion { pods: chosen.clone(), request, within: Span::default(), then: None });
         Injection { chosen, deletion, checks: vec![gone], ..Injection::default() }
     }
@@ -161,6 +169,7 @@ impl Fault for KillPods {
         match (self.signal, self.grace) {
             (Some(signal), _) => format!("{signal} to {pods}{}", super::lasting(self.duration)),
             (None, Some(grace)) => format!("{pods} deleted with a grace period of {grace}"),
+            (None, None) if self.own_grace => format!("{pods} deleted with their own grace period"),
             (None, None) => format!("{pods} killed"),
         }
     }
@@ -177,6 +186,8 @@ impl Fault for KillPods {
             ".grace",
             "is for a deletion, not for a `signal`",
         );
+        let is_other = self.signal.is_some() || self.grace.is_some();
+        refuse(self.own_grace && is_other, ".ownGrace", "cannot be combined with `grace` or `signal`");
         refuse(self.signal == Some(Signal::Cont), ".signal", "must be KILL, TERM or STOP");
         let is_stop = self.signal == Some(Signal::Stop);
         refuse(is_stop && self.duration.is_none(), "", "STOP needs `for`, the duration of the fault");
