@@ -11,6 +11,8 @@ spec:
     type: hosted platform
     website: https://example.com
     documentation: https://example.com/docs
+    description: Kubernetes whose control plane Example Ltd operates.
+    contact: kubernetes@example.com
   target: every cluster of this service
   include:
     - provider/steady.yaml

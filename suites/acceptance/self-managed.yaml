@@ -11,6 +11,8 @@ spec:
     type: distribution
     website: https://example.com
     documentation: https://example.com/docs
+    description: Kubernetes that you install on your own machines.
+    contact: kubernetes@example.com
   target: clusters with at least three control planes and two workers
   questions:
     - question: Does kubectl still work with an etcd member down?

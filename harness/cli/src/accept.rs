@@ -58,6 +58,15 @@ pub fn accept(args: &args::Accept) -> Result<Exit> {
     })?;
     let known = known_plans(&file, folder.as_deref())?;
     let plans = choose_plans(&args.file, &file, &known)?;
+    let Product { description, contact, .. } = &file.spec.product;
+    for (field, _) in
+        [("description", description), ("contact", contact)].iter().filter(|(_, one)| one.is_none())
+    {
+        terminal().say(&format!(
+            "warning: {} has no spec.product.{field}, so PRODUCT.yaml will lack a field that CNCF requires",
+            args.file
+        ));
+    }
     let mut options = args.options.clone();
     if let Some(driver) = file.spec.driver.as_ref().filter(|_| options.driver.is_none()) {
         if args.allow_driver {
@@ -76,7 +85,7 @@ pub fn accept(args: &args::Accept) -> Result<Exit> {
     options.repeat = options.repeat.or(Some(file.spec.repeats));
     // Fail early: the experiments may take an hour.
     fs::create_dir_all(&args.out).with_context(|| args.out.display().to_string())?;
-    let (run, _) = run_plans(&options, plans, None)?;
+    let (run, _) = run_plans(&options, plans, None, None)?;
     let redactor =
         (!args.keep_names).then(|| Redactor::new(options.disrupt.as_deref(), options.driver.as_deref()));
     let results = write_bundle(&run, &file, &text, &args.out, redactor)?;
@@ -198,15 +207,19 @@ fn copy_record(from: &Path, to: &Path, mut redactor: Option<Redactor>) -> Result
 
 fn product(product: &Product) -> String {
     let fields = [
-        ("vendor", &product.vendor),
-        ("name", &product.name),
-        ("version", &product.version),
-        ("website_url", &product.website),
-        ("documentation_url", &product.documentation),
-        ("type", &product.kind),
+        ("vendor", Some(&product.vendor)),
+        ("name", Some(&product.name)),
+        ("version", Some(&product.version)),
+        ("website_url", Some(&product.website)),
+        ("documentation_url", Some(&product.documentation)),
+        ("type", Some(&product.kind)),
+        ("description", product.description.as_ref()),
+        ("contact_email_address", product.contact.as_ref()),
     ];
     // A JSON string is also a valid YAML string.
-    fields.map(|(name, value)| format!("{name}: {}\n", serde_json::json!(value))).concat()
+    let lines =
+        fields.map(|(name, value)| value.map(|value| format!("{name}: {}\n", serde_json::json!(value))));
+    lines.into_iter().flatten().collect()
 }
 
 /// The checksums of a bundle's files, by name.
@@ -251,6 +264,19 @@ mod tests {
         let chosen = choose_plans("x", &file, &known_plans(&file, None).unwrap()).unwrap();
         let checks = |plan: &Plan| plan.assertions.iter().any(|one| matches!(one, Assertion::MetricMoves(_)));
         assert!(!chosen.is_empty() && chosen.iter().all(checks));
+    }
+
+    #[test]
+    fn product_yaml_has_the_fields_that_cncf_requires() {
+        let required =
+            "vendor name version website_url documentation_url type description contact_email_address";
+        for name in ["self-managed", "managed"] {
+            let file = acceptance::load(name, &read_file(name).unwrap().0).unwrap();
+            let text = product(&file.spec.product);
+            let keys: Vec<&str> = text.lines().filter_map(|line| line.split(':').next()).collect();
+            assert_eq!(keys.join(" "), required);
+            assert!(text.ends_with("contact_email_address: \"kubernetes@example.com\"\n"), "{text}");
+        }
     }
 
     #[test]

@@ -66,6 +66,12 @@ pub struct Product {
     pub website: String,
     /// The address of its documentation.
     pub documentation: String,
+    /// One sentence about it. CNCF requires it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub description: Option<String>,
+    /// The e-mail address of its maintainers. CNCF requires it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub contact: Option<String>,
 }
 
 /// How much a question matters.
@@ -105,6 +111,11 @@ pub fn load(file: &str, text: &str) -> Result<AcceptanceFile, SuiteError> {
     let read: AcceptanceFile = document.read()?;
     let mut found = Findings::new(&document);
     found.check_header(&read.api_version, &read.kind, "Acceptance");
+    let Product { description, contact, .. } = &read.spec.product;
+    let is_blank = description.as_ref().is_some_and(|text| text.trim().is_empty());
+    found.refuse(is_blank, "spec.product.description", "describe the product in one sentence");
+    let is_wrong = contact.as_deref().is_some_and(|text| !is_email_address(text));
+    found.refuse(is_wrong, "spec.product.contact", "must be an e-mail address, as in team@example.com");
     let message = format!("must be from 1 to {}", limits::REPEATS);
     found.refuse(!(1..=limits::REPEATS).contains(&read.spec.repeats), "spec.repeats", message);
     found.refuse(read.spec.questions.is_empty(), "spec.questions", "at least one question is needed");
@@ -114,6 +125,11 @@ pub fn load(file: &str, text: &str) -> Result<AcceptanceFile, SuiteError> {
     }
     SuiteError::check(found.into_problems())?;
     Ok(read)
+}
+
+fn is_email_address(text: &str) -> bool {
+    let has_parts = text.rsplit_once('@').is_some_and(|(user, host)| !user.is_empty() && host.contains('.'));
+    has_parts && !text.contains(|c: char| c.is_whitespace() || c == ':')
 }
 
 /// True if `wanted` is the id, or a part of it that ends before a `/`.

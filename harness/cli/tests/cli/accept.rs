@@ -73,6 +73,7 @@ fn a_bundle_verifies_and_any_change_to_it_is_reported() {
     let accept = ["accept", "x.yaml", "--out", "bundle", "--cluster", "sim", "--seed", "1"];
     let (code, out, err) = run_recoup(dir, &accept);
     assert_eq!(code, 0, "{out}{err}");
+    assert!(err.contains("x.yaml has no spec.product.contact"), "{err}");
     assert!(out.contains("\nyes           Does another scheduler take over?\n"), "{out}");
     let missing = "\nNOT TESTABLE  Does the provider fail over etcd? To test this, recoup needs a driver.\n";
     assert!(out.contains(missing), "{out}");
@@ -168,6 +169,12 @@ fn an_invalid_acceptance_file_is_rejected_with_the_error_location() {
     fs::write(dir.join("x.yaml"), FILE.replace("vendor", "vender")).unwrap();
     let (code, _, err) = run_recoup(dir, &accept);
     assert!(code == 2 && err.contains("x.yaml:5") && err.contains("vender"), "{err}");
+    let product =
+        FILE.replace("documentation: d", "documentation: d, description: ' ', contact: example.com");
+    fs::write(dir.join("x.yaml"), product).unwrap();
+    let (code, _, err) = run_recoup(dir, &accept);
+    let parts = ["x.yaml:5", "in one sentence", "must be an e-mail address"];
+    assert!(code == 2 && parts.iter().all(|part| err.contains(part)), "{err}");
     let (code, _, err) = run_recoup(dir, &["accept", "selfmanaged", "--out", "bundle"]);
     assert!(code == 2 && err.contains("managed or self-managed"), "{err}");
     assert!(!dir.join("bundle").exists());
