@@ -102,9 +102,11 @@ impl ProbeSpecs {
         enabled.flat_map(|(probe, rate)| (probe.streams)(&layout, rate)).collect()
     }
 
-    /// The duration of a baseline on a cluster with these nodes: longer than `wanted` if the mesh is slower there.
+    /// The duration of a baseline on a cluster with these nodes: longer than `wanted` if a probe is slower there.
     pub fn baseline(&self, wanted: Span, nodes: &[Node]) -> Span {
-        Span(wanted.0 * self.mesh().map_or(1, |_| mesh::period_factor(&Layout { nodes, unrouted: &[] })))
+        let layout = Layout { nodes, unrouted: &[] };
+        let of_mesh = self.mesh().map_or(1, |_| mesh::period_factor(&layout));
+        Span(wanted.0 * of_mesh.max(self.nodes().map_or(1, |_| nodes::period_factor(&layout))))
     }
 
     /// The same probes at half the rate, for a machine with few processors. Slow probes and periods that the suite sets
@@ -166,6 +168,21 @@ mod tests {
                 assert_eq!(specs.find(&stream.name).0, probe.key, "{}", stream.name);
             }
         }
+    }
+
+    #[test]
+    fn many_nodes_are_listed_less_often_and_as_often_within_a_baseline() {
+        let rates = |count: usize| {
+            let nodes: Vec<Node> = (0..count).map(|n| node(&format!("w{n}"), NodeRole::Worker)).collect();
+            let specs = ProbeSpecs::default();
+            let all = specs.streams(&nodes, &[]);
+            let period = |name: &str| all.iter().find(|stream| stream.name == name).unwrap().rate.period;
+            [period("nodes"), period("pods"), specs.baseline(Span::seconds(10), &nodes)]
+        };
+        for count in [0, 200] {
+            assert_eq!(rates(count), [500, 500, 10_000].map(Span::millis));
+        }
+        assert_eq!(rates(1000), [2500, 500, 50_000].map(Span::millis));
     }
 
     #[test]

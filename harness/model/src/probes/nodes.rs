@@ -1,7 +1,7 @@
 //! The nodes and the workload's pods, as the API shows them.
 
 use super::{Layout, Probe, Rate, Stream};
-use crate::cluster::observation::Observation;
+use crate::{cluster::observation::Observation, time::Span};
 
 pub(super) const PROBE: Probe = Probe {
     key: "nodes",
@@ -11,6 +11,16 @@ pub(super) const PROBE: Probe = Probe {
     streams,
 };
 
-fn streams(_layout: &Layout, rate: Rate) -> Vec<Stream> {
-    rate.streams([Observation::Nodes, Observation::Pods])
+/// A list of so many nodes has about 2 MB.
+const NODES_PER_PERIOD: usize = 200;
+
+fn streams(layout: &Layout, rate: Rate) -> Vec<Stream> {
+    let longer = |span: Span| Span(span.0 * period_factor(layout));
+    let of_nodes = Rate { period: longer(rate.period), timeout: longer(rate.timeout), ..rate };
+    vec![Stream::new(Observation::Nodes, of_nodes), Stream::new(Observation::Pods, rate)]
+}
+
+/// On a large cluster, nodes are listed this many times less often: the lists would be a load of their own.
+pub(super) fn period_factor(layout: &Layout) -> u32 {
+    u32::try_from(layout.nodes.len().div_ceil(NODES_PER_PERIOD)).unwrap_or(u32::MAX).max(1)
 }
