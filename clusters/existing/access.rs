@@ -11,7 +11,7 @@ use k8s_openapi::{
 };
 use recoup_model::cluster::{
     configuration::Certificate,
-    observation::{Conn, Endpoint, FailureClass, Freshness},
+    observation::{Conn, Endpoint, Failure, FailureClass, Freshness},
     topology::{Fingerprint, Node, NodeRole, ProviderKind},
 };
 
@@ -32,7 +32,7 @@ use crate::{
         },
         observe::reads::read_call,
         settings::certificates::{REACHABLE, describe, read_port, read_ports},
-        workload::left_out::LeftOut,
+        workload::{architecture, left_out::LeftOut},
     },
 };
 
@@ -44,6 +44,8 @@ pub(super) struct Reached {
     /// With all nodes, also those that experiments leave out.
     pub fingerprint: Fingerprint,
     pub left_out: LeftOut,
+    /// The architecture of the usable nodes, if recoup's image is for another one.
+    foreign: Option<String>,
     /// The namespace in which the user may read.
     pub namespace: String,
     /// The server of the kubeconfig, and API servers by their own addresses.
@@ -90,6 +92,7 @@ pub(super) async fn connect(
     let mut found = Reached {
         fingerprint: fingerprint(&target.context),
         left_out: LeftOut::default(),
+        foreign: None,
         namespace,
         api: Api { lb, servers: Vec::new() },
         not_testable: Vec::new(),
@@ -147,16 +150,33 @@ impl Reached {
         self.fingerprint.nodes.iter().filter(|node| !self.left_out.has(&node.name)).cloned().collect()
     }
 
+    /// Says so if the nodes cannot run the image that this recoup saves.
+    pub fn warn_of_architecture(&self) -> Option<String> {
+        let other = self.foreign.as_deref()?;
+        Some(format!("the nodes need an image for {other}, and {}", architecture::advise(other)))
+    }
+
+    /// The nodes. An API server without etcd still has them in its cache.
+    async fn list_nodes(&self) -> Result<Vec<ApiNode>, Failure> {
+        match self.api.lb.list("/api/v1/nodes", FIRST).await {
+            Err(failure) if failure.class != FailureClass::Rejected => {
+                self.api.lb.list_at_once("/api/v1/nodes?resourceVersion=0", FIRST).await
+            }
+            listed => listed,
+        }
+    }
+
     /// Fills in the cluster details that the user is allowed to read.
     async fn describe(&mut self) {
         if let Ok(system) = self.api.lb.read::<Namespace>("/api/v1/namespaces/kube-system", FIRST).await {
             self.fingerprint.instance = system.metadata.uid.unwrap_or_default();
         }
-        match self.api.lb.list::<ApiNode>("/api/v1/nodes?resourceVersion=0", FIRST).await {
+        match self.list_nodes().await {
             Ok(nodes) => {
                 self.left_out = LeftOut::find(&nodes, |one| node(one).is_some(), Timestamp::now());
                 let fingerprint = &mut self.fingerprint;
                 let first = nodes.iter().find(|node| !self.left_out.has(name(&node.metadata)));
+                self.foreign = first.and_then(architecture::foreign).map(str::to_owned);
                 let info = first.and_then(|node| node.status.as_ref()?.node_info.as_ref());
                 if let Some(info) = info {
                     fingerprint.runtime.clone_from(&info.container_runtime_version);

@@ -325,7 +325,7 @@ impl Observed {
     /// The leader election Leases of the components, and the identity Leases of the API servers.
     async fn leases(&mut self) -> Vec<String> {
         let path = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases?resourceVersion=0";
-        match self.cluster.api.lb.list::<Lease>(path, FIRST).await {
+        match self.cluster.api.lb.list_at_once::<Lease>(path, FIRST).await {
             Ok(leases) => {
                 let names = leases.into_iter().filter_map(|lease| lease.metadata.name);
                 let is_known = |name: &String| LEASES.contains(&&**name) || name.starts_with("apiserver-");

@@ -161,6 +161,7 @@ impl ExistingProvider {
 
     async fn connect(&self, progress: Progress<'_>) -> Result<KubernetesCluster, ClusterError> {
         let reached = access::connect(&self.kubeconfig, None).await?;
+        reached.warn_of_architecture().filter(|_| self.image.is_some()).into_iter().for_each(progress);
         let agents = self.agents(&reached).await?;
         let mut cluster = self.open(reached, agents, progress).await?;
         certificates::add_served(&cluster.fingerprint.nodes, &mut cluster.configuration).await;
@@ -192,8 +193,7 @@ impl ExistingProvider {
             capabilities.push(Capability::KubeProxy);
         }
         if agents.is_some() {
-            let nodes =
-                api.lb.list::<KubernetesNode>("/api/v1/nodes?resourceVersion=0", REQUEST_TIMEOUT).await;
+            let nodes = api.lb.list::<KubernetesNode>("/api/v1/nodes", REQUEST_TIMEOUT).await;
             let nodes = nodes.map_err(while_doing("list its nodes"))?;
             configuration.warnings.extend(restrict_dual_stack(&mut capabilities, &nodes));
         }
@@ -256,7 +256,11 @@ impl Provider for ExistingProvider {
     ) -> Result<(Arc<dyn Cluster>, bool), ClusterError> {
         let mut cluster = self.connect(progress).await?;
         check_alarms(&cluster.members).await?;
-        cluster.ingress = ingress_class::find(&cluster.api.lb, wanted.ingress_class.as_deref(), None).await?;
+        let (ingress, unused) =
+            ingress_class::find(&cluster.api.lb, wanted.ingress_class.as_deref(), None).await?;
+        cluster.ingress = ingress;
+        unused.iter().cloned().for_each(progress);
+        cluster.configuration.warnings.extend(unused);
         if cluster.ingress.is_some() {
             cluster.capabilities.push(Capability::Ingress);
         }
@@ -366,7 +370,10 @@ impl Nodes for ReachableNodes {
 mod tests {
     use serde_json::json;
     use tempfile::TempDir;
-    use wiremock::{Mock, MockServer, ResponseTemplate, matchers::path};
+    use wiremock::{
+        Mock, MockServer, ResponseTemplate,
+        matchers::{path, query_param},
+    };
 
     use super::*;
 
@@ -462,5 +469,73 @@ mod tests {
         let (provider, _dir) = provider(&server);
         let found = provider.connect(&|_| ()).await.unwrap().configuration.election("kube-scheduler");
         assert_eq!(found.lease_duration, Setting::new(Duration::from_secs(60), "the Lease kube-scheduler"));
+    }
+
+    /// Returns the cluster, and what was said while it was obtained.
+    async fn obtain(provider: &ExistingProvider, class: Option<&str>) -> (Arc<dyn Cluster>, String) {
+        let said = std::sync::Mutex::new(Vec::<String>::new());
+        let mut wanted = ClusterRequest::new("ha", None).unwrap();
+        wanted.ingress_class = class.map(str::to_owned);
+        let (cluster, _) = provider.obtain(&wanted, &|line| said.lock().unwrap().push(line)).await.unwrap();
+        (cluster, said.into_inner().unwrap().join("\n"))
+    }
+
+    #[tokio::test]
+    async fn the_ingress_class_of_a_cloud_is_used_only_if_it_is_named() {
+        let server = MockServer::start().await;
+        let annotations = json!({ "ingressclass.kubernetes.io/is-default-class": "true" });
+        let metadata = json!({ "name": "alb", "annotations": annotations });
+        let classes =
+            json!({ "items": [{ "metadata": metadata, "spec": { "controller": "ingress.k8s.aws/alb" } }] });
+        let listed = Mock::given(path("/apis/networking.k8s.io/v1/ingressclasses"));
+        listed.respond_with(ResponseTemplate::new(200).set_body_json(classes)).mount(&server).await;
+        let (provider, _dir) = provider(&server);
+        let (cluster, said) = obtain(&provider, None).await;
+        assert!(!cluster.capabilities().contains(&Capability::Ingress));
+        assert!(said.contains("--ingress-class alb"), "{said}");
+        let (cluster, said) = obtain(&provider, Some("alb")).await;
+        assert!(cluster.capabilities().contains(&Capability::Ingress) && !said.contains("alb"), "{said}");
+    }
+
+    fn nodes_of(architectures: &[&str]) -> ResponseTemplate {
+        let nodes = architectures.iter().map(|name| {
+            let metadata = json!({ "name": name, "labels": { "kubernetes.io/arch": name } });
+            let addresses = json!([{ "type": "InternalIP", "address": "127.0.0.1" }]);
+            json!({ "metadata": metadata, "status": { "addresses": addresses } })
+        });
+        ResponseTemplate::new(200).set_body_json(json!({ "items": nodes.collect::<Vec<_>>() }))
+    }
+
+    /// The cluster of this server, and the warning of its architecture. Connects to no node.
+    async fn open(server: &MockServer) -> (KubernetesCluster, Option<String>) {
+        let (provider, _dir) = provider(server);
+        let reached = provider.reach("it").await.unwrap();
+        let warning = reached.warn_of_architecture();
+        let cluster = provider.open(reached, None, &|_| ()).await.unwrap();
+        (cluster, warning)
+    }
+
+    #[tokio::test]
+    async fn nodes_of_another_architecture_are_left_out_or_else_get_a_warning() {
+        let own = crate::agent::architecture();
+        let (mixed, other) = (MockServer::start().await, MockServer::start().await);
+        Mock::given(path("/api/v1/nodes")).respond_with(nodes_of(&["s390x", own])).mount(&mixed).await;
+        let (cluster, warning) = open(&mixed).await;
+        let names: Vec<&str> = cluster.fingerprint.nodes.iter().map(|node| &*node.name).collect();
+        assert_eq!((names, warning), (vec![own], None));
+        Mock::given(path("/api/v1/nodes")).respond_with(nodes_of(&["s390x"])).mount(&other).await;
+        let (cluster, warning) = open(&other).await;
+        assert_eq!(cluster.fingerprint.nodes.len(), 1, "the image may have been saved there");
+        assert!(warning.unwrap().starts_with("the nodes need an image for s390x"));
+    }
+
+    #[tokio::test]
+    async fn nodes_are_listed_from_the_cache_while_etcd_is_down() {
+        let server = MockServer::start().await;
+        let cached = Mock::given(path("/api/v1/nodes")).and(query_param("resourceVersion", "0"));
+        cached.respond_with(nodes_of(&["amd64"])).mount(&server).await;
+        let paged = Mock::given(path("/api/v1/nodes")).and(query_param("limit", "500"));
+        paged.respond_with(ResponseTemplate::new(500)).expect(1).mount(&server).await;
+        assert_eq!(open(&server).await.0.fingerprint.nodes.len(), 1);
     }
 }

@@ -278,7 +278,8 @@ pub async fn connect(
     }
     // The proxy image for the stand-in ingress controller, which only clusters that recoup created get.
     let balancer = Some(&*fingerprint.load_balancer).filter(|image| owned && *image != "none");
-    let ingress = ingress_class::find(&lb, ingress_class, balancer).await?;
+    let (ingress, unused) = ingress_class::find(&lb, ingress_class, balancer).await?;
+    restrictions.extend(unused);
     if ingress.is_some() {
         capabilities.push(Capability::Ingress);
     }

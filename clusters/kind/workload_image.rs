@@ -1,7 +1,7 @@
 //! The workload's image: the node agent, which is also an HTTP server, packed here and loaded into the nodes. Nothing
 //! is pulled.
 
-use std::{env, io, time::Duration};
+use std::{io, time::Duration};
 
 use recoup_node::WORKLOAD_PROGRAM;
 use serde_json::json;
@@ -85,7 +85,7 @@ fn pack(program: &[u8]) -> io::Result<Archive> {
     let layer = layer.into_inner()?;
     let layer_hash = hash(&layer);
     let config = json!({
-        "architecture": match env::consts::ARCH { "x86_64" => "amd64", "aarch64" => "arm64", other => other },
+        "architecture": agent::architecture_of(program),
         "os": "linux",
         "created": "1970-01-01T00:00:00Z",
         "config": { "Entrypoint": [program_path()] },
@@ -145,5 +145,19 @@ mod tests {
         assert_eq!(files(layer)[WORKLOAD_PROGRAM], b"program");
         assert_eq!(pack(b"program").unwrap().content, image.content);
         assert_ne!(pack(b"other").unwrap().name, image.name);
+    }
+
+    #[test]
+    fn the_image_has_the_architecture_of_its_program_and_not_of_this_machine() {
+        for (order, machine, expected) in
+            [(1_u8, [62_u8, 0], "amd64"), (1, [183, 0], "arm64"), (2, [0, 22], "s390x")]
+        {
+            let program = [&b"\x7fELF\x02"[..], &[order], &[0; 12], &machine].concat();
+            let outer = files(&pack(&program).unwrap().content);
+            let manifest: serde_json::Value = serde_json::from_slice(&outer["manifest.json"]).unwrap();
+            let config = &outer[manifest[0]["Config"].as_str().unwrap()];
+            let config: serde_json::Value = serde_json::from_slice(config).unwrap();
+            assert_eq!(config["architecture"], expected);
+        }
     }
 }

@@ -23,6 +23,7 @@ use super::{
     client::{
         api::{API_PORT, REQUEST_TIMEOUT},
         failure::observer,
+        retry_after::measured,
     },
     etcd::list_members,
     load::requests::ApiLoad,
@@ -77,7 +78,7 @@ impl Observer for KubernetesCluster {
     }
 
     async fn observe(&self, observation: &Observation, attempt: Attempt) -> Result<Observed, Failure> {
-        self.attempt(observation, attempt).await
+        measured(self.attempt(observation, attempt)).await
     }
 }
 
@@ -210,7 +211,8 @@ impl Cluster for KubernetesCluster {
     }
 
     async fn health(&self) -> Vec<String> {
-        self.find_problems().await
+        // While one check waited, the findings of the others would grow stale, and could be judged at a deadline.
+        measured(self.find_problems()).await
     }
 }
 

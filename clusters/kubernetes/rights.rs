@@ -64,6 +64,9 @@ impl Rights {
                 .for_each(|one| rights.add_stream(one, &mut named));
             if plan.workload.ingress.is_some() {
                 rights.add(OWN, "ingresses.networking.k8s.io", None, MANAGE);
+                // To find the controller's address.
+                rights.add(None, "ingressclasses.networking.k8s.io", None, &["get"]);
+                rights.add(None, "services", None, &["list"]);
             }
         }
         let mut created = BTreeSet::new();

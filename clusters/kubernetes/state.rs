@@ -5,7 +5,6 @@ use std::{
     mem,
     net::{IpAddr, SocketAddr},
     sync::{Arc, OnceLock, PoisonError, RwLock},
-    time::Duration,
 };
 
 use k8s_openapi::api::core::v1::Node as ApiNode;
@@ -23,7 +22,7 @@ use tokio::sync::Mutex;
 
 use super::{
     client::{
-        api::{Api, Server},
+        api::{Api, REQUEST_TIMEOUT},
         failure::observer,
     },
     etcd::Member,
@@ -122,9 +121,9 @@ impl KubernetesCluster {
         nodes.find(|node| node.name == name).ok_or_else(|| observer(format!("there is no node {name}")))
     }
 
-    /// The nodes as an API server lists them now, without those that are left out.
-    pub async fn list_nodes(&self, server: &Server, limit: Duration) -> Result<Vec<ApiNode>, Failure> {
-        let mut nodes = server.list("/api/v1/nodes", limit).await?;
+    /// The nodes that the API has now, without those that are left out.
+    pub async fn list_nodes(&self) -> Result<Vec<ApiNode>, Failure> {
+        let mut nodes = self.api.lb.list("/api/v1/nodes", REQUEST_TIMEOUT).await?;
         self.left_out.remove_from(&mut nodes);
         Ok(nodes)
     }

@@ -9,7 +9,7 @@ use hyper::{
 };
 use recoup_model::cluster::observation::{Conn, Endpoint, Failure};
 use rustls::ClientConfig;
-use serde::{Deserialize, de::DeserializeOwned};
+use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
 use super::{
@@ -17,6 +17,7 @@ use super::{
     h2_connection::H2Connection,
     http::{AGENT, Call, Http1Client, parse, parse_base, read, successful},
     resend::once_more,
+    retry_after::{Patience, told_to_wait},
 };
 use crate::{ClusterError, kubernetes::objects::waiting::PERIOD};
 
@@ -24,6 +25,8 @@ use crate::{ClusterError, kubernetes::objects::waiting::PERIOD};
 pub const API_PORT: u16 = 6443;
 /// Time limit of requests that are not measured.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a request that is not measured waits in all, if the server says so. Priority and fairness asks for up to 32 s.
+const PATIENCE: Duration = Duration::from_secs(40);
 /// Time limit of the first request on a new kept connection.
 const RECONNECT_LIMIT: Duration = Duration::from_secs(2);
 /// Kept connections to the load balancer. It connects each to another API server, so that one of them is lost together
@@ -110,11 +113,6 @@ impl Requests for Certified {
     }
 }
 
-#[derive(Deserialize)]
-struct List<T> {
-    items: Vec<T>,
-}
-
 /// One API server or the load balancer.
 #[derive(Clone)]
 pub struct Server {
@@ -132,10 +130,22 @@ impl Server {
         Ok(Server { endpoint, requests, period: PERIOD })
     }
 
-    /// Sends a request and returns the body of a successful answer, within `limit`.
+    /// Sends a request and returns the body of a successful answer, within `limit`. Unless it is
+    /// [`measured`](super::retry_after::measured), it is sent again when the server says so, with a new `limit`.
     pub async fn call(&self, conn: Conn, call: Call, limit: Duration) -> Result<Bytes, Failure> {
-        let exchange = async { read(successful(self.requests.send(conn, call).await?).await?).await };
-        timeout(limit, exchange).await.map_err(|_| timed_out(limit))?
+        let mut patience = Patience::new(PATIENCE);
+        loop {
+            let mut told = None;
+            let exchange = async {
+                let answer = self.requests.send(conn, call.clone()).await?;
+                told = told_to_wait(&call.method, &answer);
+                read(successful(answer).await?).await
+            };
+            let body = timeout(limit, exchange).await.unwrap_or_else(|_| Err(timed_out(limit)));
+            if !patience.wait(told).await {
+                return body;
+            }
+        }
     }
 
     /// Reads an object on a kept connection.
@@ -145,15 +155,6 @@ impl Server {
         limit: Duration,
     ) -> Result<T, Failure> {
         parse(&self.call(Conn::Reused, Call::get(path), limit).await?)
-    }
-
-    /// Reads the objects of a list.
-    pub async fn list<T: DeserializeOwned>(
-        &self,
-        path: impl Into<String>,
-        limit: Duration,
-    ) -> Result<Vec<T>, Failure> {
-        Ok(self.read::<List<T>>(path, limit).await?.items)
     }
 
     /// Deletes an object, unless it is gone already.

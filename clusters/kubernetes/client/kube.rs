@@ -1,9 +1,10 @@
 //! A `kube::Client` on top of [`Requests`], so that it has the same credentials and route to the API as the probes.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use hyper::{
-    Request,
+    Method, Request, Response,
+    body::Incoming,
     header::{ACCEPT, CONTENT_TYPE, HeaderName},
 };
 use kube::{client::Body, core::discovery::v2::ACCEPT_AGGREGATED_DISCOVERY_V2};
@@ -16,7 +17,11 @@ use super::{
     api::Requests,
     failure::{from_status, observer},
     http::{APPLY, Call, JSON, MERGE, METADATA_LIST, METADATA_ONLY},
+    retry_after::{Patience, told_to_wait},
 };
+
+/// How long a read waits in all, if the server says so. That counts towards its caller's time limit.
+const PATIENCE: Duration = Duration::from_secs(3);
 
 /// The media types that kube names.
 const MEDIA_TYPES: [&str; 8] = [
@@ -34,9 +39,21 @@ const MEDIA_TYPES: [&str; 8] = [
 pub fn client(requests: Arc<dyn Requests>) -> kube::Client {
     let send = move |request: Request<Body>| {
         let requests = Arc::clone(&requests);
-        async move { requests.send(Conn::Reused, to_call(request).await?).await }
+        async move { exchange(&*requests, to_call(request).await?).await }
     };
     kube::Client::new(tower::service_fn(send), "default")
+}
+
+/// A change is never repeated here: it may be a fault, whose time is recorded.
+async fn exchange(requests: &dyn Requests, call: Call) -> Result<Response<Incoming>, Failure> {
+    let mut patience = Patience::new(PATIENCE);
+    loop {
+        let answer = requests.send(Conn::Reused, call.clone()).await?;
+        let told = told_to_wait(&call.method, &answer).filter(|_| call.method == Method::GET);
+        if !patience.wait(told).await {
+            return Ok(answer);
+        }
+    }
 }
 
 async fn to_call(request: Request<Body>) -> Result<Call, Failure> {

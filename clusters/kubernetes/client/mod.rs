@@ -6,7 +6,9 @@ pub mod failure;
 pub mod h2_connection;
 pub mod http;
 pub mod kube;
+pub mod lists;
 pub mod resend;
+pub mod retry_after;
 #[cfg(test)]
 mod retry_tests;
 pub mod target;

@@ -1,4 +1,4 @@
-//! The one case in which a request is sent again: it is known that the server has not processed it.
+//! The one case in which a measured request is sent again: it is known that the server has not processed it.
 //!
 //! API servers with `--goaway-chance` close healthy HTTP/2 connections at random, to spread their clients. A request that
 //! crosses the GOAWAY frame is discarded, and client-go sends it on a new connection without telling its caller (RFC 9113,

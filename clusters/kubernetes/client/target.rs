@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use recoup_model::cluster::observation::{Conn, Endpoint, Failure, Observed};
 use rustls::pki_types::CertificateDer;
 
-use super::{api::Server, http::Call, tls::trust};
+use super::{api::Server, http::Call, retry_after::measured, tls::trust};
 use crate::{ClusterError, LoadRequest, LoadTarget, kubernetes::load::requests::LoadConnections};
 
 /// An HTTP or HTTPS server, asked as an API server is: new connections speak HTTP/1.1, the kept one HTTP/2.
@@ -29,7 +29,7 @@ impl HttpTarget {
     /// # Errors
     /// As an API server's read fails.
     pub async fn observe(&self, conn: Conn, path: &str, timeout: Duration) -> Result<Observed, Failure> {
-        self.0.call(conn, Call::get(path), timeout).await.map(|_| Observed::Answered)
+        measured(self.0.call(conn, Call::get(path), timeout)).await.map(|_| Observed::Answered)
     }
 }
 

@@ -59,7 +59,7 @@ impl KubernetesCluster {
         if self.fingerprint.nodes.is_empty() {
             return Vec::new();
         }
-        let listed = match self.list_nodes(&self.api.lb, REQUEST_TIMEOUT).await {
+        let listed = match self.list_nodes().await {
             Ok(listed) => listed,
             Err(failure) => return vec![format!("nodes cannot be listed: {failure}")],
         };

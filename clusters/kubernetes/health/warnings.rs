@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use k8s_openapi::{api::core::v1::Pod, kube_aggregator::pkg::apis::apiregistration::v1::APIService};
+use k8s_openapi::kube_aggregator::pkg::apis::apiregistration::v1::APIService;
 use recoup_model::cluster::observation::Failure;
+use serde::Deserialize;
 
 use crate::{
     cluster::LOAD_NAMESPACE,
@@ -21,10 +22,21 @@ const NAMED: usize = 8;
 /// Few test clusters have as many nodes.
 const MANY_NODES: usize = 10;
 
+/// All that is kept of a pod: a cluster may have a hundred thousand.
+#[derive(Deserialize)]
+struct Placed {
+    metadata: Place,
+}
+
+#[derive(Deserialize)]
+struct Place {
+    namespace: Option<String>,
+}
+
 impl KubernetesCluster {
     /// What experiments on this cluster disrupt, and whether it looks like a production cluster: a sentence each.
     pub async fn warnings(&self) -> Vec<String> {
-        let pods = self.api.lb.list::<Pod>("/api/v1/pods?resourceVersion=0", REQUEST_TIMEOUT).await;
+        let pods = self.api.lb.list_metadata::<Placed>("/api/v1/pods", REQUEST_TIMEOUT).await;
         let namespaces = pods.map(|pods| pods.into_iter().filter_map(|pod| pod.metadata.namespace).collect());
         let mut warnings = describe(&self.fingerprint.cluster, self.fingerprint.nodes.len(), namespaces);
         let apis = self.api.lb.list("/apis/apiregistration.k8s.io/v1/apiservices", REQUEST_TIMEOUT).await;

@@ -1,4 +1,4 @@
-//! Objects of any kind, through kube's `Api<DynamicObject>`. Nothing here is retried.
+//! Objects of any kind, through kube's `Api<DynamicObject>`. No change is retried here.
 
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -22,6 +22,7 @@ use crate::kubernetes::client::{
     api::{Requests, Server},
     failure::timed_out,
     kube::{client, from_kube},
+    lists::PAGE,
 };
 
 /// A client for objects of any kind, with a connection of its own.
@@ -157,9 +158,16 @@ impl ObjectApi {
                 of.namespace = namespace.to_owned();
             }
         }
-        let selected = ListParams::default().labels(&self.label_selector(&of, limit).await?);
-        let pods = Api::<Pod>::namespaced(self.client(), &of.namespace);
-        let mut pods = self.within(limit, pods.list(&selected)).await?.items;
+        let mut selected = ListParams::default().labels(&self.label_selector(&of, limit).await?).limit(PAGE);
+        let (all, mut pods) = (Api::<Pod>::namespaced(self.client(), &of.namespace), Vec::<Pod>::new());
+        loop {
+            let page = self.within(limit, all.list(&selected)).await?;
+            pods.extend(page.items);
+            selected.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
+            if selected.continue_token.is_none() {
+                break;
+            }
+        }
         if let Some(holder) = holder {
             // `web-1_id` begins with the names of both web-1 and web.
             let length = |pod: &Pod| holds(pod.metadata.name.as_deref().unwrap_or_default(), &holder);

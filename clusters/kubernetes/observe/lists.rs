@@ -20,11 +20,12 @@ const CONTROL_PLANE: &str = "tier%3Dcontrol-plane";
 impl KubernetesCluster {
     /// A guest leaves out no node, and spares etcd.
     pub(super) async fn node_states(&self, attempt: Attempt) -> Result<Observed, Failure> {
-        let server = self.reader(attempt.number);
-        let nodes = match self.observer.guest_of {
-            Some(_) => server.list::<Node>("/api/v1/nodes?resourceVersion=0", attempt.timeout).await?,
-            None => self.list_nodes(server, attempt.timeout).await?,
-        };
+        let is_guest = self.observer.guest_of.is_some();
+        let path = if is_guest { "/api/v1/nodes?resourceVersion=0" } else { "/api/v1/nodes" };
+        let mut nodes = self.reader(attempt.number).list_at_once::<Node>(path, attempt.timeout).await?;
+        if !is_guest {
+            self.left_out.remove_from(&mut nodes);
+        }
         let nodes: Vec<NodeState> = nodes.iter().map(node_state).collect();
         if let Some(substitutes) = &self.observer.substitutes {
             substitutes.follow(&self.api, &nodes);
@@ -33,7 +34,7 @@ impl KubernetesCluster {
     }
 
     pub(super) async fn pod_states(&self, attempt: Attempt) -> Result<Observed, Failure> {
-        let pods = self.reader(attempt.number).list::<Pod>(workload_pods(), attempt.timeout).await?;
+        let pods = self.reader(attempt.number).list_at_once::<Pod>(workload_pods(), attempt.timeout).await?;
         let pods: Vec<PodState> = pods.iter().map(pod_state).collect();
         self.note_pods(&pods);
         Ok(Observed::Pods(pods))
@@ -41,7 +42,7 @@ impl KubernetesCluster {
 
     pub(super) async fn control_plane_containers(&self, limit: Duration) -> Result<Observed, Failure> {
         let path = format!("{}?labelSelector={CONTROL_PLANE}&resourceVersion=0", pods_in("kube-system"));
-        let pods = self.api.lb.list::<Pod>(path, limit).await?;
+        let pods = self.api.lb.list_at_once::<Pod>(path, limit).await?;
         Ok(Observed::Containers(pods.iter().flat_map(running_containers).collect()))
     }
 }

@@ -68,7 +68,7 @@ async fn find_substitutes(
         return Ok(BTreeMap::new());
     }
     let path = format!("{}?labelSelector=app%3D{PROBER}&resourceVersion=0", core("pods"));
-    let pods = lb.list::<Pod>(path, REQUEST_TIMEOUT).await?;
+    let pods = lb.list_at_once::<Pod>(path, REQUEST_TIMEOUT).await?;
     let ready = pods.iter().map(pod_state).filter(|pod| pod.serves());
     let ready = ready.filter_map(|pod| Some((pod.node?, pod.ip?.parse::<IpAddr>().ok()?)));
     let (old, new): (BTreeMap<_, _>, BTreeMap<_, _>) =

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use futures::future::join_all;
+use futures::{StreamExt, stream};
 use jiff::Timestamp;
 use k8s_openapi::ByteString;
 use recoup_model::cluster::{
@@ -27,6 +27,8 @@ use crate::kubernetes::client::{api::API_PORT, tls::trust_anybody};
 const PLANE_PORTS: &[u16] = &[API_PORT, 2379, 2380];
 /// The port of every kubelet.
 const KUBELET_PORT: &[u16] = &[10250];
+/// Ports that are tried at once. A process may usually have 1,024 open files.
+const AT_ONCE: usize = 256;
 /// A port of a node that does not answer by then is out of reach.
 pub const REACHABLE: Duration = Duration::from_secs(2);
 
@@ -79,7 +81,8 @@ pub async fn read_ports(nodes: &[Node], now: Timestamp) -> Vec<Certificate> {
             reads.push(async move { read_port(&node.name, &node.address.to_string(), *port, now).await });
         }
     }
-    join_all(reads).await.into_iter().flatten().collect()
+    let found: Vec<Option<Certificate>> = stream::iter(reads).buffered(AT_ONCE).collect().await;
+    found.into_iter().flatten().collect()
 }
 
 /// The certificate that a server shows to its clients, if it can be reached from here.

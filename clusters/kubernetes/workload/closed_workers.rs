@@ -31,7 +31,7 @@ const PATIENCE: u32 = 40;
 impl KubernetesCluster {
     /// See [`crate::Cluster::closed_workers`].
     pub async fn find_closed_workers(&self) -> Vec<(String, String)> {
-        let nodes = self.list_nodes(&self.api.lb, REQUEST_TIMEOUT).await.unwrap_or_default();
+        let nodes = self.list_nodes().await.unwrap_or_default();
         let cordoned = nodes.iter().map(node_state).filter(NodeState::is_cordoned);
         let cordoned: BTreeSet<String> = cordoned.map(|node| node.name).collect();
         let workers = self.fingerprint.with_role(NodeRole::Worker).map(|node| &node.name);

@@ -168,9 +168,8 @@ impl KubernetesCluster {
 
     /// The keys of taints that would keep the workload off all nodes.
     async fn read_taints(&self) -> Vec<String> {
-        let nodes = self.list_nodes(&self.api.lb, REQUEST_TIMEOUT);
         // Pods that cannot be scheduled say why.
-        let mut nodes: Vec<_> = nodes.await.unwrap_or_default().iter().map(node_state).collect();
+        let mut nodes: Vec<_> = self.list_nodes().await.unwrap_or_default().iter().map(node_state).collect();
         if self.has_workers() {
             let is_worker =
                 |name: &str| self.fingerprint.with_role(NodeRole::Worker).any(|node| node.name == name);

@@ -19,7 +19,10 @@ use recoup_model::{
 };
 use recoup_node::{INGRESS_PORT, SlowCount};
 use serde_json::json;
-use tokio::time::Instant;
+use tokio::{
+    net::lookup_host,
+    time::{Instant, timeout},
+};
 
 use super::{
     ingress_class::{CLASSES, IngressController},
@@ -47,14 +50,16 @@ const HTTP: u16 = 80;
 /// An Ingress that leads requests for a host to the Service of the same name.
 pub fn manifest(namespace: &str, name: &str, class: &str, host: &str) -> Manifest {
     let backend = json!({ "service": { "name": name, "port": { "number": PORT } } });
-    // The default of some controllers is a minute.
-    let timeouts = json!({
+    let annotations = json!({
+        // The default of some controllers is a minute.
         "nginx.ingress.kubernetes.io/proxy-read-timeout": "5",
         "haproxy.org/timeout-server": "5s",
+        // By default, AWS's load balancer needs a node port.
+        "alb.ingress.kubernetes.io/target-type": "ip",
     });
     let object = json!({
         "apiVersion": "networking.k8s.io/v1", "kind": "Ingress",
-        "metadata": { "name": name, "annotations": timeouts },
+        "metadata": { "name": name, "annotations": annotations },
         "spec": {
             "ingressClassName": class,
             "rules": [{
@@ -68,6 +73,16 @@ pub fn manifest(namespace: &str, name: &str, class: &str, host: &str) -> Manifes
 
 fn path(namespace: &str, name: &str) -> String {
     format!("/apis/networking.k8s.io/v1/namespaces/{namespace}/ingresses/{name}")
+}
+
+/// The addresses of a load balancer's host name, as this machine resolves it. Some controllers publish `localhost`,
+/// which is another machine for each node.
+async fn resolve(host: &str) -> Result<Vec<SocketAddr>, String> {
+    let found = timeout(REQUEST_TIMEOUT, lookup_host((host.to_owned(), HTTP))).await;
+    let found = found.unwrap_or_else(|elapsed| Err(elapsed.into())).map_err(|error| {
+        format!("the Ingress has the host name {host}, which this machine cannot resolve: {error}")
+    })?;
+    Ok(found.filter(|address| !address.ip().is_loopback()).collect())
 }
 
 impl KubernetesCluster {
@@ -198,9 +213,18 @@ impl KubernetesCluster {
         }
         let ingress = lb.read::<Ingress>(path(NAMESPACE, WORKLOAD), REQUEST_TIMEOUT).await.map_err(failed)?;
         let points = ingress.status.and_then(|status| status.load_balancer?.ingress).unwrap_or_default();
-        texts.extend(points.into_iter().filter_map(|point| point.ip));
+        texts.extend(points.iter().filter_map(|point| point.ip.clone()));
         let addresses = texts.iter().filter_map(|text| Some(SocketAddr::new(text.parse().ok()?, HTTP)));
-        Ok(addresses.collect())
+        let mut addresses: Vec<SocketAddr> = addresses.collect();
+        for point in points {
+            let (None, Some(host)) = (point.ip, point.hostname) else { continue };
+            match resolve(&host).await {
+                Ok(found) => addresses.extend(found),
+                Err(why) if addresses.is_empty() => return Err(why),
+                Err(_) => {}
+            }
+        }
+        Ok(addresses)
     }
 }
 
@@ -245,5 +269,21 @@ mod tests {
         // No controller serves the Ingress.
         let placed = cluster.place_ingress(IngressMode::Reload, Instant::now()).await;
         assert!(matches!(placed, Err(ClusterError::TimedOut { .. })), "{placed:?}");
+    }
+
+    /// No name server is asked for these names.
+    #[tokio::test]
+    async fn a_load_balancer_that_has_only_a_host_name_is_resolved() {
+        let find = async |host: &str| {
+            let api = MockServer::start().await;
+            answer(&api, &format!("{CLASSES}/alb"), json!({ "metadata": {} })).await;
+            let status = json!({ "loadBalancer": { "ingress": [{ "hostname": host }] } });
+            answer(&api, &path(NAMESPACE, WORKLOAD), json!({ "metadata": {}, "status": status })).await;
+            cluster(&api.uri(), false).find_addresses("alb").await
+        };
+        assert_eq!(find("192.0.2.7").await, Ok(vec![SocketAddr::from(([192, 0, 2, 7], HTTP))]));
+        assert_eq!(find("localhost").await, Ok(Vec::new()));
+        let why = find("no\0name").await.unwrap_err();
+        assert!(why.contains("which this machine cannot resolve"), "{why}");
     }
 }

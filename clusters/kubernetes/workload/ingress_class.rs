@@ -17,6 +17,18 @@ use crate::{
 pub(in crate::kubernetes) const CLASSES: &str = "/apis/networking.k8s.io/v1/ingressclasses";
 /// `true` on the IngressClass of Ingresses that name none.
 const DEFAULT: &str = "ingressclass.kubernetes.io/is-default-class";
+/// How the names of controllers begin that answer an Ingress with a load balancer or another resource outside of the
+/// cluster, for which its owner may be billed.
+const OF_CLOUDS: [&str; 8] = [
+    "ingress.k8s.aws/",
+    "eks.amazonaws.com/",
+    "azure/application-gateway",
+    "alb.networking.azure.io/",
+    "k8s.io/ingress-gce",
+    "oci.oraclecloud.com/",
+    "ingress.k8s.alibabacloud/",
+    "tailscale.com/",
+];
 
 /// The controller that serves Ingresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,7 +49,8 @@ impl IngressController {
 }
 
 /// Finds the controller of the `wanted` IngressClass, or of the only or the default one. If there is none, returns a
-/// stand-in in the image `proxy`.
+/// stand-in in the image `proxy`. A cloud's class counts only if it is wanted; a sentence is returned for each that
+/// was passed over.
 ///
 /// # Errors
 /// If the wanted IngressClass does not exist.
@@ -45,7 +58,7 @@ pub async fn find(
     lb: &Server,
     wanted: Option<&str>,
     proxy: Option<&str>,
-) -> Result<Option<IngressController>, ClusterError> {
+) -> Result<(Option<IngressController>, Vec<String>), ClusterError> {
     let classes = match lb.list::<IngressClass>(CLASSES, REQUEST_TIMEOUT).await {
         Ok(classes) => classes,
         Err(failure) if status(&failure) == Some(404) => Vec::new(),
@@ -53,12 +66,23 @@ pub async fn find(
         Err(failure) if status(&failure) == Some(403) && wanted.is_none() => Vec::new(),
         Err(failure) => return Err(while_doing("list the IngressClasses")(failure)),
     };
+    let (of_clouds, classes): (Vec<IngressClass>, Vec<IngressClass>) =
+        classes.into_iter().partition(|class| wanted.is_none() && is_of_cloud(class));
+    let unused = of_clouds.iter().map(|class| {
+        let class = name(&class.metadata);
+        format!("the IngressClass {class} may create billed resources, so it is tested only with --ingress-class {class}")
+    });
     let is_default = |class: &&IngressClass| {
         class.metadata.annotations.iter().flatten().any(|(key, value)| key == DEFAULT && value == "true")
     };
     let defaults: Vec<&str> = classes.iter().filter(is_default).map(|class| name(&class.metadata)).collect();
     let classes: Vec<&str> = classes.iter().map(|class| name(&class.metadata)).collect();
-    choose(wanted, &classes, &defaults, proxy)
+    Ok((choose(wanted, &classes, &defaults, proxy)?, unused.collect()))
+}
+
+fn is_of_cloud(class: &IngressClass) -> bool {
+    let controller = class.spec.as_ref().and_then(|spec| spec.controller.as_deref()).unwrap_or_default();
+    OF_CLOUDS.iter().any(|begin| controller.starts_with(begin))
 }
 
 fn choose(

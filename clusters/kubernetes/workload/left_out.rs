@@ -1,11 +1,17 @@
 //! Nodes on which recoup's pods cannot run. Experiments name them, and go on without them.
 
+use std::collections::BTreeSet;
+
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Node;
 use recoup_model::cluster::topology::NodeRole;
 use serde_json::{Value, json};
 
-use crate::kubernetes::objects::states::{label, name, ready_condition, role};
+use super::architecture;
+use crate::{
+    agent,
+    kubernetes::objects::states::{label, name, ready_condition, role},
+};
 
 /// Labels of nodes that run no Linux pods of a DaemonSet, each with its value and the reason.
 const LABELS: [(&str, &str, &str); 3] = [
@@ -32,16 +38,19 @@ enum Reason {
 impl LeftOut {
     /// Finds them among the nodes of the API. `has_machine` is false if the provider knows that a node has none.
     pub fn find(nodes: &[Node], has_machine: impl Fn(&Node) -> bool, now: Timestamp) -> LeftOut {
-        let own = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
-        // If no node has this architecture, the image was built elsewhere.
-        let has_own = nodes.iter().any(|node| architecture(node) == Some(own));
-        let reason = |node: &Node| {
-            let other = architecture(node).filter(|found| has_own && *found != own);
+        let unusable = |node: &Node| {
             by_label(node)
                 .map(Reason::Label)
                 .or_else(|| (!has_machine(node)).then_some(Reason::NoMachine))
                 .or_else(|| without_kubelet(node, now))
-                .or_else(|| other.map(|other| Reason::Architecture(other.to_owned())))
+        };
+        // If no node fits, the image may have been saved elsewhere.
+        let any_fits = nodes
+            .iter()
+            .any(|node| architecture::of(node) == Some(agent::architecture()) && unusable(node).is_none());
+        let reason = |node: &Node| {
+            let other = architecture::foreign(node).filter(|_| any_fits);
+            unusable(node).or_else(|| other.map(|other| Reason::Architecture(other.to_owned())))
         };
         LeftOut(
             nodes.iter().filter_map(|node| Some((name(&node.metadata).to_owned(), reason(node)?))).collect(),
@@ -58,9 +67,23 @@ impl LeftOut {
         self.0.iter().any(|(name, reason)| name == node && *reason == Reason::Silent)
     }
 
-    /// Removes them from a list. Virtual nodes come and go with their pods, so new ones are removed as well.
+    /// Removes them from a list. Nodes come and go, so new ones with the same labels are removed as well.
     pub fn remove_from(&self, nodes: &mut Vec<Node>) {
-        nodes.retain(|node| !self.has(name(&node.metadata)) && by_label(node).is_none());
+        let names: BTreeSet<&str> = self.0.iter().map(|(name, _)| name.as_str()).collect();
+        let architectures = self.architectures();
+        nodes.retain(|node| {
+            let is_foreign = architecture::of(node).is_some_and(|found| architectures.contains(found));
+            !names.contains(name(&node.metadata)) && by_label(node).is_none() && !is_foreign
+        });
+    }
+
+    /// The architectures that are left out.
+    fn architectures(&self) -> BTreeSet<&str> {
+        let found = self.0.iter().filter_map(|(_, reason)| match reason {
+            Reason::Architecture(other) => Some(other.as_str()),
+            Reason::Label(_) | Reason::NoMachine | Reason::Silent => None,
+        });
+        found.collect()
     }
 
     /// A sentence for each reason, with its nodes.
@@ -97,8 +120,9 @@ impl LeftOut {
         let not = |key: &str, value: &str| json!({ "key": key, "operator": "NotIn", "values": [value] });
         let mut labels = term["matchExpressions"].as_array().cloned().unwrap_or_default();
         labels.extend(LABELS.map(|(key, value, _)| not(key, value)));
+        labels.extend(self.architectures().into_iter().map(|other| not(architecture::LABEL, other)));
         term["matchExpressions"] = labels.into();
-        let named = self.0.iter().filter(|(_, reason)| !matches!(reason, Reason::Label(_)));
+        let named = self.0.iter().filter(|(_, reason)| matches!(reason, Reason::NoMachine | Reason::Silent));
         // A field selector takes one value.
         term["matchFields"] = named.map(|(name, _)| not("metadata.name", name)).collect();
         required["nodeSelectorTerms"] = json!([term]);
@@ -108,10 +132,6 @@ impl LeftOut {
 fn by_label(node: &Node) -> Option<&'static str> {
     let found = LABELS.iter().find(|(key, value, _)| label(&node.metadata, key) == Some(value));
     found.map(|(.., why)| *why)
-}
-
-fn architecture(node: &Node) -> Option<&str> {
-    label(&node.metadata, "kubernetes.io/arch")
 }
 
 /// A kubelet reports its version when it registers its node. A silent control plane is never left out: the cluster is
@@ -205,5 +225,29 @@ mod tests {
             term["matchFields"],
             json!([{ "key": "metadata.name", "operator": "NotIn", "values": ["removed"] }])
         );
+    }
+
+    #[test]
+    fn a_windows_node_of_recoups_architecture_does_not_leave_out_all_others() {
+        let labels = json!({ "kubernetes.io/os": "windows", (architecture::LABEL): agent::architecture() });
+        let windows = node("win", labels, "v1.34.3", "True", "01:00");
+        let left_out = find(&[windows, labelled("z", architecture::LABEL, "s390x")]);
+        assert!(left_out.has("win") && !left_out.has("z"));
+    }
+
+    #[test]
+    fn later_nodes_of_an_architecture_that_is_left_out_get_no_pods_either() {
+        let of = |name: &str, found: &str| labelled(name, architecture::LABEL, found);
+        let left_out = find(&[of("own", agent::architecture()), of("z", "s390x")]);
+        let mut later = vec![of("new", "s390x"), of("fits", agent::architecture())];
+        left_out.remove_from(&mut later);
+        assert_eq!(later, [of("fits", agent::architecture())]);
+        let mut pod = json!({ "kind": "Pod", "spec": {} });
+        left_out.keep_off(&mut pod);
+        let required =
+            &pod["spec"]["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
+        let term = &required["nodeSelectorTerms"][0];
+        let expected = json!({ "key": "kubernetes.io/arch", "operator": "NotIn", "values": ["s390x"] });
+        assert_eq!((&term["matchExpressions"][3], &term["matchFields"]), (&expected, &json!([])));
     }
 }

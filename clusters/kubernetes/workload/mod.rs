@@ -1,5 +1,6 @@
 //! recoup's own workload: its objects, its routes, and the nodes that can run it.
 
+pub mod architecture;
 pub mod closed_workers;
 pub mod fixture;
 pub mod ingress;

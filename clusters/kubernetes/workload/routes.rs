@@ -73,7 +73,7 @@ async fn runs_kube_proxy(lb: &Server) -> Result<bool, Failure> {
     }
     // With Calico's eBPF mode, it selects no node. In GKE, it selects none either, but there may be static pods.
     let path = format!("{}?labelSelector=component%3Dkube-proxy&limit=1", pods_in("kube-system"));
-    Ok(!lb.list::<Pod>(path, REQUEST_TIMEOUT).await?.is_empty())
+    Ok(!lb.list_at_once::<Pod>(path, REQUEST_TIMEOUT).await?.is_empty())
 }
 
 async fn kube_proxies(lb: &Server, node: &str) -> Result<Vec<Pod>, Failure> {

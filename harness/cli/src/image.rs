@@ -3,13 +3,17 @@
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use recoup_clusters::kind::Archive;
+use recoup_clusters::{agent, kind::Archive};
 
-use crate::output::print;
+use crate::output::{print, tell};
 
 /// Writes the image in the format of `docker save`.
 pub fn save(file: &Path) -> Result<()> {
     let Archive { name, content } = Archive::workload()?;
     std::fs::write(file, content).with_context(|| file.display().to_string())?;
+    tell(&format!(
+        "the image runs on {} nodes; for others, set RECOUP_NODE_BIN (docs/disrupt.md)",
+        agent::architecture()
+    ));
     print(&format!("{name}\n"))
 }

@@ -1,6 +1,6 @@
 //! What the objects of a namespace say about pods that do not start.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::{
@@ -14,7 +14,10 @@ use crate::kubernetes::{
     objects::states::{
         containers, deleting, label, name, node_of, node_state, pod_state, ready_condition, unschedulable,
     },
-    workload::manifests::{NAMESPACE, core},
+    workload::{
+        architecture,
+        manifests::{NAMESPACE, core},
+    },
 };
 
 /// A controller retries within milliseconds, so a refusal that lasts this long is no accident.
@@ -59,6 +62,8 @@ pub struct Objects {
     pub events: Vec<Event>,
     /// Nodes that are not ready. Their pods recover together with them.
     pub unready: Vec<Node>,
+    /// By node: its architecture, if recoup's image is for another one.
+    pub foreign: BTreeMap<String, String>,
 }
 
 impl Objects {
@@ -70,16 +75,21 @@ impl Objects {
             lb.list(apps("daemonsets"), REQUEST_TIMEOUT),
             lb.list(core("pods"), REQUEST_TIMEOUT),
             lb.list(core("events"), REQUEST_TIMEOUT),
-            lb.list::<Node>("/api/v1/nodes?resourceVersion=0", REQUEST_TIMEOUT),
+            lb.list::<Node>("/api/v1/nodes", REQUEST_TIMEOUT),
         );
-        let mut unready = nodes.unwrap_or_default();
-        unready.retain(|node| node_state(node).ready != "True" && is_used(name(&node.metadata)));
+        let mut nodes = nodes.unwrap_or_default();
+        let foreign = nodes.iter().filter_map(|node| {
+            Some((name(&node.metadata).to_owned(), architecture::foreign(node)?.to_owned()))
+        });
+        let foreign = foreign.collect();
+        nodes.retain(|node| node_state(node).ready != "True" && is_used(name(&node.metadata)));
         Objects {
             deployments: deployments.unwrap_or_default(),
             daemon_sets: daemon_sets.unwrap_or_default(),
             pods: pods.unwrap_or_default(),
             events: events.unwrap_or_default(),
-            unready,
+            unready: nodes,
+            foreign,
         }
     }
 
@@ -152,10 +162,17 @@ impl Objects {
         if self.unready.iter().any(|unready| name(&unready.metadata) == node) {
             return None;
         }
-        if let Some(why) = missing_image(pod) {
+        let with_architecture = |why: String| match self.foreign.get(node) {
+            Some(other) => {
+                format!("{why}; {node} has the architecture {other}, and {}", architecture::advise(other))
+            }
+            None => why,
+        };
+        if let Some(why) = missing_image(pod).map(with_architecture) {
             return Some(symptom("image", &format!("on {node} has no image"), why, RETRIED, None));
         }
         if let Some((why, restarts)) = last_exit(pod) {
+            let why = with_architecture(why);
             return Some(symptom("exits", &format!("on {node} keeps exiting"), why, RETRIED, Some(restarts)));
         }
         let warnings = self.warnings(uid);

@@ -3,12 +3,13 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, from_value, json};
 use tokio::time::Instant;
+use wiremock::{Mock, MockServer, ResponseTemplate, matchers::path};
 
 use super::{
     symptoms::Objects,
     watch::{Cause, History},
 };
-use crate::ClusterError;
+use crate::{ClusterError, agent, kubernetes::example::server};
 
 /// The first final cause and its second, if the objects are read once a second for a minute.
 fn diagnose(objects: impl Fn(u64) -> Objects) -> Option<(u64, Cause)> {
@@ -169,4 +170,41 @@ fn a_container_that_keeps_exiting_is_reported_with_its_last_output() {
     let (_, cause) = diagnose(|second| exits(1 + second / 11)).unwrap();
     assert_eq!(sentence(cause), "pod recoup/w on n1 keeps exiting: exec format error (exit code 255)");
     assert_eq!(diagnose(|_| exits(4)), None, "it only waits for the end of an earlier back-off");
+}
+
+#[tokio::test]
+async fn a_pod_that_fails_on_another_architecture_is_reported_with_the_cure() {
+    let exits = json!({ "state": { "terminated": { "exitCode": 255, "message": "exec format error" } } });
+    let lacks_image = json!({ "state": { "waiting": { "reason": "ErrImagePull" } } });
+    let own = agent::architecture();
+    let (other, machine) = if own == "arm64" { ("amd64", "x86_64") } else { ("arm64", "aarch64") };
+    let node = |name: &str, architecture: &str| {
+        let metadata = json!({ "name": name, "labels": { "kubernetes.io/arch": architecture } });
+        json!({ "metadata": metadata, "status": { "conditions": [{ "type": "Ready", "status": "True" }] } })
+    };
+    let on =
+        |node: &str, container: &Value| pod("w", Some(node), json!({ "containerStatuses": [container] }));
+    let api = MockServer::start().await;
+    for (collection, items) in [
+        ("nodes", json!([node("own", own), node("other", other)])),
+        (
+            "namespaces/recoup/pods",
+            json!([on("own", &exits), on("other", &exits), on("other", &lacks_image)]),
+        ),
+    ] {
+        let answer = ResponseTemplate::new(200).set_body_json(json!({ "items": items }));
+        Mock::given(path(format!("/api/v1/{collection}"))).respond_with(answer).mount(&api).await;
+    }
+    let symptoms = Objects::read(&server(&api.uri()), |_| true).await.symptoms();
+    assert_eq!((symptoms.len(), &*symptoms[0].why), (3, "exec format error (exit code 255)"));
+    for symptom in &symptoms[1..] {
+        let parts = [
+            format!("other has the architecture {other}"),
+            format!("writes an image for {own}"),
+            format!(
+                "set RECOUP_NODE_BIN to the program recoup-node of the release archive recoup-{machine}-linux"
+            ),
+        ];
+        assert!(parts.iter().all(|part| symptom.why.contains(part)), "{}", symptom.why);
+    }
 }

@@ -18,6 +18,8 @@ use crate::{
 
 /// Between two checks, in polling periods of the server: a second.
 const PERIODS: u32 = 5;
+/// Each check lists all nodes, so the pause is that long once more for each so many of them.
+const NODES_PER_PAUSE: usize = 200;
 
 /// A symptom that is final.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -76,8 +78,9 @@ impl<'a> Diagnosis<'a> {
     }
 
     async fn find_cause(&mut self) -> Cause {
+        let pauses = u32::try_from(1 + self.nodes.len() / NODES_PER_PAUSE).unwrap_or(1);
         loop {
-            sleep(self.lb.period * PERIODS).await;
+            sleep(self.lb.period * PERIODS * pauses).await;
             let is_used = |name: &str| self.nodes.iter().any(|node| node.name == name);
             let (alarms, objects) = tokio::join!(check_alarms(self.members), Objects::read(self.lb, is_used));
             if let Some(cause) = alarms.err().or_else(|| self.history.update(&objects, Instant::now())) {

@@ -3,12 +3,14 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod accept;
+mod baseline;
 mod bundles;
 mod command;
 mod consent;
 mod exit_zero;
 mod fallback;
 mod files;
+mod image;
 mod import;
 mod incidents;
 mod interrupted;
@@ -21,6 +23,7 @@ mod releases;
 mod repeated;
 mod screen;
 mod several_faults;
+mod shards;
 mod unfit;
 #[cfg(target_os = "linux")]
 mod unread;

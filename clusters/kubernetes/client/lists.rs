@@ -1,0 +1,164 @@
+//! Reads lists: in pages, so that no answer grows with the cluster, or in one request where that is measured.
+
+use std::time::Duration;
+
+use recoup_model::cluster::observation::{Conn, Failure};
+use serde::{Deserialize, de::DeserializeOwned};
+
+use super::{
+    api::Server,
+    http::{Call, JSON, METADATA_LIST, parse},
+};
+
+/// Objects per page, as kubectl asks for.
+pub const PAGE: u32 = 500;
+
+#[derive(Deserialize)]
+struct List<T> {
+    #[serde(default)]
+    metadata: Position,
+    items: Vec<T>,
+}
+
+#[derive(Default, Deserialize)]
+struct Position {
+    /// Empty on the last page. It is base64url, which a query takes as it is.
+    #[serde(default, rename = "continue")]
+    next: String,
+}
+
+impl Server {
+    /// Reads the objects of a list in pages, each within `limit`. The path must have no `resourceVersion`.
+    pub async fn list<T: DeserializeOwned>(
+        &self,
+        path: impl Into<String>,
+        limit: Duration,
+    ) -> Result<Vec<T>, Failure> {
+        self.read_pages(path.into(), JSON, limit).await
+    }
+
+    /// The same, of which the server sends only the `metadata`.
+    pub async fn list_metadata<T: DeserializeOwned>(
+        &self,
+        path: impl Into<String>,
+        limit: Duration,
+    ) -> Result<Vec<T>, Failure> {
+        self.read_pages(path.into(), METADATA_LIST, limit).await
+    }
+
+    /// Reads a list with one request: for a measurement, or from the server's cache (`resourceVersion=0`), which has
+    /// no pages.
+    pub async fn list_at_once<T: DeserializeOwned>(
+        &self,
+        path: impl Into<String>,
+        limit: Duration,
+    ) -> Result<Vec<T>, Failure> {
+        Ok(self.read::<List<T>>(path, limit).await?.items)
+    }
+
+    async fn read_pages<T: DeserializeOwned>(
+        &self,
+        path: String,
+        accept: &'static str,
+        limit: Duration,
+    ) -> Result<Vec<T>, Failure> {
+        let first = format!("{path}{}limit={PAGE}", if path.contains('?') { '&' } else { '?' });
+        let (mut all, mut path) = (Vec::new(), first.clone());
+        loop {
+            let answer = self.call(Conn::Reused, Call::get(path).accept(accept), limit).await?;
+            let List { metadata, items } = parse::<List<T>>(&answer)?;
+            all.extend(items);
+            if metadata.next.is_empty() {
+                return Ok(all);
+            }
+            path = format!("{first}&continue={}", metadata.next);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use recoup_model::{
+        actions::ApiAction,
+        cluster::observation::{Observation, Observed},
+    };
+    use serde_json::{Value, json};
+    use wiremock::{Mock, MockServer, Request, ResponseTemplate, matchers::path_regex};
+
+    use crate::{
+        Attempt, Objects, Observer,
+        kubernetes::{
+            client::api::REQUEST_TIMEOUT,
+            example::{cluster, server},
+        },
+    };
+
+    const COUNT: usize = 1201;
+
+    /// Lists [`COUNT`] pods or nodes as an API server does, whose cache ignores `limit`. The last one is in the
+    /// namespace `shop`. The page that begins at `lost` has expired.
+    async fn large(lost: Option<usize>) -> MockServer {
+        let page = move |request: &Request| {
+            let number = |key: &str| -> Option<usize> {
+                request.url.query_pairs().find(|(name, _)| name == key)?.1.parse().ok()
+            };
+            let from = number("continue").unwrap_or(0);
+            if lost == Some(from) {
+                return ResponseTemplate::new(410);
+            }
+            let limit = number("limit").filter(|_| number("resourceVersion").is_none());
+            let to = COUNT.min(from + limit.unwrap_or(COUNT));
+            let items = (from..to).map(|at| {
+                let namespace = if at + 1 == COUNT { "shop" } else { "kube-system" };
+                json!({ "metadata": { "name": at.to_string(), "namespace": namespace } })
+            });
+            let metadata = if to < COUNT { json!({ "continue": to.to_string() }) } else { json!({}) };
+            let items: Vec<Value> = items.collect();
+            ResponseTemplate::new(200).set_body_json(json!({ "metadata": metadata, "items": items }))
+        };
+        let api = MockServer::start().await;
+        Mock::given(path_regex("/(pods|nodes)$")).respond_with(page).mount(&api).await;
+        api
+    }
+
+    async fn queries(api: &MockServer) -> Vec<String> {
+        let requests = api.received_requests().await.unwrap();
+        requests.iter().map(|request| request.url.query().unwrap_or_default().to_owned()).collect()
+    }
+
+    #[tokio::test]
+    async fn a_list_is_read_in_pages_with_its_selector() {
+        let api = large(None).await;
+        let all = server(&api.uri()).list::<Value>("/pods?labelSelector=a", REQUEST_TIMEOUT).await.unwrap();
+        assert_eq!((all.len(), &all[1200]["metadata"]["name"]), (COUNT, &json!("1200")));
+        let expected = ["", "&continue=500", "&continue=1000"];
+        assert_eq!(queries(&api).await, expected.map(|rest| format!("labelSelector=a&limit=500{rest}")));
+    }
+
+    #[tokio::test]
+    async fn a_part_of_a_list_is_never_taken_for_the_whole() {
+        let api = large(Some(1000)).await;
+        let failure = server(&api.uri()).list::<Value>("/pods", REQUEST_TIMEOUT).await.unwrap_err();
+        assert!(failure.message.starts_with("410"), "{failure}");
+    }
+
+    #[tokio::test]
+    async fn the_pods_of_others_and_the_targets_of_a_step_are_found_on_the_last_page() {
+        let api = large(None).await;
+        let warnings = cluster(&api.uri(), false).warnings().await;
+        assert!(warnings[0].ends_with("in the namespaces shop"), "{warnings:?}");
+        assert_eq!(queries(&api).await[2], "limit=500&continue=1000");
+        let api = large(None).await;
+        let report = cluster(&api.uri(), false).request(&ApiAction::Pods { of: None }).await.unwrap();
+        assert_eq!((report.pods.len(), queries(&api).await.len()), (COUNT, 3));
+    }
+
+    #[tokio::test]
+    async fn a_measured_list_is_one_request() {
+        let api = large(None).await;
+        let attempt = Attempt { number: 0, timeout: REQUEST_TIMEOUT };
+        let answer = cluster(&api.uri(), false).observe(&Observation::Nodes, attempt).await.unwrap();
+        assert!(matches!(answer, Observed::Nodes(nodes) if nodes.len() == COUNT));
+        assert_eq!(queries(&api).await, [""]);
+    }
+}

@@ -1,0 +1,152 @@
+//! Waits as long as a server's `Retry-After` says, and sends the request again, unless the request is measured.
+//!
+//! API servers send this header when priority and fairness rejects a request, while they fill their caches, and while
+//! they shut down.
+
+use std::time::Duration;
+
+use hyper::{Method, Response, StatusCode, header::RETRY_AFTER};
+use tokio::time::sleep;
+
+/// As in client-go.
+const MOST_RETRIES: u32 = 10;
+
+tokio::task_local! {
+    static MEASURED: ();
+}
+
+/// Runs something whose answers or times are judged. None of its requests waits for a second chance.
+pub fn measured<F: Future>(requests: F) -> impl Future<Output = F::Output> {
+    MEASURED.scope((), requests)
+}
+
+/// How much longer, and how often, one request may still wait.
+pub struct Patience {
+    left: Duration,
+    retries: u32,
+}
+
+impl Patience {
+    /// Allows waits of this total length; none within [`measured`].
+    pub fn new(total: Duration) -> Patience {
+        let is_measured = MEASURED.try_with(|()| ()).is_ok();
+        Patience { left: total, retries: if is_measured { 0 } else { MOST_RETRIES } }
+    }
+
+    /// Waits for the time that [`told_to_wait`] has found. False, at once, if the request is not to be sent again.
+    pub async fn wait(&mut self, told: Option<Duration>) -> bool {
+        let Some(told) = told.filter(|told| self.retries > 0 && *told <= self.left) else { return false };
+        (self.left, self.retries) = (self.left - told, self.retries - 1);
+        tracing::debug!(?told, "the server asks for a pause");
+        sleep(told).await;
+        true
+    }
+}
+
+/// The pause after which the server wants the request again. After an error of the server, a change may have been
+/// made, so only reads are repeated then.
+pub fn told_to_wait<B>(method: &Method, answer: &Response<B>) -> Option<Duration> {
+    let status = answer.status();
+    let may_repeat =
+        status == StatusCode::TOO_MANY_REQUESTS || (status.is_server_error() && *method == Method::GET);
+    // Kubernetes sends seconds, never a date.
+    let seconds = answer.headers().get(RETRY_AFTER)?.to_str().ok()?.parse().ok()?;
+    may_repeat.then_some(Duration::from_secs(seconds))
+}
+
+#[cfg(test)]
+mod tests {
+    use recoup_model::{
+        actions::ApiAction,
+        cluster::observation::{Conn, Endpoint, FailureClass, Freshness, Observation},
+    };
+    use serde_json::json;
+    use tokio::time::Instant;
+    use wiremock::{Mock, MockServer, ResponseTemplate, matchers::any};
+
+    use super::*;
+    use crate::{
+        Attempt, Cluster, Objects, Observer,
+        kubernetes::{
+            client::{api::REQUEST_TIMEOUT, http::Call, target::HttpTarget},
+            example::{cluster, server},
+        },
+    };
+
+    /// Refuses so many requests with this status and `Retry-After`, and answers the others with an empty list.
+    async fn refusing(status: u16, seconds: &str, times: u64) -> MockServer {
+        let api = MockServer::start().await;
+        let refusal = ResponseTemplate::new(status).insert_header("Retry-After", seconds);
+        Mock::given(any()).respond_with(refusal).up_to_n_times(times).mount(&api).await;
+        let list = ResponseTemplate::new(200).set_body_json(json!({ "metadata": {}, "items": [] }));
+        Mock::given(any()).respond_with(list).mount(&api).await;
+        api
+    }
+
+    async fn count_requests(api: &MockServer) -> usize {
+        api.received_requests().await.unwrap().len()
+    }
+
+    #[tokio::test]
+    async fn a_throttled_request_waits_as_told_even_beyond_its_time_limit() {
+        let (api, began) = (refusing(429, "3", 1).await, Instant::now());
+        server(&api.uri()).delete("/x", Duration::from_secs(2)).await.unwrap();
+        assert!(began.elapsed() >= Duration::from_secs(3), "{:?}", began.elapsed());
+        assert_eq!(count_requests(&api).await, 2);
+    }
+
+    #[tokio::test]
+    async fn only_what_is_safe_is_repeated_and_not_for_ever() {
+        let post = || Call::post("/x", &json!({}));
+        for (call, status, seconds, requests) in [
+            (Call::get("/x"), 503, "0", 11),
+            (post(), 429, "0", 11),
+            (post(), 503, "0", 1),
+            (Call::get("/x"), 403, "0", 1),
+            (Call::get("/x"), 429, "3600", 1),
+            (Call::get("/x"), 429, "soon", 1),
+        ] {
+            let api = refusing(status, seconds, 20).await;
+            let failure = server(&api.uri()).call(Conn::Reused, call, REQUEST_TIMEOUT).await.unwrap_err();
+            assert!(failure.message.starts_with(&status.to_string()), "{failure}");
+            assert_eq!(count_requests(&api).await, requests, "{status} {seconds}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_step_reads_its_targets_from_a_server_that_throttles() {
+        let api = refusing(429, "0", 1).await;
+        cluster(&api.uri(), false).request(&ApiAction::Pods { of: None }).await.unwrap();
+        assert_eq!(count_requests(&api).await, 2);
+    }
+
+    #[tokio::test]
+    async fn a_measured_request_is_never_repeated() {
+        let (via, conn) = (Endpoint::Lb, Conn::Reused);
+        for observation in [
+            Observation::ApiRead { via: via.clone(), conn, from: Freshness::Linearizable },
+            Observation::ApiWrite { via, conn },
+            Observation::Lease { name: "kube-scheduler".to_owned() },
+            Observation::Nodes,
+            Observation::Pods,
+        ] {
+            let api = refusing(429, "0", 1).await;
+            let attempt = Attempt { number: 0, timeout: REQUEST_TIMEOUT };
+            let failure = cluster(&api.uri(), false).observe(&observation, attempt).await.unwrap_err();
+            let seen = (failure.class, count_requests(&api).await);
+            assert_eq!(seen, (FailureClass::Throttled, 1), "{observation:?}");
+        }
+        let api = refusing(429, "0", 1).await;
+        let target = HttpTarget::new("x", &api.uri(), None).unwrap();
+        assert!(target.observe(conn, "/", REQUEST_TIMEOUT).await.is_err());
+    }
+
+    #[tokio::test]
+    async fn a_check_of_health_does_not_wait() {
+        let api = refusing(429, "0", 3).await;
+        let mut cluster = cluster(&api.uri(), false);
+        cluster.configuration.elections.clear();
+        let problems = cluster.health().await.join("; ");
+        assert!(problems.starts_with("nodes cannot be listed") && problems.contains("429"), "{problems}");
+    }
+}
