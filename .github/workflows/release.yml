@@ -1,4 +1,4 @@
-# Programs for a version's tag: static, so that they run on every Linux and in an empty container.
+# The files of a release, for a version's tag. scripts/release builds and tries them.
 name: release
 on:
   push:
@@ -34,16 +34,12 @@ jobs:
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --target "$TARGET"
       # For the parts that are written in C.
       - run: sudo apt-get update && sudo apt-get install --yes musl-tools
-      - run: cargo build --locked --release --bin recoup --features etcd-client --target "$TARGET"
-      - run: |
-          mkdir release
-          install "target/$TARGET/release/recoup" "release/$PROGRAM"
-          cd release
-          env -i "./$PROGRAM" run --cluster sim --runs "$RUNNER_TEMP/runs"
-          sha256sum "$PROGRAM" > "$PROGRAM.sha256"
+      - run: scripts/release --target "$TARGET" release
       - uses: actions/attest-build-provenance@a2bbfa25375fe432b6a289bc6b6cd05ecd0c4c32 # v4.1.0
         with:
-          subject-path: release/${{ env.PROGRAM }}
+          subject-path: |
+            release/${{ env.PROGRAM }}
+            release/${{ env.PROGRAM }}.tar.gz
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
           name: ${{ env.PROGRAM }}

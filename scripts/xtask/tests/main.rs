@@ -3,4 +3,5 @@
 
 mod action;
 mod picture;
+mod release;
 mod setup;
