@@ -184,6 +184,8 @@ impl Objects {
             |event: &Event| i64::from(event.count.unwrap_or(1)) - i64::from(event.reason != last.reason);
         let failures = self.events_of(uid).map(attempts).sum();
         let why = one_line(&format!("{reason}: {}", last.message.as_deref().unwrap_or_default()));
+        // A slow kubelet reports a failed probe before it reports that the program could not be started.
+        let why = with_architecture(why);
         Some(symptom(reason, &format!("on {node} does not become ready"), why, RETRIED, Some(failures)))
     }
 

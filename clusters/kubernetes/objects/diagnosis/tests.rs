@@ -184,19 +184,18 @@ async fn a_pod_that_fails_on_another_architecture_is_reported_with_the_cure() {
     };
     let on =
         |node: &str, container: &Value| pod("w", Some(node), json!({ "containerStatuses": [container] }));
+    let pods = [on("own", &exits), on("other", &exits), on("other", &lacks_image), on("other", &json!({}))];
     let api = MockServer::start().await;
     for (collection, items) in [
         ("nodes", json!([node("own", own), node("other", other)])),
-        (
-            "namespaces/recoup/pods",
-            json!([on("own", &exits), on("other", &exits), on("other", &lacks_image)]),
-        ),
+        ("namespaces/recoup/pods", json!(pods)),
+        ("namespaces/recoup/events", json!([event("w", "Warning", "Unhealthy", "connection refused", 1)])),
     ] {
         let answer = ResponseTemplate::new(200).set_body_json(json!({ "items": items }));
         Mock::given(path(format!("/api/v1/{collection}"))).respond_with(answer).mount(&api).await;
     }
     let symptoms = Objects::read(&server(&api.uri()), |_| true).await.symptoms();
-    assert_eq!((symptoms.len(), &*symptoms[0].why), (3, "exec format error (exit code 255)"));
+    assert_eq!((symptoms.len(), &*symptoms[0].why), (4, "exec format error (exit code 255)"));
     for symptom in &symptoms[1..] {
         let parts = [
             format!("other has the architecture {other}"),
