@@ -42,7 +42,7 @@ runs:
         cd "$GITHUB_ACTION_PATH"
         to="$RUNNER_TEMP/recoup" program="recoup-$(uname -m)-linux"
         mkdir -p "$to"
-        if [ -n "$REF" ] && gh release download "$REF" --repo "$REPOSITORY" --pattern "$program*" --dir "$to"; then
+        if [ -n "$REF" ] && gh release download "$REF" --repo "$REPOSITORY" --pattern "$program" --pattern "$program.sha256" --dir "$to"; then
           (cd "$to" && sha256sum --check "$program.sha256")
           install "$to/$program" "$to/recoup"
         else

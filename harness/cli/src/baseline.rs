@@ -22,16 +22,7 @@ use crate::{
 };
 
 /// The end of the command's help.
-pub const HELP: &str = "\
-Examples:
-    recoup run etcd/leader-loss --repeat 10
-    recoup baseline RUN --out baseline.yaml
-    recoup run etcd/leader-loss --baseline baseline.yaml
-
-Exit codes:
-  0    every milestone of a recovery has a limit
-  2    wrong usage, or no milestone has enough trials
-  3    the file is written, and some experiments or milestones are left out";
+pub const HELP: &str = include_str!("baseline-help.txt");
 
 /// `recoup baseline`.
 #[derive(Debug, clap::Args)]

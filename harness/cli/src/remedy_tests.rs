@@ -168,7 +168,7 @@ fn every_message_that_the_documentation_explains_exists() {
 fn documents() -> Vec<(PathBuf, String)> {
     let root = root();
     let mut paths: Vec<PathBuf> =
-        ["README.md", "CONTRIBUTING.md", "suites/README.md", "harness/cli/src/observe-help.txt"]
+        ["README.md", "CONTRIBUTING.md", "suites/README.md", "harness/cli/src/observe-help.txt", "harness/cli/src/baseline-help.txt"]
             .map(|name| root.join(name))
             .into();
     paths.extend(files(&root.join("docs"), ".md"));

@@ -210,8 +210,8 @@ fn node_states_follow_grace_period_and_toleration() {
 #[test]
 fn the_controller_manager_may_be_in_the_lost_zone() {
     let of = |id, milestone| interval(id, milestone, &Configuration::documented(36, 3));
-    // 23.8 s until the next lease holder, 20 s until its controllers work, 10 s until the second node is tainted.
-    for (milestone, later) in [("node not ready", 43.8), ("pod replaced", 53.8)] {
+    // 23.8 s until the next lease holder, 10 s until its controllers work, 10 s until the second node is tainted.
+    for (milestone, later) in [("node not ready", 33.8), ("pod replaced", 43.8)] {
         let (node, zone) = (of("node/loss/paused", milestone), of("node/zone-loss", milestone));
         assert!((zone.0 - node.0).abs() < 1e-6, "{milestone}: {node:?} {zone:?}");
         assert!((zone.1 - node.1 - later * 1.2).abs() < 1e-6, "{milestone}: {node:?} {zone:?}");
