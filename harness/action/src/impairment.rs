@@ -117,6 +117,7 @@ pub struct Limited {
     pub periods: u64,
     pub throttled: u64,
     pub throttled_for: Span,
+    /// Of the limited disks. What passes several of them, such as a volume and the disk below it, counts once.
     pub reads: u64,
     pub writes: u64,
     pub read_bytes: u64,

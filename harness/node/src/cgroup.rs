@@ -146,24 +146,29 @@ impl Group {
         text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.trim().parse().ok())
     }
 
-    /// The number of reads and of writes, and the bytes read and written, of all disks together. Disks without a limit are
-    /// included, but contribute little.
-    pub fn disk_use(&self) -> [u64; 4] {
-        let sum = |file: &str, name: &str| -> u64 {
-            let text = self.read_file(file).unwrap_or_default();
-            // `8:0 Read 12` in version 1, `8:0 rbytes=12 wbytes=0 ...` in version 2.
-            let mut words = text.split([' ', '\n', '=']);
-            let mut sum = 0;
-            while words.any(|word| word == name) {
-                sum += words.next().and_then(|value| value.parse::<u64>().ok()).unwrap_or_default();
-            }
-            sum
+    /// The number of reads and of writes, and the bytes read and written, of one disk (`MAJOR:MINOR`).
+    pub fn disk_use(&self, disk: &str) -> [u64; 4] {
+        let read = |file: &str, name: &str| -> Option<u64> {
+            let text = self.read_file(file).ok()?;
+            // `8:0 Read 12` in version 1, `8:0 rbytes=12 wbytes=0 ...` in version 2. Some kernels end no line after a disk
+            // without counters, as in `7:1 8:0 rbytes=12`.
+            text.lines().find_map(|line| {
+                let words = line.split([' ', '=']).skip_while(|word| *word != disk).skip(1);
+                words
+                    .take_while(|word| !word.contains(':'))
+                    .skip_while(|word| *word != name)
+                    .nth(1)?
+                    .parse()
+                    .ok()
+            })
         };
-        if self.version == 1 {
+        let counters = if self.version == 1 {
             let (count, bytes) = ("blkio.throttle.io_serviced", "blkio.throttle.io_service_bytes");
-            return [sum(count, "Read"), sum(count, "Write"), sum(bytes, "Read"), sum(bytes, "Write")];
-        }
-        ["rios", "wios", "rbytes", "wbytes"].map(|name| sum("io.stat", name))
+            [read(count, "Read"), read(count, "Write"), read(bytes, "Read"), read(bytes, "Write")]
+        } else {
+            ["rios", "wios", "rbytes", "wbytes"].map(|name| read("io.stat", name))
+        };
+        counters.map(Option::unwrap_or_default)
     }
 
     /// How long any process of the group waited for a disk, in microseconds; none if the kernel does not count that.
@@ -240,39 +245,10 @@ impl Node {
         })?;
         Ok(Group { version: own.version, path: bearer.to_owned() })
     }
-
-    /// The numbers (`MAJOR:MINOR`) of the disks that a process can write to. Limits apply to whole disks.
-    pub fn writable_disks(&self, pid: u32) -> BTreeSet<String> {
-        let mounts = self.text(&format!("/proc/{pid}/mountinfo")).unwrap_or_default();
-        mounts.lines().filter_map(|line| self.disk_of_mount(line)).collect()
-    }
-
-    fn disk_of_mount(&self, mount: &str) -> Option<String> {
-        let (mount, file_system) = mount.split_once(" - ")?;
-        let mut mount = mount.split(' ').skip(2);
-        let (mut number, options) = (mount.next()?.to_owned(), mount.nth(2)?);
-        if options.split(',').next() != Some("rw") {
-            return None;
-        }
-        let read = |path: &Path| fs::read_to_string(path).ok().map(|text| text.trim().to_owned());
-        // Some file systems (btrfs) have a number of their own: their source is the disk.
-        if number.starts_with("0:") {
-            let source = file_system.split(' ').nth(1)?.rsplit('/').next()?;
-            number = read(&self.path(&format!("/sys/class/block/{source}/dev")))?;
-        }
-        let block = self.path(&format!("/sys/dev/block/{number}"));
-        if !block.exists() {
-            return None;
-        }
-        // The path is a link, so `..` is the disk that contains the partition.
-        if block.join("partition").exists() { read(&block.join("../dev")) } else { Some(number) }
-    }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::symlink;
-
     use super::*;
     use crate::node::tests::Lab;
 
@@ -321,38 +297,20 @@ mod tests {
     }
 
     #[test]
-    fn counters_are_read_in_both_versions() {
+    fn the_counters_of_one_disk_are_read_in_both_versions() {
         let lab = Lab::new();
         let write = |name: &str, text: &str| lab.write(&format!("/group/{name}"), text);
-        write("io.stat", "8:0 rbytes=30 wbytes=40 rios=1 wios=2\n8:16 rbytes=300 wbytes=0 rios=10 wios=0\n");
+        write(
+            "io.stat",
+            "8:16 rbytes=300 wbytes=0 rios=10 wios=0\n7:1 8:0 rbytes=30 wbytes=40 rios=1 wios=2\n",
+        );
         write("io.pressure", "some avg10=0.00 total=77\nfull avg10=0.00 total=70\n");
-        write("blkio.throttle.io_serviced", "8:0 Read 1\n8:0 Write 2\n8:0 Total 3\nTotal 3\n");
+        write("blkio.throttle.io_serviced", "8:16 Read 10\n8:0 Read 1\n8:0 Write 2\n8:0 Total 3\nTotal 13\n");
         write("blkio.throttle.io_service_bytes", "8:0 Read 30\n8:0 Write 40\nTotal 70\n");
         let group = |version| Group { version, path: lab.node.path("/group") };
-        assert_eq!((group(1).disk_use(), group(2).disk_use()), ([1, 2, 30, 40], [11, 2, 330, 40]));
-        assert_eq!(group(2).disk_wait(), Some(77));
-    }
-
-    #[test]
-    fn whole_disks_are_found_behind_writable_mounts() {
-        let lab = Lab::new();
-        lab.write("/devices/sda/dev", "8:0\n");
-        lab.write("/devices/sda/sda1/dev", "8:1\n");
-        lab.write("/devices/sda/sda1/partition", "1\n");
-        lab.write("/sys/class/block/sda1/dev", "8:1\n");
-        lab.write("/sys/dev/block/x", "");
-        for (name, target) in [("8:1", "sda/sda1"), ("8:0", "sda")] {
-            let target = lab.node.path(&format!("/devices/{target}"));
-            symlink(target, lab.node.path(&format!("/sys/dev/block/{name}"))).unwrap();
+        for version in [1, 2] {
+            assert_eq!(["8:0", "7:1"].map(|disk| group(version).disk_use(disk)), [[1, 2, 30, 40], [0; 4]]);
         }
-        let disks = |mounts: &str| {
-            lab.write("/proc/7/mountinfo", mounts);
-            lab.node.writable_disks(7).into_iter().collect::<Vec<_>>()
-        };
-        assert_eq!(disks("1 0 8:1 / / rw,relatime - ext4 /dev/sda1 rw\n"), ["8:0"]);
-        assert_eq!(disks("2 0 0:44 / /b rw shared:1 - btrfs /dev/sda1 rw\n"), ["8:0"]);
-        let others = "3 0 8:0 / /c ro - ext4 /dev/sda rw\n4 0 0:5 / /proc rw - proc proc rw\n\
-                      5 0 9:9 / /gone rw - ext4 /dev/sdz rw\n";
-        assert_eq!(disks(others), [""; 0]);
+        assert_eq!(group(2).disk_wait(), Some(77));
     }
 }

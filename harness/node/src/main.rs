@@ -9,6 +9,7 @@
 
 mod cgroup;
 mod delay;
+mod disks;
 mod etcd;
 mod ingress;
 mod node;

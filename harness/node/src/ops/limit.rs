@@ -147,7 +147,7 @@ pub fn count(node: &Node, process: Process) -> Result<ActionReport> {
             .filter(|_| changes.iter().any(|change| change.setting == Setting::Memory))
             .filter_map(|process| read_peak(node, process.id.pid))
             .max(),
-        ..read_counters(&changes)
+        ..read_counters(node, &changes)
     });
     Ok(ActionReport { processes, limited, ..ActionReport::default() })
 }
@@ -182,7 +182,7 @@ fn is_limited(node: &Node, pid: u32, changes: &[Change]) -> bool {
     })
 }
 
-fn read_counters(changes: &[Change]) -> Limited {
+fn read_counters(node: &Node, changes: &[Change]) -> Limited {
     let mut limited = Limited::default();
     let mut bearers = Vec::new();
     // By path, so that the pod's group comes before those below it.
@@ -201,7 +201,7 @@ fn read_counters(changes: &[Change]) -> Limited {
             }
             Setting::Disk { disk, .. } => {
                 groups.insert((&group.path, group.version));
-                disks.insert(disk);
+                disks.insert(disk.clone());
             }
             Setting::IoController => {}
             Setting::Memory => bearers.push(group.path.display().to_string()),
@@ -211,13 +211,18 @@ fn read_counters(changes: &[Change]) -> Limited {
     bearers.dedup();
     limited.cgroup = bearers.join(", ");
     limited.disks = u32::try_from(disks.len()).unwrap_or(u32::MAX);
+    let stacks = node.stacks(&disks);
     for (path, version) in groups {
         let group = Group { version, path: path.clone() };
-        let [reads, writes, read, written] = group.disk_use();
-        limited.reads += reads;
-        limited.writes += writes;
-        limited.read_bytes += read;
-        limited.write_bytes += written;
+        // The kernel counts a write on each disk that it passes. The limit holds back the busiest disk of a stack.
+        for stack in &stacks {
+            let uses: Vec<[u64; 4]> = stack.iter().map(|disk| group.disk_use(disk)).collect();
+            let most = |counter: usize| uses.iter().map(|used| used[counter]).max().unwrap_or_default();
+            limited.reads += most(0);
+            limited.writes += most(1);
+            limited.read_bytes += most(2);
+            limited.write_bytes += most(3);
+        }
         limited.io_wait = group.disk_wait().map(|micros| Span(Duration::from_micros(micros)));
     }
     limited
@@ -330,6 +335,28 @@ mod tests {
             }
             assert!(!clear(node, ETCD).unwrap().changed);
         }
+    }
+
+    #[test]
+    fn a_write_counts_once_however_many_disks_it_passes() {
+        let lab = Lab::new();
+        crate::disks::tests::install(&lab);
+        let stat =
+            ["253:1 wios=20", "253:0 wios=20", "9:0 wios=20", "8:0 wios=21", "8:16 wios=20", "8:32 wios=5"];
+        lab.write("/pod/io.stat", &stat.join("\n"));
+        let writes = |limited: &[&str]| {
+            let change = |disk: &&str| Change {
+                group: Group { version: 2, path: lab.node.path("/pod") },
+                setting: Setting::Disk { limit: "wiops".into(), disk: (*disk).into() },
+                before: "max".into(),
+                wanted: "20".into(),
+            };
+            read_counters(&lab.node, &limited.iter().map(change).collect::<Vec<_>>()).writes
+        };
+        assert_eq!(
+            [writes(&["253:1"]), writes(&["253:1", "8:0", "8:16"]), writes(&["253:1", "8:32"])],
+            [20, 21, 25]
+        );
     }
 
     #[test]
