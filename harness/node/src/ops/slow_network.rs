@@ -23,13 +23,14 @@ use crate::{
     packet_filter::{RuleSet, V4, parse_peers},
 };
 
-/// A bit of the packet's mark that neither kube-proxy (0x4000, 0x8000) nor the usual pod networks use.
-const MARK: &str = "0x100000/0x100000";
 /// The packet filter's table with recoup's rules.
 const TABLE: &str = "mangle";
 /// The handle of recoup's queueing discipline.
-const ROOT: &str = "7265:";
-/// The handle of the netem in it.
+pub(super) const ROOT: &str = "7265:";
+/// Its class for delayed packets. The packet filter names it in a packet's priority (`CLASSIFY`), because no bit of the
+/// packet's mark is free: Calico alone takes the upper 16.
+const CLASS: &str = "7265:4";
+/// The handle of the netem in that class.
 const NETEM: &str = "7266:";
 
 /// Delays packets, in place of an earlier rule with the same tag.
@@ -148,7 +149,7 @@ impl RuleSet<'_> {
         Ok(())
     }
 
-    /// Adds netem in a class of its own, for packets with our mark.
+    /// Adds netem in a class of its own, and the rules that send packets there.
     fn add_netem(&self, rule: &SlowRule) -> Result<DelayMethod> {
         if !is_supported(self.node, DelayMethod::Netem) {
             return Err("netem does not work on this node".to_owned());
@@ -161,7 +162,7 @@ impl RuleSet<'_> {
         }
         write(&self.file("device"), &device)?;
         create_netem(self.node, &device, &netem_options(rule))?;
-        let (chain, target) = (format!("POSTROUTING 1 -o {device}"), format!("MARK --set-xmark {MARK}"));
+        let (chain, target) = (format!("POSTROUTING 1 -o {device}"), format!("CLASSIFY --set-class {CLASS}"));
         self.replace(&[(&chain, "-d")], &parse_peers(&rule.peers)?, &rule.ports, &target)?;
         Ok(DelayMethod::Netem)
     }
@@ -191,7 +192,7 @@ impl RuleSet<'_> {
 }
 
 /// The device of the default route, through which packets leave for other nodes and arrive from them.
-fn default_device(node: &Node) -> String {
+pub(super) fn default_device(node: &Node) -> String {
     let routes = node.text("/proc/net/route").unwrap_or_default();
     let mut routes = routes.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
     let default = routes.find(|words| words.get(1) == Some(&"00000000") && words.get(7) == Some(&"00000000"));
@@ -212,13 +213,12 @@ fn netem_options(rule: &SlowRule) -> String {
 
 fn create_netem(node: &Node, device: &str, options: &str) -> Result<()> {
     let tc = |words: String| node.run("tc", &words.split(' ').collect::<Vec<_>>()).map(drop);
-    // The default map of priorities uses three bands; our filter sends its packets to the fourth.
+    // The default map of priorities uses three bands; our class is the fourth.
     if tc(format!("qdisc add dev {device} root handle {ROOT} prio bands 4")).is_err() {
         tc(format!("qdisc add dev {device} root handle {ROOT} htb"))?;
-        tc(format!("class add dev {device} parent {ROOT} classid {ROOT}4 htb rate 10gbit"))?;
+        tc(format!("class add dev {device} parent {ROOT} classid {CLASS} htb rate 10gbit"))?;
     }
-    tc(format!("qdisc add dev {device} parent {ROOT}4 handle {NETEM} netem {options}"))?;
-    tc(format!("filter add dev {device} parent {ROOT} protocol all prio 1 handle {MARK} fw classid {ROOT}4"))
+    tc(format!("qdisc add dev {device} parent {CLASS} handle {NETEM} netem {options}"))
 }
 
 /// Runs [`test_means`] in a network namespace of its own, which ends with the command.
@@ -232,12 +232,16 @@ pub fn is_possible(node: &Node) -> bool {
 
 /// Tries a method of delaying packets on the loopback device of the current network namespace.
 pub fn test_means(node: &Node, means: &str) -> Result<()> {
+    let add_rule = |chain: &str, target: &str| {
+        let rule =
+            format!("-A {chain} -s 192.0.2.1 -p tcp --dport 1 -m comment --comment recoup:try -j {target}");
+        RuleSet::new(node, TABLE, "try")?.apply(V4, &[rule])
+    };
     if means == DelayMethod::Netem.name() {
-        return create_netem(node, "lo", "limit 20000 delay 1000us 100us loss random 0.1000%");
+        create_netem(node, "lo", "limit 20000 delay 1000us 100us loss random 0.1000%")?;
+        return add_rule("POSTROUTING -o lo", &format!("CLASSIFY --set-class {CLASS}"));
     }
-    let rule = "-A PREROUTING -i lo -s 192.0.2.1 -p tcp --dport 1 -m comment --comment recoup:try \
-                -j NFQUEUE --queue-num 29000 --queue-bypass";
-    RuleSet::new(node, TABLE, "try")?.apply(V4, &[rule.to_owned()])?;
+    add_rule("PREROUTING -i lo", "NFQUEUE --queue-num 29000 --queue-bypass")?;
     match node.path("/proc/net/netfilter/nfnetlink_queue").exists() {
         true => Ok(()),
         false => Err("the kernel has no packet queues".to_owned()),
@@ -251,8 +255,8 @@ mod tests {
     use super::*;
     use crate::{node::tests::Lab, packet_filter};
 
-    /// Logs its arguments, and knows whether something was added at the root. Few kernels that tests run on have netem; the
-    /// conformance tests use a real one.
+    /// Logs its arguments, and knows whether something was added at the root. Few kernels that tests run on have netem; those
+    /// in tests/kernel use a real one.
     const TC: &str = r#"echo "tc $*" >> "$LAB/asked"
         case "$*" in
             "-s qdisc show "*) printf 'qdisc netem 7266: parent 7265:4 limit 20000\n Sent 420 bytes 6 pkt (dropped 1, overlimits 0 requeues 0)\n' ;;
@@ -296,10 +300,9 @@ mod tests {
         for expected in [
             " root handle 7265: prio bands 4\n",
             " parent 7265:4 handle 7266: netem limit 20000 delay 100000us 10000us loss random 1.0000% rate 1000000bit\n",
-            " parent 7265: protocol all prio 1 handle 0x100000/0x100000 fw classid 7265:4\n",
             "-I POSTROUTING 1 -o ",
-            "-d 172.18.0.7 -p tcp --sport 2380 -m comment --comment recoup:run-1/2 -j MARK --set-xmark 0x100000/0x100000\n",
-            "-d 172.18.0.7 -p tcp --dport 2380 -m comment --comment recoup:run-1/2 -j MARK --set-xmark 0x100000/0x100000\n",
+            "-d 172.18.0.7 -p tcp --sport 2380 -m comment --comment recoup:run-1/2 -j CLASSIFY --set-class 7265:4\n",
+            "-d 172.18.0.7 -p tcp --dport 2380 -m comment --comment recoup:run-1/2 -j CLASSIFY --set-class 7265:4\n",
         ] {
             assert!(asked.contains(expected), "{expected:?} is missing: {asked}");
         }

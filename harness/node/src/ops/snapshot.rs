@@ -13,7 +13,7 @@ use recoup_action::{
 };
 use recoup_node::{AGENT, LOAD_NAMESPACE, NOTED_UNDOS};
 
-use super::request_load;
+use super::{request_load, slow_network};
 use crate::{
     cgroup::{Group, Setting},
     node::{Node, Result, file_name, list},
@@ -92,6 +92,13 @@ fn add_network(node: &Node, snapshot: &mut Vec<String>) {
         };
         snapshot.extend(queues.into_iter().map(|queue| format!("queue of {device}: {queue}")));
     }
+    // On other devices only what recoup may have added, because a pod network may replace queues when it restarts.
+    let device = slow_network::default_device(node);
+    if device != "eth0" {
+        let found = node.run("tc", &["qdisc", "show", "dev", &device]).unwrap_or_default();
+        let ours = found.lines().filter(|line| line.contains(slow_network::ROOT));
+        snapshot.extend(ours.map(|line| format!("queue of {device}: {}", without_refcnt(line))));
+    }
     let found = node.run("ip", &["-o", "addr", "show", "dev", "eth0", "scope", "global"]);
     let found = found.unwrap_or_default();
     let addresses = found.lines().filter_map(|line| line.split_whitespace().nth(3));
@@ -123,9 +130,10 @@ fn add_processes(node: &Node, snapshot: &mut Vec<String>) {
         }
         // recoup's other processes end by themselves.
         if node.program_of(pid).is_some_and(|name| name.starts_with(AGENT))
-            && node.list_items(pid, "cmdline").get(1).is_some_and(|command| command == "hold")
+            && let Some(command) = node.list_items(pid, "cmdline").get(1)
+            && ["delay", "hold"].contains(&command.as_str())
         {
-            snapshot.push("recoup's process: recoup-node hold".to_owned());
+            snapshot.push(format!("recoup's process: recoup-node {command}"));
         }
     }
 }
