@@ -1,0 +1,66 @@
+# The node agent against real kernels (docs/kernel-test.md), and the build on a system that is not Linux.
+name: kernel
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: kernel-${{ github.ref }}
+  cancel-in-progress: ${{ github.ref != 'refs/heads/main' }}
+
+env:
+  CARGO_TERM_COLOR: always
+
+jobs:
+  runner:
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 20
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [ubuntu-24.04, ubuntu-24.04-arm]
+    env:
+      RUSTUP_TOOLCHAIN: "1.95"
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: {persist-credentials: false}
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
+      - name: netem, which Ubuntu's kernels for clouds may have in a package of its own
+        run: |
+          if ! sudo modprobe sch_netem; then
+            sudo apt-get update -q
+            sudo apt-get install -y -q --no-install-recommends "linux-modules-extra-$(uname -r)"
+          fi
+      - run: scripts/kernel-test/run --here
+
+  guest:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    container: rust:1.95-slim-bookworm
+    strategy:
+      fail-fast: false
+      matrix:
+        kernel: [linux-image-amd64, linux-image-6.12-amd64]
+    env:
+      RECOUP_KERNEL_PACKAGE: ${{ matrix.kernel }}
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: {persist-credentials: false}
+      - run: scripts/kernel-test/run
+
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 30
+    env:
+      RUSTUP_TOOLCHAIN: "1.95"
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: {persist-credentials: false}
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --target aarch64-unknown-linux-musl
+      - run: cargo check --locked
+      - name: the agent in it is a program for Linux, although clusters/build.rs only warns if it is not
+        run: file target/debug/build/recoup-clusters-*/out/recoup-node | grep ELF
