@@ -37,7 +37,7 @@ jobs:
       - run: cargo xtask check
       - run: cargo xtask docs --check
       - name: shell scripts
-        run: shellcheck scripts/setup scripts/protoc scripts/release scripts/github-run .ci/run examples/run examples/*/build-image
+        run: shellcheck scripts/setup scripts/protoc scripts/release scripts/kernel-test/* scripts/github-run .ci/run examples/run examples/*/build-image
       - name: workflows
         run: go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
       - name: the checksums of kind are those of its release

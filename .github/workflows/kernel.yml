@@ -61,6 +61,6 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: {persist-credentials: false}
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --target aarch64-unknown-linux-musl
-      - run: cargo check --locked
+      - run: cargo check --locked --workspace
       - name: the agent in it is a program for Linux, although clusters/build.rs only warns if it is not
         run: file target/debug/build/recoup-clusters-*/out/recoup-node | grep ELF

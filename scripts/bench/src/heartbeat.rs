@@ -59,12 +59,16 @@ impl Heartbeat {
 }
 
 /// Pins the calling thread to a core if possible, because a hypervisor stalls cores individually.
+#[cfg(target_os = "linux")]
 fn stay_on(core: u32) {
     use rustix::thread::{CpuSet, sched_setaffinity};
     let mut only = CpuSet::new();
     only.set(usize::try_from(core).unwrap_or_default());
     let _ = sched_setaffinity(None, &only);
 }
+
+#[cfg(not(target_os = "linux"))]
+fn stay_on(_core: u32) {}
 
 /// The longest stall, in milliseconds.
 pub fn worst(stalls: &[Stall]) -> f64 {

@@ -14,10 +14,7 @@ use std::{
 use anyhow::{Context as _, Result, bail, ensure};
 use recoup_clusters::agent;
 use recoup_model::time::Span;
-use rustix::{
-    process::{Pid, Signal, kill_process},
-    thread::{LinkNameSpaceType, move_into_link_name_space},
-};
+use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
 /// The program takes the first free queue from this number on.
@@ -41,9 +38,17 @@ pub struct Namespace(File);
 
 impl Namespace {
     /// Moves this thread into the namespace; its new sockets are created there.
+    #[cfg(target_os = "linux")]
     pub fn enter(&self) -> Result<()> {
+        use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
         move_into_link_name_space(self.0.as_fd(), Some(LinkNameSpaceType::Network))
             .context("entering a network namespace")
+    }
+
+    /// Fails, because only Linux has network namespaces.
+    #[cfg(not(target_os = "linux"))]
+    pub fn enter(&self) -> Result<()> {
+        bail!("{:?} is a network namespace only on Linux", self.0.as_fd())
     }
 }
 
