@@ -167,10 +167,15 @@ fn every_message_that_the_documentation_explains_exists() {
 /// The documentation, and the examples of `recoup --help`.
 fn documents() -> Vec<(PathBuf, String)> {
     let root = root();
-    let mut paths: Vec<PathBuf> =
-        ["README.md", "CONTRIBUTING.md", "suites/README.md", "harness/cli/src/observe-help.txt", "harness/cli/src/baseline-help.txt"]
-            .map(|name| root.join(name))
-            .into();
+    let mut paths: Vec<PathBuf> = [
+        "README.md",
+        "CONTRIBUTING.md",
+        "suites/README.md",
+        "harness/cli/src/observe-help.txt",
+        "harness/cli/src/baseline-help.txt",
+    ]
+    .map(|name| root.join(name))
+    .into();
     paths.extend(files(&root.join("docs"), ".md"));
     let pages = paths.into_iter().map(|path| (path.clone(), fs::read_to_string(path).unwrap()));
     pages.chain([("--help".into(), Cli::command().render_long_help().to_string())]).collect()

@@ -149,11 +149,11 @@ mod tests {
     #[test]
     fn expected_times_follow_the_defaults_of_each_version() {
         let table = times(&builtin().unwrap());
-        let row = table.lines().find(|line| line.starts_with("| kubelet/down | node not ready |")).unwrap();
+        let row = table.lines().find(|line| line.starts_with("| scheduler/lease-expiry/term |")).unwrap();
         let cells: Vec<&str> = row.split(" | ").collect();
-        // The grace period of a node has grown from 40 s to 50 s in 1.32.
+        // From 1.37 on, a scheduler that ends is sure to release its lease.
         assert!(cells[2] == cells[3] && cells[3] != cells[4], "{row}");
-        assert!(cells[3].starts_with("29.6 s to ") && cells[4].starts_with("39.6 s to "), "{row}");
+        assert!(cells[3] == "up to 30 s" && cells[4].starts_with("up to 9.6 s"), "{row}");
     }
 
     #[test]

@@ -33,8 +33,7 @@ fn what_passes_by_prediction_fails_by_a_baseline_after_five_tries() {
     let dir = dir.path();
     write_baseline(dir);
     let checked = [LEASE, "--baseline", "baseline.yaml", "--seed", "2"];
-    let (code, text, _) =
-        run(dir, "same", &[&checked[..], &["--profile", "ha-short-lease"]].concat());
+    let (code, text, _) = run(dir, "same", &[&checked[..], &["--profile", "ha-short-lease"]].concat());
     assert!(code == 0 && text.contains("No slower than the baseline"), "{text}");
     assert_eq!(run(dir, "predicted", &[LEASE]).0, 0);
     let (code, text, record) = run(dir, "slow", &[&checked[..], &["--retries", "0"]].concat());

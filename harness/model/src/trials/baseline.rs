@@ -161,9 +161,10 @@ impl Baseline {
     pub fn text(&self) -> String {
         // JSON's strings are YAML's too.
         let quoted = |text: &str| serde_json::Value::from(text).to_string();
-        let mut text = "# Limits for recoup's option --baseline. You may change a limit, or remove its line.\n\
+        let mut text =
+            "# Limits for recoup's option --baseline. You may change a limit, or remove its line.\n\
                         apiVersion: recoup/v1\nkind: Baseline\nexperiments:\n"
-            .to_owned();
+                .to_owned();
         for (id, Limits { kubernetes, cluster, write, milestones }) in &self.experiments {
             let Layout { provider, control_planes, workers, processors } = cluster;
             let provider = serde_json::json!(provider);
