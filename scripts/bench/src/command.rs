@@ -6,7 +6,7 @@ use clap::Parser;
 use super::{
     accuracy,
     args::{Accuracy, Delay, Http, Load, Mesh, Overhead},
-    delay, http, mesh, open_loop, overhead, serve, soak,
+    delay, http, mesh, open_loop, overhead, peers, serve, soak,
 };
 
 /// Measures recoup itself.
@@ -25,6 +25,9 @@ pub enum Bench {
     Delay(Delay),
     /// Compare the load generator with common load tools: CPU time, and the latency reported when a server stalls.
     Load(Load),
+    /// Run the same experiments in recoup, Chaos Toolkit and PowerfulSeal: their verdicts, the outages that they notice, and
+    /// their cost.
+    Peers(peers::Args),
     /// Kill runs with SIGKILL at random moments, and count what is left behind on the nodes.
     Soak(soak::Soak),
     /// Servers for `overhead`, `http` and `load`, in a process of their own.
@@ -48,7 +51,10 @@ impl Bench {
         // Probers are the same program in every build, and users' tests send HTTP streams from a development build.
         ensure!(
             !cfg!(debug_assertions)
-                || matches!(self, Bench::Soak(_) | Bench::Mesh(_) | Bench::Http(_) | Bench::Serve { .. }),
+                || matches!(
+                    self,
+                    Bench::Soak(_) | Bench::Peers(_) | Bench::Mesh(_) | Bench::Http(_) | Bench::Serve { .. }
+                ),
             "a debug build gives misleading results: use `cargo recoup-bench`"
         );
         match self {
@@ -58,6 +64,7 @@ impl Bench {
             Bench::Mesh(args) => mesh::run(args),
             Bench::Delay(args) => delay::run(args),
             Bench::Load(args) => open_loop::run(args),
+            Bench::Peers(args) => peers::run(args),
             Bench::Soak(args) => soak::run(args),
             Bench::Serve { count, plain } => serve::run(*count, !plain),
         }

@@ -21,6 +21,7 @@ mod mesh;
 mod netns;
 mod open_loop;
 mod overhead;
+mod peers;
 mod per_core;
 mod rows;
 mod score;
