@@ -26,6 +26,13 @@ fn a_probe_after_a_kill_becomes_a_milestone_whose_window_covers_the_moment_of_th
 }
 
 #[test]
+fn a_kill_without_force_has_no_grace_period_either() {
+    let gentle = policy(&[&KILL.replace("force: true", "force: false")]);
+    assert_eq!(plans(&gentle)[0].steps, plans(&policy(&[KILL]))[0].steps);
+    assert!(import(&gentle).suite.contains("SIGTERM"));
+}
+
+#[test]
 fn a_policy_without_a_check_gets_one_and_says_so() {
     let text = policy(&[KILL]);
     assert_eq!(json!(plans(&text)[0].milestones)[0]["when"], "replaced");

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{policy::Repeats, steps::wait};
 use crate::{
     draft::{Check, Fault, Item},
-    faults::{Pods, node_named, on_node, one_namespace, own_grace, with},
+    faults::{Pods, node_named, on_node, one_namespace, with},
     source::{Field, Read},
     text::{literal, mapping, scalar},
 };
@@ -144,7 +144,8 @@ pub fn on_pods(action: &Field<'_>, repeats: &mut Repeats) -> Read<Vec<Item>> {
                     Sample::Ratio(ratio) => ("share", format!("{}%", (ratio * 10_000.0).round() / 100.0)),
                 };
                 let is_gentle = field.at("force").flag()? == Some(false);
-                with(pods.kill(amount, is_gentle.then(own_grace)), &differences)
+                with(pods.kill(amount, None), &differences)
+ .differs(is_gentle, "There, `force: false` sends SIGTERM only with --execution-mode ssh. By default, as here, the pods get no grace period.")
                     .differs(
                         matches!(sample, Sample::Ratio(_)),
                         "There, the number of pods is rounded down. Here, it is rounded up.",
