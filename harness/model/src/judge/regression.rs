@@ -85,8 +85,11 @@ impl Comparison<'_> {
         let time = match milestone.measure {
             Measure::Measured { value, low, .. } if low > *limit => value,
             Measure::Censored { more_than } if more_than > *limit => more_than,
-            Measure::Measured { .. } | Measure::NotSeen { .. } if milestone.verdict != Verdict::Skipped => {
+            Measure::Measured { .. } if milestone.verdict != Verdict::Skipped => {
                 return decided(Verdict::Pass, format!("{}, within {baseline}", milestone.measure));
+            }
+            Measure::NotSeen { .. } if milestone.verdict != Verdict::Skipped => {
+                return decided(Verdict::Pass, format!("no attempt failed, so nothing exceeds {baseline}"));
             }
             _ => return unknown(format!("{name} cannot be compared with {baseline}: {}", milestone.detail)),
         };
