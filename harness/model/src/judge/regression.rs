@@ -83,7 +83,8 @@ impl Comparison<'_> {
         let unknown = |why: String| Compared::Decided(AssertionOutcome::unknown(why));
         let baseline = format!("the baseline's limit of {limit} (median {median})");
         let time = match milestone.measure {
-            Measure::Measured { value, low, .. } if low > *limit => value,
+            // The limit comes from such values too. Their lower bounds may be a second less, which would hide a regression.
+            Measure::Measured { value, .. } if value > *limit => value,
             Measure::Censored { more_than } if more_than > *limit => more_than,
             Measure::Measured { .. } if milestone.verdict != Verdict::Skipped => {
                 return decided(Verdict::Pass, format!("{}, within {baseline}", milestone.measure));
@@ -156,7 +157,7 @@ mod tests {
                 milestone: milestone.clone(),
                 from: Offset(0),
                 prediction: None,
-                measure: Measure::Measured { value, low: value, high: value },
+                measure: Measure::Measured { value, low: Span(value.0 / 2), high: value },
                 verdict: Verdict::Pass,
                 cause: None,
                 detail: String::new(),
