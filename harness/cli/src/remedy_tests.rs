@@ -141,8 +141,10 @@ fn every_variable_in_a_message_is_read_by_something() {
             names.insert(name.to_owned());
         }
     }
-    // Read by the tests of single crates, which are left out here.
-    read.extend(["RECOUP_TEST_CLUSTER", "RECOUP_RELEASE_SAMPLES"].map(str::to_owned));
+    // Read by the tests of single crates and by scripts, which are left out here.
+    read.extend(
+        ["RECOUP_TEST_CLUSTER", "RECOUP_RELEASE_SAMPLES", "RECOUP_KERNEL_PACKAGE"].map(str::to_owned),
+    );
     let unread: Vec<_> = named.difference(&read).collect();
     assert!(unread.is_empty(), "nothing reads {unread:?}");
 }
