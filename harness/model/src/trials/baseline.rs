@@ -26,13 +26,19 @@ const MARGIN: Duration = Duration::from_millis(500);
 
 /// The limit that follows from these times: no shorter than the slowest, after one in ten is left out. It is rounded up to
 /// 100 ms.
-pub fn limit(times: &[Span]) -> Option<Limit> {
+fn limit(times: &[Span]) -> Option<Limit> {
     let mut sorted = times.to_vec();
     sorted.sort();
     let slow = sorted.iter().rev().nth(sorted.len() / 10)?.0;
     let median = median(sorted)?.0;
     let least = slow.max(median.mul_f64(FACTOR)).max(median + MARGIN);
     Some(Limit { limit: rounded_up(least, 100), median: rounded_up(median, 10), trials: times.len() })
+}
+
+/// The same for times that may be bounds; none if one of them had not ended.
+pub(super) fn limit_if_ended(times: &[Length]) -> Option<Limit> {
+    let ended = times.iter().map(|time| (!matches!(time, Length::MoreThan { .. })).then(|| time.span()));
+    limit(&ended.collect::<Option<Vec<Span>>>()?)
 }
 
 fn rounded_up(time: Duration, millis: u64) -> Span {
@@ -138,9 +144,7 @@ pub(super) fn recoveries<'a>(trials: &[&'a ExperimentResult]) -> Vec<(&'a str, V
 fn milestones(id: &str, trials: &[&ExperimentResult], left_out: &mut Vec<String>) -> BTreeMap<String, Limit> {
     let mut limits = BTreeMap::new();
     for (name, times) in recoveries(trials) {
-        let has_ended = times.iter().all(|time| !matches!(time, Length::MoreThan { .. }));
-        let times: Vec<Span> = times.into_iter().map(Length::span).collect();
-        match limit(&times).filter(|_| has_ended && times.len() == trials.len()) {
+        match limit_if_ended(&times).filter(|_| times.len() == trials.len()) {
             Some(limit) => drop(limits.insert(name.to_owned(), limit)),
             None => left_out.push(format!("{id}: {name} was not measured to its end in every trial")),
         }

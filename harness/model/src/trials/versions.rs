@@ -5,14 +5,13 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 
 use super::{
-    baseline::{LEAST_TRIALS, limit, recoveries},
+    baseline::{LEAST_TRIALS, limit_if_ended, recoveries},
     repetition::{counts, group},
     simulated,
 };
 use crate::{
     plan::shard::Shard,
     result::{ExperimentResult, Length, RunResult, Verdicts},
-    time::Span,
 };
 
 /// The table of versions.
@@ -170,9 +169,7 @@ fn cell(mut times: Vec<Length>, before: Option<&Cell>) -> Option<Cell> {
 
 /// True if each of these times certainly exceeds the limit that follows from the others.
 fn exceeds(these: &[Length], others: &[Length]) -> bool {
-    let spans: Vec<Span> = others.iter().map(|time| time.span()).collect();
-    let have_ended = others.iter().all(|time| !matches!(time, Length::MoreThan { .. }));
-    limit(&spans).filter(|_| have_ended).is_some_and(|limit| {
+    limit_if_ended(others).is_some_and(|limit| {
         these.iter().all(|time| !matches!(time, Length::LessThan { .. }) && time.span() > limit.limit)
     })
 }
@@ -180,6 +177,7 @@ fn exceeds(these: &[Length], others: &[Length]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::time::Span;
 
     fn difference(before: &[u64], after: &[u64]) -> Option<(bool, bool)> {
         let times =
