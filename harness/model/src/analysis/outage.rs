@@ -77,9 +77,7 @@ fn with_outcomes(attempts: &[Attempt], outcome: impl Fn(&Attempt) -> Outcome) ->
 
 /// The median response time of good answers; zero if there are none.
 fn median(attempts: &[&Attempt]) -> Duration {
-    let mut times: Vec<Duration> = attempts.iter().filter(|a| a.good()).map(|a| took(a)).collect();
-    let middle = times.len() / 2;
-    if times.is_empty() { Duration::ZERO } else { *times.select_nth_unstable(middle).1 }
+    crate::stats::median(attempts.iter().filter(|a| a.good()).map(|a| took(a))).unwrap_or_default()
 }
 
 fn took(attempt: &Attempt) -> Duration {

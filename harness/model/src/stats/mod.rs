@@ -23,11 +23,10 @@ pub const ALPHA: f64 = 0.05;
 pub(crate) const PERCENTS: [u8; 3] = [50, 90, 99];
 
 /// The middle value, or the larger one of the two in the middle.
-pub fn median<T: Ord>(values: impl IntoIterator<Item = T>) -> Option<T> {
+pub fn median<T: Ord + Copy>(values: impl IntoIterator<Item = T>) -> Option<T> {
     let mut all: Vec<T> = values.into_iter().collect();
-    all.sort();
     let middle = all.len() / 2;
-    all.into_iter().nth(middle)
+    (!all.is_empty()).then(|| *all.select_nth_unstable(middle).1)
 }
 
 #[cfg(test)]
