@@ -133,6 +133,16 @@ fn an_outage_while_the_last_attempts_were_lost_could_have_remained_unseen() {
 }
 
 #[test]
+fn an_outage_that_only_delayed_the_next_attempt_may_have_begun_with_the_fault() {
+    let (fault, end) = (Offset(100_000), Offset(5_000_000));
+    let delayed = || vec![sample(1_000_000, 4_700_000, None), sample(4_700_000, 4_705_000, None)];
+    let unseen = |samples| resolution(&series(samples, None).attempts, fault, end).as_millis();
+    assert_eq!(unseen([vec![sample(0, 5_000, None)], delayed()].concat()), 4_600);
+    // Nothing is claimed about the time before a stream starts.
+    assert_eq!(unseen(delayed()), 3_705);
+}
+
+#[test]
 fn a_slow_answer_is_an_outage_from_request_to_answer() {
     let slow = series(
         vec![sample(0, 5, None), sample(100_000, 900_000, None), sample(1_000_000, 1_000_005, None)],

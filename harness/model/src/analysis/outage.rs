@@ -180,7 +180,9 @@ pub fn resolution(attempts: &[Attempt], from: Offset, to: Offset) -> Duration {
     let good: Vec<&Attempt> =
         attempts.iter().filter(|attempt| attempt.good() && attempt.done >= from).collect();
     let between = good.windows(2).map(|pair| pair[1].done.since(pair[0].sent)).max().unwrap_or_default();
-    let head = good.first().map_or(to.since(from), |attempt| attempt.done.since(from.max(attempt.sent)));
+    // An outage may begin between two attempts. Only a stream that starts later says nothing about the time before.
+    let began = attempts.first().map_or(from, |attempt| from.max(attempt.sent));
+    let head = good.first().map_or(to.since(from), |attempt| attempt.done.since(began));
     // The last attempts may have been lost. With fewer than two answers, the attempts may also have ended early.
     let end = if good.len() < 2 { to } else { attempts.last().map_or(to, |attempt| attempt.done) };
     let tail = good.last().map_or(to.since(from), |attempt| end.since(attempt.sent));
