@@ -9,6 +9,7 @@ use crate::{SUITES, again, named};
 pub const TESTS: &[(&str, fn())] = named![
     every_experiment_is_a_test_and_other_yaml_is_left_alone,
     an_experiment_that_fails_or_is_skipped_fails_its_test,
+    a_recovery_that_is_slower_than_the_baseline_fails_its_test,
     without_a_cluster_tests_fail_but_can_be_listed,
     a_directory_without_suites_and_a_mistyped_header_are_failures,
     variables_that_cannot_be_followed_are_refused,
@@ -70,6 +71,21 @@ fn an_experiment_that_fails_or_is_skipped_fails_its_test() {
     let skipped =
         project(&format!("{SUITE}    - {{name: disk, steps: [fillEtcd: {{on: controlPlane, for: 10s}}]}}\n"));
     check(test(&skipped, &[SIM], &[]), false, &["2 passed; 1 failed", "SKIPPED, so nothing was measured"]);
+}
+
+fn a_recovery_that_is_slower_than_the_baseline_fails_its_test() {
+    let project = project(SUITE);
+    let with_limit = |limit: &str| {
+        let baseline = format!(
+            "apiVersion: recoup/v1\nkind: Baseline\nexperiments:\n  mine/scheduler/kill:\n    kubernetes: v1.33.0\n    \
+             cluster: {{provider: sim, controlPlanes: 3, workers: 2}}\n    \
+             milestones: {{takeover: {{limit: {limit}, median: 5s, trials: 5}}}}\n"
+        );
+        fs::write(project.path().join("baseline.yaml"), baseline).unwrap();
+        test(&project, &[SIM, ("RECOUP_BASELINE", "baseline.yaml")], &["kill"])
+    };
+    check(with_limit("30s"), true, &["1 passed", "No slower than the baseline"]);
+    check(with_limit("8s"), false, &["1 failed", "in 5 tries, each above the baseline's limit of 8 s"]);
 }
 
 fn without_a_cluster_tests_fail_but_can_be_listed() {

@@ -127,7 +127,7 @@ impl<'a> Blocks<'a> {
     fn experiment(&mut self, experiment: &ExperimentResult, trial: &str) {
         self.heading(experiment, &format!("{}{trial}", experiment.id));
         let summary = figures::summarize(experiment);
-        let earlier = figures::earlier_attempts(experiment).map(|text| format!("- {text}"));
+        let earlier = figures::earlier_tries(experiment).map(|text| format!("- {text}"));
         if experiment.verdict == Verdict::Pass {
             self.out += &format!("{INDENT}{}\n", first_clauses(&clean(&summary)));
             earlier.for_each(|text| self.body([text], 1));
@@ -136,7 +136,9 @@ impl<'a> Blocks<'a> {
             // The summary of the others is their first reason.
             let reasons = experiment.reasons.iter().skip(usize::from(!failed));
             let reasons = reasons.map(|reason| format!("- {reason}"));
-            let texts = std::iter::once(summary).chain(reasons).chain(earlier);
+            // The reason of a regression has the times of its tries.
+            let confirming = !figures::regressions(experiment).is_empty();
+            let texts = std::iter::once(summary).chain(reasons).chain(earlier.filter(|_| !confirming));
             self.body(texts, if failed { FAILED_LINES } else { OPEN_LINES });
         }
         self.warnings(experiment);

@@ -293,6 +293,8 @@ pub fn summarize(experiment: &ExperimentResult) -> String {
     let invariants = experiment.invariants.iter().filter(|one| failed(one.verdict));
     let mut parts: Vec<String> = invariants.map(|one| one.detail.clone()).collect();
     parts.extend(missed.into_iter().take(2).map(describe_milestone));
+    let slower = regressions(experiment);
+    parts.extend((!slower.is_empty()).then(|| format!("slower than the baseline: {}", slower.join(", "))));
     if parts.is_empty() {
         let assertion = experiment.assertions.iter().find(|one| failed(one.verdict));
         parts.extend(assertion.map(|one| one.detail.clone()));
@@ -323,13 +325,19 @@ pub fn summarize(experiment: &ExperimentResult) -> String {
         parts.insert(0, "no slower than the baseline".to_owned());
     }
     if !experiment.earlier.is_empty() {
-        parts.push(format!("verdict after {} attempts", experiment.earlier.len() + 1));
+        parts.push(format!("verdict after {} tries", experiment.earlier.len() + 1));
     }
     sentence(&parts.join("; "))
 }
 
-/// The earlier, inconclusive attempts, one line each.
-pub(crate) fn earlier_attempts(experiment: &ExperimentResult) -> impl Iterator<Item = String> {
+/// The milestones that failed by a baseline file.
+pub(crate) fn regressions(experiment: &ExperimentResult) -> Vec<&str> {
+    let failed = experiment.assertions.iter().filter(|one| one.verdict == Verdict::Fail);
+    failed.filter_map(|one| one.name.strip_prefix(BASELINE)?.strip_prefix(' ')).collect()
+}
+
+/// The earlier, inconclusive tries, one line each.
+pub(crate) fn earlier_tries(experiment: &ExperimentResult) -> impl Iterator<Item = String> {
     (1..).zip(&experiment.earlier).map(|(number, earlier)| {
         let reasons = earlier.reasons.join("; ");
         let seen = earlier.seen.iter().map(String::as_str).filter(|seen| !reasons.contains(seen));

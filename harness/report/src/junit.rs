@@ -159,7 +159,7 @@ fn cases(experiment: &ExperimentResult, trial: &str, simulated: bool) -> Vec<Tes
     cases[0].observed.extend(lines);
     let mut cases: Vec<TestCase> = cases.into_iter().map(|c| c.write(trial, simulated)).collect();
     // Earlier tries are errors that were rerun.
-    for line in figures::earlier_attempts(experiment) {
+    for line in figures::earlier_tries(experiment) {
         let mark = if simulated { "SIMULATED: " } else { "" };
         let mut rerun = TestRerun::new(NonSuccessKind::Error);
         rerun.set_type("inconclusive").set_message(format!("{mark}{line}"));

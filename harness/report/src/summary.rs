@@ -94,7 +94,7 @@ fn body(run: &RunResult) -> String {
         for one in &experiment.bystanders {
             bystanders += &format!("- {} {name}: {}\n", figures::sign(one.verdict), escape(&one.detail));
         }
-        for line in figures::earlier_attempts(experiment) {
+        for line in figures::earlier_tries(experiment) {
             retries += &format!("- {name}: {}\n", escape(&line));
         }
     }

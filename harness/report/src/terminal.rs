@@ -61,7 +61,7 @@ fn block(experiment: &ExperimentResult, trial: &str) -> String {
     let summarized = usize::from(experiment.verdict == Verdict::Inconclusive);
     experiment.reasons.iter().skip(summarized).for_each(|reason| line(&format!("- {reason}")));
     figures::violations(experiment).iter().for_each(|text| line(text));
-    let others = figures::bystanders(experiment).chain(figures::earlier_attempts(experiment));
+    let others = figures::bystanders(experiment).chain(figures::earlier_tries(experiment));
     others.for_each(|text| line(&format!("- {text}")));
     figures::warnings(experiment).iter().for_each(|text| line(text));
     predicted::missed(experiment).iter().for_each(|text| line(text));

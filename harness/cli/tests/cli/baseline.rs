@@ -39,6 +39,7 @@ fn what_passes_by_prediction_fails_by_a_baseline_after_five_tries() {
     let (code, text, record) = run(dir, "slow", &[&checked[..], &["--retries", "0"]].concat());
     assert_eq!(code, 1, "{text}");
     assert!(text.contains("in 5 tries, each above the baseline's limit of"), "{text}");
+    assert!(text.contains("Slower than the baseline: new holder") && !text.contains("try 1 was"), "{text}");
     assert!(text.contains("0 passed, 1 failed, 0 inconclusive"), "{text}");
     // The record has the limits.
     fs::remove_file(dir.join("baseline.yaml")).unwrap();

@@ -109,8 +109,7 @@ impl Comparison<'_> {
             return Compared::Suspect(time, why);
         }
         let listed: Vec<String> = times.iter().map(Span::to_string).collect();
-        let slow =
-            format!("{name} took {} in {} tries, each above {baseline}", listed.join(", "), times.len());
+        let slow = format!("{} in {} tries, each above {baseline}", listed.join(", "), times.len());
         match self.slower_machine(times) {
             Some(why) => decided(Verdict::Inconclusive, format!("not comparable: {why}; {slow}")),
             None => decided(Verdict::Fail, slow),

@@ -261,7 +261,7 @@ fn section(number: usize, experiment: &ExperimentResult, trial: &str, names: &Na
             @if experiment.reasons.len() > summarized {
                 ul.reasons { @for reason in experiment.reasons.iter().skip(summarized) { li { (reason) } } }
             }
-            @for line in figures::earlier_attempts(experiment) { p.note { (figures::sentence(&line)) } }
+            @for line in figures::earlier_tries(experiment) { p.note { (figures::sentence(&line)) } }
             @if experiment.verdict != Verdict::Skipped {
                 @if !experiment.milestones.is_empty() {
                     h3 { "Milestones" }
