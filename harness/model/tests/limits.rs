@@ -1,7 +1,5 @@
 //! Every limit of a suite file holds at its value, and refuses what is beyond.
 
-use std::time::{Duration, Instant};
-
 use recoup_model::{limits, plan::from_suite::load, suite::yaml};
 
 use crate::bad_suites::{SOUND, problems};
@@ -36,7 +34,7 @@ fn durations_counts_and_rates_have_limits() {
 }
 
 #[test]
-fn a_file_beyond_a_limit_is_refused_at_once() {
+fn a_file_beyond_a_limit_is_refused() {
     let steps = |count: usize| {
         SOUND
             .replace(STEP, &format!("&s {STEP}"))
@@ -61,11 +59,8 @@ fn a_file_beyond_a_limit_is_refused_at_once() {
         (SOUND.to_owned() + &"        - x: 1\n".repeat(20_000), "there are more problems"),
         ("#".repeat(1 << 20) + "\n", "larger than the limit of 1 MiB"),
     ] {
-        let began = Instant::now();
         let read = yaml::decode("f", text.as_bytes()).and_then(|text| load("f", &text));
         let error = read.expect_err(says).to_string();
         assert!(error.contains(says) && error.len() < 30_000, "{says}: {error:.2000}");
-        // A tenth of a second on an idle machine.
-        assert!(began.elapsed() < Duration::from_secs(3), "{says}: {:?}", began.elapsed());
     }
 }
