@@ -123,7 +123,7 @@ impl KubernetesCluster {
 
     /// The nodes that the API has now, without those that are left out.
     pub async fn list_nodes(&self) -> Result<Vec<ApiNode>, Failure> {
-        let mut nodes = self.api.lb.list("/api/v1/nodes", REQUEST_TIMEOUT).await?;
+        let mut nodes = self.api.lb.list(self.left_out.list_path(), REQUEST_TIMEOUT).await?;
         self.left_out.remove_from(&mut nodes);
         Ok(nodes)
     }

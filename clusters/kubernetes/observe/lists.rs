@@ -21,7 +21,8 @@ impl KubernetesCluster {
     /// A guest leaves out no node, and spares etcd.
     pub(super) async fn node_states(&self, attempt: Attempt) -> Result<Observed, Failure> {
         let is_guest = self.observer.guest_of.is_some();
-        let path = if is_guest { "/api/v1/nodes?resourceVersion=0" } else { "/api/v1/nodes" };
+        let path =
+            if is_guest { "/api/v1/nodes?resourceVersion=0".to_owned() } else { self.left_out.list_path() };
         let mut nodes = self.reader(attempt.number).list_at_once::<Node>(path, attempt.timeout).await?;
         if !is_guest {
             self.left_out.remove_from(&mut nodes);

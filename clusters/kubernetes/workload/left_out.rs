@@ -77,6 +77,22 @@ impl LeftOut {
         });
     }
 
+    /// The path of a list of nodes without those that a label leaves out, which may be nearly all of a large cluster.
+    /// [`remove_from`](Self::remove_from) removes the rest.
+    pub fn list_path(&self) -> String {
+        if self.0.is_empty() {
+            return "/api/v1/nodes".to_owned();
+        }
+        let unequal = self.labels().map(|(key, value)| format!("{}!%3D{value}", key.replace('/', "%2F")));
+        format!("/api/v1/nodes?labelSelector={}", unequal.collect::<Vec<_>>().join(","))
+    }
+
+    /// The keys and values of the labels that leave a node out.
+    fn labels(&self) -> impl Iterator<Item = (&str, &str)> {
+        let architectures = self.architectures().into_iter().map(|other| (architecture::LABEL, other));
+        LABELS.into_iter().map(|(key, value, _)| (key, value)).chain(architectures)
+    }
+
     /// The architectures that are left out.
     fn architectures(&self) -> BTreeSet<&str> {
         let found = self.0.iter().filter_map(|(_, reason)| match reason {
@@ -119,8 +135,7 @@ impl LeftOut {
         let mut term = required["nodeSelectorTerms"][0].clone();
         let not = |key: &str, value: &str| json!({ "key": key, "operator": "NotIn", "values": [value] });
         let mut labels = term["matchExpressions"].as_array().cloned().unwrap_or_default();
-        labels.extend(LABELS.map(|(key, value, _)| not(key, value)));
-        labels.extend(self.architectures().into_iter().map(|other| not(architecture::LABEL, other)));
+        labels.extend(self.labels().map(|(key, value)| not(key, value)));
         term["matchExpressions"] = labels.into();
         let named = self.0.iter().filter(|(_, reason)| matches!(reason, Reason::NoMachine | Reason::Silent));
         // A field selector takes one value.
@@ -202,6 +217,15 @@ mod tests {
         assert_eq!(left_out.describe()[1..], expected);
         assert!(left_out.is_silent("dead") && !left_out.is_silent("ghost"));
         assert_eq!(find(&nodes[2..3]), LeftOut::default(), "its image was built on another machine");
+    }
+
+    #[test]
+    fn the_server_is_not_asked_for_nodes_that_a_label_leaves_out() {
+        let own = labelled("own", architecture::LABEL, agent::architecture());
+        assert_eq!(find(std::slice::from_ref(&own)).list_path(), "/api/v1/nodes");
+        let path = find(&[own, labelled("z", architecture::LABEL, "s390x")]).list_path();
+        assert!(path.starts_with("/api/v1/nodes?labelSelector=kubernetes.io%2Fos!%3Dwindows,"), "{path}");
+        assert!(path.ends_with(",kubernetes.io%2Farch!%3Ds390x"), "{path}");
     }
 
     #[test]

@@ -56,6 +56,8 @@ pub struct Symptom {
 /// The objects of recoup's namespace, and the nodes. What cannot be read is empty.
 #[derive(Default)]
 pub struct Objects {
+    /// How many nodes the cluster has, with those that are left out.
+    pub listed_nodes: usize,
     pub deployments: Vec<Deployment>,
     pub daemon_sets: Vec<DaemonSet>,
     pub pods: Vec<Pod>,
@@ -81,7 +83,7 @@ impl Objects {
         let foreign = nodes.iter().filter_map(|node| {
             Some((name(&node.metadata).to_owned(), architecture::foreign(node)?.to_owned()))
         });
-        let foreign = foreign.collect();
+        let (foreign, listed_nodes) = (foreign.collect(), nodes.len());
         nodes.retain(|node| node_state(node).ready != "True" && is_used(name(&node.metadata)));
         Objects {
             deployments: deployments.unwrap_or_default(),
@@ -90,6 +92,7 @@ impl Objects {
             events: events.unwrap_or_default(),
             unready: nodes,
             foreign,
+            listed_nodes,
         }
     }
 

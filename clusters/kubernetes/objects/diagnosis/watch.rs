@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use recoup_model::cluster::topology::Node;
+use recoup_model::{cluster::topology::Node, probes::node_list_factor};
 use tokio::time::{Instant, sleep};
 
 use super::symptoms::{Objects, Symptom};
@@ -18,8 +18,6 @@ use crate::{
 
 /// Between two checks, in polling periods of the server: a second.
 const PERIODS: u32 = 5;
-/// Each check lists all nodes, so the pause is that long once more for each so many of them.
-const NODES_PER_PAUSE: usize = 200;
 
 /// A symptom that is final.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,11 +76,13 @@ impl<'a> Diagnosis<'a> {
     }
 
     async fn find_cause(&mut self) -> Cause {
-        let pauses = u32::try_from(1 + self.nodes.len() / NODES_PER_PAUSE).unwrap_or(1);
+        // Each check lists all nodes.
+        let mut pauses = node_list_factor(self.nodes.len());
         loop {
             sleep(self.lb.period * PERIODS * pauses).await;
             let is_used = |name: &str| self.nodes.iter().any(|node| node.name == name);
             let (alarms, objects) = tokio::join!(check_alarms(self.members), Objects::read(self.lb, is_used));
+            pauses = pauses.max(node_list_factor(objects.listed_nodes));
             if let Some(cause) = alarms.err().or_else(|| self.history.update(&objects, Instant::now())) {
                 return cause;
             }

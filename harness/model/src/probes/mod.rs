@@ -19,6 +19,7 @@ mod read_back;
 mod scheduling;
 mod workload;
 
+pub use nodes::node_list_factor;
 use probe::{Layout, Probe};
 pub use probe::{Rate, RateSpec, Stream};
 use schemars::JsonSchema;
@@ -106,7 +107,7 @@ impl ProbeSpecs {
     pub fn baseline(&self, wanted: Span, nodes: &[Node]) -> Span {
         let layout = Layout { nodes, unrouted: &[] };
         let of_mesh = self.mesh().map_or(1, |_| mesh::period_factor(&layout));
-        Span(wanted.0 * of_mesh.max(self.nodes().map_or(1, |_| nodes::period_factor(&layout))))
+        Span(wanted.0 * of_mesh.max(self.nodes().map_or(1, |_| node_list_factor(layout.nodes.len()))))
     }
 
     /// The same probes at half the rate, for a machine with few processors. Slow probes and periods that the suite sets

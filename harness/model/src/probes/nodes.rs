@@ -15,12 +15,12 @@ pub(super) const PROBE: Probe = Probe {
 const NODES_PER_PERIOD: usize = 200;
 
 fn streams(layout: &Layout, rate: Rate) -> Vec<Stream> {
-    let longer = |span: Span| Span(span.0 * period_factor(layout));
+    let longer = |span: Span| Span(span.0 * node_list_factor(layout.nodes.len()));
     let of_nodes = Rate { period: longer(rate.period), timeout: longer(rate.timeout), ..rate };
     vec![Stream::new(Observation::Nodes, of_nodes), Stream::new(Observation::Pods, rate)]
 }
 
 /// On a large cluster, nodes are listed this many times less often: the lists would be a load of their own.
-pub(super) fn period_factor(layout: &Layout) -> u32 {
-    u32::try_from(layout.nodes.len().div_ceil(NODES_PER_PERIOD)).unwrap_or(u32::MAX).max(1)
+pub fn node_list_factor(nodes: usize) -> u32 {
+    u32::try_from(nodes.div_ceil(NODES_PER_PERIOD)).unwrap_or(u32::MAX).max(1)
 }
