@@ -23,14 +23,17 @@ fn usage(
     usage.filter(move |(_, began, ended)| *ended > from && *began < to)
 }
 
-/// The CPU usage since the fault, or since the start of the baseline if nothing was broken; none if there are too few
-/// readings.
+/// CPU usage counts from the fault, or from the start of the baseline if nothing was broken.
+fn counted_from(timeline: &Timeline) -> Offset {
+    timeline.fault().map_or(timeline.started(), |fault| fault.low)
+}
+
+/// The CPU usage since [`counted_from`]; none if there are too few readings.
 pub(crate) fn machine_use(timeline: &Timeline) -> Option<MachineUse> {
     let mut sum = Processors::default();
     let (mut under_contention, mut contended) = (Processors::default(), Span::default());
     let too_small = too_small(timeline);
-    let from = timeline.fault().map_or(timeline.started(), |fault| fault.low);
-    for (between, began, ended) in usage(timeline, from, timeline.ended()) {
+    for (between, began, ended) in usage(timeline, counted_from(timeline), timeline.ended()) {
         sum = sum.plus(&between);
         if between.delays_cluster(too_small) {
             under_contention = under_contention.plus(&between);
@@ -80,6 +83,7 @@ pub(crate) fn contention(used: Option<&MachineUse>, timeline: &Timeline) -> Opti
     let observed = ended.since(fault);
     // The first and last readings extend beyond the observed time.
     let contended = used.contended.min(Span(observed));
+    let readings = |from| usage(timeline, from, ended).filter(|(one, ..)| one.delays_cluster(used.too_small));
     let description = if used.too_small {
         format!(
             "this machine is too small or too slow for the cluster and its probes: less than a tenth of it \
@@ -89,16 +93,29 @@ pub(crate) fn contention(used: Option<&MachineUse>, timeline: &Timeline) -> Opti
         )
     } else {
         format!(
-            "other processes used {} % of this machine's CPU time for {} of the {} {since}, and left less \
+            "{} of this machine's CPU time for {} of the {} {since}, and left less \
              than one processor idle: it may pass on a less busy machine",
-            (used.contention_permille + 5) / 10,
+            contenders(
+                &readings(counted_from(timeline))
+                    .fold(Processors::default(), |sum, (one, ..)| sum.plus(&one))
+            ),
             contended,
             Span(observed),
         )
     };
-    let readings = usage(timeline, fault, ended).filter(|(one, ..)| one.delays_cluster(used.too_small));
-    let spans = readings.map(|(_, began, ended)| (began, ended)).collect();
+    let spans = readings(fault).map(|(_, began, ended)| (began, ended)).collect();
     Some(Contention { spans, lasting: used.contended.0 * 2 >= observed, description })
+}
+
+/// Who took how much of the CPU time. Steal time is named if it is the larger part, because no list of processes shows it.
+fn contenders(used: &Processors) -> String {
+    let percent = |ms| (used.permille(ms) + 5) / 10;
+    let (stolen, processes) = (used.stolen_ms, used.others_ms().saturating_sub(used.stolen_ms));
+    if stolen <= processes {
+        return format!("other processes used {} %", percent(used.others_ms()));
+    }
+    let (stolen, processes) = (percent(stolen), percent(processes));
+    format!("other virtual machines (steal time) used {stolen} % and other processes {processes} %")
 }
 
 impl Contention {

@@ -110,6 +110,27 @@ fn lateness_under_cpu_contention_is_not_a_cluster_failure() {
     }
 }
 
+/// No process of the machine is to blame for steal time, and its user would look for one in vain.
+#[test]
+fn contention_names_the_hypervisor_if_it_took_the_most() {
+    for (stolen, busy, blamed) in [
+        (4_000, 2_000, "other virtual machines (steal time) used 40 % and other processes 20 %"),
+        (2_000, 4_000, "; other processes used 60 %"),
+    ] {
+        let more = readings(|second, sum| {
+            let (stolen, busy) = if second < FAULT { (0, 0) } else { (stolen, busy) };
+            sum.cluster_ms += 3_000;
+            sum.busy_ms += 3_000 + busy;
+            sum.stolen_ms += stolen;
+            sum.idle_ms += 7_000 - busy - stolen;
+        });
+        let scenario = kill(&writes_within("5s")).down("api/write/cp2", FAULT, FAULT + 8.0);
+        let judged = Scenario { more, ..scenario }.judged();
+        assert_eq!(judged.verdict, Verdict::Inconclusive, "{:?}", judged.reasons);
+        assert!(judged.reasons[0].contains(blamed), "{:?}", judged.reasons);
+    }
+}
+
 /// Container daemons and the shims that run recoup's commands counted as external CPU use, which excused delays caused
 /// by recoup or a slow cluster.
 #[test]
