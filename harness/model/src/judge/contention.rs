@@ -23,24 +23,21 @@ fn usage(
     usage.filter(move |(_, began, ended)| *ended > from && *began < to)
 }
 
-/// CPU usage counts from the fault, or from the start of the baseline if nothing was broken.
-fn counted_from(timeline: &Timeline) -> Offset {
-    timeline.fault().map_or(timeline.started(), |fault| fault.low)
-}
-
-/// The CPU usage since [`counted_from`]; none if there are too few readings.
-pub(crate) fn machine_use(timeline: &Timeline) -> Option<MachineUse> {
+/// The CPU usage since the fault, or since the start of the baseline if nothing was broken, and the contention in it; none if
+/// there are too few readings.
+pub(crate) fn machine_use(timeline: &Timeline) -> (Option<MachineUse>, Option<Contention>) {
     let mut sum = Processors::default();
     let (mut under_contention, mut contended) = (Processors::default(), Span::default());
     let too_small = too_small(timeline);
-    for (between, began, ended) in usage(timeline, counted_from(timeline), timeline.ended()) {
+    let from = timeline.fault().map_or(timeline.started(), |fault| fault.low);
+    for (between, began, ended) in usage(timeline, from, timeline.ended()) {
         sum = sum.plus(&between);
         if between.delays_cluster(too_small) {
             under_contention = under_contention.plus(&between);
             contended.0 += ended.since(began);
         }
     }
-    (sum.all_ms() > 0).then(|| MachineUse {
+    let used = (sum.all_ms() > 0).then(|| MachineUse {
         processors: sum.count,
         cluster_permille: sum.permille(sum.cluster_ms),
         harness_permille: sum.permille(sum.harness_ms),
@@ -50,7 +47,8 @@ pub(crate) fn machine_use(timeline: &Timeline) -> Option<MachineUse> {
         contended,
         contention_permille: under_contention.permille(under_contention.others_ms()),
         too_small,
-    })
+    });
+    (used, contention(used.as_ref(), &under_contention, timeline))
 }
 
 /// True if the cluster and recoup alone used up the machine before the fault. A cluster that uses it up only after the fault
@@ -76,14 +74,17 @@ pub(crate) struct Contention {
 const LEAD: Duration = Duration::from_secs(60);
 
 /// The contention since the fault, or throughout an observation, if there was any.
-pub(crate) fn contention(used: Option<&MachineUse>, timeline: &Timeline) -> Option<Contention> {
+fn contention(
+    used: Option<&MachineUse>,
+    under_contention: &Processors,
+    timeline: &Timeline,
+) -> Option<Contention> {
     let used = used.filter(|used| used.was_contended())?;
     let since = if timeline.fault().is_some() { "since the fault" } else { "of observation" };
     let (fault, ended) = (timeline.origin()?.low, timeline.ended());
     let observed = ended.since(fault);
     // The first and last readings extend beyond the observed time.
     let contended = used.contended.min(Span(observed));
-    let readings = |from| usage(timeline, from, ended).filter(|(one, ..)| one.delays_cluster(used.too_small));
     let description = if used.too_small {
         format!(
             "this machine is too small or too slow for the cluster and its probes: less than a tenth of it \
@@ -95,21 +96,19 @@ pub(crate) fn contention(used: Option<&MachineUse>, timeline: &Timeline) -> Opti
         format!(
             "{} of this machine's CPU time for {} of the {} {since}, and left less \
              than one processor idle: it may pass on a less busy machine",
-            contenders(
-                &readings(counted_from(timeline))
-                    .fold(Processors::default(), |sum, (one, ..)| sum.plus(&one))
-            ),
+            contenders(under_contention),
             contended,
             Span(observed),
         )
     };
-    let spans = readings(fault).map(|(_, began, ended)| (began, ended)).collect();
+    let readings = usage(timeline, fault, ended).filter(|(one, ..)| one.delays_cluster(used.too_small));
+    let spans = readings.map(|(_, began, ended)| (began, ended)).collect();
     Some(Contention { spans, lasting: used.contended.0 * 2 >= observed, description })
 }
 
 /// Who took how much of the CPU time. Steal time is named if it is the larger part, because no list of processes shows it.
 fn contenders(used: &Processors) -> String {
-    let percent = |ms| (used.permille(ms) + 5) / 10;
+    let percent = |ms| MachineUse::percent(used.permille(ms));
     let (stolen, processes) = (used.stolen_ms, used.others_ms().saturating_sub(used.stolen_ms));
     if stolen <= processes {
         return format!("other processes used {} %", percent(used.others_ms()));

@@ -3,7 +3,7 @@
 use super::{
     assertion,
     bystanders::bystanders,
-    contention::{Contention, contention, excuse_milestone, machine_use},
+    contention::{Contention, excuse_milestone, machine_use},
     cures::cures,
     evidence::{gather, hit::Evidence},
     growth::service_growth,
@@ -192,8 +192,7 @@ impl LiveJudge {
                 ..ExperimentResult::default()
             };
         }
-        let machine = machine_use(timeline);
-        let contention = contention(machine.as_ref(), timeline);
+        let (machine, contention) = machine_use(timeline);
         let contention = contention.as_ref();
         // People may mend a game day's fault at any time, so it need not show for its whole duration.
         let evidence = if plan.gameday.is_some() { Vec::new() } else { gather(timeline) };

@@ -42,11 +42,16 @@ impl MachineUse {
     pub fn was_contended(&self) -> bool {
         self.contended > Span::default()
     }
+
+    /// A share in thousandths as the nearest percentage.
+    pub(crate) fn percent(permille: u32) -> u32 {
+        (permille + 5) / 10
+    }
 }
 
 impl fmt::Display for MachineUse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let percent = |permille: u32| (permille + 5) / 10;
+        let percent = Self::percent;
         write!(
             f,
             "{} processors: cluster {} %, recoup {} %, ",
