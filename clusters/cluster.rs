@@ -7,6 +7,7 @@ use recoup_model::{
     action::{ActionReport, Capability},
     actions::DriverAction,
     cluster::{
+        application::Scope,
         configuration::Configuration,
         membership::ListedMember,
         observation::{ContainerState, Endpoint, Failure, FailureClass, Observation, Observed},
@@ -24,7 +25,7 @@ use recoup_model::{
     suite::WorkloadSpec,
 };
 
-use crate::{Nodes, Objects};
+use crate::{Nodes, Objects, application::Application};
 pub use k8s_openapi;
 pub use kube;
 pub(crate) use recoup_node::LOAD_NAMESPACE;
@@ -205,6 +206,11 @@ pub trait Cluster: Observer + Nodes + Objects {
     async fn declare(&self, declared: &Streams, _streams: &[Stream]) -> Result<(), ClusterError> {
         let why = "only real clusters have it".to_owned();
         declared.keys().next().map_or(Ok(()), |name| Err(ClusterError::Stream { name: name.clone(), why }))
+    }
+
+    /// The user's application during one experiment; none on a cluster that cannot have one. Sends no request.
+    fn application(&self, _scope: Scope) -> Option<Arc<dyn Application>> {
+        None
     }
 
     /// The workers that take no further pod of the workload, each with the reason; asked once the fixture is in place.

@@ -1,6 +1,7 @@
 //! Clusters to experiment on: one trait, and a folder for each provider with the same file names.
 
 pub mod agent;
+pub mod application;
 pub mod cluster;
 mod docker;
 pub mod driver;

@@ -6,12 +6,13 @@ use async_trait::async_trait;
 use recoup_clusters::{
     Attempt, AuditedWrite, Cluster, ClusterError, ClusterLock, ClusterRequest, Discarded, Fixture, Holder,
     ListedCluster, LoadSettings, LoadTarget, Nodes, NotedUndo, Objects, Observer, Progress, Provider,
-    ReadBack, WatchCallback, sim::SimProvider,
+    ReadBack, WatchCallback, application::Application, sim::SimProvider,
 };
 use recoup_model::{
     action::{ActionReport, Capability, NodeAction},
     actions::{ApiAction, ApiReport, DriverAction},
     cluster::{
+        application::Scope,
         configuration::Configuration,
         membership::ListedMember,
         observation::{ContainerState, Endpoint, Failure, Observation, Observed},
@@ -77,6 +78,11 @@ pub trait Interceptor: Send + Sync {
         workload: &WorkloadSpec,
     ) -> Result<Fixture, ClusterError> {
         cluster.fixture(workload).await
+    }
+
+    /// See [`Cluster::application`].
+    fn application(&self, cluster: &Arc<dyn Cluster>, scope: Scope) -> Option<Arc<dyn Application>> {
+        cluster.application(scope)
     }
 
     /// See [`Cluster::closed_workers`].
@@ -360,6 +366,10 @@ impl Observer for Faulty {
 
 #[async_trait]
 impl Cluster for Faulty {
+    fn application(&self, scope: Scope) -> Option<Arc<dyn Application>> {
+        self.interceptor.application(&self.inner, scope)
+    }
+
     fn capabilities(&self) -> &[Capability] {
         self.inner.capabilities()
     }

@@ -8,6 +8,7 @@ use recoup_model::{
     action::{ActionReport, Capability, NodeAction},
     actions::{ApiAction, ApiReport},
     cluster::{
+        application::Scope,
         configuration::Configuration,
         membership::ListedMember,
         observation::{ContainerState, Endpoint, Failure, Observation, Observed},
@@ -20,6 +21,7 @@ use recoup_model::{
 };
 
 use super::{
+    application::LiveApplication,
     client::{
         api::{API_PORT, REQUEST_TIMEOUT},
         failure::observer,
@@ -34,7 +36,7 @@ use super::{
 };
 use crate::{
     Attempt, AuditedWrite, Cluster, ClusterError, Fixture, LoadSettings, LoadTarget, Nodes, Objects,
-    Observer, ReadBack, WatchCallback,
+    Observer, ReadBack, WatchCallback, application::Application,
 };
 
 #[async_trait]
@@ -122,6 +124,13 @@ impl Cluster for KubernetesCluster {
 
     async fn declare(&self, declared: &Streams, streams: &[Stream]) -> Result<(), ClusterError> {
         self.open_streams(declared, streams).await
+    }
+
+    fn application(&self, scope: Scope) -> Option<Arc<dyn Application>> {
+        // Only the nodes of kind are known to keep their logs where recoup looks, and in UTC.
+        let hosts = self.hosts.clone().filter(|_| self.fingerprint.provider.shares_machine());
+        let nodes = self.fingerprint.nodes.iter().map(|node| node.name.clone()).collect();
+        Some(Arc::new(LiveApplication::new(ObjectApi::new(&self.api.lb), scope, hosts, nodes)))
     }
 
     async fn closed_workers(&self) -> Vec<(String, String)> {

@@ -1,6 +1,7 @@
 //! A Kubernetes cluster as seen through its API and recoup's own pods, whatever it runs on. For a provider's direct
 //! access to the nodes' machines, see [`host::Hosts`].
 
+mod application;
 pub(crate) mod client;
 mod cluster;
 pub(crate) mod etcd;

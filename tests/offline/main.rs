@@ -2,6 +2,7 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod adopted;
+mod application;
 mod browser;
 mod crash_recovery;
 mod experiments;

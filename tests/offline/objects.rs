@@ -52,6 +52,8 @@ impl Interceptor for Api {
                 report.pods = [("web", Some("ReplicaSet")), ("daemon", Some("DaemonSet")), ("bare", None)]
                     .map(pod)
                     .into();
+                let done = self.done.lock().unwrap();
+                report.pods.retain(|pod| !done.contains(&format!("evicting {}", pod.state.name)));
             }
             ApiAction::Evict { .. } if self.refusal.is_some() => return Err(self.refusal.clone().unwrap()),
             ApiAction::Evict { .. }

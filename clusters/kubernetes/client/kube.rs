@@ -82,6 +82,10 @@ pub fn from_kube(error: kube::Error) -> Failure {
             let mut causes = status.details.iter().flat_map(|details| &details.causes);
             let message = match causes.find(|cause| cause.reason == "DisruptionBudget") {
                 Some(budget) => format!("{} {BLOCKED}: {}", status.code, budget.message),
+                // The API server gives this answer neither a reason nor a cause.
+                None if status.message.contains("more than one PodDisruptionBudget") => {
+                    format!("{} {BLOCKED}: {}", status.code, status.message)
+                }
                 None => format!("{} {}", status.code, status.message),
             };
             Failure { message, ..from_status(status.code, b"") }

@@ -13,7 +13,7 @@ use recoup_model::{cluster::observation::Failure, time::Span};
 
 use crate::kubernetes::{
     client::api::REQUEST_TIMEOUT,
-    objects::states::{containers, deleting, name, node_of, started_at},
+    objects::states::{containers, deleting, has_ended, name, node_of, started_at},
     state::KubernetesCluster,
     workload::manifests::{core, pods_in},
 };
@@ -88,8 +88,7 @@ impl Restart {
 /// put back, the kubelet keeps its back-off, but the API forgets how the container ended.
 fn last_restart(pod: &Pod, now: Timestamp) -> Option<Restart> {
     // The containers of a finished Job pod are never restarted.
-    let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
-    if matches!(phase, Some("Succeeded" | "Failed")) {
+    if has_ended(pod) {
         return None;
     }
     let remembered = SignedDuration::try_from(REMEMBERED).unwrap_or(SignedDuration::ZERO);

@@ -146,6 +146,24 @@ impl ObjectApi {
         Ok(terms.join(","))
     }
 
+    /// All pages of a list, each within the limit.
+    pub async fn list_all<T: Clone + std::fmt::Debug + serde::de::DeserializeOwned>(
+        &self,
+        collection: &Api<T>,
+        selected: ListParams,
+        limit: Duration,
+    ) -> Result<Vec<T>, Failure> {
+        let (mut selected, mut all) = (selected.limit(PAGE), Vec::new());
+        loop {
+            let page = self.within(limit, collection.list(&selected)).await?;
+            all.extend(page.items);
+            selected.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
+            if selected.continue_token.is_none() {
+                return Ok(all);
+            }
+        }
+    }
+
     /// The selected pods. `holderOf` must have the form `NAMESPACE/NAME`.
     pub async fn pods(&self, of: &PodSelector, limit: Duration) -> Result<Vec<Pod>, Failure> {
         let (mut of, mut holder) = (of.clone(), None);
@@ -158,16 +176,9 @@ impl ObjectApi {
                 of.namespace = namespace.to_owned();
             }
         }
-        let mut selected = ListParams::default().labels(&self.label_selector(&of, limit).await?).limit(PAGE);
-        let (all, mut pods) = (Api::<Pod>::namespaced(self.client(), &of.namespace), Vec::<Pod>::new());
-        loop {
-            let page = self.within(limit, all.list(&selected)).await?;
-            pods.extend(page.items);
-            selected.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
-            if selected.continue_token.is_none() {
-                break;
-            }
-        }
+        let selected = ListParams::default().labels(&self.label_selector(&of, limit).await?);
+        let mut pods =
+            self.list_all(&Api::<Pod>::namespaced(self.client(), &of.namespace), selected, limit).await?;
         if let Some(holder) = holder {
             // `web-1_id` begins with the names of both web-1 and web.
             let length = |pod: &Pod| holds(pod.metadata.name.as_deref().unwrap_or_default(), &holder);

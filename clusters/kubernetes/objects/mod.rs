@@ -1,10 +1,10 @@
 //! Objects in the API: their states, waits for them, why they do not become ready, and their removal.
 
-mod actions;
+pub(super) mod actions;
 pub mod api;
 pub(super) mod changes;
 pub mod diagnosis;
-mod discovery;
+pub(super) mod discovery;
 pub mod namespace;
 mod notes;
 pub mod own_objects;

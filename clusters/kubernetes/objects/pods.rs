@@ -1,6 +1,6 @@
 //! Lists, deletes and evicts pods.
 
-use std::time::Duration;
+use std::{env, fs, sync::LazyLock, time::Duration};
 
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Pod as ApiPod;
@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 
 use super::{
     api::ObjectApi,
-    states::{containers, pod_state},
+    states::{containers, has_ended, pod_state},
 };
 use crate::kubernetes::{
     client::{api::REQUEST_TIMEOUT, failure::status},
@@ -28,12 +28,33 @@ use crate::kubernetes::{
 /// The engine repeats a deletion at this interval.
 const DELETE_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The namespace and the name of the pod that this process runs in, if it does.
+static OWN_POD: LazyLock<Option<(String, String)>> = LazyLock::new(|| {
+    let namespace = fs::read_to_string("/var/run/secrets/kubernetes.io/serviceaccount/namespace").ok()?;
+    Some((namespace.trim().to_owned(), env::var("HOSTNAME").ok()?))
+});
+
+/// The pods that a step may hit: all but recoup's `own`, which must undo the step.
+fn targets(pods: &[ApiPod], own: Option<&(String, String)>) -> Vec<Pod> {
+    let is_own = |pod: &Pod| {
+        own.is_some_and(|(namespace, name)| {
+            pod.namespace.as_ref() == Some(namespace) && pod.state.name == *name
+        })
+    };
+    pods.iter().map(read).filter(|pod| !is_own(pod)).collect()
+}
+
 fn read(pod: &ApiPod) -> Pod {
     let mut owners = pod.metadata.owner_references.iter().flatten();
     let running =
         containers(pod).iter().filter(|one| one.state.as_ref().is_some_and(|state| state.running.is_some()));
     let ids = running.filter_map(|one| Some(one.container_id.as_ref()?.rsplit('/').next()?.to_owned()));
+    let grace = pod.spec.as_ref().and_then(|spec| spec.termination_grace_period_seconds).unwrap_or_default();
+    let mut volumes = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten());
     Pod {
+        grace: Span::seconds(grace.unsigned_abs()),
+        has_empty_dir: !has_ended(pod)
+            && volumes.any(|one| one.empty_dir.is_some() || one.ephemeral.is_some()),
         namespace: pod.metadata.namespace.clone(),
         uid: pod.metadata.uid.clone(),
         controller: owners.find(|owner| owner.controller == Some(true)).map(|owner| owner.kind.clone()),
@@ -59,7 +80,7 @@ impl ObjectApi {
     pub(super) async fn list_pods(&self, of: Option<&PodSelector>) -> Result<Vec<Pod>, Failure> {
         let selector = Some(format!("app={WORKLOAD}"));
         let workload = PodSelector { namespace: NAMESPACE.to_owned(), selector, ..PodSelector::default() };
-        Ok(self.pods(of.unwrap_or(&workload), REQUEST_TIMEOUT).await?.iter().map(read).collect())
+        Ok(targets(&self.pods(of.unwrap_or(&workload), REQUEST_TIMEOUT).await?, OWN_POD.as_ref()))
     }
 
     pub(super) async fn pods_on(&self, node: &str) -> Result<Vec<Pod>, Failure> {
@@ -67,7 +88,7 @@ impl ObjectApi {
             Api::<ApiPod>::all(self.client()),
             ListParams::default().fields(&format!("spec.nodeName={node}")),
         );
-        Ok(self.within(REQUEST_TIMEOUT, all.list(&there)).await?.iter().map(read).collect())
+        Ok(targets(&self.list_all(&all, there, REQUEST_TIMEOUT).await?, OWN_POD.as_ref()))
     }
 
     pub(super) async fn delete_pods(
@@ -108,5 +129,30 @@ impl ObjectApi {
         });
         let failures = join_all(evictions).await.into_iter().filter_map(Result::err);
         failures.max_by_key(|failure| failure.message.contains(BLOCKED)).map_or(Ok(true), Err)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kubernetes::client::kube::from_kube;
+
+    #[test]
+    fn a_watch_is_no_target_of_its_own_steps() {
+        let pod = |namespace| {
+            serde_json::from_value(json!({ "metadata": { "namespace": namespace, "name": "a" } })).unwrap()
+        };
+        let left = targets(&["recoup-watch", "shop"].map(pod), Some(&("recoup-watch".into(), "a".into())));
+        assert_eq!(Vec::from_iter(left.into_iter().filter_map(|pod| pod.namespace)), ["shop"]);
+    }
+
+    #[test]
+    fn two_budgets_of_one_pod_block_its_eviction() {
+        for (message, is_blocked) in
+            [("This pod has more than one PodDisruptionBudget", true), ("etcd is down", false)]
+        {
+            let status = serde_json::from_value(json!({ "code": 500, "message": message })).unwrap();
+            assert_eq!(from_kube(kube::Error::Api(status)).message.contains(BLOCKED), is_blocked);
+        }
     }
 }

@@ -88,7 +88,8 @@ pub fn accept(args: &args::Accept) -> Result<Exit> {
     let (run, _) = run_plans(&options, plans, None, None)?;
     let redactor =
         (!args.keep_names).then(|| Redactor::new(options.disrupt.as_deref(), options.driver.as_deref()));
-    let results = write_bundle(&run, &file, &text, &args.out, redactor)?;
+    copy_record(&run.join(EVENTS), &args.out.join(EVENTS), redactor, args.keep_logs)?;
+    let results = write_bundle(&file, &text, &args.out)?;
     print(&format!("\n{}bundle: {}\n", answers_terminal(&file, &results), args.out.display()))?;
     exit_of(&file.spec.answer(&results.experiments))
 }
@@ -103,15 +104,8 @@ fn exit_of(answers: &[Answered<'_>]) -> Result<Exit> {
     Err(CliError::new(Exit::Inconclusive, "no required question was tested", help).into())
 }
 
-/// Writes the bundle of a run, and returns its results.
-fn write_bundle(
-    run: &Path,
-    file: &AcceptanceFile,
-    text: &str,
-    out: &Path,
-    redactor: Option<Redactor>,
-) -> Result<RunResult> {
-    copy_record(&run.join(EVENTS), &out.join(EVENTS), redactor)?;
+/// Writes the files of a bundle beside its record, and returns its results.
+fn write_bundle(file: &AcceptanceFile, text: &str, out: &Path) -> Result<RunResult> {
     // Judged again, as `verify` does it.
     let results = read_run(out, true)?.judged;
     let mut files = derive_files(file, &results)?;
@@ -183,7 +177,7 @@ fn choose_plans(name: &str, file: &AcceptanceFile, known: &[Plan]) -> Result<Vec
 
 /// Copies a record. With a redactor, names and addresses are replaced, and messages about other people's namespaces are
 /// left out.
-fn copy_record(from: &Path, to: &Path, mut redactor: Option<Redactor>) -> Result<()> {
+fn copy_record(from: &Path, to: &Path, mut redactor: Option<Redactor>, keep_logs: bool) -> Result<()> {
     let context = || format!("{} to {}", from.display(), to.display());
     let mut copy = || -> std::io::Result<()> {
         let lines = BufReader::new(zstd::Decoder::new(fs::File::open(from)?)?).lines();
@@ -191,6 +185,7 @@ fn copy_record(from: &Path, to: &Path, mut redactor: Option<Redactor>) -> Result
         for line in lines {
             let line = line?;
             match &mut redactor {
+                _ if !keep_logs && line.contains(r#""event":"diagnosed""#) => {}
                 // Most lines are samples without any text.
                 Some(redactor) if line.contains('"') => {
                     if !line.contains(r#""event":"clusterProgress""#) {
@@ -276,6 +271,32 @@ mod tests {
             let keys: Vec<&str> = text.lines().filter_map(|line| line.split(':').next()).collect();
             assert_eq!(keys.join(" "), required);
             assert!(text.ends_with("contact_email_address: \"kubernetes@example.com\"\n"), "{text}");
+        }
+    }
+
+    #[test]
+    fn logs_stay_out_of_a_bundle_unless_they_are_asked_for() {
+        use recoup_model::{
+            record::event::{Event, Record},
+            result::Diagnostics,
+            time::Offset,
+        };
+        let (at, moment) = (Offset(0), "private".to_owned());
+        let diagnostics = Box::new(Diagnostics {
+            folder: String::new(),
+            around: at,
+            moment,
+            excerpts: Vec::new(),
+            missing: Vec::new(),
+        });
+        let line = Record { at, event: Event::Diagnosed { diagnostics } }.to_json().unwrap();
+        let folder = tempfile::tempdir().unwrap();
+        let [from, to] = ["from", "to"].map(|name| folder.path().join(name));
+        fs::write(&from, zstd::encode_all(&line[..], 0).unwrap()).unwrap();
+        for keep_logs in [false, true] {
+            copy_record(&from, &to, None, keep_logs).unwrap();
+            let copied = String::from_utf8(zstd::decode_all(fs::File::open(&to).unwrap()).unwrap()).unwrap();
+            assert_eq!(copied.contains("private"), keep_logs);
         }
     }
 

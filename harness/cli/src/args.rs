@@ -295,6 +295,9 @@ pub struct RunOptions {
     /// Stop after the first experiment that does not pass.
     #[arg(long)]
     pub fail_fast: bool,
+    /// If an experiment with a set-up does not pass, undo its faults, leave the set-up in place, and stop.
+    #[arg(long, conflicts_with = "delete")]
+    pub keep_failed: bool,
 }
 
 impl RunOptions {
@@ -328,6 +331,9 @@ pub struct Accept {
     /// Keep addresses, names of servers, the context's name, and messages about the namespaces of others.
     #[arg(long)]
     pub keep_names: bool,
+    /// Keep the lines of logs that the report shows for experiments that did not pass.
+    #[arg(long)]
+    pub keep_logs: bool,
     #[command(flatten)]
     pub options: RunOptions,
 }

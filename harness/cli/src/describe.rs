@@ -36,6 +36,7 @@ fn when(when: &When) -> String {
         When::Replaced => "as many pods are ready as before, elsewhere".into(),
         When::StaleGone => "the replaced pods no longer answer on their node".into(),
         When::CaughtUp => "the member is back and has caught up".into(),
+        When::Gone => "the evicted or deleted pods have ended".into(),
         When::Deleted => "the API granted the deletion".into(),
     }
 }

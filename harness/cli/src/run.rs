@@ -280,6 +280,7 @@ fn settings(args: &args::RunOptions) -> Settings {
         adopt: args.adopt.is_some() || args.disrupt.is_some(),
         ingress_class: args.ingress_class.clone(),
         delete: args.delete,
+        keep_failed: args.keep_failed,
         tries: args.retries.map_or(default_tries, |retries| retries + 1),
         reaper: Some(Arc::new(move |dir| reap::command(dir, &kubeconfig))),
         cancel: CancellationToken::new(),

@@ -1,19 +1,19 @@
 //! The state shared by all parts of an experiment.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     future::Future,
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, OnceLock},
     time::Duration,
 };
 
 use futures::future::join_all;
 use rand::{Rng, SeedableRng, rngs::StdRng, seq::SliceRandom};
-use recoup_clusters::{Cluster, ClusterError, ClusterLock};
+use recoup_clusters::{Cluster, ClusterError, ClusterLock, application::Application};
 use recoup_model::{
     action::ActionReport,
     actions::{Action, ApiAction, ApiReport, Outcome},
-    cluster::topology::NodeRole,
+    cluster::{objects::ObjectRef, topology::NodeRole},
     record::event::Event,
 };
 use tokio::{
@@ -59,6 +59,16 @@ pub struct Context {
     pub remote: Option<RemoteControl>,
     /// People look for the faults and mend them: the API gets no notes of their undos, and they need not last.
     pub is_game: bool,
+    /// The user's application, once the plan's manifests are read. A simulated cluster has none.
+    pub application: Arc<OnceLock<Arc<dyn Application>>>,
+    /// The set-up stays in place if the experiment does not pass.
+    pub keeps_failed: bool,
+    /// Set if it has stayed.
+    pub has_kept: Arc<OnceLock<()>>,
+    /// The objects that steps delete and create again.
+    pub recreated: Vec<ObjectRef>,
+    /// The entries of the undo log whose fault is over, and that wait for the undo of a later change of their object.
+    pub overdue: Arc<tokio::sync::Mutex<BTreeSet<u64>>>,
     /// Actions that nodes have not answered yet.
     pub in_flight: InFlight,
     /// The probes' last good answers.
@@ -94,6 +104,11 @@ impl Context {
             reached: CancellationToken::new(),
             remote: RemoteControl::current(),
             is_game: false,
+            application: Arc::default(),
+            keeps_failed: false,
+            has_kept: Arc::default(),
+            recreated: Vec::new(),
+            overdue: Arc::default(),
             in_flight,
             latest: Latest::default(),
             flag_deadlines: Arc::default(),
@@ -234,7 +249,10 @@ impl Context {
     /// Carries out an undo and records it; false if nothing was left to undo. See [`InFlight::undo`].
     #[tracing::instrument(skip_all, fields(node = entry.node, action = entry.undo.name()))]
     pub async fn undo(&self, entry: &Entry) -> Result<bool, ClusterError> {
-        self.in_flight.undo(&self.cluster, &self.undo_log, entry, Some(&self.recorder)).await
+        let is_recorded = self.overdue.lock().await.contains(&entry.id);
+        self.in_flight
+            .undo(&self.cluster, &self.undo_log, entry, Some(&self.recorder).filter(|_| !is_recorded))
+            .await
     }
 
     /// Carries out all pending undos of the steps, on all nodes in parallel and latest first on each. Returns the

@@ -54,6 +54,9 @@ pub enum ExperimentError {
     /// No node has the role that a step names.
     #[error("no target: {0}")]
     NoTarget(String),
+    /// The step with this number would destroy the user's data.
+    #[error("step {0} was refused: {1}")]
+    Refused(u32, String),
     #[error("recoup panicked: {0}")]
     Panicked(String),
 }

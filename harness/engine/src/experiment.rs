@@ -12,7 +12,7 @@ use recoup_model::{
         observation::{Endpoint, Failure},
         topology::NodeRole,
     },
-    faults::{Effect, Rebuild, Step},
+    faults::{Effect, LONGEST_GRACE, Rebuild, Step},
     judge::{LiveJudge, judge},
     plan::{
         Plan, majority,
@@ -21,7 +21,7 @@ use recoup_model::{
         room::lack_of_room,
     },
     record::event::{Event, Phase, Stage, read_back_name},
-    result::{ExperimentResult, Verdict},
+    result::{Diagnostics, ExperimentResult, Verdict},
     streams,
     suite::Assertion,
     time::Span,
@@ -33,8 +33,11 @@ use tokio::{
 use tracing::Instrument as _;
 
 use crate::{
-    EngineError, audit, backoff,
+    EngineError,
+    application::Tracker,
+    audit, backoff,
     context::Context,
+    diagnostics,
     error::ExperimentError,
     flags, gameday, hashes,
     leftovers::{self, Snapshots, take_snapshots},
@@ -123,22 +126,33 @@ pub async fn run(context: &Context, plan: &Plan) -> Result<ExperimentResult, Eng
     for (finding, remedy) in backoffs {
         recorder.record(Event::Precondition { finding, remedy });
     }
+    let mut is_surveyed = false;
     let outcome = match (refused, ready) {
         (Some(members), _) => {
             recorder.record(Event::MembersListed(members));
             Ok(())
         }
-        (None, Ok((fixture, snapshots))) => measure(context, &plan, &configuration, fixture, snapshots).await,
+        (None, Ok((fixture, snapshots))) => {
+            measure(context, &plan, &configuration, fixture, snapshots, &mut is_surveyed).await
+        }
         (None, Err(error)) => Err(error),
     };
-    // They are still in place if it ended early.
-    let outcome = outcome.and(flags::restore(context).await);
+    let diagnostics = examine(context, &plan, outcome.is_err()).await;
+    let mut outcome = outcome.and(flags::restore(context).await);
+    if is_surveyed {
+        // Last, when nothing changes any more.
+        outcome = outcome.and(record_last_snapshots(context).await);
+    }
     if let Err(error) = &outcome {
         let reason = error.to_string();
         recorder.record(Event::ExperimentAborted { id: plan.id.clone(), reason });
     }
-    let result = judge(&plan, cluster.fingerprint(), &recorder.experiment());
+    let mut result = judge(&plan, cluster.fingerprint(), &recorder.experiment());
     recorder.record(Event::ExperimentFinished { result: Box::new(result.clone()) });
+    if let Some(diagnostics) = diagnostics {
+        result.diagnostics = Some(diagnostics.clone());
+        recorder.record(Event::Diagnosed { diagnostics: Box::new(diagnostics) });
+    }
     recorder.end_experiment();
     if plan.rebuilds() == Some(Rebuild::Reusable) && result.verdict == Verdict::Pass {
         steps::trust(context).await;
@@ -149,6 +163,33 @@ pub async fn run(context: &Context, plan: &Plan) -> Result<ExperimentResult, Eng
     match outcome {
         Err(ExperimentError::Run(error)) => Err(error),
         _ => recorder.sync().await.map(|()| result),
+    }
+}
+
+/// Keeps the logs of an experiment that will not pass, before its set-up is removed; and the set-up too, if the user has
+/// asked for that.
+async fn examine(context: &Context, plan: &Plan, is_aborted: bool) -> Option<Diagnostics> {
+    let application = context.application.get().filter(|_| !context.is_game)?;
+    let result = judge(plan, context.cluster.fingerprint(), &context.recorder.experiment());
+    let mut kept = None;
+    if is_aborted || result.verdict >= Verdict::Inconclusive {
+        kept = context.cancel.run_until_cancelled(diagnostics::keep(context, plan, &result)).await.flatten();
+        if context.keeps_failed && result.suspect.is_none() && !context.cancel.is_cancelled() {
+            setup::leave_in_place(context).await;
+        }
+    }
+    application.release_logs().await;
+    kept
+}
+
+async fn record_last_snapshots(
+    Context { cluster, recorder, cancel, .. }: &Context,
+) -> Result<(), ExperimentError> {
+    tokio::select! {
+        snapshots = take_snapshots(cluster) => Ok(leftovers::record(recorder, Stage::After, snapshots)?),
+        () = async { cancel.cancelled().await; sleep(SNAPSHOT_LIMIT).await } => {
+            Err(EngineError::Interrupted.into())
+        }
     }
 }
 
@@ -176,6 +217,9 @@ async fn prepare(context: &Context, plan: &mut Plan) -> Prepared {
     };
     if let Err(error) = async {
         setup::prepare(context, plan).await?;
+        if let Some(application) = cluster.application(plan.application()) {
+            context.application.get_or_init(|| application);
+        }
         setup::put(context, plan).await
     }
     .await
@@ -212,13 +256,14 @@ fn record_settings(context: &Context, configuration: &Configuration) {
     context.recorder.record(Event::ClusterReady { fingerprint, created: false, configuration });
 }
 
-/// Everything from the first health check to the last node snapshots.
+/// Everything from the first health check to the last. Sets `is_surveyed` once the nodes' first snapshots are recorded.
 async fn measure(
     context: &Context,
     plan: &Plan,
     configuration: &Configuration,
     fixture: Fixture,
     snapshots: Option<Snapshots>,
+    is_surveyed: &mut bool,
 ) -> Result<(), ExperimentError> {
     let Context { cluster, recorder, cancel, .. } = context;
     if let Some(reason) = unobserved_stream(plan, &**cluster, &fixture) {
@@ -254,6 +299,8 @@ async fn measure(
     };
     leftovers::record(recorder, Stage::Before, snapshots)?;
     unless_cancelled(cancel, record_containers(context, Stage::Before)).await?;
+    let tracker = unless_cancelled(cancel, Tracker::start(context)).await?;
+    *is_surveyed = true;
     let watchers = Watchers::start(&plan.streams, cluster, recorder);
     let observer: Arc<dyn Observer> = cluster.clone();
     let mut probes = probes::start(&plan.streams, &observer, recorder, context.latest.clone());
@@ -274,24 +321,8 @@ async fn measure(
         cancel.run_until_cancelled(watchers.catch_up()).await;
     }
     watchers.stop().await;
-    let checked = match injected {
-        Ok(()) => {
-            let checking = check_afterwards(context, plan, configuration);
-            unless_cancelled(cancel, checking).await.unwrap_or_else(|interrupted| Err(interrupted.into()))
-        }
-        Err(error) => Err(error),
-    };
-    let restored = flags::restore(context).await;
-    // Last, when nothing changes any more.
-    let compared = tokio::select! {
-        snapshots = take_snapshots(cluster) => {
-            leftovers::record(recorder, Stage::After, snapshots).map_err(ExperimentError::from)
-        }
-        () = async { cancel.cancelled().await; sleep(SNAPSHOT_LIMIT).await } => {
-            Err(EngineError::Interrupted.into())
-        }
-    };
-    checked.and(restored).and(compared)
+    injected?;
+    unless_cancelled(cancel, check_afterwards(context, plan, configuration, tracker)).await?
 }
 
 /// Reads etcd's member list. Tries again while it cannot be read or the member of a node refuses connections.
@@ -386,6 +417,7 @@ async fn reach_steady_state(context: &Context, plan: &Plan) -> bool {
 }
 
 /// Waits for the last undo, which may come early, and then until every milestone is reached or `observe` is over.
+/// `observe` does not count while pods are terminating.
 async fn recover(context: &Context, plan: &Plan) -> Result<(), ExperimentError> {
     // An observation is over with its last `wait`.
     if !plan.steps.iter().any(Step::is_fault) {
@@ -396,6 +428,7 @@ async fn recover(context: &Context, plan: &Plan) -> Result<(), ExperimentError> 
     let mut background = std::pin::pin!(context.join_background());
     let mut deadline = Instant::now() + longest.0 + plan.observed().0;
     let mut live = LiveJudge::new(plan, context.cluster.fingerprint());
+    let latest = deadline + LONGEST_GRACE;
     let mut pushed = 0;
     let mut undone = false;
     loop {
@@ -418,6 +451,9 @@ async fn recover(context: &Context, plan: &Plan) -> Result<(), ExperimentError> 
         if context.is_game && !undone && !context.reached.is_cancelled() {
             gameday::end_if_over(context, &live).await;
         }
+        if live.has_terminating_pods() {
+            deadline = deadline.max(latest.min(Instant::now() + plan.observed().0));
+        }
         if (undone && live.settled(recorder.clock().now())) || Instant::now() >= deadline {
             return Ok(());
         }
@@ -429,6 +465,7 @@ async fn check_afterwards(
     context: &Context,
     plan: &Plan,
     configuration: &Configuration,
+    tracker: Option<Tracker>,
 ) -> Result<(), ExperimentError> {
     record_processes(context, plan).await?;
     let healthy = check_health(context, Stage::After).await;
@@ -437,6 +474,9 @@ async fn check_afterwards(
     read_back(context, tries).await;
     hashes::record(context, tries).await;
     audit::record(&*context.cluster, configuration, &context.recorder).await;
+    if let Some(tracker) = tracker {
+        tracker.finish(&context.recorder, healthy).await;
+    }
     Ok(())
 }
 

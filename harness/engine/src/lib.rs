@@ -14,10 +14,12 @@ mod set_up_failures;
 pub mod signals;
 pub mod undo_log;
 
+mod application;
 mod audit;
 mod await_process;
 mod backoff;
 mod context;
+mod diagnostics;
 mod error;
 mod experiment;
 mod flags;

@@ -111,6 +111,11 @@ impl Recorder {
         Ok(Recorder { clock, listener, path, inner: Arc::default(), writer })
     }
 
+    /// The run's directory.
+    pub(crate) fn dir(&self) -> &Path {
+        self.path.parent().unwrap_or(Path::new(""))
+    }
+
     /// The run's clock.
     pub fn clock(&self) -> Clock {
         self.clock

@@ -13,11 +13,13 @@ use recoup_clusters::{
     ownership::Role,
 };
 use recoup_model::{
+    acceptance::LEFT_OUT,
     analysis::leftovers::ByNode,
     cluster::{
         observation::{Observation, Observed},
         topology::Fingerprint,
     },
+    faults::Step,
     plan::{EarlierTry, Plan},
     record::event::{Event, FORMAT, Stage},
     remedy::Remedy,
@@ -74,6 +76,8 @@ pub struct Settings {
     pub ingress_class: Option<String>,
     /// Delete the clusters that this run creates when it ends.
     pub delete: bool,
+    /// If an experiment does not pass, leave its set-up in place and skip the later ones.
+    pub keep_failed: bool,
     /// The maximum number of tries if recoup or its machine makes an experiment inconclusive; at least one.
     pub tries: u32,
     /// How to start the run's reaper, if any (see [`crate::reaper`]). Simulated runs never have one, because their
@@ -131,6 +135,8 @@ pub struct Session {
     locks: Locks,
     /// The profile of the cluster that was recorded most recently.
     current: Option<String>,
+    /// The experiment whose set-up stays in place, and the command that removes it.
+    kept: Option<(String, Remedy)>,
     overhead: JoinSet<()>,
     reaper: Option<Reaper>,
     in_flight: AbortOnDrop,
@@ -178,6 +184,7 @@ impl Session {
             set_up_failures: BTreeMap::new(),
             locks: Locks::new(),
             current: None,
+            kept: None,
             overhead,
             reaper,
             in_flight: AbortOnDrop(InFlight::default()),
@@ -292,12 +299,18 @@ impl Session {
         }
     }
 
+    fn heal_command(&self, cluster: &Fingerprint) -> Remedy {
+        if cluster.provider.needs_context() {
+            Remedy::HealContext(cluster.cluster.clone())
+        } else {
+            Remedy::heal_run(&self.dir)
+        }
+    }
+
     /// Advice for a cluster with leftovers. Only clusters that recoup created may be deleted.
     fn describe_remedy(&self, cluster: &Fingerprint) -> String {
-        let heal = Remedy::heal_run(&self.dir);
-        if cluster.provider.needs_context() {
-            format!("heal it (`{}`)", Remedy::HealContext(cluster.cluster.clone()))
-        } else if cluster.profile.is_empty() {
+        let heal = self.heal_command(cluster);
+        if cluster.provider.needs_context() || cluster.profile.is_empty() {
             format!("heal it (`{heal}`)")
         } else {
             format!("heal it (`{heal}`), or delete it (`{}`)", Remedy::cluster_down(&cluster.cluster))
@@ -377,6 +390,12 @@ impl Session {
         &mut self,
         plan: &Plan,
     ) -> Result<Result<ExperimentResult, String>, EngineError> {
+        if let Some((id, _)) = &self.kept {
+            let reason =
+                format!("{LEFT_OUT}, which --keep-failed implies: the set-up of {id} stays in place");
+            self.skip(plan, &reason);
+            return Ok(Err(reason));
+        }
         let mut lacks = Vec::new();
         // The profile says nothing about the nodes of an adopted cluster.
         if !self.settings.adopt {
@@ -425,7 +444,7 @@ impl Session {
             }
             let spoiled_tries = plan.earlier.len() - plan.suspects();
             let may_retry = result.suspect.is_some() || spoiled_tries < self.settings.tries as usize;
-            if !may_retry || !result.spoiled() || !healthy {
+            if !may_retry || !result.spoiled() || !healthy || self.kept.is_some() {
                 return Ok(result);
             }
             match self.cluster(&plan.profile).await {
@@ -457,7 +476,16 @@ impl Session {
             trial_seed(self.settings.seed, &plan.id, plan.trial).wrapping_add(plan.suspects() as u64),
         );
         context.is_game = plan.gameday.is_some();
+        context.keeps_failed = self.settings.keep_failed;
+        for step in &plan.steps {
+            if let Step::Delete(delete) = step {
+                context.recreated.push(delete.object.clone());
+            }
+        }
         let result = experiment::run(&context, plan).await;
+        if context.has_kept.get().is_some() {
+            self.kept = Some((plan.id.clone(), self.heal_command(context.cluster.fingerprint())));
+        }
         let failures = self.set_up_failures.entry(plan.profile.clone()).or_default();
         match &result {
             Ok(_) => failures.note_experiment(plan, &self.recorder.experiment()),
@@ -536,8 +564,11 @@ impl Session {
         let synced = self.recorder.sync().await.and_then(|()| self.check_undone());
         let results = synced.and_then(|()| Ok(read_results(&self.dir)?));
         let clusters = self.clusters.into_values().map(|known| known.handle).collect();
-        let Session { undo_log, provider, reaper, locks, .. } = self;
-        (results, Teardown { undo_log, provider, reaper, clusters, locks, keeps_objects: false })
+        let Session { undo_log, provider, reaper, locks, kept, .. } = self;
+        (
+            results,
+            Teardown { undo_log, provider, reaper, clusters, locks, keeps_objects: kept.is_some(), kept },
+        )
     }
 }
 

@@ -1,9 +1,16 @@
 //! An experiment's set-up: the user's images and objects. [`crate::flags::restore`] removes the objects afterwards.
 
 use recoup_clusters::manifests::{self, Programs};
-use recoup_model::{faults::KeepField, plan::Plan, suite::SetupStep};
+use recoup_model::{
+    actions::{Action, ApiAction},
+    faults::KeepField,
+    plan::Plan,
+    suite::SetupStep,
+};
 
-use crate::{context::Context, error::ExperimentError, heal::heal_from_api, steps::put_in_place};
+use crate::{
+    context::Context, error::ExperimentError, heal::heal_from_api, steps::put_in_place, undo_log::SETUP,
+};
 
 /// Undoes what a killed run has noted in an API that did not answer before, and reads the plan's manifests unless the
 /// caller has.
@@ -55,4 +62,19 @@ async fn load_image(context: &Context, image: &str) -> Result<(), ExperimentErro
             .progress(format!("recoup cannot copy {image} into these nodes: they must have it, or pull it"));
     }
     Ok(())
+}
+
+/// Takes the removal of the set-up out of the undo log. Its notes stay on the cluster, for `recoup heal` or the next run.
+pub(crate) async fn leave_in_place(context: &Context) {
+    context.in_flight.settle().await;
+    for entry in context.undo_log.pending() {
+        let is_removal =
+            matches!(&entry.undo, Action::Api(undo) if !matches!(undo, ApiAction::Restore { .. }));
+        if entry.step == SETUP && is_removal {
+            context.has_kept.get_or_init(|| ());
+            if let Err(error) = context.undo_log.write_within_limit(move |log| log.done(entry.id)).await {
+                context.recorder.note(format!("the set-up may not stay in place: {error}"));
+            }
+        }
+    }
 }

@@ -20,6 +20,8 @@ pub struct Teardown {
     /// All clusters that the run has used.
     pub(crate) clusters: Vec<Arc<dyn Cluster>>,
     pub(crate) keeps_objects: bool,
+    /// The experiment whose set-up stays in place, and the command that removes it.
+    pub(crate) kept: Option<(String, Remedy)>,
 }
 
 impl Teardown {
@@ -40,6 +42,9 @@ impl Teardown {
         progress: Progress<'_>,
         called_off: impl Future<Output = ()> + Send,
     ) -> Result<Vec<(String, Discarded)>, EngineError> {
+        if let Some((id, heal)) = &self.kept {
+            progress(format!("the set-up of {id} stays in place until the next run; to remove it: {heal}"));
+        }
         if !self.undo_log.pending().is_empty() {
             return Ok(Vec::new());
         }

@@ -110,7 +110,7 @@ fn key_milestones(experiment: &ExperimentResult) -> Vec<&MilestoneResult> {
         When::NewLeader | When::NewHolder(_) | When::Replaced | When::CaughtUp => 1,
         When::NotReady | When::Ready | When::StaleGone | When::LastWrongAnswer(_) => 2,
         When::Stable(_) => 3,
-        When::Tainted | When::Evicted | When::Deleted | When::Succeeds(_) | When::NoLeader => 4,
+        When::Tainted | When::Evicted | When::Deleted | When::Gone | When::Succeeds(_) | When::NoLeader => 4,
         When::Fails(_) => 5,
     };
     let none_decides = experiment.milestones.iter().all(|one| !one.milestone.decides());
@@ -221,8 +221,10 @@ fn user_outages(experiment: &ExperimentResult) -> [Option<String>; 2] {
     // A replaced pod no longer answers at its old address.
     let replaced = pods.is_some()
         && experiment.milestones.iter().any(|one| {
-            matches!(one.milestone.when, When::Replaced | When::Deleted | When::Evicted | When::StaleGone)
-                && matches!(one.measure, Measure::Measured { .. })
+            matches!(
+                one.milestone.when,
+                When::Replaced | When::Deleted | When::Gone | When::Evicted | When::StaleGone
+            ) && matches!(one.measure, Measure::Measured { .. })
         });
     let workload = user_outage(experiment, &WORKLOAD).or(pods.filter(|_| !replaced));
     if workload.is_some() || experiment.streams.is_empty() {
@@ -412,7 +414,38 @@ pub(crate) fn warnings(experiment: &ExperimentResult) -> Vec<String> {
         let why = why.map(|why| format!(": {why}")).unwrap_or_default();
         format!("warning: {name}{}, and it has no budget{why}", time(&one.measure))
     };
-    experiment.milestones.iter().filter(unjudged).map(warn).chain(cures(experiment)).collect()
+    experiment
+        .milestones
+        .iter()
+        .filter(unjudged)
+        .map(warn)
+        .chain(cures(experiment))
+        .chain(application(experiment))
+        .collect()
+}
+
+/// The restarts of the application's pods, why they are unknown, and where its logs are.
+fn application(experiment: &ExperimentResult) -> Vec<String> {
+    let mut lines = Vec::new();
+    if let Some(application) = &experiment.application {
+        if application.whole.verdict == Verdict::Skipped {
+            lines.push(format!(
+                "warning: the application is not judged, because {}",
+                application.whole.detail
+            ));
+        }
+        let restarted = application.pods.iter().filter(|pod| pod.restarts > 0);
+        let restarted: Vec<String> =
+            restarted.map(|pod| format!("{} ({})", pod.name, pod.restarts)).collect();
+        lines.extend((!restarted.is_empty()).then(|| format!("restarts: {}", restarted.join(", "))));
+    }
+    lines.extend(
+        experiment
+            .diagnostics
+            .iter()
+            .map(|kept| format!("logs and events: report.html, and {} beside it", kept.folder)),
+    );
+    lines
 }
 
 /// Two lines for each cure: the setting, and the experiment that shows its effect.

@@ -110,6 +110,7 @@ impl Environment {
         );
         let existing = disrupt.is_some().then_some(Existing { image, node_agent });
         let adopt = disrupt.or(adopt);
+        let keep_failed = switch("RECOUP_KEEP_FAILED")? == Some(true);
         let keep = switch("RECOUP_KEEP")?.unwrap_or(!defaults.built_in) || adopt.is_some();
         let new_seed =
             || SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_secs() % 1_000_000);
@@ -122,7 +123,8 @@ impl Environment {
             name: adopt.or_else(|| read("RECOUP_NAME")),
             version: read("RECOUP_KUBERNETES"),
             kind_config: read("RECOUP_KIND_CONFIG").map(PathBuf::from),
-            delete: !keep,
+            delete: !keep && !keep_failed,
+            keep_failed,
             tries: match parse::<u32>("RECOUP_RETRIES")? {
                 Some(retries) => retries.saturating_add(1),
                 // The former variable counts the first try too.

@@ -1,5 +1,5 @@
-//! The parts of an injection that go on beside the next steps: a deletion of pods that the API may refuse, and the wait
-//! for their replacement.
+//! The parts of an injection that go on beside the next steps: a deletion of pods that the API may refuse, and the waits
+//! for their end and their replacement.
 
 use std::time::Duration;
 
@@ -37,6 +37,15 @@ async fn repeat(
         let is_granted = refused.is_none();
         context.recorder.record(Event::DeletionAnswered { step, pods: deletion.pods.clone(), sent, refused });
         if is_granted {
+            if let Some(check) = deletion.gone {
+                record_when(&StepContext { context: context.clone(), step }, check, sent, |step, times| {
+                    Some(times.map_or(Event::PodsStayed { step }, |(missing, seen)| Event::PodsGone {
+                        step,
+                        missing,
+                        seen,
+                    }))
+                });
+            }
             break;
         }
         if next >= deadline || context.cancel.is_cancelled() {
@@ -54,17 +63,26 @@ async fn repeat(
     Ok(())
 }
 
-/// Records between which two readings the check came true. The pods were ended at `since`.
+/// Records between which two readings the pods were replaced. They were ended at `since`.
 pub(super) fn await_replacement(step: &StepContext, check: EvidenceCheck, since: Offset) {
+    record_when(step, check, since, |step, times| {
+        times.map(|(missing, seen)| Event::PodsReplaced { step, missing, seen })
+    });
+}
+
+/// The event for a step, given the two readings between which a check came true, if it did.
+type Outcome = fn(u32, Option<(Offset, Offset)>) -> Option<Event>;
+
+fn record_when(step: &StepContext, check: EvidenceCheck, since: Offset, outcome: Outcome) {
     let running = step.clone();
     step.context.spawn(async move {
         let StepContext { context, step } = &running;
-        let (deadline, mut missing) = (Instant::now() + check.within, since);
+        let (deadline, mut missing, mut times) = (Instant::now() + check.within, since, None);
         while Instant::now() < deadline && !context.cancel.is_cancelled() {
             let asked = context.recorder.clock().now();
             match running.read(&check, Duration::ZERO).await {
                 Ok(now) if (check.shows)(None, &now).is_ok() => {
-                    context.recorder.record(Event::PodsReplaced { step: *step, missing, seen: now.at });
+                    times = Some((missing, now.at));
                     break;
                 }
                 Ok(_) => missing = asked,
@@ -72,6 +90,7 @@ pub(super) fn await_replacement(step: &StepContext, check: EvidenceCheck, since:
             }
             sleep(LIST_PERIOD).await;
         }
+        outcome(*step, times).into_iter().for_each(|event| context.recorder.record(event));
         Ok(())
     });
 }

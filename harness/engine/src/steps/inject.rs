@@ -186,6 +186,12 @@ async fn prepare(
     for (node, injection) in
         fault.injections(&Site { found: &found, ..site }).map_err(ExperimentError::NoTarget)?
     {
+        if let Some((hazard, application)) = injection.hazard.as_ref().zip(context.application.get()) {
+            let loss = application.endangered(hazard).await.unwrap_or_else(|failure| {
+                Some(format!("recoup cannot tell whether it would destroy data: {}", failure.message))
+            });
+            loss.map_or(Ok(()), |why| Err(ExperimentError::Refused(step.step, why)))?;
+        }
         let checks = try_join_all(injection.checks.iter().map(|sign| step.expect(sign))).await?;
         let final_checks = try_join_all(injection.final_checks.iter().map(|sign| step.expect(sign))).await?;
         prepared.push(Prepared { node, processes: processes.clone(), injection, checks, final_checks });

@@ -6,6 +6,7 @@ mod deletion;
 mod evidence;
 mod inject;
 mod load;
+mod overlap;
 mod procedure;
 mod services;
 mod slow_requests;

@@ -10,7 +10,7 @@ use recoup_model::{
 };
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::evidence::Expected;
+use super::{evidence::Expected, overlap};
 use crate::{context::StepContext, error::ExperimentError, perform::perform, undo_log::Entry};
 
 /// How long before the end of a fault the last readings begin, so that the undo is on time: a reading is a
@@ -34,7 +34,7 @@ impl PendingUndo {
     /// Carries out the undo. If nothing was left to undo, records that the fault ended too early.
     pub async fn undo(self) -> Result<(), ClusterError> {
         let PendingUndo { step, entry } = self;
-        let effective = step.context.undo(&entry).await?;
+        let effective = overlap::undo(&step.context, &entry).await?;
         if step.context.is_game {
             return Ok(());
         }
@@ -66,6 +66,7 @@ impl StepContext {
         undo: impl Into<Action>,
         duration: Duration,
     ) -> Result<PendingUndo, ExperimentError> {
+        let undo = overlap::outliving_deletion(&self.context, undo.into());
         let entry = self.context.register_undo(self.step, node, undo, duration + DEADLINE_GRACE).await?;
         Ok(PendingUndo { step: self.clone(), entry })
     }

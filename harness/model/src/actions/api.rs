@@ -113,6 +113,12 @@ pub struct Pod {
     pub controller: Option<String>,
     /// The ids of its running containers, without the runtime's name.
     pub containers: Vec<String>,
+    /// Its grace period.
+    #[serde(default)]
+    pub grace: Span,
+    /// It has a volume that ends with it: an `emptyDir`, or an ephemeral claim.
+    #[serde(default)]
+    pub has_empty_dir: bool,
     /// Its name and state.
     pub state: PodState,
 }
@@ -120,7 +126,15 @@ pub struct Pod {
 impl From<PodState> for Pod {
     /// A pod of the workload.
     fn from(state: PodState) -> Pod {
-        Pod { namespace: None, uid: None, controller: None, containers: Vec::new(), state }
+        Pod {
+            namespace: None,
+            uid: None,
+            controller: None,
+            containers: Vec::new(),
+            grace: Span::default(),
+            has_empty_dir: false,
+            state,
+        }
     }
 }
 

@@ -53,6 +53,11 @@ pub(crate) fn find(timeline: &Timeline, milestone: &Milestone) -> Result<Milesto
         When::Replaced => states::replaced(timeline, fault, step),
         When::StaleGone => stale_gone(timeline, step, fault),
         When::Deleted => deleted(timeline, step),
+        When::Gone => {
+            let ending = timeline.faults().find(|(n, one, _)| *n >= step && one.ends_pods_gracefully());
+            let trace = ending.and_then(|(.., trace)| trace).ok_or("no pod was evicted or deleted")?;
+            Ok(trace.gone.unwrap_or(MilestoneOutcome::Never))
+        }
     }
 }
 

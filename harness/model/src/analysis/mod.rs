@@ -1,5 +1,6 @@
 //! The analysis of an experiment's record: attempts, outages, states and times. It makes no judgement.
 
+pub mod application;
 pub mod attempt;
 pub mod leftovers;
 pub mod metrics;

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     cluster::observation::{ContainerState, NodeState, Observation, Observed, holder_node},
-    result::{StateRow, StateSpan},
+    result::{APPLICATION_POD, StateRow, StateSpan},
     time::Offset,
 };
 
@@ -70,8 +70,29 @@ pub(crate) fn state_rows(timeline: &Timeline) -> Vec<StateRow> {
         });
         rows.push(state_row(&title, ids.collect()));
     }
+    rows.extend(application_pods(timeline));
     rows.retain(|row| !row.spans.is_empty());
     rows
+}
+
+/// A row for each pod of the application, with gaps where the API did not answer.
+fn application_pods(timeline: &Timeline) -> Vec<StateRow> {
+    let (history, started, ended) = (&timeline.application, timeline.started(), timeline.ended());
+    let titles: BTreeSet<String> = history.pods().map(|(_, pod)| pod.title()).collect();
+    let row = |title: String| {
+        let observed = history.states.iter().filter(|(at, _)| *at <= ended);
+        let values = observed.map(|(at, state)| {
+            let pod = state.as_ref().and_then(|state| state.pods.iter().find(|pod| pod.title() == title));
+            (started.max(*at), pod.map_or(ABSENT, |pod| pod.status.word()).to_owned())
+        });
+        let mut row = state_row(
+            &format!("{APPLICATION_POD}{title}"),
+            values.chain([(ended, ABSENT.to_owned())]).collect(),
+        );
+        row.spans.retain(|span| span.value != ABSENT && span.from < span.to);
+        row
+    };
+    titles.into_iter().map(row).collect()
 }
 
 /// The condition of a node, if the list contained it.

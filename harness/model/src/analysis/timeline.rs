@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use super::{
+    application::History,
     attempt::{Attempt, Outcome},
     leftovers,
     observer_stall::{Stalls, prober_node},
@@ -160,6 +161,8 @@ pub(crate) struct Trace {
     pub(crate) deletions: BTreeMap<Vec<String>, Vec<DeletionAnswer>>,
     /// When killed pods had been replaced.
     pub(crate) replaced: Option<BoundedTime>,
+    /// When evicted or deleted pods had ended; none while that is open.
+    pub(crate) gone: Option<MilestoneOutcome>,
     /// The number of seconds that a request load ran, if it ended early.
     pub(crate) seconds: Option<usize>,
     /// When a restore's snapshot was taken.
@@ -219,6 +222,8 @@ pub struct Timeline {
     pub(crate) snapshots: leftovers::ByNode,
     /// The containers before the baseline and after the undo, if they were listed.
     pub(crate) containers: (Option<Vec<ContainerState>>, Option<Vec<ContainerState>>),
+    /// The states of the user's application.
+    pub(crate) application: History,
     /// The pods whose containers a fault has signalled.
     pub(crate) signalled: Vec<String>,
     /// The `waitFor` step that reached its time limit. The plan has no steps after it.
@@ -252,6 +257,7 @@ impl Timeline {
     pub fn push(&mut self, record: &Record) {
         let at = record.at;
         self.span = (self.span.0.min(at), self.span.1.max(at));
+        self.application.push(record);
         leftovers::push(&mut self.snapshots, &record.event);
         match &record.event {
             Event::Sample(sample) => {
@@ -397,6 +403,10 @@ impl Timeline {
                 self.expired_wait = Some(*step);
                 self.plan.steps.truncate(*step as usize);
             }
+            Event::PodsGone { step, missing, seen } => {
+                self.trace(*step).gone = Some(MilestoneOutcome::At(BoundedTime { low: *missing, at: *seen }));
+            }
+            Event::PodsStayed { step } => self.trace(*step).gone = Some(MilestoneOutcome::Never),
             Event::PodsReplaced { step, missing, seen } => {
                 self.trace(*step).replaced = Some(BoundedTime { low: *missing, at: *seen });
             }

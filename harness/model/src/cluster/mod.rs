@@ -1,5 +1,6 @@
 //! The cluster under test: its nodes, its settings, and the observations that probes can make.
 
+pub mod application;
 pub mod configuration;
 pub mod membership;
 pub mod metrics;

@@ -2,7 +2,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{AT_ONCE, Declared, Effect, EvidenceCheck, Fault, Injection, Site, all, patch::uid, shown};
+use super::{
+    AT_ONCE, Declared, Effect, EvidenceCheck, Fault, Hazard, Injection, Site, all, patch::uid, shown,
+};
 use crate::{
     actions::{ApiAction, Change, Part},
     cluster::objects::ObjectRef,
@@ -24,6 +26,9 @@ pub struct Delete {
     /// object again.
     #[serde(default, rename = "for", skip_serializing_if = "Option::is_none")]
     pub duration: Option<Span>,
+    /// Allows it although it may destroy data that recoup did not create (default false).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_destroy_data: bool,
     /// What it does that recoup cannot know.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub effects: Vec<Declared>,
@@ -71,6 +76,7 @@ impl Fault for Delete {
                 shown(!seen.found.now.as_ref().is_some_and(stays))
             });
         Ok(Injection {
+            hazard: (!self.may_destroy_data).then(|| Hazard::Deletion(now.clone())),
             undo: all([ApiAction::Recreate { object, manifest: to_create_again(now) }]),
             actions: all([delete]),
             checks: vec![gone],

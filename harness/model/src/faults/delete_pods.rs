@@ -63,7 +63,8 @@ impl Fault for DeletePods {
         let then = self.reuse_address.then_some(ApiAction::ReuseAddress { pod: first, within: self.within });
         let chosen = Pod::names(&pods);
         let request = ApiAction::DeletePods { pods, grace: Some(self.grace), own_grace: false };
-        let deletion = Some(Deletion { pods: chosen.clone(), request, within: self.within, then });
+        let deletion =
+            Some(Deletion { pods: chosen.clone(), request, within: self.within, then, gone: None });
         Ok(Injection { chosen, deletion, ..Injection::default() })
     }
 }

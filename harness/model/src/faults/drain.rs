@@ -1,15 +1,17 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Deletion, Effect, Fault, Injection, PodSelector, Site, Target, cordon::cordoning};
+use super::{
+    Deletion, Effect, EvidenceCheck, Fault, Hazard, Injection, PodSelector, Site, Target, cordon::cordoning,
+};
 use crate::{
     actions::{ApiAction, Pod},
     time::Span,
 };
 
 /// `drain:` cordons a node and evicts its pods, beside the next steps. The pods of DaemonSets, static pods and pods
-/// without a controller stay. `when: deleted` is reached once the API has accepted every eviction. A
-/// PodDisruptionBudget that still blocks one at the time limit fails the experiment.
+/// without a controller stay. `when: deleted` is reached once the API has accepted every eviction, and
+/// `when: gone` once the pods have ended. A PodDisruptionBudget that still blocks one at the time limit fails the experiment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Drain {
@@ -24,12 +26,39 @@ pub struct Drain {
     /// A PodDisruptionBudget that blocks is reported, but fails nothing (default false).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_block: bool,
+    /// What becomes of pods with an `emptyDir`: `evict` or `keep`. By default, the step is refused if it would evict such
+    /// a pod that recoup did not create.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub empty_dir: Option<EmptyDir>,
     /// How long the node stays cordoned (default: to the end of the experiment).
     #[serde(default, rename = "for", skip_serializing_if = "Option::is_none")]
     pub duration: Option<Span>,
 }
 
+/// What a drain does with pods that have an `emptyDir` or an ephemeral claim.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum EmptyDir {
+    /// They are evicted and lose their data, as with `kubectl drain --delete-emptydir-data`.
+    Evict,
+    /// They stay on the node.
+    Keep,
+}
+
 impl Drain {
+    fn list(&self, site: &Site<'_>) -> ApiAction {
+        match &self.of {
+            Some(of) => ApiAction::Pods { of: Some(of.clone()) },
+            None => ApiAction::PodsOn { node: site.node.to_owned() },
+        }
+    }
+
+    fn evicts(&self, pod: &Pod, node: &str) -> bool {
+        let returns = !matches!(pod.controller.as_deref(), None | Some("DaemonSet" | "Node"));
+        let is_kept = pod.has_empty_dir && self.empty_dir == Some(EmptyDir::Keep);
+        pod.state.node.as_deref() == Some(node) && !pod.state.deleting && returns && !is_kept
+    }
+
     /// The time limit of the evictions.
     pub fn limit(&self) -> Span {
         self.within.or(self.duration).unwrap_or(Span::seconds(60))
@@ -68,31 +97,29 @@ impl Fault for Drain {
         self.of.iter().for_each(|of| of.check(".of", refuse));
     }
 
-    /// The pods are listed once the node is closed, so that none arrives unseen.
+    /// The pods are listed again once the node is closed, so that none arrives unseen.
     fn phases(&self) -> u32 {
         2
     }
 
     fn reads(&self, site: &Site<'_>) -> Vec<ApiAction> {
-        vec![match (site.phase, &self.of) {
-            (0, _) => cordoning(site).dry_run(),
-            (_, Some(of)) => ApiAction::Pods { of: Some(of.clone()) },
-            (_, None) => ApiAction::PodsOn { node: site.node.to_owned() },
-        }]
+        std::iter::once(self.list(site)).chain((site.phase == 0).then(|| cordoning(site).dry_run())).collect()
     }
 
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
-        if site.phase == 0 {
-            return cordoning(site).injection(site, site.answer()?, "cordoned");
-        }
-        let returns = |pod: &&Pod| !matches!(pod.controller.as_deref(), None | Some("DaemonSet" | "Node"));
-        let there = site.answer()?.pods.iter().filter(|pod| pod.state.node.as_deref() == Some(site.node));
-        let pods: Vec<Pod> = there.filter(|pod| !pod.state.deleting).filter(returns).cloned().collect();
+        let pods: Vec<Pod> =
+            site.answer()?.pods.iter().filter(|pod| self.evicts(pod, site.node)).cloned().collect();
         if pods.is_empty() {
             return Err(format!("{} has no pod to evict", site.node));
         }
+        let with_data = pods.iter().filter(|pod| pod.has_empty_dir).cloned().collect();
+        let hazard = self.empty_dir.is_none().then_some(Hazard::Eviction(with_data));
+        if let [_, tried] = site.found {
+            return Ok(Injection { hazard, ..cordoning(site).injection(site, tried, "cordoned")? });
+        }
+        let gone = Some(EvidenceCheck::of_ending(&pods, None, self.list(site)));
         let (names, request) = (Pod::names(&pods), ApiAction::Evict { pods });
-        let deletion = Some(Deletion { pods: names, request, within: self.limit(), then: None });
-        Ok(Injection { deletion, ..Injection::default() })
+        let deletion = Some(Deletion { pods: names, request, within: self.limit(), then: None, gone });
+        Ok(Injection { hazard, deletion, ..Injection::default() })
     }
 }

@@ -2,12 +2,15 @@
 
 use std::{sync::Arc, time::Duration};
 
+use serde_json::Value;
+
 use super::Peers;
 use crate::{
     action::{ActionReport, NodeAction, Process, ProcessId},
-    actions::{Action, ApiAction, ApiReport},
+    actions::{Action, ApiAction, ApiReport, Pod},
     await_process::{LONGEST_WAIT, ProcessChange, ProcessWait},
     cluster::{
+        objects::ObjectRef,
         observation::PodState,
         topology::{Node, NodeRole},
     },
@@ -18,6 +21,9 @@ use crate::{
 /// A node undoes a fault by itself this long after the harness should have done it. Undos take seconds on a busy
 /// machine, and if the harness has died, its reaper needs up to 15 s.
 pub const DEADLINE_GRACE: Duration = Duration::from_secs(15);
+
+/// The longest time for which recoup waits until terminating pods have ended.
+pub const LONGEST_GRACE: Duration = Duration::from_secs(900);
 
 /// For effects that are visible at once. The check is repeated for this long in case the machine is busy.
 pub(super) const AT_ONCE: Duration = Duration::from_secs(5);
@@ -91,6 +97,8 @@ impl Site<'_> {
 pub struct Injection {
     /// The pods or objects that it has chosen, for people.
     pub chosen: Vec<String>,
+    /// How it might destroy data, unless the suite allows that. It is refused if that data is not recoup's.
+    pub hazard: Option<Hazard>,
     /// The undo, which is carried out in reverse order. It is written to the undo log and to the cluster before
     /// anything is done. Without a duration, API objects are restored at the end of the experiment, and other undos are
     /// needed only if the injection fails.
@@ -109,6 +117,18 @@ pub struct Injection {
     pub undo_checks: Vec<EvidenceCheck>,
 }
 
+/// A change that may destroy data, depending on what else is in the cluster.
+#[derive(Clone, Debug)]
+#[expect(missing_docs, reason = "the variants explain their fields")]
+pub enum Hazard {
+    /// This object is deleted.
+    Deletion(Value),
+    /// An object, or its scale, is changed and changed back.
+    Change { object: ObjectRef, before: Value, after: Value },
+    /// These pods, which have an `emptyDir`, are evicted.
+    Eviction(Vec<Pod>),
+}
+
 /// A request to delete or evict pods, which the API may refuse. It is repeated beside the next steps, and every answer
 /// is recorded.
 #[derive(Clone)]
@@ -121,6 +141,8 @@ pub struct Deletion {
     pub within: Span,
     /// What is done once the API has agreed.
     pub then: Option<ApiAction>,
+    /// What shows that the pods have ended, if they have a grace period.
+    pub gone: Option<EvidenceCheck>,
 }
 
 /// Actions of one kind.
@@ -215,6 +237,16 @@ impl EvidenceCheck {
     ) -> EvidenceCheck {
         let shows = Arc::new(move |_: Option<&Reading>, now: &Reading| shows(&now.api));
         EvidenceCheck { shows, ..EvidenceCheck::new(node, check, read, within, |_| true) }
+    }
+
+    /// A check that `list` has none of these pods. Their `grace` period is their own unless it is given.
+    pub(super) fn of_ending(pods: &[Pod], grace: Option<Span>, list: ApiAction) -> EvidenceCheck {
+        let grace = grace.or_else(|| pods.iter().map(|pod| pod.grace).max()).unwrap_or_default();
+        // Another fault may keep their kubelet from the API meanwhile.
+        let (pods, within) = (pods.to_vec(), LONGEST_GRACE.min(grace.0 + Duration::from_secs(120)));
+        EvidenceCheck::of_api("", "the pods have ended", list, within, move |seen| {
+            shown(!seen.pods.iter().any(|pod| pods.iter().any(|old| old.is(pod))))
+        })
     }
 
     /// The same check with a different description.

@@ -65,7 +65,7 @@ impl KillPods {
         self.of.is_none() && !self.has_grace() && self.signal.is_none()
     }
 
-    fn has_grace(&self) -> bool {
+    pub(super) fn has_grace(&self) -> bool {
         self.grace.is_some() || self.own_grace
     }
 
@@ -106,9 +106,16 @@ impl KillPods {
             let seen = format!("{} of {}, of {before} that were ready", hit.len() - left, hit.len());
             if left == 0 { Ok(seen) } else { Err(seen) }
         });
+        let ended = has_grace.then(|| EvidenceCheck::of_ending(&pods, self.grace, self.list()));
         let (chosen, request) =
             (Pod::names(&pods), ApiAction::DeletePods { pods, grace: self.grace, own_grace: self.own_grace });
-        let deletion = Some(Deletion { pods: chosen.clone(), request, within: Span::default(), then: None });
+        let deletion = Some(Deletion {
+            pods: chosen.clone(),
+            request,
+            within: Span::default(),
+            then: None,
+            gone: ended,
+        });
         Injection { chosen, deletion, checks: vec![gone], ..Injection::default() }
     }
 }

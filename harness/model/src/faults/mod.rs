@@ -67,14 +67,16 @@ pub use defragment::Defragment;
 pub use delete::Delete;
 pub use delete_pods::DeletePods;
 pub use disconnect::Disconnect;
-pub use drain::Drain;
+pub use drain::{Drain, EmptyDir};
 pub use drop::DropFault;
 pub(crate) use effect::{API_PORT, ETCD_CLIENT_PORT, ETCD_PEER_PORT};
 pub use effect::{Declared, Effect};
 pub use expire_certificate::ExpireCertificate;
 pub use fill_etcd::FillEtcd;
 use injection::{AT_ONCE, all, shown};
-pub use injection::{Compare, DEADLINE_GRACE, Deletion, EvidenceCheck, Injection, Reading, Shows, Site};
+pub use injection::{
+    Compare, DEADLINE_GRACE, Deletion, EvidenceCheck, Hazard, Injection, LONGEST_GRACE, Reading, Shows, Site,
+};
 pub use kill_container::KillContainer;
 pub use kill_pods::KillPods;
 pub use limit::LimitFault;
@@ -319,6 +321,11 @@ impl Step {
     /// True for a fault other than request load.
     pub fn breaks(&self) -> bool {
         self.has(|effect| *effect != Effect::RequestLoad)
+    }
+
+    /// True if it ends pods that go on running for their grace period.
+    pub(crate) fn ends_pods_gracefully(&self) -> bool {
+        matches!(self, Step::Drain(_)) || matches!(self, Step::KillPods(kill) if kill.has_grace())
     }
 
     /// True if one of its effects matches.

@@ -2,7 +2,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{AT_ONCE, Declared, Effect, EvidenceCheck, Fault, Injection, Site, all, shown};
+use super::{AT_ONCE, Declared, Effect, EvidenceCheck, Fault, Hazard, Injection, Site, all, shown};
 use crate::{
     actions::{ApiAction, ApiReport, Change, Found, Part, PatchKind},
     cluster::objects::ObjectRef,
@@ -24,6 +24,9 @@ pub struct Patch {
     /// Duration of the fault (default: to the end of the experiment).
     #[serde(default, rename = "for", skip_serializing_if = "Option::is_none")]
     pub duration: Option<Span>,
+    /// Allows it although it may destroy data that recoup did not create (default false).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_destroy_data: bool,
     /// What it does that recoup cannot know.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub effects: Vec<Declared>,
@@ -70,6 +73,15 @@ impl Patching {
             ..Injection::default()
         })
     }
+
+    /// The same for an object of the user's, whose controller may delete data unless the step is refused.
+    pub fn guarded(&self, site: &Site<'_>, state: &str, may_destroy_data: bool) -> Result<Injection, String> {
+        let tried = site.answer()?;
+        let versions = tried.found.now.clone().zip(tried.found.after.clone()).filter(|_| !may_destroy_data);
+        let hazard =
+            versions.map(|(before, after)| Hazard::Change { object: self.object.clone(), before, after });
+        Ok(Injection { hazard, ..self.injection(site, tried, state)? })
+    }
 }
 
 pub(super) fn uid(object: &Value) -> Option<String> {
@@ -110,7 +122,7 @@ impl Fault for Patch {
     }
 
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
-        self.patching().injection(site, site.answer()?, "as the patch says")
+        self.patching().guarded(site, "as the patch says", self.may_destroy_data)
     }
 }
 

@@ -20,6 +20,9 @@ pub struct Scale {
     /// Duration of the fault (default: to the end of the experiment).
     #[serde(default, rename = "for", skip_serializing_if = "Option::is_none")]
     pub duration: Option<Span>,
+    /// Allows it although it may destroy data that recoup did not create (default false).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_destroy_data: bool,
     /// What it does that recoup cannot know.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub effects: Vec<Declared>,
@@ -54,6 +57,6 @@ impl Fault for Scale {
     }
 
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
-        self.patching().injection(site, site.answer()?, &format!("scaled to {}", self.replicas))
+        self.patching().guarded(site, &format!("scaled to {}", self.replicas), self.may_destroy_data)
     }
 }

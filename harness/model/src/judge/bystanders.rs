@@ -3,11 +3,11 @@
 //! Direct effects of a fault are left out: the readiness of a node whose kubelet, runtime, network or own control plane
 //! is a target (since Kubernetes 1.33, a control plane's kubelet uses the local API server), the Leases and leadership
 //! of a target process, and containers that the fault ends. Every other change after the first injection is reported,
-//! and fails the experiment unless its suite expects it.
+//! and fails the experiment unless Kubernetes makes it [`by_design`] or its suite expects it.
 
 use std::{collections::BTreeMap, time::Duration};
 
-use super::{contention::Contention, invariants::leadership::acts_on_old_state};
+use super::{by_design, contention::Contention, invariants::leadership::acts_on_old_state};
 use crate::{
     action::Process,
     analysis::{
@@ -68,7 +68,7 @@ impl Seen {
         let (verdict, cause, why) = if expects.is_none() {
             (Verdict::Skipped, None, "the record does not say whether it was expected")
         } else if expected {
-            (Verdict::Pass, None, self.excuse.unwrap_or("expected"))
+            (Verdict::Pass, None, self.excuse.filter(|_| !listed).unwrap_or("expected"))
         } else if let Some(contention) = contention {
             (Verdict::Inconclusive, Some(Cause::Spoiled), contention.description.as_str())
         } else if side == Side::Target {
@@ -152,7 +152,9 @@ fn nodes(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
                 Some("it was removed from the cluster")
             } else {
                 let thawed = old_state.as_ref().filter(|window| is_brief && window.contains(&from));
-                thawed.map(|_| "the thawed controller-manager still knew only old reports of the node")
+                thawed
+                    .map(|_| "the thawed controller-manager still knew only old reports of the node")
+                    .or_else(|| by_design::missed_heartbeats(timeline, from).filter(|_| is_brief))
             };
             Seen { to, excuse, ..Seen::new(Change::NodeNotReady, node, node, from, description) }
         }));
@@ -182,7 +184,8 @@ fn lease_moves(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
                 } else {
                     format!("the lease {name} moved from {before} to {now} {after}")
                 };
-                all.push(Seen::new(Change::LeaseMoves, name, before, done, description));
+                let excuse = by_design::lost_lease(timeline, name, before, Some(done));
+                all.push(Seen { excuse, ..Seen::new(Change::LeaseMoves, name, before, done, description) });
             }
         }
     }
@@ -214,7 +217,8 @@ fn elections(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
             let (now, after) = (member_node(&nodes, leader), after(timeline, at, fault));
             let description =
                 format!("etcd elected {now} (term {term}) after {before} (term {last}), {after}");
-            all.push(Seen::new(Change::LeaderMoves, before, before, at, description));
+            let excuse = by_design::election(timeline, at);
+            all.push(Seen { excuse, ..Seen::new(Change::LeaderMoves, before, before, at, description) });
         }
     }
     all
@@ -227,7 +231,11 @@ fn restarts(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
         let who = format!("{container} on {node}");
         let seen = Seen::new(Change::ContainerRestarts, &who, node, at, description);
         let affected = affected(timeline, node, |effect| effect.hits(container));
-        (!affected).then(|| Seen { container: Some(container.to_owned()), ..seen })
+        (!affected).then(|| Seen {
+            container: Some(container.to_owned()),
+            excuse: by_design::restart(timeline, container, node),
+            ..seen
+        })
     };
     let mut all: Vec<Seen> = Vec::new();
     for (component, node, at) in readings::restarts(timeline).into_iter().filter(|(.., at)| *at > fault.low) {
@@ -266,13 +274,13 @@ fn restarts(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
                 // period of CSI's controllers). For kube-vip, it is 3 s and 1 s.
                 let may_exit = match name.as_str() {
                     "kube-vip" => silence.as_secs() >= 2,
-                    // Kubernetes' own components must be in `expects`, and daemons hold no Lease.
+                    // Kubernetes' own components have rules of their own, and daemons hold no Lease.
                     other => silence.as_secs() >= 5 && !CONTAINERS.contains(&other) && !is_everywhere(other),
                 };
                 let excuse = may_exit
                     .then_some("controllers exit if an API server does not let them renew their Leases");
                 let seen = restart(name, node, timeline.ended(), description);
-                all.extend(seen.map(|seen| Seen { excuse, ..seen }));
+                all.extend(seen.map(|seen| Seen { excuse: excuse.or(seen.excuse), ..seen }));
             }
         }
     }

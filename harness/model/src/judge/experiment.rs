@@ -94,11 +94,14 @@ impl LiveJudge {
         unsteady(&self.timeline)
     }
 
-    /// True if all faults are undone, all milestones have happened or cannot happen, no stream still fails, and all of
-    /// this has lasted for the window of stability. Cheap while faults last.
+    /// True if all faults are undone, all milestones have happened or cannot happen, no stream still fails, the
+    /// application is at rest, and all of this has lasted for the window of stability. Cheap while faults last.
     pub fn settled(&self, now: Offset) -> bool {
         let timeline = &self.timeline;
         let plan = &timeline.plan;
+        if !timeline.application.is_at_rest(now) {
+            return false;
+        }
         // An attempt whose timeout is longer than the limit for slow answers is recorded later by the difference.
         let scheduled = timeline.series.iter().filter(|series| !series.stream.observation.is_sequential());
         let waits = scheduled.map(|Series { stream, .. }| stream.rate.timeout.0 - stream.rate.patience());
@@ -109,6 +112,11 @@ impl LiveJudge {
             return false;
         }
         let Some(latest) = self.last_milestone(undo.at, now, |_| true) else { return false };
+        let gone = timeline.steps.values().filter_map(|trace| match trace.gone? {
+            MilestoneOutcome::At(time) => Some(time.at),
+            MilestoneOutcome::Never | MilestoneOutcome::NotSeen(_) => None,
+        });
+        let latest = gone.fold(latest, Offset::max);
         if now < latest.plus(plan.stable.0) {
             return false;
         }
@@ -130,6 +138,19 @@ impl LiveJudge {
         !unfinished
             && readings::read_since(timeline, latest, now)
             && timeline.series.iter().all(|series| recovered(series, now, plan.stable))
+    }
+
+    /// True while pods are ending. They may serve to the end of their grace period, so an outage may be yet to come.
+    pub fn has_terminating_pods(&self) -> bool {
+        let timeline = &self.timeline;
+        let mut traces = timeline
+            .faults()
+            .filter(|(_, step, _)| step.ends_pods_gracefully())
+            .filter_map(|(.., trace)| trace);
+        timeline.application.has_terminating_pod()
+            || traces.any(|trace| {
+                trace.gone.is_none() && trace.deletions.values().flatten().any(|one| one.refused.is_none())
+            })
     }
 
     /// True if the faults can be undone early: the plan allows it, and every milestone that counts from them was
@@ -220,6 +241,8 @@ impl LiveJudge {
             assertions: assertions.chain(super::steps::conditions(timeline)).collect(),
             invariants: invariants(timeline),
             bystanders: bystanders(timeline, contention),
+            application: super::application::application(timeline, contention),
+            diagnostics: None,
             streams: timeline.series.iter().map(|one| stream_result(timeline, one, &windows)).collect(),
             states: state_rows(timeline),
             metrics: metric_moves(timeline, &windows),
@@ -294,7 +317,9 @@ fn decide(result: &mut ExperimentResult, timeline: &Timeline, contention: Option
         let failed = result.invariants.iter().filter(|one| one.verdict == Verdict::Fail);
         let (broken, invariants): (Vec<_>, Vec<_>) = failed.partition(|one| is_certain(one, timeline));
         let broken: Vec<String> = broken.into_iter().map(AssertionResult::reason).collect();
-        let invariants = invariants.into_iter();
+        let application =
+            result.application.iter().map(|one| &one.whole).filter(|one| one.verdict == Verdict::Fail);
+        let invariants = invariants.into_iter().chain(application);
         let bystanders = result.bystanders.iter().filter(|one| one.verdict == Verdict::Fail);
         let findings = invariants.map(AssertionResult::reason).chain(bystanders.map(Bystander::reason));
         let findings = findings.chain(real_outages(result, timeline));

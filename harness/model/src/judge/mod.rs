@@ -1,7 +1,9 @@
 //! The verdict on an experiment: a pure function of its record.
 
+mod application;
 mod assertion;
 mod balance;
+mod by_design;
 mod bystanders;
 mod contention;
 mod cures;

@@ -116,8 +116,10 @@ pub(crate) fn decisive(timeline: &Timeline) -> Vec<&Series> {
 
 fn decisive_patterns(timeline: &Timeline) -> Vec<Pattern> {
     let plan = &timeline.plan;
-    let milestones =
-        plan.milestones.iter().filter(|m| plan.depends_on(m) && !matches!(m.when, When::Deleted));
+    let milestones = plan
+        .milestones
+        .iter()
+        .filter(|m| plan.depends_on(m) && !matches!(m.when, When::Deleted | When::Gone));
     let patterns = milestones.filter_map(|milestone| milestone.pattern());
     patterns.chain(plan.assertions.iter().flat_map(Assertion::patterns)).collect()
 }

@@ -146,6 +146,11 @@ impl ResultCollector {
                     ..ExperimentResult::default()
                 });
             }
+            Event::Diagnosed { diagnostics } => {
+                if let Some(last) = run.experiments.last_mut() {
+                    last.diagnostics = Some((**diagnostics).clone());
+                }
+            }
             Event::Sharded { shard } => run.shard = Some(*shard),
             Event::PhaseStarted { .. } | Event::Overhead { .. } => self.used.push(record.clone()),
             Event::ExperimentAborted { reason, .. } if self.live.is_none() => {

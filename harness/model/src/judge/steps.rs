@@ -1,8 +1,8 @@
-//! Conditions that steps bring with them: a drain is not blocked, and a wait ends in time.
+//! Conditions that steps bring with them: a drain is not blocked, pods end, and a wait ends in time.
 
 use super::outcome::AssertionOutcome;
 use crate::{
-    analysis::timeline::{Timeline, Trace},
+    analysis::timeline::{MilestoneOutcome, Timeline, Trace},
     faults::{Drain, Step},
     result::{AssertionResult, Verdict},
 };
@@ -29,6 +29,14 @@ pub(super) fn conditions(timeline: &Timeline) -> Vec<AssertionResult> {
                 );
             }
             _ => {}
+        }
+        if timeline.steps.get(&number).is_some_and(|trace| trace.gone == Some(MilestoneOutcome::Never)) {
+            let detail =
+                "its pods were still terminating when recoup stopped waiting, so an outage may have followed";
+            all.push(
+                AssertionOutcome::new(Verdict::Inconclusive, detail)
+                    .named(format!("step {number} ({})", step.key())),
+            );
         }
     }
     all

@@ -210,6 +210,13 @@ fn milestone(one: &Milestone, spec: &ExperimentSpec, variant: &Variant, at: &str
     let deletes = variant.steps.iter().any(|step| matches!(step, Step::DeletePods(_) | Step::Drain(_)));
     let message = format!("the variant {:?} has no step `deletePods` or `drain`", variant.name);
     found.refuse(one.when == When::Deleted && !deletes, &at, message);
+    let message =
+        format!("the variant {:?} has no step `drain`, nor `killPods` with a grace period", variant.name);
+    found.refuse(
+        one.when == When::Gone && !variant.steps.iter().any(Step::ends_pods_gracefully),
+        &at,
+        message,
+    );
     if let When::NewHolder(lease) = &one.when
         && !LEASES.contains(&lease.as_str())
     {

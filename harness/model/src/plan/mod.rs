@@ -1,5 +1,6 @@
 //! Plans: validated experiments, resolved against a cluster. They are part of the record, so that it can be judged by itself.
 
+mod application;
 mod bounds;
 pub mod builtin;
 pub mod check;

@@ -9,18 +9,19 @@ use crate::{
     action::{ActionReport, ProcessState, ProxyWork},
     actions::Action,
     cluster::{
+        application::ApplicationState,
         configuration::Configuration,
         membership::{Hashes, Membership},
         observation::{ContainerState, Endpoint, Failure, Observed},
         topology::Fingerprint,
     },
     plan::{Plan, shard::Shard},
-    result::{ExperimentResult, RemarkKind},
+    result::{Diagnostics, ExperimentResult, RemarkKind},
     time::{Offset, Span},
 };
 
 /// The version of the record's format. A reader supports this one and all earlier ones.
-pub const FORMAT: u32 = 10;
+pub const FORMAT: u32 = 11;
 
 /// A line of a run's record.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -157,6 +158,18 @@ pub enum Event {
         /// When the check that showed it was over.
         seen: Offset,
     },
+    /// The pods that a step has evicted, or deleted with a grace period, have ended. The times are as in `PodsReplaced`.
+    PodsGone { step: u32, missing: Offset, seen: Offset },
+    /// These pods had not ended when recoup gave up waiting for them.
+    PodsStayed { step: u32 },
+    /// The state of the user's application has changed, or can be read again.
+    ApplicationSeen { state: ApplicationState },
+    /// That state cannot be read from now on. `forbidden` if recoup lacks the right.
+    ApplicationUnseen { why: String, forbidden: bool },
+    /// The wait for the application after all undos is over, so its last state counts.
+    ApplicationChecked,
+    /// Logs and events of the experiment that has just finished. Bundles leave this line out.
+    Diagnosed { diagnostics: Box<Diagnostics> },
     /// The processes of a component that a step hit, at the end of the experiment.
     #[serde(rename = "aftermath")]
     ProcessesAfterFault { step: u32, node: String, processes: Vec<ProcessState> },

@@ -4,8 +4,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AssertionResult, Bystander, Cause, Debrief, LoadResult, MachineUse, MetricMove, MilestoneResult,
-    ServiceGrowth, StreamResult, Verdict, WindowSpan,
+    ApplicationResult, AssertionResult, Bystander, Cause, Debrief, Diagnostics, LoadResult, MachineUse,
+    MetricMove, MilestoneResult, ServiceGrowth, StreamResult, Verdict, WindowSpan,
 };
 use crate::{
     defaults::number,
@@ -114,6 +114,12 @@ pub struct ExperimentResult {
     /// Changes that no fault caused directly, in the order of time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub bystanders: Vec<Bystander>,
+    /// What became of the user's application, if the experiment has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub application: Option<ApplicationResult>,
+    /// Logs and events, if it did not pass on a real cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub diagnostics: Option<Diagnostics>,
     /// The results of all probe streams.
     pub streams: Vec<StreamResult>,
     /// States over time: the raft leader, lease holders, and the nodes' Ready conditions.
@@ -177,7 +183,8 @@ impl ExperimentResult {
     pub(crate) fn conditions(&self) -> impl Iterator<Item = (Verdict, Option<Cause>, String)> {
         let milestones = self.milestones.iter().filter(|one| one.milestone.decides());
         let milestones = milestones.map(|one| (one.verdict, one.cause, one.reason()));
-        let checked = self.assertions.iter().chain(&self.invariants);
+        let application = self.application.iter().map(|one| &one.whole);
+        let checked = self.assertions.iter().chain(&self.invariants).chain(application);
         let checked = checked.map(|one| (one.verdict, one.cause, one.reason()));
         let bystanders = self.bystanders.iter();
         let bystanders = bystanders.map(|one| (one.verdict, one.cause, one.reason()));

@@ -1,7 +1,9 @@
 //! The data types of `results.json`. The modules `judge` and `trials` compute them.
 
+mod application;
 mod conditions;
 mod debrief;
+mod diagnostics;
 mod experiment;
 pub mod former_keys;
 mod load;
@@ -13,8 +15,10 @@ mod services;
 mod stream;
 mod verdict;
 
+pub use application::{APPLICATION_POD, ApplicationResult, PodResult};
 pub use conditions::{AssertionResult, BASELINE, BYSTANDER, Bystander, Change, MilestoneResult};
 pub use debrief::{Debrief, Remark, RemarkKind};
+pub use diagnostics::{Diagnostics, Excerpt};
 pub use experiment::{Cure, ExperimentResult, FaultWindow, StateRow, StateSpan};
 pub use load::{Capacity, LoadResult, LoadSecond, LoadStage, StageState, VerbTimes};
 pub use machine::MachineUse;

@@ -95,7 +95,7 @@ impl Milestone {
             When::NotReady | When::Ready | When::Tainted => "nodes",
             When::Evicted | When::Replaced => "pods",
             When::StaleGone => "workload/pod/@target",
-            When::Deleted => return None,
+            When::Deleted | When::Gone => return None,
         };
         Some(Pattern(stream.to_owned()))
     }
@@ -221,6 +221,8 @@ pub enum When {
     CaughtUp,
     /// The API accepted the deletion of a `deletePods` step, or the last eviction of a `drain`.
     Deleted,
+    /// The pods that a `drain` has evicted, or that `killPods` has deleted with a grace period, have ended.
+    Gone,
 }
 
 /// A condition for the whole experiment.

@@ -288,3 +288,23 @@ fn an_election_belongs_to_a_step_that_declares_replaced_members() {
     };
     assert_eq!([bystanders(""), bystanders("membersReplaced")], [1, 0]);
 }
+
+#[test]
+fn a_lease_is_lost_by_design_only_if_the_fault_took_its_holders_api_server_for_long_enough() {
+    let verdict = |process: &str, hit: &str, silent: f64| {
+        let step = format!("signal: {{process: {process}, on: {{node: {hit}}}, signal: KILL}}");
+        let scenario =
+            Scenario::new(&step, EXPECTS_NOTHING, hit).down("api/write/cp1", FAULT, FAULT + silent);
+        let scenario = scenario.leads(|t| if t < FAULT + 15.0 { "cp1_a" } else { "cp2_b" });
+        only(&scenario.expecting(EXPECTS_NOTHING).judged()).verdict
+    };
+    assert_eq!(verdict("kube-apiserver", "cp1", 12.0), Verdict::Pass);
+    assert_eq!(verdict("etcd", "cp1", 12.0), Verdict::Pass);
+    assert_eq!(verdict("kube-apiserver", "cp1", 2.0), Verdict::Fail, "it had enough time");
+    assert_eq!(
+        verdict("etcd", "cp3", 12.0),
+        Verdict::Fail,
+        "one member does not explain the outage of another"
+    );
+    assert_eq!(verdict("kubelet", "cp1", 12.0), Verdict::Fail, "an API server needs no kubelet");
+}

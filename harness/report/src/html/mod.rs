@@ -1,5 +1,6 @@
 //! `report.html`: a self-contained page.
 
+mod application;
 mod distributions;
 mod load;
 mod mesh;

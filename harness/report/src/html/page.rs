@@ -8,6 +8,7 @@ use recoup_model::{
 };
 
 use super::{
+    application,
     distributions::distributions,
     load::loads,
     mesh::mesh,
@@ -271,6 +272,8 @@ fn section(number: usize, experiment: &ExperimentResult, trial: &str, names: &Na
                     h3 { "Timeline: faults, states and outages" }
                     (timeline(experiment, &scale, names))
                 }
+                (application::pods(experiment, names))
+                (application::logs(experiment, &scale, names))
                 (mesh(experiment, names))
                 (distributions(experiment, names))
                 (metrics(experiment, names))

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use recoup_model::{
-    result::{ExperimentResult, RunResult, StateRow, StreamResult},
+    result::{APPLICATION_POD, ExperimentResult, RunResult, StateRow, StreamResult},
     suite::When,
 };
 
@@ -11,6 +11,7 @@ use recoup_model::{
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Group {
     Declared,
+    Application,
     LoadBalancer,
     Server,
     Etcd,
@@ -26,6 +27,7 @@ impl Group {
     pub(super) fn title(self) -> &'static str {
         match self {
             Group::Declared => "Your streams",
+            Group::Application => "Your pods, as the API showed them",
             Group::LoadBalancer => "API through the load balancer",
             Group::Server => "Each API server",
             Group::Etcd => "etcd members",
@@ -106,7 +108,9 @@ pub(super) fn place(stream: &str, names: &Names) -> (Group, String) {
 fn place_state(row: &StateRow) -> Group {
     let name = row.name.to_lowercase();
     let has = |word: &str| name.contains(word);
-    if has("instance of apiserver") || has("container kube-apiserver") || has("certificate") {
+    if name.starts_with(APPLICATION_POD) {
+        Group::Application
+    } else if has("instance of apiserver") || has("container kube-apiserver") || has("certificate") {
         Group::Server
     } else if has("container kube-") {
         Group::Controllers
@@ -136,7 +140,10 @@ pub(super) fn is_drawn(row: &StateRow, experiment: &ExperimentResult) -> bool {
         When::NewLeader | When::NoLeader => place_state(row) == Group::Etcd,
         _ => false,
     };
+    let came_or_went =
+        row.spans.iter().any(|span| span.from > experiment.started || span.to < experiment.ended);
     row.spans.len() > 1
+        || (came_or_went && place_state(row) == Group::Application)
         || (!row.spans.is_empty() && experiment.milestones.iter().any(|i| awaited(&i.milestone.when)))
 }
 

@@ -198,6 +198,7 @@ fn tone(value: &str, values: &[&str]) -> String {
         // As in `Ready=Unknown`.
         "false" | "unknown" => "state bad".into(),
         other if other.starts_with("ready") || other.starts_with("not") => "state bad".into(),
+        other if other.starts_with("err") || other.ends_with("backoff") => "state bad".into(),
         "" | "none" | "no leader" | "nobody" | "absent" => "state void".into(),
         _ => format!("state v{}", values.iter().position(|v| *v == value).unwrap_or_default() % TONES),
     }

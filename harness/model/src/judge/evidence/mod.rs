@@ -6,7 +6,7 @@
 pub(super) mod hit;
 mod load;
 mod node_lease;
-mod quorum;
+pub(super) mod quorum;
 mod roles;
 mod silence;
 

@@ -1,0 +1,236 @@
+//! Finds the data that a step would destroy, and that recoup did not create.
+
+use std::ops::Range;
+
+use recoup_model::{
+    actions::{MARK, Pod},
+    cluster::{application::Scope, objects::ObjectRef, observation::Failure},
+    faults::Hazard,
+};
+use serde_json::Value;
+
+use super::owners::{Reader, STATEFUL_SET, is_custom, is_of_release, items, reference, unless_forbidden};
+use crate::kubernetes::workload::manifests::NAMESPACE;
+
+const CLAIM: &str = "PersistentVolumeClaim";
+const ALLOW: &str = "if that data may be lost, add `mayDestroyData: true` to the step";
+
+/// See [`crate::application::Application::endangered`].
+pub async fn endangered(
+    reader: Reader<'_>,
+    scope: &Scope,
+    hazard: &Hazard,
+) -> Result<Option<String>, Failure> {
+    let mut guard = Guard { reader, scope };
+    match hazard {
+        Hazard::Eviction(pods) => guard.eviction(pods).await,
+        Hazard::Deletion(object) => guard.deletion(object).await,
+        Hazard::Change { object, before, after } => guard.change(object, before, after).await,
+    }
+}
+
+struct Guard<'a> {
+    reader: Reader<'a>,
+    scope: &'a Scope,
+}
+
+fn created(object: &Value) -> &str {
+    object["metadata"]["creationTimestamp"].as_str().unwrap_or_default()
+}
+
+/// `a, b, c and 2 more`; none for no names.
+fn some_of(names: &[String]) -> Option<String> {
+    let more = if names.len() > 3 { format!(" and {} more", names.len() - 3) } else { String::new() };
+    (!names.is_empty()).then(|| format!("{}{more}", names[..names.len().min(3)].join(", ")))
+}
+
+/// The ordinals of the pods that a StatefulSet has in a version of itself, or of its scale.
+fn ordinals(set: &Value, version: &Value) -> Range<u64> {
+    let whole = if version["kind"] == "Scale" { set } else { version };
+    let start = whole["spec"]["ordinals"]["start"].as_u64().unwrap_or_default();
+    start..start + version["spec"]["replicas"].as_u64().unwrap_or_default()
+}
+
+/// The ordinal of the pod that a claim is for, if it is the StatefulSet's.
+fn ordinal(set: &Value, claim: &Value) -> Option<u64> {
+    let (stem, number) = claim["metadata"]["name"].as_str()?.rsplit_once('-')?;
+    let template = stem.strip_suffix(set["metadata"]["name"].as_str()?)?.strip_suffix('-')?;
+    items(&set["spec"]["volumeClaimTemplates"]).find(|one| one["metadata"]["name"] == template)?;
+    number.parse().ok()
+}
+
+fn deletes_when_scaled(set: &Value) -> bool {
+    set["spec"]["persistentVolumeClaimRetentionPolicy"]["whenScaled"] == "Delete"
+}
+
+impl Guard<'_> {
+    fn is_marked(&self, object: &Value) -> bool {
+        object["metadata"]["labels"][MARK].is_string() || is_of_release(object, self.scope)
+    }
+
+    /// When recoup created the object, its owner or its namespace; none if it did not.
+    async fn own_since(&mut self, object: &ObjectRef) -> Result<Option<String>, Failure> {
+        let mut lineage = self.reader.lineage_of(object).await?;
+        if let Some(namespace) = &object.namespace {
+            lineage.extend(self.reader.lineage_of(&ObjectRef::global("Namespace", namespace)).await?);
+        }
+        Ok(lineage.iter().filter(|one| self.is_marked(one)).map(created).min().map(str::to_owned))
+    }
+
+    /// The names of those of an object's dependents that are not recoup's. What recoup created may have adopted a claim.
+    async fn foreign(
+        &mut self,
+        object: &ObjectRef,
+        mut dependents: Vec<Value>,
+    ) -> Result<Option<String>, Failure> {
+        if dependents.is_empty() {
+            return Ok(None);
+        }
+        let since = self.own_since(object).await?;
+        dependents
+            .retain(|one| !self.is_marked(one) && since.as_deref().is_none_or(|since| created(one) < since));
+        Ok(some_of(&dependents.iter().map(|one| reference(one).to_string()).collect::<Vec<_>>()))
+    }
+
+    async fn is_below(&mut self, dependent: &Value, object: &Value) -> Result<bool, Failure> {
+        let lineage = self.reader.lineage(dependent.clone()).await?;
+        Ok(lineage.iter().any(|one| one["metadata"]["uid"] == object["metadata"]["uid"]))
+    }
+
+    /// The claims and namespaces that an object owns. For a custom resource, also the claims that its pods mount.
+    async fn data_of(&mut self, object: &Value) -> Result<Vec<Value>, Failure> {
+        let ObjectRef { namespace, kind, .. } = reference(object);
+        let listed = self.reader.list(CLAIM, namespace.as_deref()).await;
+        let mut candidates =
+            if is_custom(&kind) || kind == STATEFUL_SET { listed? } else { unless_forbidden(listed)? };
+        // An ephemeral claim is meant to end with its pod.
+        candidates
+            .retain(|claim| !items(&claim["metadata"]["ownerReferences"]).any(|one| one["kind"] == "Pod"));
+        let mut mounted = Vec::new();
+        if is_custom(&kind) && !candidates.is_empty() {
+            for pod in self.reader.list("Pod", namespace.as_deref()).await? {
+                let names = items(&pod["spec"]["volumes"])
+                    .filter_map(|one| one["persistentVolumeClaim"]["claimName"].as_str());
+                let there = pod["metadata"]["namespace"].as_str().unwrap_or_default();
+                let claims: Vec<ObjectRef> =
+                    names.map(|name| ObjectRef::namespaced(there, CLAIM, name)).collect();
+                if !claims.is_empty() && self.is_below(&pod, object).await? {
+                    mounted.extend(claims);
+                }
+            }
+        }
+        if namespace.is_none() {
+            candidates.extend(unless_forbidden(self.reader.list("Namespace", None).await)?);
+        }
+        let mut data = Vec::new();
+        for one in candidates {
+            // Some operators, such as Zalando's for PostgreSQL, know their claims by a label alone.
+            let labels = one["metadata"]["labels"].as_object();
+            let is_labelled = is_custom(&kind)
+                && labels.is_some_and(|all| all.values().any(|value| *value == object["metadata"]["name"]));
+            if is_labelled || mounted.contains(&reference(&one)) || self.is_below(&one, object).await? {
+                data.push(one);
+            }
+        }
+        Ok(data)
+    }
+
+    async fn eviction(&mut self, pods: &[Pod]) -> Result<Option<String>, Failure> {
+        let mut foreign = Vec::new();
+        for Pod { namespace, state, .. } in pods {
+            let namespace = namespace.as_deref().unwrap_or(NAMESPACE);
+            if namespace != NAMESPACE
+                && self.own_since(&ObjectRef::namespaced(namespace, "Pod", &state.name)).await?.is_none()
+            {
+                foreign.push(format!("{namespace}/{}", state.name));
+            }
+        }
+        Ok(some_of(&foreign).map(|pods| {
+            format!("it would delete the emptyDir of {pods}; add `emptyDir: evict` or `emptyDir: keep` to the step")
+        }))
+    }
+
+    async fn deletion(&mut self, now: &Value) -> Result<Option<String>, Failure> {
+        let (object, data) = (reference(now), self.data_of(now).await?);
+        if let Some(names) = self.foreign(&object, data).await? {
+            return Ok(Some(format!("{names} may be deleted with {object}; {ALLOW}")));
+        }
+        match now["metadata"]["finalizers"][0].as_str() {
+            Some(finalizer) if is_custom(&object.kind) && self.own_since(&object).await?.is_none() => {
+                Ok(Some(format!("the finalizer {finalizer} of {object} may delete data; {ALLOW}")))
+            }
+            _ => Ok(None),
+        }
+    }
+
+    async fn change(
+        &mut self,
+        object: &ObjectRef,
+        before: &Value,
+        after: &Value,
+    ) -> Result<Option<String>, Failure> {
+        let owners = &after["metadata"]["ownerReferences"];
+        // The garbage collector deletes an object whose owner does not exist.
+        if owners.is_array()
+            && *owners != before["metadata"]["ownerReferences"]
+            && let Some(loss) = self.deletion(before).await?
+        {
+            return Ok(Some(loss));
+        }
+        let Some(object) = self.reader.canonical(object).await?.filter(|_| before["spec"] != after["spec"])
+        else {
+            return Ok(None);
+        };
+        match &*object.kind {
+            STATEFUL_SET => {
+                let set = self.reader.get(&object).await?.unwrap_or_default();
+                let (old, new) = (ordinals(&set, before), ordinals(&set, after));
+                // The undo of a step that adds pods takes pods away.
+                let deletes = deletes_when_scaled(&set) || deletes_when_scaled(after);
+                self.scaling(&set, deletes && old != new, |number| {
+                    old.contains(&number) != new.contains(&number)
+                })
+                .await
+            }
+            "HorizontalPodAutoscaler.autoscaling"
+                if after["spec"]["scaleTargetRef"]["kind"] == "StatefulSet" =>
+            {
+                let name = after["spec"]["scaleTargetRef"]["name"].as_str().unwrap_or_default().to_owned();
+                let set = self
+                    .reader
+                    .get(&ObjectRef { kind: STATEFUL_SET.to_owned(), name, ..object })
+                    .await?
+                    .unwrap_or_default();
+                self.scaling(&set, deletes_when_scaled(&set), |_| true).await
+            }
+            "PersistentVolume" if after["spec"]["persistentVolumeReclaimPolicy"] != "Retain" => {
+                let names = self.foreign(&object, vec![before.clone()]).await?;
+                Ok(names.map(|name| format!("{name} is reclaimed as soon as it has no claim; {ALLOW}")))
+            }
+            kind if is_custom(kind) => {
+                let Some(now) = self.reader.get(&object).await? else { return Ok(None) };
+                let data = self.data_of(&now).await?;
+                let names = self.foreign(&object, data).await?;
+                Ok(names.map(|names| format!("the controller of {object} may delete {names}; {ALLOW}")))
+            }
+            _ => Ok(None),
+        }
+    }
+
+    /// The claims of the pods that a StatefulSet `loses`, if it `deletes` them.
+    async fn scaling(
+        &mut self,
+        set: &Value,
+        deletes: bool,
+        loses: impl Fn(u64) -> bool,
+    ) -> Result<Option<String>, Failure> {
+        if !deletes {
+            return Ok(None);
+        }
+        let object = reference(set);
+        let mut claims = self.reader.list(CLAIM, object.namespace.as_deref()).await?;
+        claims.retain(|claim| ordinal(set, claim).is_some_and(&loses));
+        let names = self.foreign(&object, claims).await?;
+        Ok(names.map(|names| format!("{object} has `whenScaled: Delete`, and would delete {names}; {ALLOW}")))
+    }
+}

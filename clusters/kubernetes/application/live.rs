@@ -1,0 +1,127 @@
+//! The [`Application`] of a real cluster.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use async_trait::async_trait;
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Pod;
+use recoup_model::{
+    cluster::{
+        application::{ApplicationPod, ApplicationState, Scope},
+        objects::ObjectRef,
+        observation::Failure,
+    },
+    faults::Hazard,
+};
+use tokio::sync::{Mutex, OnceCell};
+
+use super::{
+    collect::{Archive, Sources, collect},
+    data,
+    logs::NodeLogs,
+    members::Members,
+    owners::Reader,
+    state::{self, Earlier},
+};
+use crate::{
+    application::{Application, Collected, Component},
+    kubernetes::{host::Hosts, objects::api::ObjectApi},
+};
+
+pub struct LiveApplication {
+    api: ObjectApi,
+    scope: Scope,
+    nodes: Option<NodeLogs>,
+    since: Timestamp,
+    members: OnceCell<Members>,
+    earlier: Mutex<BTreeMap<ObjectRef, Earlier>>,
+    /// Every pod that it has had, by uid, as it was last seen.
+    pods: Mutex<BTreeMap<String, Pod>>,
+    archive: Mutex<Archive>,
+}
+
+impl LiveApplication {
+    /// With `hosts`, logs are read from the `nodes`.
+    pub fn new(
+        api: ObjectApi,
+        scope: Scope,
+        hosts: Option<Arc<dyn Hosts>>,
+        nodes: Vec<String>,
+    ) -> LiveApplication {
+        LiveApplication {
+            api,
+            scope,
+            nodes: hosts.map(|hosts| NodeLogs { hosts, nodes }),
+            since: Timestamp::now(),
+            members: OnceCell::new(),
+            earlier: Mutex::default(),
+            pods: Mutex::default(),
+            archive: Mutex::default(),
+        }
+    }
+
+    fn sources(&self) -> Sources<'_> {
+        Sources { api: &self.api, nodes: self.nodes.as_ref(), since: self.since }
+    }
+}
+
+#[async_trait]
+impl Application for LiveApplication {
+    async fn state(&self) -> Result<ApplicationState, Failure> {
+        let mut reader = Reader::new(&self.api);
+        let members = self.members.get_or_try_init(|| Members::find(&mut reader, &self.scope)).await?;
+        let pods = members.pods(&reader).await?;
+        let state = state::read(&mut reader, members, &pods, &mut *self.earlier.lock().await).await;
+        self.pods
+            .lock()
+            .await
+            .extend(pods.into_iter().map(|pod| (pod.metadata.uid.clone().unwrap_or_default(), pod)));
+        state
+    }
+
+    async fn endangered(&self, hazard: &Hazard) -> Result<Option<String>, Failure> {
+        data::endangered(Reader::new(&self.api), &self.scope, hazard).await
+    }
+
+    async fn hold_logs(&self) {
+        if let Some(nodes) = &self.nodes {
+            nodes.hold().await;
+        }
+    }
+
+    async fn save_logs(&self, pods: &[ApplicationPod]) {
+        if let Some(nodes) = &self.nodes {
+            let theirs: BTreeSet<String> =
+                pods.iter().map(|pod| pod.node.clone()).filter(|node| !node.is_empty()).collect();
+            return nodes.update(&Vec::from_iter(theirs)).await;
+        }
+        for ApplicationPod { uid, .. } in pods {
+            let Some(pod) = self.pods.lock().await.get(uid).cloned() else { continue };
+            self.archive.lock().await.add_pod(self.sources(), &pod).await;
+        }
+    }
+
+    async fn release_logs(&self) {
+        if let Some(nodes) = &self.nodes {
+            nodes.release().await;
+        }
+    }
+
+    async fn collect(&self, components: &[Component]) -> Collected {
+        let unread =
+            self.state().await.err().map(|failure| format!("the application's pods: {}", failure.message));
+        let parts = self
+            .members
+            .get()
+            .map(|all| Vec::from_iter(&all.with_pods | &all.with_condition))
+            .unwrap_or_default();
+        let pods = self.pods.lock().await.values().cloned().collect();
+        let archive = std::mem::take(&mut *self.archive.lock().await);
+        let mut collected = collect(self.sources(), archive, parts, pods, components).await;
+        collected.missing.extend(unread);
+        collected
+    }
+}

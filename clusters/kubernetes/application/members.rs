@@ -1,0 +1,127 @@
+//! Finds the parts of the application that a plan names.
+
+use std::collections::BTreeSet;
+
+use k8s_openapi::api::core::v1::Pod;
+use recoup_model::{
+    actions::MARK,
+    cluster::{
+        application::Scope,
+        objects::{ObjectRef, PodSelector},
+        observation::Failure,
+    },
+};
+use serde_json::Value;
+
+use super::owners::{
+    Reader, WORKLOADS, is_custom, is_of_release, items, part_of, reference, unless_forbidden,
+};
+use crate::kubernetes::{
+    client::api::REQUEST_TIMEOUT,
+    objects::{actions::unless_missing, states::name},
+    workload::manifests::NAMESPACE,
+};
+
+/// The parts of an application.
+#[derive(Debug, Default)]
+pub struct Members {
+    /// Controllers of pods, and pods without one.
+    pub with_pods: BTreeSet<ObjectRef>,
+    /// Custom resources that have a `Ready` condition.
+    pub with_condition: BTreeSet<ObjectRef>,
+}
+
+/// The `Ready` condition of an object.
+pub fn ready_condition(object: &Value) -> Option<&Value> {
+    items(&object["status"]["conditions"]).find(|one| one["type"] == "Ready")
+}
+
+impl Members {
+    /// The parts that the scope names, those behind its Services, those that its custom resources and releases own, and
+    /// those in the namespaces that recoup has created for it.
+    pub async fn find(reader: &mut Reader<'_>, scope: &Scope) -> Result<Members, Failure> {
+        let (mut members, mut pods, mut custom) = (Members::default(), Vec::new(), BTreeSet::new());
+        for named in &scope.objects {
+            if named.namespace.as_deref() == Some(NAMESPACE) {
+                continue;
+            }
+            let Some(object) = reader.canonical(named).await? else { continue };
+            match &*object.kind {
+                "Service" => pods.extend(behind_service(reader, &object).await?),
+                "Pod" => {
+                    pods.extend(reader.get(&object).await?.and_then(|pod| serde_json::from_value(pod).ok()))
+                }
+                "Namespace" => {
+                    let found = unless_forbidden(reader.get(&object).await)?.unwrap_or_default();
+                    if found["metadata"]["labels"][MARK].is_string() {
+                        pods.extend(reader.pods_in(&object.name).await?);
+                    }
+                }
+                kind if kind == "Job.batch" || WORKLOADS.contains(&kind) => {
+                    members.with_pods.extend([object])
+                }
+                kind if is_custom(kind) => {
+                    let found = unless_forbidden(reader.get(&object).await)?.unwrap_or_default();
+                    members.with_condition.extend(ready_condition(&found).map(|_| object.clone()));
+                    custom.insert(object);
+                }
+                _ => {}
+            }
+        }
+        for selector in &scope.pods {
+            pods.extend(
+                unless_missing(reader.api.pods(selector, REQUEST_TIMEOUT).await)?.unwrap_or_default(),
+            );
+        }
+        members.with_pods.extend(pods.iter().map(part_of));
+        let mut namespaces: BTreeSet<&String> =
+            custom.iter().filter_map(|one| one.namespace.as_ref()).collect();
+        namespaces.extend(scope.releases.iter().map(|(namespace, _)| namespace));
+        for namespace in namespaces {
+            let there: BTreeSet<ObjectRef> = reader.pods_in(namespace).await?.iter().map(part_of).collect();
+            for part in &there - &members.with_pods {
+                let lineage = reader.lineage_of(&part).await?;
+                if lineage.iter().any(|one| custom.contains(&reference(one)) || is_of_release(one, scope)) {
+                    members.with_pods.insert(part);
+                }
+            }
+        }
+        members.with_pods.retain(|part| part.namespace.as_deref() != Some(NAMESPACE));
+        members.with_condition = &members.with_condition - &members.with_pods;
+        Ok(members)
+    }
+
+    /// The namespaces of its pods.
+    pub fn namespaces(&self) -> BTreeSet<&str> {
+        self.with_pods.iter().filter_map(|part| part.namespace.as_deref()).collect()
+    }
+
+    /// Its pods now.
+    pub async fn pods(&self, reader: &Reader<'_>) -> Result<Vec<Pod>, Failure> {
+        let mut all = Vec::new();
+        for namespace in self.namespaces() {
+            all.extend(reader.pods_in(namespace).await?);
+        }
+        all.retain(|pod| self.with_pods.contains(&part_of(pod)));
+        Ok(all)
+    }
+}
+
+/// The pods that a Service selects, or that its endpoints name if it has no selector.
+async fn behind_service(reader: &mut Reader<'_>, service: &ObjectRef) -> Result<Vec<Pod>, Failure> {
+    let (Some(found), Some(namespace)) = (reader.get(service).await?, service.namespace.clone()) else {
+        return Ok(Vec::new());
+    };
+    if let Ok(labels @ Some(_)) = serde_json::from_value(found["spec"]["selector"].clone()) {
+        return reader
+            .api
+            .pods(&PodSelector { namespace, labels, ..PodSelector::default() }, REQUEST_TIMEOUT)
+            .await;
+    }
+    let mut slices = unless_forbidden(reader.list("EndpointSlice.discovery.k8s.io", Some(&namespace)).await)?;
+    slices.retain(|one| one["metadata"]["labels"]["kubernetes.io/service-name"] == *service.name);
+    let mut pods = reader.pods_in(&namespace).await?;
+    let endpoints = || slices.iter().flat_map(|slice| items(&slice["endpoints"]));
+    pods.retain(|pod| endpoints().any(|one| one["targetRef"]["name"] == name(&pod.metadata)));
+    Ok(pods)
+}

@@ -1,0 +1,165 @@
+//! Reads objects, and follows their `ownerReferences`.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::{
+    Api,
+    api::{DynamicObject, ListParams},
+};
+use recoup_model::cluster::{
+    application::Scope,
+    objects::{ObjectRef, PodSelector},
+    observation::Failure,
+};
+use serde_json::{Value, json};
+
+use crate::kubernetes::{
+    client::{api::REQUEST_TIMEOUT, failure::status},
+    objects::{
+        actions::unless_missing,
+        api::ObjectApi,
+        states::{label, name},
+    },
+};
+
+/// The kinds that keep a number of pods running.
+pub const WORKLOADS: [&str; 4] = ["Deployment.apps", STATEFUL_SET, "DaemonSet.apps", "ReplicaSet.apps"];
+pub const STATEFUL_SET: &str = "StatefulSet.apps";
+/// References may form a circle.
+const MOST_OWNERS: usize = 16;
+
+/// The empty answer in place of a failure for lack of a right.
+pub fn unless_forbidden<T: Default>(answer: Result<T, Failure>) -> Result<T, Failure> {
+    match answer {
+        Err(failure) if status(&failure) == Some(403) => Ok(T::default()),
+        answer => answer,
+    }
+}
+
+/// The items of a list that may be missing.
+pub fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+/// The reference to an object that was read.
+pub fn reference(object: &Value) -> ObjectRef {
+    ObjectRef::of_manifest(object, object["metadata"]["namespace"].as_str())
+}
+
+/// True for a kind, written `Kind.group`, whose controller recoup does not know.
+pub fn is_custom(kind: &str) -> bool {
+    kind.split_once('.').is_some_and(|(_, group)| group.contains('.') && !group.ends_with(".k8s.io"))
+}
+
+/// True if Helm has installed the object as one of the scope's releases.
+pub fn is_of_release(object: &Value, scope: &Scope) -> bool {
+    let noted = &object["metadata"]["annotations"];
+    let mut all = scope.releases.iter();
+    all.any(|(namespace, name)| {
+        noted["meta.helm.sh/release-namespace"] == **namespace && noted["meta.helm.sh/release-name"] == **name
+    })
+}
+
+fn owner(api_version: &str, kind: &str, name: &str, namespace: Option<&str>) -> ObjectRef {
+    ObjectRef::of_manifest(
+        &json!({ "apiVersion": api_version, "kind": kind, "metadata": { "name": name } }),
+        namespace,
+    )
+}
+
+/// What replaces the pod, or else the pod itself. A Deployment is known by its ReplicaSet's name, without a request.
+pub fn part_of(pod: &Pod) -> ObjectRef {
+    let namespace = pod.metadata.namespace.as_deref();
+    let mut owners = pod.metadata.owner_references.iter().flatten();
+    let Some(controller) = owners.find(|one| one.controller == Some(true) && one.kind != "Node") else {
+        return owner("v1", "Pod", name(&pod.metadata), namespace);
+    };
+    let above = [
+        ("pod-template-hash", "apps/v1", "Deployment"),
+        ("rollouts-pod-template-hash", "argoproj.io/v1alpha1", "Rollout"),
+    ];
+    let found =
+        above.into_iter().filter(|_| controller.kind == "ReplicaSet").find_map(|(key, version, kind)| {
+            let name = controller.name.strip_suffix(label(&pod.metadata, key)?)?.strip_suffix('-')?;
+            Some(owner(version, kind, name, namespace))
+        });
+    found.unwrap_or_else(|| owner(&controller.api_version, &controller.kind, &controller.name, namespace))
+}
+
+/// Reads objects of any kind, each at most once.
+pub struct Reader<'a> {
+    pub api: &'a ObjectApi,
+    known: BTreeMap<ObjectRef, Option<Value>>,
+}
+
+impl Reader<'_> {
+    pub fn new(api: &ObjectApi) -> Reader<'_> {
+        Reader { api, known: BTreeMap::new() }
+    }
+
+    /// The reference with its kind as `Kind.group`, and with a namespace only if the kind has one. None if the cluster does
+    /// not have the kind.
+    pub async fn canonical(&self, object: &ObjectRef) -> Result<Option<ObjectRef>, Failure> {
+        let found = unless_missing(self.api.resource(&object.kind, None, REQUEST_TIMEOUT).await)?;
+        Ok(found.map(|found| {
+            let namespace = object.namespace.as_deref().filter(|_| found.namespaced);
+            owner(&found.api.api_version, &found.api.kind, &object.name, namespace)
+        }))
+    }
+
+    /// An object, if it exists.
+    pub async fn get(&mut self, object: &ObjectRef) -> Result<Option<Value>, Failure> {
+        let Some(object) = self.canonical(object).await? else { return Ok(None) };
+        if let Some(known) = self.known.get(&object) {
+            return Ok(known.clone());
+        }
+        let collection = self.api.of(&object, None, REQUEST_TIMEOUT).await?;
+        let found = unless_missing(self.api.within(REQUEST_TIMEOUT, collection.get(&object.name)).await)?;
+        Ok(self.known.entry(object).or_insert(found.map(|found| json!(found))).clone())
+    }
+
+    /// The objects of a kind, in one namespace or in all.
+    pub async fn list(&self, kind: &str, namespace: Option<&str>) -> Result<Vec<Value>, Failure> {
+        let resource = self.api.resource(kind, None, REQUEST_TIMEOUT).await?.api;
+        let collection: Api<DynamicObject> = match namespace {
+            Some(namespace) => Api::namespaced_with(self.api.client(), namespace, &resource),
+            None => Api::all_with(self.api.client(), &resource),
+        };
+        let listed = self.api.list_all(&collection, ListParams::default(), REQUEST_TIMEOUT).await?;
+        let types = DynamicObject::new("", &resource).types;
+        Ok(listed.into_iter().map(|one| json!(DynamicObject { types: types.clone(), ..one })).collect())
+    }
+
+    /// All pods of a namespace.
+    pub async fn pods_in(&self, namespace: &str) -> Result<Vec<Pod>, Failure> {
+        self.api
+            .pods(&PodSelector { namespace: namespace.to_owned(), ..PodSelector::default() }, REQUEST_TIMEOUT)
+            .await
+    }
+
+    /// An object, its owners and theirs, as far as recoup may read them.
+    pub async fn lineage(&mut self, object: Value) -> Result<Vec<Value>, Failure> {
+        let (mut all, mut next) = (vec![object], 0);
+        while let Some(metadata) =
+            all.get(next).filter(|_| next < MOST_OWNERS).map(|one| one["metadata"].clone())
+        {
+            for named in metadata["ownerReferences"].as_array().map_or(&[][..], Vec::as_slice) {
+                let [version, kind, name] =
+                    ["apiVersion", "kind", "name"].map(|key| named[key].as_str().unwrap_or_default());
+                let owner = owner(version, kind, name, metadata["namespace"].as_str());
+                all.extend(unless_forbidden(self.get(&owner).await)?);
+            }
+            next += 1;
+        }
+        Ok(all)
+    }
+
+    /// The lineage of a named object; empty if that cannot be read.
+    pub async fn lineage_of(&mut self, object: &ObjectRef) -> Result<Vec<Value>, Failure> {
+        match unless_forbidden(self.get(object).await)? {
+            Some(found) => self.lineage(found).await,
+            None => Ok(Vec::new()),
+        }
+    }
+}

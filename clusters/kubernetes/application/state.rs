@@ -1,0 +1,143 @@
+//! Reads the state of the application's parts and pods.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
+use recoup_model::cluster::{
+    application::{ApplicationPart, ApplicationPod, ApplicationState, PodStatus},
+    objects::ObjectRef,
+    observation::Failure,
+};
+use serde_json::Value;
+
+use super::{
+    members::{Members, ready_condition},
+    owners::{Reader, STATEFUL_SET, WORKLOADS, part_of, unless_forbidden},
+};
+use crate::kubernetes::objects::states::{
+    containers, deleting, has_ended, label, name, node_of, pod_state, unschedulable,
+};
+
+const GONE: &str = "it does not exist";
+
+/// What earlier states have shown of a part.
+#[derive(Default)]
+pub struct Earlier {
+    most_ready: u32,
+    /// It has an owner, which may remove it on purpose.
+    is_owned: bool,
+}
+
+/// The state, given the members' pods. A controller is read only the first time, and while it lacks pods.
+pub async fn read(
+    reader: &mut Reader<'_>,
+    members: &Members,
+    pods: &[Pod],
+    earlier: &mut BTreeMap<ObjectRef, Earlier>,
+) -> Result<ApplicationState, Failure> {
+    let mut state = ApplicationState::default();
+    for object in &members.with_pods {
+        let own: Vec<&Pod> = pods.iter().filter(|pod| part_of(pod) == *object).collect();
+        let ready = own.iter().map(|pod| u32::from(is_lasting(pod) && status(pod) == PodStatus::Ready)).sum();
+        let mut part = ApplicationPart { object: object.clone(), ready, wanted: None, problem: None };
+        let is_short = earlier.get(object).map(|known| ready < known.most_ready);
+        let mut found = None;
+        if is_short != Some(false) {
+            found = unless_forbidden(reader.get(object).await.map(Some))?;
+        }
+        let known = earlier.entry(object.clone()).or_default();
+        known.most_ready = known.most_ready.max(ready);
+        match (&found, is_short) {
+            (Some(Some(now)), None) => {
+                known.is_owned =
+                    WORKLOADS.contains(&&*object.kind) && now["metadata"]["ownerReferences"].is_array()
+            }
+            (Some(Some(now)), _) => part.wanted = wanted(now),
+            (Some(None), Some(true)) if known.is_owned => part.wanted = Some(0),
+            (Some(None), Some(true)) => part.problem = Some(GONE.to_owned()),
+            _ => {}
+        }
+        let set = found.flatten().filter(|_| object.kind == STATEFUL_SET).unwrap_or_default();
+        state.pods.extend(own.into_iter().map(|pod| describe(pod, &set)));
+        state.parts.push(part);
+    }
+    for object in &members.with_condition {
+        let problem = match reader.get(object).await?.as_ref().map(ready_condition) {
+            None => Some(GONE.to_owned()),
+            Some(Some(ready)) if ready["status"] == "True" => None,
+            Some(ready) => {
+                let reason =
+                    ready.and_then(|one| one["reason"].as_str()).map(|reason| format!(" ({reason})"));
+                Some(format!("it is not Ready{}", reason.unwrap_or_default()))
+            }
+        };
+        state.parts.push(ApplicationPart {
+            object: object.clone(),
+            ready: problem.is_none().into(),
+            wanted: None,
+            problem,
+        });
+    }
+    Ok(state)
+}
+
+fn wanted(controller: &Value) -> Option<u32> {
+    let places = ["/spec/replicas", "/spec/instances", "/status/desiredNumberScheduled"];
+    places.iter().find_map(|place| controller.pointer(place)?.as_u64()?.try_into().ok())
+}
+
+/// False for a pod that is meant to end, such as a Job's.
+fn is_lasting(pod: &Pod) -> bool {
+    pod.spec.as_ref().and_then(|spec| spec.restart_policy.as_deref()).is_none_or(|policy| policy == "Always")
+}
+
+/// The statuses of its init containers and containers.
+pub fn all_containers(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
+    pod.status
+        .iter()
+        .flat_map(|status| status.init_container_statuses.iter().flatten())
+        .chain(containers(pod))
+}
+
+fn status(pod: &Pod) -> PodStatus {
+    let phase = pod.status.as_ref().and_then(|status| status.reason.clone().or(status.phase.clone()));
+    let states = || all_containers(pod).filter(|one| !one.ready).filter_map(|one| one.state.as_ref());
+    let waiting = states().find_map(|state| state.waiting.as_ref()?.reason.as_deref());
+    // A kubelet may show a container in its back-off as terminated.
+    let has_exited = is_lasting(pod) && states().any(|state| state.terminated.is_some());
+    match waiting {
+        _ if has_ended(pod) => PodStatus::Ended(phase.unwrap_or_default()),
+        _ if deleting(&pod.metadata) => PodStatus::Terminating,
+        _ if pod_state(pod).ready => PodStatus::Ready,
+        _ if has_exited || waiting == Some("CrashLoopBackOff") => PodStatus::BackOff,
+        Some(reason) => PodStatus::NotReady(reason.to_owned()),
+        None => PodStatus::NotReady(
+            phase.filter(|phase| phase != "Running").unwrap_or_else(|| "NotReady".to_owned()),
+        ),
+    }
+}
+
+/// `set` is its StatefulSet, if that was read.
+fn describe(pod: &Pod, set: &Value) -> ApplicationPod {
+    let mut states =
+        all_containers(pod).filter(|one| !one.ready).flat_map(|one| one.state.iter().chain(&one.last_state));
+    // Not its message, which may be the end of its log.
+    let ended = states.find_map(|state| state.terminated.as_ref());
+    let ended =
+        ended.map(|one| format!("{}, exit code {}", one.reason.as_deref().unwrap_or("ended"), one.exit_code));
+    let (status, revision) = (status(pod), label(&pod.metadata, "controller-revision-hash"));
+    // A pod that still runs the former template may only be waiting for its turn in an update.
+    let runs = status == PodStatus::NotReady("NotReady".to_owned()) || status == PodStatus::BackOff;
+    let is_former = runs && set["status"]["currentRevision"].as_str() == revision;
+    let is_other = set["status"]["updateRevision"].as_str().is_some_and(|wanted| Some(wanted) != revision);
+    ApplicationPod {
+        of: part_of(pod),
+        name: name(&pod.metadata).to_owned(),
+        uid: pod.metadata.uid.clone().unwrap_or_default(),
+        node: node_of(pod).unwrap_or_default().to_owned(),
+        restarts: all_containers(pod).map(|one| one.restart_count.unsigned_abs()).sum(),
+        detail: unschedulable(pod).map(str::to_owned).or(ended),
+        outdated: status.is_unready() && is_other && !is_former,
+        status,
+    }
+}

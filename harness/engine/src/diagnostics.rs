@@ -1,0 +1,93 @@
+//! Keeps the logs, events and statuses of an experiment that does not pass, in the run's directory.
+
+use std::{collections::BTreeSet, fs, io, path::Path, time::Duration};
+
+use jiff::Timestamp;
+use recoup_clusters::application::{Collected, Component, Log};
+use recoup_model::{
+    action::Process,
+    plan::Plan,
+    result::{Change, Diagnostics, Excerpt, ExperimentResult},
+};
+use tokio::time::timeout;
+
+use crate::{context::Context, sync::blocking};
+
+/// The API may not answer.
+const LIMIT: Duration = Duration::from_secs(90);
+const PROCESSES: [Process; 7] = [
+    Process::Etcd,
+    Process::KubeApiserver,
+    Process::KubeControllerManager,
+    Process::KubeScheduler,
+    Process::KubeProxy,
+    Process::Kubelet,
+    Process::Containerd,
+];
+/// A fault may hit a zone of hundreds of nodes.
+const MOST_COMPONENTS: usize = 24;
+
+/// Collects and writes them; none if there is nothing to keep. A failure here changes no verdict.
+pub(crate) async fn keep(context: &Context, plan: &Plan, result: &ExperimentResult) -> Option<Diagnostics> {
+    let (recorder, components) = (&context.recorder, components(plan, result));
+    let Ok(collected) = timeout(LIMIT, context.application.get()?.collect(&components)).await else {
+        recorder.note("no logs were kept, because the cluster did not answer in time");
+        return None;
+    };
+    if collected.logs.is_empty() && collected.statuses.is_empty() {
+        return None;
+    }
+    let ((around, moment), now, wall) = (result.turning_point(), recorder.clock().now(), Timestamp::now());
+    let excerpt = |log: &Log| {
+        let ago = |at: Timestamp| Duration::try_from(wall.duration_since(at)).unwrap_or_default();
+        // An offset cannot be before the run's start.
+        let recent = log.lines.iter().filter(|(at, _)| ago(*at).as_secs_f64() <= now.seconds());
+        let lines: Vec<_> = recent.map(|(at, text)| (now.minus(ago(*at)), text.clone())).collect();
+        Some(Excerpt::around(&log.of, log.is_application, &lines, around)).filter(|one| !one.lines.is_empty())
+    };
+    let (excerpts, mut missing) =
+        (collected.logs.iter().filter_map(excerpt).collect(), collected.missing.clone());
+    let folder = format!("logs/{}-{}.{}", file_name(&plan.id), plan.trial, plan.earlier.len() + 1);
+    let path = recorder.dir().join(&folder);
+    if let Err(error) = blocking(move || write(&path, &collected)).await {
+        missing.push(format!("{folder} could not be written: {error}"));
+    }
+    Some(Diagnostics { folder, around, moment, excerpts, missing })
+}
+
+/// The components that the faults have hit, and those of unexpected bystanders.
+fn components(plan: &Plan, result: &ExperimentResult) -> Vec<Component> {
+    let mut all: BTreeSet<(&str, &str)> = BTreeSet::new();
+    for fault in &result.faults {
+        let Some(step) = plan.steps.get((fault.step as usize).wrapping_sub(1)) else { continue };
+        let names =
+            PROCESSES.map(Process::program).into_iter().filter(|name| step.has(|effect| effect.hits(name)));
+        let daemons = step.fault().component().map_or(&[][..], Process::containers).iter().copied();
+        all.extend(
+            names.chain(daemons).flat_map(|name| fault.targets.iter().map(move |node| (name, &**node))),
+        );
+    }
+    all.extend(result.bystanders.iter().filter(|one| !one.expected).filter_map(|one| match one.change {
+        Change::NodeNotReady => Some((Process::Kubelet.program(), &*one.who)),
+        Change::LeaderMoves => Some((Process::Etcd.program(), &*one.who)),
+        Change::ContainerRestarts => one.who.split_once(" on "),
+        Change::LeaseMoves => None,
+    }));
+    all.into_iter()
+        .take(MOST_COMPONENTS)
+        .map(|(name, node)| Component { name: name.to_owned(), node: node.to_owned() })
+        .collect()
+}
+
+fn file_name(title: &str) -> String {
+    title.chars().map(|c| if c.is_ascii_alphanumeric() || c == '-' { c } else { '_' }).take(200).collect()
+}
+
+fn write(folder: &Path, collected: &Collected) -> io::Result<()> {
+    fs::create_dir_all(folder)?;
+    for log in &collected.logs {
+        let lines: Vec<String> = log.lines.iter().map(|(at, text)| format!("{at:.3} {text}\n")).collect();
+        fs::write(folder.join(file_name(&log.of) + ".log"), lines.concat())?;
+    }
+    fs::write(folder.join("statuses.txt"), &collected.statuses)
+}

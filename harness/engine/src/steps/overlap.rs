@@ -1,0 +1,74 @@
+//! Undoes faults that overlap on one object.
+//!
+//! The undo of the later fault brings back what the earlier one made of the object. So an earlier fault that ends first
+//! takes back what it can, stays in the undo log, and is undone once more after the later one.
+
+use recoup_clusters::ClusterError;
+use recoup_model::{
+    actions::{Action, ApiAction},
+    cluster::objects::ObjectRef,
+    record::event::Event,
+};
+
+use crate::{
+    context::Context,
+    perform::{PATIENTLY, insist},
+    undo_log::Entry,
+};
+
+/// The object of an undo, and its uid if that is known.
+fn subject(entry: &Entry) -> Option<(&ObjectRef, Option<&str>)> {
+    match &entry.undo {
+        Action::Api(ApiAction::Restore { object, uid, .. }) => Some((object, uid.as_deref())),
+        Action::Api(ApiAction::Remove { object, .. } | ApiAction::Recreate { object, .. }) => {
+            Some((object, None))
+        }
+        _ => None,
+    }
+}
+
+/// A kind has many spellings, so it does not count. One undo too many does no harm.
+fn may_be_same(one: &ObjectRef, other: &ObjectRef) -> bool {
+    one.namespace == other.namespace && one.name == other.name
+}
+
+fn is_covered(entry: &Entry, pending: &[Entry]) -> bool {
+    let Some((object, uid)) = subject(entry) else { return false };
+    let mut later = pending.iter().filter(|other| other.step > entry.step).filter_map(subject);
+    later.any(|(other, other_uid)| {
+        may_be_same(object, other) && uid.zip(other_uid).is_none_or(|(a, b)| a == b)
+    })
+}
+
+/// The undo, for an object that another step may give a new uid.
+pub(super) fn outliving_deletion(context: &Context, mut undo: Action) -> Action {
+    if let Action::Api(ApiAction::Restore { object, uid, .. }) = &mut undo
+        && context.recreated.iter().any(|other| may_be_same(object, other))
+    {
+        *uid = None;
+    }
+    undo
+}
+
+/// Carries out an undo whose time has come, and those that have waited for it. False if the fault had ended by itself.
+pub(super) async fn undo(context: &Context, entry: &Entry) -> Result<bool, ClusterError> {
+    let Context { cluster, recorder, undo_log, .. } = context;
+    let Action::Api(action) = &entry.undo else { return context.undo(entry).await };
+    let mut lasted = true;
+    if is_covered(entry, &undo_log.pending()) {
+        let began = recorder.clock().now();
+        insist(&**cluster, action, PATIENTLY).await?;
+        let (step, node, action) = (entry.step, entry.node.clone(), entry.undo.redacted());
+        recorder.record(Event::Undone { step, node, action, began, ended: recorder.clock().now() });
+        context.overdue.lock().await.insert(entry.id);
+    } else {
+        lasted = context.undo(entry).await?;
+    }
+    let overdue = context.overdue.lock().await;
+    for waiting in undo_log.pending() {
+        if overdue.contains(&waiting.id) && !is_covered(&waiting, &undo_log.pending()) {
+            context.in_flight.undo(cluster, undo_log, &waiting, None).await?;
+        }
+    }
+    Ok(lasted)
+}

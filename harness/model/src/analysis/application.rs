@@ -1,0 +1,159 @@
+//! The states of the user's application over time, and whether it is as whole as before the fault.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use crate::{
+    cluster::{
+        application::{ApplicationPart, ApplicationPod, ApplicationState, PodStatus},
+        objects::ObjectRef,
+    },
+    record::event::{Event, Phase, Record},
+    time::Offset,
+};
+
+/// A controller reacts to a change of its pods within this time.
+const REACTION: Duration = Duration::from_secs(2);
+/// After an outage of the API, a kubelet reports its pods within 10 s. And a container that keeps crashing looks ready
+/// for a moment after each start.
+const DOUBT: Duration = Duration::from_secs(12);
+/// The least time that an application gets to become whole on a healthy cluster.
+const PATIENCE: Duration = Duration::from_secs(120);
+/// The time that a container gets to become ready after its back-off, and a StatefulSet to replace an outdated pod.
+const LAST_CHANCE: Duration = Duration::from_secs(30);
+/// A kubelet's longest back-off.
+const BACK_OFF: Duration = Duration::from_secs(300);
+
+/// What the record says about the application.
+#[derive(Clone, Debug, Default)]
+pub struct History {
+    /// Each new state; none from when it could not be read.
+    pub(crate) states: Vec<(Offset, Option<ApplicationState>)>,
+    /// Why it could last not be read, and whether for lack of a right.
+    pub(crate) failure: Option<(String, bool)>,
+    /// When the wait for it ended.
+    pub(crate) checked: Option<Offset>,
+    /// The least number of ready pods of each part in the baseline.
+    before: BTreeMap<ObjectRef, u32>,
+    /// The number of unready pods at the end of the baseline.
+    unready_before: usize,
+    is_disturbed: bool,
+    /// The state may be deceptive until then.
+    in_doubt: Offset,
+}
+
+/// A part that has fewer ready pods than it had before and still asks for.
+pub(crate) struct Shortfall<'a> {
+    pub(crate) part: &'a ApplicationPart,
+    pub(crate) needed: u32,
+    /// The pod that explains it best.
+    pub(crate) pod: Option<&'a ApplicationPod>,
+}
+
+fn unready(state: &ApplicationState) -> usize {
+    state.pods.iter().filter(|pod| pod.status.is_unready()).count()
+}
+
+impl History {
+    /// Adds a record.
+    pub fn push(&mut self, Record { at, event }: &Record) {
+        match event {
+            Event::ApplicationSeen { state } => {
+                let has_restarted = |last: &ApplicationState| {
+                    let earlier = |pod: &ApplicationPod| last.pods.iter().find(|old| old.uid == pod.uid);
+                    state.pods.iter().any(|pod| pod.restarts > earlier(pod).map_or(0, |old| old.restarts))
+                };
+                let is_doubtful =
+                    self.states.last().is_some_and(|(_, last)| last.as_ref().is_none_or(has_restarted));
+                self.in_doubt = self.in_doubt.max(at.plus(if is_doubtful { DOUBT } else { REACTION }));
+                self.states.push((*at, Some(state.clone())));
+            }
+            Event::ApplicationUnseen { why, forbidden } => {
+                self.failure = Some((why.clone(), *forbidden));
+                self.states.push((*at, None));
+            }
+            Event::ApplicationChecked => self.checked = Some(*at),
+            // An undo at the very end has not shown in the pods yet.
+            Event::Undone { .. } => self.in_doubt = self.in_doubt.max(at.plus(REACTION)),
+            Event::PhaseStarted { phase: Phase::Baseline } => self.before.clear(),
+            Event::PhaseStarted { phase: Phase::Fault } => self.is_disturbed = true,
+            _ => return,
+        }
+        if let Some((_, Some(state))) = self.states.last().filter(|_| !self.is_disturbed) {
+            self.unready_before = unready(state);
+            for part in &state.parts {
+                let least = self.before.entry(part.object.clone()).or_insert(part.ready);
+                *least = part.ready.min(*least);
+            }
+        }
+    }
+
+    /// The last state; none if that cannot be read.
+    pub(crate) fn now(&self) -> Option<&ApplicationState> {
+        self.states.last()?.1.as_ref()
+    }
+
+    /// True if it was seen before the fault.
+    pub(crate) fn is_known(&self) -> bool {
+        !self.before.is_empty()
+    }
+
+    /// Every pod in every state, in the order of time.
+    pub(crate) fn pods(&self) -> impl Iterator<Item = (Offset, &ApplicationPod)> {
+        self.states
+            .iter()
+            .flat_map(|(at, state)| state.iter().flat_map(|state| &state.pods).map(|pod| (*at, pod)))
+    }
+
+    /// What is missing in a state.
+    pub(crate) fn shortfalls<'a>(&self, state: &'a ApplicationState) -> Vec<Shortfall<'a>> {
+        let each = state.parts.iter().filter_map(|part| {
+            let needed = part.wanted.unwrap_or(u32::MAX).min(*self.before.get(&part.object)?);
+            let others = state.pods_of(&part.object).filter(|pod| pod.status != PodStatus::Ready);
+            let pod = others.max_by_key(|pod| (pod.outdated, pod.status.is_unready(), pod.restarts));
+            (part.ready < needed).then_some(Shortfall { part, needed, pod })
+        });
+        each.collect()
+    }
+
+    /// True if one of its pods is being deleted. Such a pod may serve to the end of its grace period.
+    pub fn has_terminating_pod(&self) -> bool {
+        // One that was stuck before the fault is none of its doing.
+        let first = self.states.iter().find_map(|(_, state)| state.as_ref());
+        let is_old = |pod: &ApplicationPod| first.is_some_and(|first| first.pods.contains(pod));
+        self.now().is_some_and(|now| {
+            now.pods.iter().any(|pod| pod.status == PodStatus::Terminating && !is_old(pod))
+        })
+    }
+
+    fn is_whole(&self, now: Offset) -> bool {
+        now >= self.in_doubt && self.now().is_some_and(|state| self.shortfalls(state).is_empty())
+    }
+
+    /// True if nothing that a fault has set in motion goes on: it is whole, and no pod starts or ends.
+    pub fn is_at_rest(&self, now: Offset) -> bool {
+        let starts = self.now().is_some_and(|state| unready(state) > self.unready_before);
+        !self.is_known() || (self.is_whole(now) && !starts && !self.has_terminating_pod())
+    }
+
+    /// True if it is whole, or waiting will not change that. The cluster has been healthy and without faults `since` then.
+    pub fn is_decided(&self, since: Offset, now: Offset) -> bool {
+        let waited = now.since(since);
+        if !self.is_known() || self.is_whole(now) || waited >= BACK_OFF + LAST_CHANCE {
+            return true;
+        }
+        let Some(state) = self.now() else { return waited >= PATIENCE };
+        // A container that exited during the fault must get one start on the healthy cluster.
+        let had_its_chance = |pod: &ApplicationPod| {
+            let own = || self.pods().filter(|(_, one)| one.uid == pod.uid);
+            let then = own().take_while(|(at, _)| *at <= since).last().map_or(0, |(_, one)| one.restarts);
+            match own().find(|(_, one)| one.restarts > then) {
+                Some((at, _)) => now.since(at) >= LAST_CHANCE,
+                None => pod.status != PodStatus::BackOff,
+            }
+        };
+        self.shortfalls(state).iter().any(|one| match one.pod {
+            Some(pod) if pod.outdated => waited >= LAST_CHANCE,
+            pod => waited >= PATIENCE && pod.is_none_or(had_its_chance),
+        })
+    }
+}

@@ -1,0 +1,70 @@
+//! What a plan says about the user's application.
+
+use super::Plan;
+use crate::{
+    cluster::{
+        application::Scope,
+        objects::{ObjectRef, PodSelector},
+    },
+    faults::{Step, Target},
+    streams::{Namespaced, Settings, StreamSpec},
+    suite::SetupStep,
+};
+
+impl Plan {
+    /// What its set-up applies, and what its streams and steps name. Its manifests must have been read.
+    pub fn application(&self) -> Scope {
+        let mut scope = Scope::default();
+        for step in &self.setup {
+            let SetupStep::Apply(apply) = step else { continue };
+            let manifests = apply.loaded.iter().flatten().chain(&apply.objects);
+            scope.objects.extend(manifests.map(|one| ObjectRef::of_manifest(one, Some(apply.namespace()))));
+            scope
+                .releases
+                .extend(apply.helm.iter().map(|helm| (apply.namespace().to_owned(), helm.release.clone())));
+        }
+        self.steps.iter().for_each(|step| add_step(&mut scope, step));
+        self.declared.values().filter_map(StreamSpec::settings).for_each(|one| add_stream(&mut scope, one));
+        scope
+    }
+}
+
+fn add_step(scope: &mut Scope, step: &Step) {
+    if let Some(Target::NodeOf(pods)) = step.on() {
+        scope.pods.insert(pods.clone());
+    }
+    match step {
+        Step::Patch(patch) => scope.objects.extend([patch.object.clone()]),
+        Step::Scale(scale) => scope.objects.extend([scale.object.clone()]),
+        Step::Delete(delete) => scope.objects.extend([delete.object.clone()]),
+        Step::KillPods(kill) => scope.pods.extend(kill.of.clone()),
+        Step::Drain(drain) => scope.pods.extend(drain.of.clone()),
+        Step::Clone(clone) => {
+            let named = clone.deployment.split_once('/');
+            scope.objects.extend(
+                named.map(|(namespace, name)| ObjectRef::namespaced(namespace, "Deployment.apps", name)),
+            );
+        }
+        // What an `apply` step creates is the fault. The others act on nodes, or on recoup's own pods.
+        _ => {}
+    }
+}
+
+fn add_stream(scope: &mut Scope, settings: Settings<'_>) {
+    let mut add_target = |service: &Option<Namespaced>, pods: &Option<PodSelector>| {
+        scope
+            .objects
+            .extend(service.iter().map(|one| ObjectRef::namespaced(&one.namespace, "Service", &one.name)));
+        scope.pods.extend(pods.clone());
+    };
+    match settings {
+        Settings::Http(http) => add_target(&http.service, &http.pods),
+        Settings::ReadyPods(pods) => scope.pods.extend([pods.of()]),
+        Settings::Lease(lease) => {
+            scope.pods.insert(PodSelector { holder_of: Some(lease.0.to_string()), ..PodSelector::default() });
+        }
+        Settings::Reconcile(reconcile) => scope.objects.extend([reconcile.object.clone()]),
+        Settings::Write(write) => scope.objects.extend([write.0.clone()]),
+        Settings::Dns(_) | Settings::Token(_) | Settings::OnWorkers(_) | Settings::CleanUp(_) => {}
+    }
+}

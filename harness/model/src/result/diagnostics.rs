@@ -1,0 +1,81 @@
+//! Logs, events and statuses that explain an experiment that did not pass.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{ExperimentResult, StreamResult};
+use crate::time::Offset;
+
+/// The lines of an excerpt before its moment, and after it.
+const AROUND: usize = 12;
+/// The characters of each of them.
+const WIDTH: usize = 300;
+
+/// What was kept of the application and of the components that were hit.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Diagnostics {
+    /// The folder with the files, within the run's directory.
+    pub folder: String,
+    /// The moment that the excerpts are about.
+    pub around: Offset,
+    /// What happened then, as in `the outage of shop began`.
+    pub moment: String,
+    /// Those of the application come first.
+    pub excerpts: Vec<Excerpt>,
+    /// What could not be read, or was left out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing: Vec<String>,
+}
+
+/// Some lines of a log.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Excerpt {
+    /// Whose log it is.
+    pub of: String,
+    /// False for a component of the cluster.
+    pub is_application: bool,
+    /// The lines, with their times by the clock of their node.
+    pub lines: Vec<(Offset, String)>,
+}
+
+impl Excerpt {
+    /// The lines around a moment. Empty and indented ones, such as those of a stack trace, are left out.
+    pub fn around(of: &str, is_application: bool, lines: &[(Offset, String)], moment: Offset) -> Excerpt {
+        let mut main: Vec<_> =
+            lines.iter().filter(|(_, text)| text.starts_with(|c: char| !c.is_whitespace())).collect();
+        if main.is_empty() {
+            main.extend(lines);
+        }
+        let first_after = main.partition_point(|(at, _)| *at < moment);
+        let near = main.into_iter().take(first_after + AROUND).skip(first_after.saturating_sub(AROUND));
+        let lines = near.map(|(at, text)| (*at, text.chars().take(WIDTH).collect())).collect();
+        Excerpt { of: of.to_owned(), is_application, lines }
+    }
+}
+
+impl ExperimentResult {
+    /// The moment whose log lines are likeliest to explain the verdict, and what happened then.
+    pub fn turning_point(&self) -> (Offset, String) {
+        let longest = |is_declared: bool| {
+            let counts = |one: &&StreamResult| {
+                one.outage_means.is_some() == is_declared && self.decisive.contains(&one.name)
+            };
+            let outages = self
+                .streams
+                .iter()
+                .filter(counts)
+                .flat_map(|one| one.outages.iter().map(move |outage| (one, outage)));
+            let (stream, outage) = outages.max_by_key(|(_, outage)| outage.length(self.ended))?;
+            Some((outage.start(), format!("the outage of {} began", stream.name)))
+        };
+        let harmed =
+            self.application.as_ref().filter(|one| one.whole.cause.is_some()).and_then(|one| one.harmed);
+        longest(true)
+            .or_else(|| Some((harmed?, "the API showed that the application was not whole".to_owned())))
+            .or_else(|| longest(false))
+            .or_else(|| Some((self.faults.first()?.from, "the fault began".to_owned())))
+            .unwrap_or_else(|| (self.ended, "the experiment ended".to_owned()))
+    }
+}
