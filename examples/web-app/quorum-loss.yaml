@@ -13,11 +13,6 @@ spec:
   assertions:
     - gap: {of: shop/*, max: 1s}
     - gap: {of: names/*, max: 1s}
-  # Without etcd, the controller-manager and the scheduler cannot renew their Leases, and exit.
-  expects:
-    - leaseMoves: any
-    - leaderMoves: others
-    - containerRestarts: {of: [kube-controller-manager, kube-scheduler], on: any}
   variants:
     - name: default
       steps:

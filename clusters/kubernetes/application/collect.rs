@@ -134,7 +134,11 @@ async fn events(reader: &Reader<'_>, objects: &[ObjectRef], since: Timestamp) ->
                     text("/message")
                 );
                 lines.extend(
-                    times.into_iter().flatten().filter(|at| *at >= since).map(|at| (at, line.clone())),
+                    times
+                        .into_iter()
+                        .flatten()
+                        .filter(|at| at.as_second() >= since.as_second())
+                        .map(|at| (at, line.clone())),
                 );
             }
         }

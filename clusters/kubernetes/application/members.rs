@@ -14,7 +14,7 @@ use recoup_model::{
 use serde_json::Value;
 
 use super::owners::{
-    Reader, WORKLOADS, is_custom, is_of_release, items, part_of, reference, unless_forbidden,
+    Reader, WORKLOADS, is_custom, is_of_release, items, part_of, reference, settings_of, unless_forbidden,
 };
 use crate::kubernetes::{
     client::api::REQUEST_TIMEOUT,
@@ -37,10 +37,11 @@ pub fn ready_condition(object: &Value) -> Option<&Value> {
 }
 
 impl Members {
-    /// The parts that the scope names, those behind its Services, those that its custom resources and releases own, and
-    /// those in the namespaces that recoup has created for it.
+    /// The parts that the scope names, those behind its Services, those that use its ConfigMaps and Secrets, those that
+    /// its custom resources and releases own, and those in the namespaces that recoup has created for it.
     pub async fn find(reader: &mut Reader<'_>, scope: &Scope) -> Result<Members, Failure> {
         let (mut members, mut pods, mut custom) = (Members::default(), Vec::new(), BTreeSet::new());
+        let mut settings = BTreeSet::new();
         for named in &scope.objects {
             if named.namespace.as_deref() == Some(NAMESPACE) {
                 continue;
@@ -51,6 +52,7 @@ impl Members {
                 "Pod" => {
                     pods.extend(reader.get(&object).await?.and_then(|pod| serde_json::from_value(pod).ok()))
                 }
+                "ConfigMap" | "Secret" => settings.extend([object]),
                 "Namespace" => {
                     let found = unless_forbidden(reader.get(&object).await)?.unwrap_or_default();
                     if found["metadata"]["labels"][MARK].is_string() {
@@ -67,6 +69,12 @@ impl Members {
                 }
                 _ => {}
             }
+        }
+        for namespace in BTreeSet::from_iter(settings.iter().filter_map(|one| one.namespace.as_ref())) {
+            let there = unless_forbidden(reader.pods_in(namespace).await)?;
+            pods.extend(
+                there.into_iter().filter(|pod| settings_of(pod).iter().any(|one| settings.contains(one))),
+            );
         }
         for selector in &scope.pods {
             pods.extend(

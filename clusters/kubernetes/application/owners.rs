@@ -87,6 +87,25 @@ pub fn part_of(pod: &Pod) -> ObjectRef {
     found.unwrap_or_else(|| owner(&controller.api_version, &controller.kind, &controller.name, namespace))
 }
 
+/// The ConfigMaps and Secrets in a pod's volumes and variables.
+pub fn settings_of(pod: &Pod) -> Vec<ObjectRef> {
+    let (spec, namespace) = (json!(pod.spec), pod.metadata.namespace.as_deref().unwrap_or_default());
+    let (mut left, mut found) = (vec![&spec], Vec::new());
+    while let Some(value) = left.pop() {
+        left.extend(items(value));
+        for (key, field) in value.as_object().into_iter().flatten() {
+            let name = field["name"].as_str().or(field["secretName"].as_str());
+            let named = |kind| name.map(|name| ObjectRef::namespaced(namespace, kind, name));
+            match &**key {
+                "secret" | "secretRef" | "secretKeyRef" => found.extend(named("Secret")),
+                "configMap" | "configMapRef" | "configMapKeyRef" => found.extend(named("ConfigMap")),
+                _ => left.push(field),
+            }
+        }
+    }
+    found
+}
+
 /// Reads objects of any kind, each at most once.
 pub struct Reader<'a> {
     pub api: &'a ObjectApi,

@@ -3,13 +3,10 @@
 use std::collections::BTreeSet;
 
 use k8s_openapi::api::core::v1::{Pod, Secret};
-use recoup_model::{
-    cluster::objects::ObjectRef,
-    record::credentials::{HIDDEN, hide_in_urls},
-};
-use serde_json::{Value, json};
+use recoup_model::record::credentials::{HIDDEN, hide_in_urls};
+use serde_json::json;
 
-use super::owners::Reader;
+use super::owners::{Reader, settings_of};
 
 /// A shorter value is part of ordinary words and numbers.
 const SHORTEST: usize = 5;
@@ -21,30 +18,21 @@ const NAMES: [&str; 8] =
 #[derive(Default)]
 pub struct Secrets(Vec<String>);
 
-/// Finds the names of Secrets in a pod's spec, and the values of variables that are named like a password.
-fn search(spec: &Value, names: &mut BTreeSet<String>, values: &mut Vec<String>) {
-    let named = ["/secretKeyRef/name", "/secretRef/name", "/secret/name", "/secret/secretName"];
-    names.extend(named.iter().filter_map(|place| spec.pointer(place)?.as_str()).map(str::to_owned));
-    if spec["name"]
-        .as_str()
-        .is_some_and(|name| NAMES.iter().any(|end| name.to_ascii_lowercase().ends_with(end)))
-    {
-        values.extend(spec["value"].as_str().map(str::to_owned));
-    }
-    let fields = spec.as_object().into_iter().flat_map(|fields| fields.values());
-    fields.chain(spec.as_array().into_iter().flatten()).for_each(|inner| search(inner, names, values));
+/// The values of a pod's variables that are named like a password.
+fn in_variables(pod: &Pod) -> impl Iterator<Item = String> {
+    let containers =
+        pod.spec.iter().flat_map(|spec| spec.init_containers.iter().flatten().chain(&spec.containers));
+    let variables = containers.flat_map(|container| container.env.iter().flatten());
+    variables
+        .filter(|one| NAMES.iter().any(|end| one.name.to_ascii_lowercase().ends_with(end)))
+        .filter_map(|one| one.value.clone())
 }
 
 impl Secrets {
     /// The values of the Secrets that these pods use. Also returns those that could not be read.
     pub async fn of(reader: &mut Reader<'_>, pods: &[Pod]) -> (Secrets, Vec<String>) {
-        let (mut values, mut used, mut unread) = (Vec::new(), BTreeSet::new(), Vec::new());
-        for pod in pods {
-            let (mut names, namespace) =
-                (BTreeSet::new(), pod.metadata.namespace.as_deref().unwrap_or_default());
-            search(&json!(pod.spec), &mut names, &mut values);
-            used.extend(names.iter().map(|name| ObjectRef::namespaced(namespace, "Secret", name)));
-        }
+        let (mut values, mut unread) = (Vec::from_iter(pods.iter().flat_map(in_variables)), Vec::new());
+        let used = BTreeSet::from_iter(pods.iter().flat_map(settings_of).filter(|one| one.kind == "Secret"));
         for secret in used {
             let Ok(found) = reader.get(&secret).await else {
                 unread.push(secret.to_string());

@@ -214,7 +214,7 @@ async fn the_pods_of_a_custom_resource_are_followed_and_those_of_others_are_not(
 async fn logs_are_kept_without_secrets() {
     let secret = object("Secret", "login", json!({ "data": { "key": "aHVudGVyMi1mcm9tLXNlY3JldA==" } }));
     let shop =
-        shop(&[pod("db-0", json!({ "secret": { "secretName": "login" } })), secret], &["shop/pod/db-0"])
+        shop(&[pod("db-0", json!({ "secret": { "secretName": "login" } })), secret], &["shop/secret/login"])
             .await;
     let collected = shop.application.collect(&[]).await;
     let lines: Vec<&str> = collected.logs[0].lines.iter().map(|(_, text)| &**text).collect();

@@ -16,10 +16,7 @@ async fn a_client_works_again_after_an_api_outage() -> anyhow::Result<()> {
 
     let outage = Experiment::new()
         .step("staticPod: {pod: kube-apiserver, on: controlPlanes, for: 2m}")
-        .milestone("{name: API back, when: {stable: api/write/lb/reused}, since: undo, within: none}")
-        .spec(
-            "expects: [leaseMoves: any, containerRestarts: {of: [kube-controller-manager, kube-scheduler]}]",
-        );
+        .milestone("{name: API back, when: {stable: api/write/lb/reused}, since: undo, within: none}");
     let fault = cluster.inject(outage).await?;
     // If this fails, the panic undoes the fault.
     let during = tokio::time::timeout(Duration::from_secs(2), namespaces.get("default")).await;

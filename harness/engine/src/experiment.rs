@@ -170,7 +170,10 @@ pub async fn run(context: &Context, plan: &Plan) -> Result<ExperimentResult, Eng
 /// asked for that.
 async fn examine(context: &Context, plan: &Plan, is_aborted: bool) -> Option<Diagnostics> {
     let application = context.application.get().filter(|_| !context.is_game)?;
-    let result = judge(plan, context.cluster.fingerprint(), &context.recorder.experiment());
+    let mut records = context.recorder.experiment();
+    // The snapshots to compare them with are yet to be taken.
+    records.retain(|record| !matches!(record.event, Event::SnapshotTaken { .. }));
+    let result = judge(plan, context.cluster.fingerprint(), &records);
     let mut kept = None;
     if is_aborted || result.verdict >= Verdict::Inconclusive {
         kept = context.cancel.run_until_cancelled(diagnostics::keep(context, plan, &result)).await.flatten();

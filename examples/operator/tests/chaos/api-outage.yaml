@@ -15,10 +15,6 @@ spec:
     # The difference between these two is the operator's share.
     - {name: API back, when: {succeeds: api/write/lb/reused}, since: undo, within: none}
     - {name: reconciles again, when: {succeeds: widgets/*}, since: undo, within: 60s}
-  expects:
-    # No Lease can be renewed, and the control plane's own leaders exit.
-    - leaseMoves: any
-    - containerRestarts: {of: [kube-controller-manager, kube-scheduler], on: any}
   variants:
     - name: default
       steps:

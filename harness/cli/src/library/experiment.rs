@@ -19,7 +19,7 @@ const FILE: &str = "experiment";
 /// let outage = recoup::Experiment::new()
 ///     .step("staticPod: {pod: kube-apiserver, on: controlPlanes, for: 1m}")
 ///     .milestone("{name: writes back, when: {stable: api/write/lb/reused}, since: undo, within: 1m}")
-///     .spec("expects: [leaseMoves: any, containerRestarts: {on: any}]");
+///     .spec("observe: 2m");
 /// ```
 #[derive(Clone, Debug, Default)]
 #[must_use]

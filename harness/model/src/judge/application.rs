@@ -17,7 +17,7 @@ use crate::{
 /// None if the experiment has no application, or ended before it could be checked.
 pub(super) fn application(timeline: &Timeline, contention: Option<&Contention>) -> Option<ApplicationResult> {
     let history = &timeline.application;
-    let checked = history.checked?;
+    let checked = history.checked.filter(|_| history.now().is_none_or(|state| !state.parts.is_empty()))?;
     let pods = pods(history, checked);
     let whole = match (history.now().filter(|_| history.is_known()), &history.failure) {
         (Some(state), _) => match &history.shortfalls(state)[..] {
