@@ -8,6 +8,7 @@ spec:
     # The back-off is 0, 1, 2 and 4 s with the gate, and 0, 10, 20 and 40 s without it.
     - comesBack: {within: 25s}
     - gap: {of: workload/service/*, max: 2s}
+    - succeeds: {of: workload/service/*, share: 0.9}
   variants:
     - name: default
       steps:

@@ -13,6 +13,7 @@ spec:
     - {name: drained, when: deleted, within: 20s}
   assertions:
     - gap: {of: shop/*, max: 1s}
+    - succeeds: {of: shop/*, share: 0.9}
   variants:
     - name: together
       setup: [apply: {files: [deploy/together.yaml]}]

@@ -13,6 +13,8 @@ spec:
   assertions:
     - gap: {of: shop/*, max: 1s}
     - gap: {of: names/*, max: 1s}
+    - succeeds: {of: shop/*, share: 0.9}
+    - succeeds: {of: names/*, share: 0.9}
   # Without etcd, the controller-manager and the scheduler cannot renew their Leases, and exit.
   expects:
     - leaseMoves: any

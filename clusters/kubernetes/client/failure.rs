@@ -96,6 +96,8 @@ pub fn from_status(status: u16, body: &[u8]) -> Failure {
         .ok()
         .and_then(|status| status["message"].as_str().map(str::to_owned))
         .unwrap_or_else(|| String::from_utf8_lossy(body).trim().to_owned());
+    // Go's servers begin their text with the status.
+    let text = text.strip_prefix(&format!("{status} ")).unwrap_or(&text);
     Failure::new(class, format!("{status} {text}"))
 }
 

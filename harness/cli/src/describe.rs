@@ -74,7 +74,12 @@ pub fn assertion(assertion: &Assertion) -> String {
             format!("{} to its undo, {} of {} fail", after_fault(s.after), percent(s.share), s.of.0)
         }
         Assertion::Succeeds(s) => {
-            format!("{} to its undo, {} of {} succeed", after_fault(s.after), percent(s.share), s.of.0)
+            format!(
+                "{} to its undo or else the end, {} of {} succeed",
+                after_fault(s.after),
+                percent(s.share),
+                s.of.0
+            )
         }
         Assertion::SameLeader(_) => "the same raft leader throughout".into(),
         Assertion::NoLostWrites(_) => {

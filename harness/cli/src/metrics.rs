@@ -1,6 +1,7 @@
 //! Prometheus metrics of streams, and the server of `--listen`.
 
 use std::{
+    collections::VecDeque,
     convert::Infallible,
     net::SocketAddr,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -32,6 +33,8 @@ use tokio::{net::TcpListener, time::sleep};
 const PAUSE: Duration = Duration::from_secs(1);
 /// In seconds, from a request to the start of a pod. They are few, because a cluster has dozens of streams.
 const RESPONSE_BUCKETS: [f64; 7] = [0.01, 0.1, 1.0, 2.5, 5.0, 10.0, 30.0];
+/// So many failed attempts of a stream are remembered: 17 minutes of an `http` stream.
+const REMEMBERED: usize = 10_000;
 const OUTCOMES: [&str; 3] = ["answered", "failed", "lost by recoup"];
 
 /// Creates metrics, and has them all.
@@ -64,10 +67,14 @@ impl Metrics {
 }
 
 /// Whether a stream is out.
+#[derive(Default)]
 struct Outage {
     /// When the last answered attempt was sent.
     last_answered: Offset,
     failing_since: Option<Instant>,
+    period: Duration,
+    /// When the latest failed attempts were sent.
+    failed: VecDeque<Offset>,
 }
 
 /// The metrics of the streams that are running.
@@ -111,9 +118,9 @@ impl StreamMetrics {
 
     /// Names the streams that run from now on.
     pub fn begin(&self, streams: &[Stream]) {
-        let answering = || Outage { last_answered: Offset::default(), failing_since: None };
+        let answering = |stream: &Stream| Outage { period: stream.rate.period.0, ..Outage::default() };
         let mut running = self.streams();
-        *running = streams.iter().map(|stream| (stream.name.clone(), answering())).collect();
+        *running = streams.iter().map(|stream| (stream.name.clone(), answering(stream))).collect();
         self.outages.reset();
         for Stream { name, .. } in streams {
             self.responses.with_label_values(&[name]);
@@ -134,8 +141,7 @@ impl StreamMetrics {
                 self.responses
                     .with_label_values(&[name.as_str()])
                     .observe(sample.done.since(sample.due).as_secs_f64());
-                *outage =
-                    Outage { last_answered: outage.last_answered.max(sample.sent), failing_since: None };
+                (outage.last_answered, outage.failing_since) = (outage.last_answered.max(sample.sent), None);
                 answered
             }
             Some(failure) if failure.class == FailureClass::Observer => lost,
@@ -145,6 +151,8 @@ impl StreamMetrics {
                     let began = Instant::now().checked_sub(sample.done.since(sample.sent));
                     outage.failing_since = outage.failing_since.or(began);
                 }
+                outage.failed.push_front(sample.sent);
+                outage.failed.truncate(REMEMBERED);
                 failed
             }
         };
@@ -157,6 +165,15 @@ impl StreamMetrics {
             .iter()
             .filter_map(|(name, outage)| Some((name.clone(), outage.failing_since?.elapsed())))
             .collect()
+    }
+
+    /// Each stream, and for how much of the last `window` it has failed: a period for each failed attempt.
+    pub fn failed_within(&self, window: Duration) -> Vec<(String, Duration)> {
+        let failed = |outage: &Outage| {
+            let now = outage.last_answered.max(outage.failed.front().copied().unwrap_or_default());
+            outage.period * outage.failed.iter().filter(|sent| now.since(**sent) < window).count() as u32
+        };
+        self.streams().iter().map(|(name, outage)| (name.clone(), failed(outage))).collect()
     }
 
     /// All metrics, as Prometheus reads them.

@@ -7,6 +7,10 @@ spec:
   probes:
     scheduling: {enabled: true}
   observe: 90s
+  assertions:
+    # `gap` limits the longest outage, and `succeeds` the sum of many short ones.
+    - gap: {of: workload/service/*, max: 5s}
+    - succeeds: {of: workload/service/*, share: 0.9}
   variants:
     - name: default
       steps:

@@ -133,8 +133,8 @@ impl<'a> Blocks<'a> {
             earlier.for_each(|text| self.body([text], 1));
         } else {
             let failed = experiment.verdict == Verdict::Fail;
-            // The summary of the others is their first reason.
-            let reasons = experiment.reasons.iter().skip(usize::from(!failed));
+            let reasons = figures::further_reasons(experiment).into_iter();
+            let reasons = reasons.filter(|reason| !figures::is_summarized_milestone(experiment, reason));
             let reasons = reasons.map(|reason| format!("- {reason}"));
             // The reason of a regression has the times of its tries.
             let confirming = !figures::regressions(experiment).is_empty();

@@ -10,6 +10,7 @@ use recoup_model::{
         BASELINE, BYSTANDER, Cure, ExperimentResult, FaultWindow, Measure, MilestoneResult, Outage,
         RunResult, StreamResult, Verdict, Verdicts,
     },
+    streams::is_declared,
     suite::{Since, When, Within},
     time::Offset,
 };
@@ -194,6 +195,25 @@ fn user_outage(experiment: &ExperimentResult, views: &[(&str, &str)]) -> Option<
     }
 }
 
+/// Outages that are less than this apart are one time of trouble.
+const CALM: Duration = Duration::from_secs(5);
+
+/// The worst time in which the stream failed again and again, as in `50 % of 20 s`, if its `worst` outage understates that.
+fn on_and_off(experiment: &ExperimentResult, stream: &StreamResult, worst: &Outage) -> Option<String> {
+    let ended = experiment.ended;
+    let alike = outages_since(stream, fault_time(experiment)).filter(|one| is_slow(one) == is_slow(worst));
+    let all: Vec<&Outage> = alike.collect();
+    let down = |run: &[&Outage]| run.iter().map(|one| one.length(ended)).sum::<Duration>();
+    let runs = all.chunk_by(|one, next| next.start().since(one.end().unwrap_or(ended)) < CALM);
+    let run = runs.max_by_key(|run| down(run)).filter(|run| down(run) > worst.length(ended) * 2)?;
+    let span = run.last()?.end().unwrap_or(ended).since(run.first()?.start());
+    Some(format!(
+        "{:.0} % of {}",
+        (down(run).div_duration_f64(span) * 100.0).clamp(1.0, 99.0),
+        duration(span)
+    ))
+}
+
 fn describe_outage(
     experiment: &ExperimentResult,
     stream: &StreamResult,
@@ -208,11 +228,16 @@ fn describe_outage(
         what.push_str(" on a kept connection");
     }
     let ended = if worst.to.is_some() { "" } else { ", until observation ended" };
+    let length = duration(worst.length(experiment.ended));
+    let error = worst.error.as_ref().map(|error| format!(" ({error})")).unwrap_or_default();
     // Many short outages are worse than the longest of them.
+    if let Some(share) = on_and_off(experiment, stream, worst) {
+        return format!("{what} for {share}, at most {length} at a time{ended}{error}");
+    }
     let outages = outages_since(stream, fault_time(experiment));
     let number: u64 = outages.filter(|one| is_slow(one) || !is_slow(worst)).map(|outage| outage.failed).sum();
     let all = if number > 2 * worst.failed { format!(" ({number} {counted} in all)") } else { String::new() };
-    format!("{what} for {}{ended}{all}", duration(worst.length(experiment.ended)))
+    format!("{what} for {length}{ended}{all}{error}")
 }
 
 /// The outages of the API and of the workload, as clauses. If there were none, the second one says so.
@@ -225,7 +250,8 @@ fn user_outages(experiment: &ExperimentResult) -> [Option<String>; 2] {
                 && matches!(one.measure, Measure::Measured { .. })
         });
     let workload = user_outage(experiment, &WORKLOAD).or(pods.filter(|_| !replaced));
-    if workload.is_some() || experiment.streams.is_empty() {
+    // Readers would take "the workload" for their application.
+    if workload.is_some() || experiment.streams.is_empty() || has_declared_outage(experiment) {
         return [api, workload];
     }
     let asked = experiment.streams.iter().any(|stream| stream.name.starts_with("workload/"));
@@ -241,24 +267,35 @@ fn user_outages(experiment: &ExperimentResult) -> [Option<String>; 2] {
     [api, quiet.map(str::to_owned)]
 }
 
-/// The longest outage of each declared stream since the fault, as clauses, and then one for those that had none.
-pub(crate) fn declared_outages(experiment: &ExperimentResult) -> Vec<String> {
-    let name = |stream: &StreamResult| stream.name.split('/').next().unwrap_or_default().to_owned();
-    // Its outage includes the baseline. A milestone has its time.
+/// The declared streams, without those that fail at first: their outage includes the baseline, and a milestone has its time.
+fn declared(experiment: &ExperimentResult) -> impl Iterator<Item = &StreamResult> {
     let fails_at_first = |stream: &StreamResult| {
         let began = stream.outages.first().zip(experiment.faults.first());
         stream.p50.is_none() && began.is_some_and(|(outage, fault)| outage.start_high < fault.from)
     };
-    let declared: Vec<&StreamResult> =
-        experiment.streams.iter().filter(|one| one.outage_means.is_some() && !fails_at_first(one)).collect();
+    experiment.streams.iter().filter(move |one| one.outage_means.is_some() && !fails_at_first(one))
+}
+
+fn has_declared_outage(experiment: &ExperimentResult) -> bool {
+    declared(experiment).any(|stream| outages_since(stream, fault_time(experiment)).next().is_some())
+}
+
+/// The longest outage of each declared stream since the fault, as clauses, and then one for those that had none.
+pub(crate) fn declared_outages(experiment: &ExperimentResult) -> Vec<String> {
+    let name = |stream: &StreamResult| stream.name.split('/').next().unwrap_or_default().to_owned();
+    let declared: Vec<&StreamResult> = declared(experiment).collect();
     let (mut clauses, mut calm) = (Vec::new(), Vec::new());
     for senders in declared.chunk_by(|a, b| name(a) == name(b)) {
-        let outages = senders
-            .iter()
-            .flat_map(|one| outages_since(one, fault_time(experiment)).map(move |outage| (one, outage)));
+        let outages = |one| outages_since(one, fault_time(experiment));
+        let down = |one| outages(one).map(|outage| outage.length(experiment.ended)).sum::<Duration>();
+        let all = senders.iter().flat_map(|one| outages(one).map(move |outage| (*one, outage)));
         let name = name(senders[0]);
-        match outages.max_by_key(|(_, outage)| outage.length(experiment.ended)) {
+        match all.max_by_key(|(_, outage)| outage.length(experiment.ended)) {
             Some((stream, worst)) => {
+                // Another worker may have had shorter outages, and far more of them.
+                let flapping =
+                    senders.iter().copied().filter(|one| on_and_off(experiment, one, worst).is_some());
+                let stream = flapping.max_by_key(|one| down(one)).unwrap_or(stream);
                 let what = stream.outage_means.as_deref().unwrap_or_default();
                 clauses.push(format!("stream {name}: {}", describe_outage(experiment, stream, worst, what)));
             }
@@ -306,19 +343,25 @@ pub fn summarize(experiment: &ExperimentResult) -> String {
     let grown = experiment.assertions.iter().filter(|one| one.name == "growth" && !failed(one.verdict));
     parts.extend(grown.map(|one| one.detail.clone()));
     if parts.is_empty() && experiment.milestones.is_empty() {
-        // Skip `gap` assertions, which the outages below would repeat.
+        // Skip the assertions that the outages below would repeat.
+        let is_repeated =
+            |name: &str| name.starts_with("gap ") || name.strip_prefix("succeeds ").is_some_and(is_declared);
         let mut passed = experiment.assertions.iter().filter(|one| one.verdict == Verdict::Pass);
-        let assertion = passed.find(|one| !one.name.starts_with("gap "));
+        let assertion = passed.find(|one| !is_repeated(&one.name));
         parts.extend(assertion.map(|one| one.detail.clone()));
     }
     let [api, workload] = user_outages(experiment);
+    // The line of a passed experiment has room for its first clauses only, and the user's own outages matter most.
+    let own =
+        has_declared_outage(experiment).then(|| if failed(experiment.verdict) { parts.len() } else { 0 });
     parts.extend(api);
     parts.extend(reached.into_iter().take(2).map(describe_milestone));
     // A failed `gap` has already named its stream's outage.
     let said =
         parts.first().and_then(|first| first.split([':', '/']).next()).map(|stream| format!("{stream}:"));
     let is_new = |clause: &String| said.as_ref().is_none_or(|said| !clause.starts_with(said));
-    parts.extend(declared_outages(experiment).into_iter().filter(is_new));
+    let own = own.unwrap_or(parts.len());
+    parts.splice(own..own, declared_outages(experiment).into_iter().filter(is_new));
     parts.extend(workload);
     let mut compared = experiment.assertions.iter().filter(|one| one.name.starts_with(BASELINE));
     if experiment.verdict == Verdict::Pass && compared.next().is_some() {
@@ -328,6 +371,28 @@ pub fn summarize(experiment: &ExperimentResult) -> String {
         parts.push(format!("verdict after {} tries", experiment.earlier.len() + 1));
     }
     sentence(&parts.join("; "))
+}
+
+/// The reasons that say more than the experiment's [`summarize`]d sentence.
+pub(crate) fn further_reasons(experiment: &ExperimentResult) -> Vec<&String> {
+    if experiment.verdict != Verdict::Fail {
+        return experiment.reasons.iter().skip(1).collect();
+    }
+    let summary = summarize(experiment).to_lowercase();
+    let has = |text: &str| !text.is_empty() && summary.contains(&text.to_lowercase());
+    let said = experiment.assertions.iter().chain(&experiment.invariants).filter(|one| has(&one.detail));
+    let said: Vec<String> = said.map(|one| format!("{}: {}", one.name, one.detail)).collect();
+    experiment.reasons.iter().filter(|reason| !has(reason) && !said.contains(reason)).collect()
+}
+
+/// True if the reason is only the time and the budget of a milestone that the summary has, which lacks just its bounds.
+pub(crate) fn is_summarized_milestone(experiment: &ExperimentResult, reason: &str) -> bool {
+    let mut missed =
+        key_milestones(experiment).into_iter().filter(|one| one.verdict == Verdict::Fail).take(2);
+    experiment.verdict == Verdict::Fail
+        && experiment.debrief.is_none()
+        && reason.matches("; ").count() < 2
+        && missed.any(|one| reason.starts_with(&format!("{}: ", one.milestone.name)))
 }
 
 /// The milestones that failed by a baseline file.

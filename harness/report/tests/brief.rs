@@ -1,6 +1,6 @@
 //! The short text at the end of a run.
 
-use recoup_model::result::{ExperimentResult, Verdict};
+use recoup_model::result::{AssertionResult, ExperimentResult, Outage, StreamResult, Verdict};
 use recoup_report::{brief, summarize, summary, terminal};
 
 use crate::{fixtures, runs};
@@ -111,4 +111,44 @@ fn simulated_experiments_are_marked_only_among_real_ones() {
     let mut run = fixtures::mixed();
     run.experiments[4].simulated = true;
     assert!(brief(&run).contains("kubelet/down (SIMULATED)\n"));
+}
+
+/// An experiment in which the stream `shop` gets a 404 from each of these moments on, for half a second.
+fn shop(verdict: Verdict, moments: std::ops::Range<u32>) -> ExperimentResult {
+    let mut one = fixtures::bare("a/b", "", verdict, 0.0, 60.0);
+    let out = |from: f64| Outage {
+        error: Some("404 page not found".into()),
+        ..fixtures::outage(from, Some(from + 0.5), 5, &[("rejected", 5)])
+    };
+    let shop = fixtures::stream("shop/w1", moments.map(f64::from).map(out).collect());
+    one.streams = fixtures::streams(|_| Vec::new());
+    one.streams.push(StreamResult { outage_means: Some("requests failed".into()), ..shop });
+    one
+}
+
+#[test]
+fn many_short_outages_are_given_with_their_share_and_duration() {
+    assert_eq!(
+        summarize(&shop(Verdict::Pass, 10..30)),
+        "Stream shop: requests failed for 51 % of 19.5 s, at most 500 ms at a time (404 page not found)."
+    );
+}
+
+#[test]
+fn a_failure_says_its_cause_once() {
+    let (mut one, detail) =
+        (shop(Verdict::Fail, 10..11), "stream shop/w1: requests failed (404 page not found)");
+    let name = "gap shop/*".to_owned();
+    one.reasons = vec![format!("{name}: {detail}"), "another reason".into()];
+    one.assertions = vec![AssertionResult {
+        name,
+        verdict: Verdict::Fail,
+        cause: None,
+        detail: detail.into(),
+        measure: None,
+    }];
+    let run = fixtures::run(vec![one]);
+    for text in [brief(&run), terminal(&run)] {
+        assert_eq!(["404", "another reason"].map(|part| text.matches(part).count()), [1, 1], "{text}");
+    }
 }

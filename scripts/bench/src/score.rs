@@ -241,6 +241,7 @@ mod tests {
             end_low: Offset(to - 10_000),
             failed: 3,
             reasons: Vec::new(),
+            error: None,
             likely_start: Some(Offset(from - 5_000)),
             likely_end: Some(Offset(to - 5_000)),
         }

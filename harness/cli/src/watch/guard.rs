@@ -21,6 +21,9 @@ use crate::{metrics::StreamMetrics, user_file};
 /// The annotation of the namespace kube-system that pauses every watch. Its value is the reason.
 const PAUSE: &str = "recoup.dev/pause";
 
+/// Short outages add up within so many times `--guard-outage`.
+const WINDOW: u32 = 4;
+
 /// Why a watch is suspended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reason {
@@ -97,12 +100,19 @@ impl Guards {
             .then(|| Reason::Hours.because(format!("rounds run only {}", self.allowed)))
     }
 
-    /// Objects if one of the guard's streams has been out for too long.
+    /// Objects if one of the guard's streams has been out for too long, at once or in parts.
     pub fn outage(&self, running: &StreamMetrics) -> Option<Suspension> {
         let is_guard = |stream: &str| self.streams.contains_key(stream.split('/').next().unwrap_or_default());
-        let (name, _) =
-            running.outages().into_iter().find(|(name, out)| is_guard(name) && *out >= self.outage.0)?;
-        Some(Reason::Stream.because(format!("the stream {name} has been out for {}", self.outage)))
+        let (most, window) = (self.outage, Span(self.outage.0.saturating_mul(WINDOW)));
+        let at_once = running.outages().into_iter().find(|(name, out)| is_guard(name) && *out >= most.0);
+        if let Some((name, _)) = at_once {
+            return Some(Reason::Stream.because(format!("the stream {name} has been out for {most}")));
+        }
+        let mut in_parts = running.failed_within(window.0).into_iter();
+        let (name, _) = in_parts.find(|(name, out)| is_guard(name) && *out > most.0)?;
+        Some(
+            Reason::Stream.because(format!("the stream {name} has been out for {most} of the last {window}")),
+        )
     }
 
     pub async fn queries(&self) -> Objection {
@@ -146,4 +156,39 @@ pub async fn pause(api: &dyn Objects) -> Objection {
     Ok(why.map(|why| {
         Reason::Pause.because(format!("the namespace kube-system has the annotation {PAUSE}={why:?}"))
     }))
+}
+
+#[cfg(test)]
+mod tests {
+    use recoup_model::{
+        cluster::observation::{Failure, FailureClass},
+        record::event::{Event, Record, Sample},
+        time::Offset,
+    };
+
+    use super::*;
+    use crate::metrics::Metrics;
+
+    /// The attempt at which the guard objects, if one in `every` fails for a minute.
+    fn trips(every: u64, class: FailureClass) -> Option<u64> {
+        let mut streams = Streams::new();
+        streams::load("f", "shop: {http: {url: 'http://shop.example'}}", &mut streams).unwrap();
+        let running = StreamMetrics::new(Metrics::default()).unwrap();
+        running.begin(&streams::streams(&streams, &[], &[]));
+        let (allowed, runtime) = (Allowed::new(None, None, None).unwrap(), Handle::current());
+        let guards = Guards { allowed, streams, outage: Span::seconds(5), queries: Vec::new(), runtime };
+        (1..600).find(|number| {
+            let at = Offset::default().plus(Span::millis(number * 100).0);
+            let failure = (number % every == 0).then(|| Failure::new(class, "no"));
+            let sample = Sample { stream: 0, due: at, sent: at, done: at, observed: None, failure };
+            running.count(&Record { at, event: Event::Sample(sample) });
+            guards.outage(&running).is_some()
+        })
+    }
+
+    #[tokio::test]
+    async fn a_guard_trips_if_every_other_request_fails() {
+        assert_eq!(trips(2, FailureClass::Refused), Some(102));
+        assert_eq!([trips(5, FailureClass::Refused), trips(2, FailureClass::Observer)], [None; 2]);
+    }
 }

@@ -36,6 +36,8 @@ pub struct Attempt {
     /// while it runs.
     pub operation: bool,
     pub outcome: Outcome,
+    /// The message of its failure, in a stream that the suite declares.
+    pub error: Option<Arc<str>>,
 }
 
 impl Attempt {

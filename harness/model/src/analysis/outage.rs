@@ -135,7 +135,33 @@ fn outage(before: &[&Attempt], bad: &[&Attempt], after: &[&Attempt], usual: Dura
     let mut reasons: Vec<(String, u64)> = counts.into_iter().collect();
     reasons.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
     let failed = bad.len() as u64;
-    Outage { from: first, to, start_low, start_high, end_low, failed, reasons, likely_start, likely_end }
+    let error = reasons.first().and_then(|(reason, _)| usual_error(bad, reason));
+    Outage {
+        from: first,
+        to,
+        start_low,
+        start_high,
+        end_low,
+        failed,
+        reasons,
+        error,
+        likely_start,
+        likely_end,
+    }
+}
+
+/// The most frequent message of the attempts that failed for that reason, in one line.
+fn usual_error(bad: &[&Attempt], reason: &str) -> Option<String> {
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    for attempt in bad {
+        if let (Some(error), Outcome::Bad(class)) = (&attempt.error, &attempt.outcome)
+            && class.to_string() == reason
+        {
+            *counts.entry(error).or_default() += 1;
+        }
+    }
+    let (error, _) = counts.into_iter().max_by_key(|(_, count)| *count)?;
+    Some(error.split_whitespace().collect::<Vec<_>>().join(" ")).filter(|error| !error.is_empty())
 }
 
 /// The estimated end, given the failed attempts, the first good answer after them, and the first answer of any kind.

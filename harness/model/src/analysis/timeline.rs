@@ -84,7 +84,11 @@ impl Series {
         let Sample { due, sent, done, .. } = *sample;
         let late = sent.plus(self.stream.rate.patience());
         let operation = self.stream.observation.is_sequential();
-        let mut attempt = Attempt { due, sent, done, late, stalled: Duration::ZERO, operation, outcome };
+        let is_declared = matches!(self.stream.observation, Observation::Declared { .. });
+        let error =
+            sample.failure.as_ref().filter(|_| is_declared).map(|failure| failure.message.as_str().into());
+        let mut attempt =
+            Attempt { due, sent, done, late, stalled: Duration::ZERO, operation, outcome, error };
         stalls.apply(&mut attempt, &self.stream.rate);
         let at = self.attempts.iter().rposition(|other| other.sent <= attempt.sent).map_or(0, |n| n + 1);
         self.attempts.insert(at, attempt);
@@ -504,6 +508,11 @@ impl Timeline {
     /// The end of the last fault's injection.
     pub(crate) fn last_injection(&self) -> Option<Offset> {
         self.decisive().filter_map(|(_, trace)| trace).flat_map(|t| &t.injected).map(|i| i.ended).max()
+    }
+
+    /// True if a fault from which times are measured has a duration.
+    pub(crate) fn has_lasting_fault(&self) -> bool {
+        self.decisive().any(|(step, _)| step.duration().is_some())
     }
 
     /// The start of the first undo; an error if there was none.

@@ -213,7 +213,9 @@ fn check_outage(
         Some(outage) => format!("stream {}: {outage} for", observation.stream()),
         None => describe(observation, is_slow),
     };
-    let detail = format!("{what} {measure}, {count} ({}){sent}{stalled}", reasons.join(", "));
+    let mostly = if reasons.len() > 1 { "mostly " } else { "" };
+    let why = outage.error.as_ref().map_or_else(|| reasons.join(", "), |error| format!("{mostly}{error}"));
+    let detail = format!("{what} {measure}, {count} ({why}){sent}{stalled}");
     let lasted = Some((outage.from, to));
     (AssertionOutcome { verdict, detail, measure: Some(measure), lasted, cause }, value)
 }
@@ -256,7 +258,10 @@ fn unseen_longer(matching: &[&Series], max: Span, fault: BoundedTime, end: Offse
 /// The share of attempts that count. The stream with the smallest share decides.
 fn share(timeline: &Timeline, settings: &Share, counts: fn(&Attempt) -> bool, word: &str) -> Judged {
     let matching = timeline.require(&settings.of)?;
-    let undo = timeline.first_undo()?;
+    let (undo, when) = match timeline.has_lasting_fault() {
+        true => (timeline.first_undo()?, "while the fault lasted"),
+        false => (timeline.ended(), "after the fault"),
+    };
     let from = timeline.last_injection().unwrap_or_default().plus(settings.after.0);
     let mut least: Option<(f64, usize, usize, &str)> = None;
     for series in matching {
@@ -264,7 +269,7 @@ fn share(timeline: &Timeline, settings: &Share, counts: fn(&Attempt) -> bool, wo
             during(&series.attempts, from, undo).filter(|attempt| attempt.good() || attempt.bad()).collect();
         let (name, all) = (series.stream.name.as_str(), counted.len());
         if all < MIN_ATTEMPTS {
-            return Err(format!("{name}: only {all} attempts while the fault lasted"));
+            return Err(format!("{name}: only {all} attempts {when}"));
         }
         let hits = counted.iter().filter(|attempt| counts(attempt)).count();
         let share = hits as f64 / all as f64;
@@ -275,7 +280,7 @@ fn share(timeline: &Timeline, settings: &Share, counts: fn(&Attempt) -> bool, wo
     let (share, hits, count, stream) = least.ok_or("no stream was observed")?;
     let percent = |share: f64| format!("{:.1} %", share * 100.0);
     let detail = format!(
-        "{stream}: {hits} of {count} attempts {word} while the fault lasted ({}); at least {} required",
+        "{stream}: {hits} of {count} attempts {word} {when} ({}); at least {} required",
         percent(share),
         percent(settings.share)
     );

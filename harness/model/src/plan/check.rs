@@ -228,7 +228,7 @@ fn assertion(one: &Assertion, spec: &ExperimentSpec, variant: &Variant, at: &str
         Assertion::Fails(share) | Assertion::Succeeds(share) => {
             let message = format!("{} is not between 0 and 1", share.share);
             found.refuse(!(0.0..=1.0).contains(&share.share), format!("{at}.share"), message);
-            found.refuse(!lasts, &at, instant);
+            found.refuse(!lasts && matches!(one, Assertion::Fails(_)), &at, instant);
         }
         Assertion::Slowdown(settings) => {
             let given = [("p50", settings.p50), ("p90", settings.p90), ("p99", settings.p99)];

@@ -68,6 +68,9 @@ pub struct Outage {
     pub failed: u64,
     /// The reasons of the failures with their numbers, the most frequent first.
     pub reasons: Vec<(String, u64)>,
+    /// In a stream that the suite declares: the most frequent message of the first reason, as in `404 page not found`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
     /// The estimated start, between `startLow` and `startHigh`; see [`crate::analysis::outage`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub likely_start: Option<Offset>,

@@ -231,7 +231,7 @@ pub enum Assertion {
     Gap(Gap),
     /// Attempts fail during the fault.
     Fails(Share),
-    /// Attempts succeed during the fault.
+    /// A share of the attempts succeeds during the fault or, if no fault has a duration, until observation ends.
     Succeeds(Share),
     /// The raft leader does not change.
     SameLeader(Nothing),
