@@ -5,5 +5,6 @@ pub mod containers;
 mod engine;
 pub mod lock;
 mod pipe;
+pub mod pod_commands;
 
 pub use engine::{ContainerRun, Docker, EXEC_LIMIT, Stdin, failed, host, succeeded};

@@ -29,6 +29,7 @@ use crate::{
     kubernetes::{
         HttpStream, check_local_inputs,
         client::{api::Server, failure::timed_out},
+        observe::declared::check_consent,
         observe::{reads::read_call, substitutes::Substitutes, writes::remove_guest_objects},
         state::KubernetesCluster,
     },
@@ -128,11 +129,14 @@ fn check_declared(options: &ObservationOptions) -> Result<(), ClusterError> {
             "the workers send it, which needs recoup's pods there: add --workload-image"
         } else if stream.reconcile.is_some() && options.read_only {
             "it changes an object: leave out --read-only"
+        } else if stream.exec.is_some() && options.read_only {
+            "its command may change something: leave out --read-only"
         } else {
             continue;
         };
         return Err(ClusterError::Stream { name: name.clone(), why: why.to_owned() });
     }
+    check_consent(&options.declared)?;
     check_local_inputs(&options.declared)
 }
 

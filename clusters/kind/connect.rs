@@ -22,6 +22,7 @@ use recoup_model::{
     },
     record::processors::Processors,
 };
+use recoup_node::pod_command::{PodCommand, Ran};
 use rustls::ClientConfig;
 use tokio::sync::Mutex;
 
@@ -30,7 +31,7 @@ use super::{
     command::Kind,
     configuration,
     containers::{Container, control_planes, load_balancer, nodes},
-    docker::Docker,
+    docker::{Docker, pod_commands::PodCommands},
     network,
     nodes::KindNodes,
     ownership::ClusterOwner,
@@ -59,6 +60,7 @@ use crate::{
 struct KindHosts {
     docker: Docker,
     nodes: KindNodes,
+    commands: PodCommands,
     image: Archive,
     api: Arc<Api>,
     fingerprint: Fingerprint,
@@ -79,6 +81,10 @@ impl Nodes for KindHosts {
 impl Hosts for KindHosts {
     async fn shell(&self, node: &str, script: &str) -> Result<String, ClusterError> {
         self.docker.shell(node, script).await
+    }
+
+    async fn run_in_pod(&self, node: &str, command: &PodCommand) -> Result<Ran, ClusterError> {
+        self.commands.run(&self.docker, node, command).await
     }
 
     async fn load_image(&self, node: &str) -> Result<(), ClusterError> {
@@ -287,6 +293,7 @@ pub async fn connect(
     let name = image.name.clone();
     let api = Arc::new(Api { lb, servers });
     let hosts = KindHosts {
+        commands: PodCommands::default(),
         processors: ProcessorMeter::new(&docker, &containers).await,
         docker,
         nodes: kind_nodes,

@@ -7,6 +7,7 @@ use recoup_model::{
     cluster::{configuration::Configuration, observation::Failure},
     record::processors::Processors,
 };
+use recoup_node::pod_command::{PodCommand, Ran};
 
 use super::client::failure::observer;
 use crate::{AuditedWrite, ClusterError, Nodes};
@@ -18,6 +19,11 @@ pub const API_SERVER_MANIFEST: &str = "/etc/kubernetes/manifests/kube-apiserver.
 pub trait Hosts: Nodes + Sync {
     /// Runs a POSIX shell script on a node, and returns its stdout.
     async fn shell(&self, node: &str, script: &str) -> Result<String, ClusterError>;
+
+    /// Runs a command in a pod on that node, and ends it at its time limit.
+    async fn run_in_pod(&self, _node: &str, _command: &PodCommand) -> Result<Ran, ClusterError> {
+        Ok(Ran::Unsupported)
+    }
 
     /// Puts the workload's image into a node that does not have it, unless its kubelet pulls it.
     async fn load_image(&self, _node: &str) -> Result<(), ClusterError> {

@@ -3,18 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use recoup_model::{
+    actions::{ApiAction, Part},
     cluster::{
         objects::{ObjectRef, PodSelector},
         observation::LEASES,
     },
     faults::{Apply, Step, Target},
     plan::Plan,
-    streams::{CleanUp, Settings, StreamSpec},
+    streams::{CleanUp, Destination, Settings, StreamSpec},
     suite::SetupStep,
 };
 use serde_json::{Value, json};
 
-use super::{objects::namespace, workload::manifests::NAMESPACE};
+use super::{objects::namespace, observe::declared::check_consent, workload::manifests::NAMESPACE};
 use crate::{ClusterError, Objects, cluster::LOAD_NAMESPACE};
 
 /// What recoup may put into its namespace, beyond the objects of its probes.
@@ -40,6 +41,7 @@ const SYSTEM: Option<&str> = Some("kube-system");
 const OWN: Option<&str> = Some(NAMESPACE);
 const LEASE: &str = "leases.coordination.k8s.io";
 const DEPLOYMENT: &str = "deployments.apps";
+const RBAC: &str = "rbac.authorization.k8s.io";
 /// The verbs with which recoup keeps objects of its own.
 const MANAGE: &[&str] = &["get", "list", "create", "patch", "delete"];
 
@@ -47,11 +49,12 @@ impl Rights {
     /// The rights for these plans, whose manifests are read.
     ///
     /// # Errors
-    /// If `api` does not know a kind that they name.
+    /// If `api` does not know a kind that they name, or the user has not allowed their commands.
     pub async fn of(plans: &[Plan], pods: OwnPods, api: &dyn Objects) -> Result<Rights, ClusterError> {
         let mut rights = Rights::of_any_plan(pods);
         let mut named = Vec::new();
         for plan in plans {
+            check_consent(&plan.declared)?;
             for step in &plan.setup {
                 if let SetupStep::Apply(apply) = step {
                     rights.add_apply(apply, &mut named);
@@ -70,15 +73,26 @@ impl Rights {
             }
         }
         let mut created = BTreeSet::new();
-        for Named { object, part, verbs } in named {
-            let doing = format!("find the rights for {object}");
-            let found = api
-                .resource_of(&object.kind)
-                .await
-                .map_err(|failure| ClusterError::Api { doing, failure })?;
+        for Named { object, part, verbs, role } in named {
+            let unknown =
+                |failure| ClusterError::Api { doing: format!("find the rights for {object}"), failure };
+            let found = api.resource_of(&object.kind).await.map_err(unknown)?;
             let resource = format!("{}{part}.{}", found.plural, found.group);
             let namespace = object.namespace.as_deref().filter(|_| found.namespaced);
             rights.add(namespace, &resource, Some(&object.name), verbs);
+            // RBAC lets nobody grant more than they have themselves, except with `escalate` and `bind`.
+            let grants = found.group == RBAC && verbs != ["get"];
+            if grants && found.plural.ends_with("roles") {
+                let name = Some(&*object.name).filter(|_| !verbs.contains(&"delete"));
+                rights.add(namespace, &resource, name, &["escalate"]);
+            } else if grants && role.is_object() {
+                rights.add_bind(namespace, &role);
+            } else if grants {
+                // One that does not exist yet gets this right from its manifest.
+                let read = ApiAction::Get { object: object.clone(), part: Part::Whole };
+                let binding = api.request(&read).await.map_err(unknown)?.found.now;
+                binding.iter().for_each(|binding| rights.add_bind(namespace, &binding["roleRef"]));
+            }
             // A name cannot limit a creation.
             if verbs.contains(&"delete") {
                 rights.add(namespace, &resource, None, &["create"]);
@@ -146,6 +160,27 @@ impl Rights {
         rights
     }
 
+    /// The right to bind the role of a `roleRef`, in the namespace of its binding.
+    fn add_bind(&mut self, namespace: Option<&str>, role: &Value) {
+        let plural = if role["kind"] == "Role" { "roles" } else { "clusterroles" };
+        if let Some(name) = role["name"].as_str() {
+            self.add(namespace, &format!("{plural}.{RBAC}"), Some(name), &["bind"]);
+        }
+    }
+
+    fn add_destination(&mut self, to: &Destination) {
+        if let Some(service) = &to.service {
+            self.add(Some(&service.namespace), "services", Some(&service.name), &["get"]);
+            if !to.is_from_workers() {
+                self.add(Some(&service.namespace), "endpointslices.discovery.k8s.io", None, &["list"]);
+            }
+        }
+        to.pods.iter().for_each(|of| self.add_pods(of, &["list"]));
+        if to.address.is_some() && to.is_from_workers() {
+            self.add(SYSTEM, "services", None, &["list"]);
+        }
+    }
+
     fn add_pods(&mut self, of: &PodSelector, verbs: &[&'static str]) {
         let lease = of.holder_of.as_deref().and_then(|lease| lease.split_once('/'));
         lease.iter().for_each(|(namespace, name)| self.add(Some(namespace), LEASE, Some(name), &["get"]));
@@ -168,7 +203,10 @@ impl Rights {
             if manifest["kind"] == "Pod" || manifest["spec"]["template"].is_object() {
                 self.add_diagnosis(object.namespace.as_deref());
             }
-            named.push(Named::whole(&object, &["get", "patch", "delete"]));
+            named.push(Named {
+                role: manifest["roleRef"].clone(),
+                ..Named::whole(&object, &["get", "patch", "delete"])
+            });
         }
     }
 
@@ -207,15 +245,15 @@ impl Rights {
 
     fn add_stream(&mut self, settings: Settings<'_>, named: &mut Vec<Named>) {
         match settings {
-            Settings::Http(http) => {
-                http.service
-                    .iter()
-                    .for_each(|one| self.add(Some(&one.namespace), "services", Some(&one.name), &["get"]));
-                http.pods.iter().for_each(|of| self.add_pods(of, &["list"]));
-                if http.url.is_some() && http.from.is_some() {
-                    self.add(SYSTEM, "services", None, &["list"]);
-                }
+            Settings::Http(http) => self.add_destination(&http.destination()),
+            Settings::Grpc(grpc) => self.add_destination(&grpc.destination()),
+            Settings::Tcp(tcp) => self.add_destination(&tcp.destination()),
+            Settings::Exec(exec) => {
+                self.add_pods(&exec.pods, &["list"]);
+                // A WebSocket begins with GET. From Kubernetes 1.35 on, it needs `create` too.
+                self.add(Some(&exec.pods.namespace), "pods/exec", None, &["get", "create"]);
             }
+            Settings::ObjectState(state) => named.push(Named::whole(&state.of, &["get"])),
             Settings::Dns(_) => self.add(SYSTEM, "services", None, &["list"]),
             Settings::Lease(lease) => {
                 self.add(Some(&lease.0.namespace), LEASE, Some(&lease.0.name), &["get"])
@@ -233,7 +271,8 @@ impl Rights {
                 self.add(None, "tokenreviews.authentication.k8s.io", None, &["create"]);
             }
             Settings::CleanUp(CleanUp::Namespace) => {
-                self.add(None, "namespaces", Some("recoup-deleted"), MANAGE)
+                self.add(None, "namespaces", Some("recoup-deleted"), &["get", "delete"]);
+                self.add(None, "namespaces", None, &["create"]);
             }
             Settings::CleanUp(CleanUp::Owner) | Settings::OnWorkers(_) => {}
         }
@@ -246,8 +285,7 @@ impl Rights {
         own["metadata"]["labels"][namespace::KEEP] = json!(name);
         let roles = self.0.iter().flat_map(|(namespace, rules)| {
             let rules: Vec<Value> = rules.iter().map(|(subject, verbs)| rule(subject, verbs)).collect();
-            let (kind, group) =
-                (if namespace.is_some() { "Role" } else { "ClusterRole" }, "rbac.authorization.k8s.io");
+            let (kind, group) = (if namespace.is_some() { "Role" } else { "ClusterRole" }, RBAC);
             let mut metadata = json!({ "name": name });
             namespace.iter().for_each(|namespace| metadata["namespace"] = json!(namespace));
             let version = format!("{group}/v1");
@@ -275,22 +313,20 @@ struct Named {
     part: &'static str,
     /// With `delete`, it is also created.
     verbs: &'static [&'static str],
+    /// The `roleRef` in its manifest, or null.
+    role: Value,
 }
 
 impl Named {
     fn whole(object: &ObjectRef, verbs: &'static [&'static str]) -> Named {
-        Named { object: object.clone(), part: "", verbs }
+        Named { object: object.clone(), part: "", verbs, role: Value::Null }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use async_trait::async_trait;
-    use recoup_model::{
-        actions::{ApiAction, ApiReport},
-        cluster::observation::Failure,
-        plan::from_suite::load,
-    };
+    use recoup_model::{actions::ApiReport, cluster::observation::Failure, plan::from_suite::load};
 
     use super::*;
     use crate::ResourceName;
@@ -304,8 +340,13 @@ mod tests {
         }
 
         async fn resource_of(&self, kind: &str) -> Result<ResourceName, Failure> {
-            let (group, plural) = if kind == "deploy" { ("apps", "deployments") } else { ("", "namespaces") };
-            Ok(ResourceName { group: group.into(), plural: plural.into(), namespaced: kind == "deploy" })
+            let (group, plural) = match kind.split('.').next() {
+                Some("deploy") => ("apps", "deployments"),
+                Some("Role") => (RBAC, "roles"),
+                Some("RoleBinding") => (RBAC, "rolebindings"),
+                _ => ("", "namespaces"),
+            };
+            Ok(ResourceName { group: group.into(), plural: plural.into(), namespaced: !group.is_empty() })
         }
     }
 
@@ -336,6 +377,45 @@ mod tests {
             (Some("shop"), "deployments/scale", Some("web")),
         ];
         assert_eq!(changes.collect::<Vec<_>>(), expected);
+    }
+
+    fn verbs(
+        rights: &Rights,
+        namespace: Option<&str>,
+        resource: &str,
+        name: Option<&str>,
+    ) -> Vec<&'static str> {
+        let rules = rights.0[&namespace.map(str::to_owned)].iter();
+        let rules = rules.filter(|((_, plural, of), _)| plural == resource && of.as_deref() == name);
+        rules.flat_map(|(_, verbs)| verbs.clone()).collect()
+    }
+
+    #[tokio::test]
+    async fn roles_of_a_set_up_can_be_created_and_bound() {
+        let head = format!("apiVersion: {RBAC}/v1, metadata: {{name: a, namespace: db}}");
+        let binding = "kind: RoleBinding, roleRef: {kind: ClusterRole, name: view}";
+        let rights =
+            rights(&format!("apply: {{objects: [{{{head}, kind: Role}}, {{{head}, {binding}}}]}}")).await;
+        assert_eq!(verbs(&rights, Some("db"), "roles", None), ["create", "escalate"]);
+        assert_eq!(verbs(&rights, Some("db"), "clusterroles", Some("view")), ["bind"]);
+    }
+
+    #[tokio::test]
+    async fn streams_get_what_they_request_and_no_creation_is_limited_by_a_name() {
+        let streams = json!({
+            "a": { "delete": "namespace" },
+            "b": { "exec": { "in": { "namespace": "db" }, "command": ["true"] } },
+            "c": { "tcp": { "service": "db/pg", "from": "here" } },
+            "d": { "object": { "of": "db/Role/a", "field": ".rules" } },
+        });
+        let mut plans = [Plan { declared: serde_json::from_value(streams).unwrap(), ..Plan::default() }];
+        assert!(Rights::of(&plans, OwnPods::None, &Kinds).await.is_err(), "without consent");
+        recoup_model::streams::allow_commands(&mut plans[0].declared);
+        let rights = Rights::of(&plans, OwnPods::None, &Kinds).await.unwrap();
+        assert_eq!(verbs(&rights, None, "namespaces", None), ["create"]);
+        assert_eq!(verbs(&rights, Some("db"), "pods/exec", None), ["create", "get"]);
+        assert_eq!(verbs(&rights, Some("db"), "endpointslices", None), ["list"]);
+        assert_eq!(verbs(&rights, Some("db"), "roles", Some("a")), ["get"]);
     }
 
     #[tokio::test]

@@ -83,15 +83,17 @@ pub struct AppConnection {
 
 impl AppConnection {
     /// Begins HTTP, after a TLS handshake for that name if there is one. The handshake may agree on HTTP/2.
+    /// `is_http2`: the server is known to speak it.
     pub async fn open(
         stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
         tls: Option<(Arc<ClientConfig>, ServerName<'static>)>,
+        is_http2: bool,
     ) -> Result<AppConnection, Failure> {
         let Some((tls, name)) = tls else {
-            return AppConnection::begin(stream, false).await.map_err(from_transport);
+            return AppConnection::begin(stream, is_http2).await.map_err(from_transport);
         };
         let stream = TlsConnector::from(tls).connect(name, stream).await.map_err(from_transport)?;
-        let is_http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
+        let is_http2 = is_http2 || stream.get_ref().1.alpn_protocol() == Some(b"h2");
         AppConnection::begin(stream, is_http2).await.map_err(from_transport)
     }
 

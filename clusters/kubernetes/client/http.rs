@@ -48,11 +48,13 @@ pub struct Call {
     pub body: Option<(&'static str, Bytes)>,
     /// The user whom it impersonates.
     pub user: Option<String>,
+    /// Further headers.
+    pub headers: &'static [(&'static str, &'static str)],
 }
 
 impl Call {
     pub fn get(path: impl Into<String>) -> Call {
-        Call { method: Method::GET, path: path.into(), accept: JSON, body: None, user: None }
+        Call { method: Method::GET, path: path.into(), accept: JSON, body: None, user: None, headers: &[] }
     }
 
     /// A DELETE request whose response contains only metadata.
@@ -85,6 +87,7 @@ impl Call {
         if let Some(user) = self.user {
             head = head.header("Impersonate-User", user);
         }
+        head = self.headers.iter().fold(head, |head, (name, value)| head.header(*name, *value));
         let mut body = Bytes::new();
         if let Some((content, bytes)) = self.body {
             (head, body) = (head.header(CONTENT_TYPE, content), bytes);

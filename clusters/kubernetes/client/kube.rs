@@ -67,10 +67,9 @@ async fn to_call(request: Request<Body>) -> Result<Call, Failure> {
     let path = head.uri.path_and_query().map(ToString::to_string).unwrap_or_default();
     Ok(Call {
         method: head.method,
-        path,
         accept,
         body: (!body.is_empty()).then_some((content, body)),
-        user: None,
+        ..Call::get(path)
     })
 }
 

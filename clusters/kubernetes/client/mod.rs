@@ -7,6 +7,7 @@ pub mod h2_connection;
 pub mod http;
 pub mod kube;
 pub mod lists;
+pub mod remote_command;
 pub mod resend;
 pub mod retry_after;
 #[cfg(test)]

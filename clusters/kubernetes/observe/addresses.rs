@@ -3,24 +3,30 @@
 use std::{
     net::{IpAddr, SocketAddr},
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
 };
 
-use k8s_openapi::api::core::v1::{Pod, Service};
+use k8s_openapi::api::{
+    core::v1::{Pod, Service},
+    discovery::v1::{EndpointConditions, EndpointSlice},
+};
 use kube::{api::ListParams, core::Request};
 use recoup_model::{
     cluster::{
         objects::PodSelector,
         observation::{Failure, FailureClass},
+        topology::Node,
     },
     streams::{Namespaced, Port},
 };
-use tokio::time::Instant;
 
-use super::declared::unfit;
+use super::{
+    declared::unfit,
+    last_known::{LOOK_LIMIT, LastKnown},
+};
 use crate::kubernetes::{
     client::{
         api::{Api, REQUEST_TIMEOUT, Server},
@@ -29,9 +35,6 @@ use crate::kubernetes::{
     objects::{api::ObjectApi, states::pod_state},
     workload::manifests::pods_in,
 };
-
-/// Time limit of a look for new addresses; the next one asks another API server.
-const LOOK_LIMIT: Duration = Duration::from_secs(1);
 
 /// The cluster IP of a Service, unless it is headless.
 fn cluster_ip(service: &Service) -> Option<IpAddr> {
@@ -47,15 +50,31 @@ pub async fn name_server(server: &Server) -> Result<SocketAddr, Failure> {
 }
 
 /// Reads through one API server for as long as it answers, and then through the next.
-struct Reader {
+pub struct Reader {
     api: Arc<Api>,
     turn: AtomicU64,
 }
 
 impl Reader {
-    async fn read<T: serde::de::DeserializeOwned>(&self, path: &str, limit: Duration) -> Result<T, Failure> {
+    pub fn new(api: &Arc<Api>) -> Reader {
+        Reader { api: Arc::clone(api), turn: AtomicU64::new(0) }
+    }
+
+    pub async fn read<T: serde::de::DeserializeOwned>(
+        &self,
+        path: &str,
+        limit: Duration,
+    ) -> Result<T, Failure> {
+        self.ask(|server| server.read(path, limit)).await
+    }
+
+    /// Sends any request, once.
+    pub async fn ask<'a, T, F: Future<Output = Result<T, Failure>>>(
+        &'a self,
+        send: impl FnOnce(&'a Server) -> F,
+    ) -> Result<T, Failure> {
         let turn = self.turn.load(Relaxed);
-        let answer = self.api.in_turn(turn).read(path, limit).await;
+        let answer = send(self.api.in_turn(turn)).await;
         answer.inspect_err(|_| _ = self.turn.fetch_max(turn + 1, Relaxed))
     }
 }
@@ -72,106 +91,132 @@ impl PodList {
         let labels = ObjectApi::new(&api.lb).label_selector(of, REQUEST_TIMEOUT).await?;
         let request = Request::new(pods_in(&of.namespace)).list(&ListParams::default().labels(&labels));
         let path = request.map_err(observer)?.uri().to_string();
-        let pods = PodList { reader: Reader { api: Arc::clone(api), turn: AtomicU64::new(0) }, path };
+        let pods = PodList { reader: Reader::new(api), path };
         api.lb.list::<Pod>(&pods.path, REQUEST_TIMEOUT).await.map(|_| pods)
+    }
+
+    pub async fn all(&self, limit: Duration) -> Result<Vec<Pod>, Failure> {
+        Ok(self.reader.read::<k8s_openapi::List<Pod>>(&self.path, limit).await?.items)
     }
 
     /// Those that are ready, and not being deleted.
     pub async fn ready(&self, limit: Duration) -> Result<Vec<Pod>, Failure> {
-        let mut pods = self.reader.read::<k8s_openapi::List<Pod>>(&self.path, limit).await?.items;
+        let mut pods = self.all(limit).await?;
         pods.retain(|pod| pod_state(pod).serves());
         Ok(pods)
     }
 }
 
 enum Source {
-    /// `outside`: a node, whose port is used if the Service has no load balancer; none for its cluster IP.
+    /// `outside`: the nodes, whose port is used if the Service has no load balancer; none for its cluster IP.
     Service {
         reader: Reader,
-        path: String,
-        outside: Option<IpAddr>,
+        service: Namespaced,
+        outside: Option<Vec<Node>>,
     },
     Pods(PodList),
 }
 
+/// The result of a look.
+#[derive(Clone, Default)]
+struct Found {
+    addresses: Vec<(String, u16)>,
+    /// They change with the ready pods.
+    follows_pods: bool,
+}
+
 /// The hosts and ports of a Service or of ready pods.
 pub struct Addresses {
-    source: Source,
+    source: Arc<Source>,
     port: Option<Port>,
-    known: Mutex<Vec<(String, u16)>>,
-    /// When the last look ended; locked during a look.
-    looked: Arc<tokio::sync::Mutex<Instant>>,
+    known: LastKnown<Found>,
 }
 
 impl Addresses {
-    /// The cluster IP of a Service. With `outside`, its load balancer, or else its port on the node at that address.
+    /// The cluster IP of a Service. With `outside`, its load balancer, or else its port on these nodes.
     pub async fn of_service(
-        Namespaced { namespace, name }: &Namespaced,
+        service: &Namespaced,
         port: Option<Port>,
-        outside: Option<IpAddr>,
+        outside: Option<Vec<Node>>,
         may_be_missing: bool,
         api: &Arc<Api>,
-    ) -> Result<Arc<Addresses>, Failure> {
-        let path = format!("/api/v1/namespaces/{namespace}/services/{name}");
-        let reader = Reader { api: Arc::clone(api), turn: AtomicU64::new(0) };
-        Addresses::open(Source::Service { reader, path, outside }, port, may_be_missing).await
+    ) -> Result<Addresses, Failure> {
+        let source = Source::Service { reader: Reader::new(api), service: service.clone(), outside };
+        Addresses::open(source, port, may_be_missing).await
     }
 
-    pub async fn of_pods(
-        of: &PodSelector,
-        port: Option<Port>,
-        api: &Arc<Api>,
-    ) -> Result<Arc<Addresses>, Failure> {
+    pub async fn of_pods(of: &PodSelector, port: Option<Port>, api: &Arc<Api>) -> Result<Addresses, Failure> {
         Addresses::open(Source::Pods(PodList::open(of, api).await?), port, false).await
     }
 
-    async fn open(
-        source: Source,
-        port: Option<Port>,
-        may_be_missing: bool,
-    ) -> Result<Arc<Addresses>, Failure> {
-        let addresses =
-            Addresses { source, port, known: Mutex::default(), looked: Arc::new(Instant::now().into()) };
-        match addresses.look(REQUEST_TIMEOUT).await {
-            Err(failure) if !(may_be_missing && status(&failure) == Some(404)) => Err(failure),
-            _ => Ok(Arc::new(addresses)),
-        }
+    async fn open(source: Source, port: Option<Port>, may_be_missing: bool) -> Result<Addresses, Failure> {
+        let source = Arc::new(source);
+        let first = match look(Arc::clone(&source), port.clone(), REQUEST_TIMEOUT).await {
+            Err(failure) if may_be_missing && status(&failure) == Some(404) => Found::default(),
+            found => found?,
+        };
+        Ok(Addresses { source, port, known: LastKnown::new(first) })
     }
 
-    /// The address for the attempt of that number. Looks for changes in the background, so that the API is not part of
-    /// what is measured.
-    pub fn pick(self: &Arc<Self>, number: u64) -> Result<(String, u16), Failure> {
-        let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_service = matches!(self.source, Source::Service { .. });
+    /// The address for the attempt of that number.
+    pub fn pick(&self, number: u64) -> Result<(String, u16), Failure> {
+        let Found { addresses, follows_pods } = self.known.get();
         // A Service gets another address only if it is created again.
-        let period = Duration::from_millis(if is_service && !known.is_empty() { 1000 } else { 200 });
-        if let Some(mut looked) =
-            Arc::clone(&self.looked).try_lock_owned().ok().filter(|at| at.elapsed() >= period)
-        {
-            let this = Arc::clone(self);
-            tokio::spawn(async move {
-                this.look(LOOK_LIMIT).await.ok();
-                *looked = Instant::now();
-            });
-        }
-        let picked = known.get(number as usize % known.len().max(1)).cloned();
-        let why = if is_service { "the Service does not exist" } else { "no pod is ready" };
+        let period = Duration::from_millis(if follows_pods || addresses.is_empty() { 200 } else { 1000 });
+        self.known.refresh(period, || look(Arc::clone(&self.source), self.port.clone(), LOOK_LIMIT));
+        let picked = addresses.get(number as usize % addresses.len().max(1)).cloned();
+        let why = if follows_pods { "no pod is ready" } else { "the Service does not exist" };
         picked.ok_or_else(|| Failure::new(FailureClass::Unavailable, why))
     }
+}
 
-    async fn look(&self, limit: Duration) -> Result<(), Failure> {
-        let port = self.port.as_ref();
-        let found = match &self.source {
-            Source::Service { reader, path, outside } => {
-                vec![of_service(&reader.read(path, limit).await?, port, *outside)?]
-            }
-            Source::Pods(pods) => {
-                pods.ready(limit).await?.iter().map(|pod| of_pod(pod, port)).collect::<Result<_, _>>()?
-            }
-        };
-        *self.known.lock().unwrap_or_else(PoisonError::into_inner) = found;
-        Ok(())
+async fn look(source: Arc<Source>, port: Option<Port>, limit: Duration) -> Result<Found, Failure> {
+    let (reader, Namespaced { namespace, name }, outside) = match &*source {
+        Source::Service { reader, service, outside } => (reader, service, outside),
+        Source::Pods(pods) => {
+            let addresses = pods
+                .ready(limit)
+                .await?
+                .iter()
+                .map(|pod| of_pod(pod, port.as_ref()))
+                .collect::<Result<_, _>>()?;
+            return Ok(Found { addresses, follows_pods: true });
+        }
+    };
+    let service: Service =
+        reader.read(&format!("/api/v1/namespaces/{namespace}/services/{name}"), limit).await?;
+    let (host, port) = of_service(&service, port.as_ref(), outside.is_some())?;
+    let nodes = outside.as_deref().unwrap_or_default();
+    let policy = service.spec.and_then(|spec| spec.external_traffic_policy);
+    if host.is_some() || policy.as_deref() != Some("Local") {
+        let host = host.or_else(|| Some(nodes.first()?.address.to_string()));
+        let host = host.ok_or_else(|| unfit("the API shows no nodes: request the Service by its address"))?;
+        return Ok(Found { addresses: vec![(host, port)], follows_pods: false });
     }
+    let path = format!(
+        "/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices?labelSelector=kubernetes.io/service-name%3D{name}"
+    );
+    let slices: k8s_openapi::List<EndpointSlice> = reader.read(&path, limit).await?;
+    let serving = nodes_that_serve(&slices.items);
+    let known = nodes.iter().filter(|node| serving.contains(&&node.name));
+    let addresses: Vec<_> = known.map(|node| (node.address.to_string(), port)).collect();
+    if addresses.is_empty() && !serving.is_empty() {
+        return Err(unfit("its pods run on nodes whose addresses recoup does not know"));
+    }
+    Ok(Found { addresses, follows_pods: true })
+}
+
+/// The nodes whose port answers under a local traffic policy: those with a ready pod, or else with one that still serves
+/// while it terminates. The others drop the packets.
+fn nodes_that_serve(slices: &[EndpointSlice]) -> Vec<&String> {
+    let with = |holds: fn(&EndpointConditions) -> bool| -> Vec<&String> {
+        let all = slices.iter().flat_map(|slice| &slice.endpoints);
+        all.filter(|one| one.conditions.as_ref().is_none_or(holds))
+            .filter_map(|one| one.node_name.as_ref())
+            .collect()
+    };
+    let ready = with(|one| one.ready != Some(false));
+    if ready.is_empty() { with(|one| one.serving == Some(true)) } else { ready }
 }
 
 /// The index of the wanted port among these names and numbers, or of the only one.
@@ -193,13 +238,14 @@ fn choose(ports: &[(Option<&str>, i32)], wanted: Option<&Port>) -> Result<usize,
     })
 }
 
+/// The host and the port of a Service; no host for a node port.
 fn of_service(
     service: &Service,
     port: Option<&Port>,
-    outside: Option<IpAddr>,
-) -> Result<(String, u16), Failure> {
+    is_outside: bool,
+) -> Result<(Option<String>, u16), Failure> {
     let ip = cluster_ip(service)
-        .ok_or_else(|| unfit("it has no cluster IP: request its `pods`, or a `url` from workers"))?;
+        .ok_or_else(|| unfit("it has no cluster IP: request its `pods`, or its name from workers"))?;
     let ports = service.spec.iter().flat_map(|spec| spec.ports.iter().flatten());
     let ports: Vec<_> =
         ports.filter(|port| port.protocol.as_deref().is_none_or(|one| one == "TCP")).collect();
@@ -209,10 +255,10 @@ fn of_service(
         service.status.as_ref().and_then(|status| status.load_balancer.as_ref()?.ingress.as_ref());
     let balancer =
         balancers.into_iter().flatten().find_map(|one| one.ip.clone().or_else(|| one.hostname.clone()));
-    let (host, port) = match (outside, balancer, port.node_port) {
-        (None, ..) => (ip.to_string(), port.port),
-        (_, Some(balancer), _) => (balancer, port.port),
-        (Some(node), _, Some(port)) => (node.to_string(), port),
+    let (host, port) = match (is_outside, balancer, port.node_port) {
+        (false, ..) => (Some(ip.to_string()), port.port),
+        (_, Some(balancer), _) => (Some(balancer), port.port),
+        (_, _, Some(port)) => (None, port),
         _ => return Err(unfit("it has neither a load balancer nor a node port: write `from: workers`")),
     };
     Ok((host, u16::try_from(port).map_err(unfit)?))
@@ -232,8 +278,35 @@ fn of_pod(pod: &Pod, port: Option<&Port>) -> Result<(String, u16), Failure> {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
+    use wiremock::{Mock, MockServer, ResponseTemplate, matchers::path_regex};
 
     use super::*;
+    use crate::kubernetes::example::cluster;
+
+    #[tokio::test]
+    async fn a_node_port_with_a_local_policy_is_requested_only_where_a_pod_is_ready() {
+        let api = MockServer::start().await;
+        let spec = json!({ "clusterIP": "10.0.0.1", "externalTrafficPolicy": "Local", "ports": [{ "port": 80, "nodePort": 30080 }] });
+        let endpoints = [("n2", true), ("n3", false), ("n4", true)].map(
+            |(node, ready)| json!({ "nodeName": node, "conditions": { "ready": ready, "serving": true } }),
+        );
+        let slices = json!({ "items": [{ "endpoints": endpoints }, { "endpoints": null }] });
+        for (end, body) in [("web$", json!({ "spec": spec })), ("endpointslices$", slices)] {
+            Mock::given(path_regex(end))
+                .respond_with(ResponseTemplate::new(200).set_body_json(body))
+                .mount(&api)
+                .await;
+        }
+        let cluster = cluster(&api.uri(), true);
+        let node = |n| Node {
+            name: format!("n{n}"),
+            address: [127, 0, 0, n].into(),
+            ..cluster.fingerprint.nodes[0].clone()
+        };
+        let (web, nodes) = ("shop/web".to_owned().try_into().unwrap(), (1..=4).map(node).collect());
+        let found = Addresses::of_service(&web, None, Some(nodes), false, &cluster.api).await.unwrap();
+        assert_eq!([0, 1, 2].map(|n| found.pick(n).unwrap().0), ["127.0.0.2", "127.0.0.4", "127.0.0.2"]);
+    }
 
     #[test]
     fn a_service_is_requested_at_the_address_that_the_sender_can_reach() {
@@ -241,13 +314,15 @@ mod tests {
             json!([{ "name": "web", "port": 80, "nodePort": 30080 }, { "name": "admin", "port": 81 }]);
         let mut service = json!({ "spec": { "clusterIP": "10.0.0.1", "ports": ports } });
         let find = |service: &serde_json::Value, port: Option<Port>, outside: bool| {
-            let node = outside.then(|| IpAddr::from([172, 0, 0, 2]));
-            let found = of_service(&serde_json::from_value(service.clone()).unwrap(), port.as_ref(), node);
-            found.map_or_else(|failure| failure.message, |(host, port)| format!("{host}:{port}"))
+            let found = of_service(&serde_json::from_value(service.clone()).unwrap(), port.as_ref(), outside);
+            found.map_or_else(
+                |failure| failure.message,
+                |(host, port)| format!("{}:{port}", host.as_deref().unwrap_or("node")),
+            )
         };
         let (web, admin) = (|| Some(Port::Number(80)), || Some(Port::Name("admin".into())));
         assert_eq!(find(&service, admin(), false), "10.0.0.1:81");
-        assert_eq!(find(&service, web(), true), "172.0.0.2:30080");
+        assert_eq!(find(&service, web(), true), "node:30080");
         assert!(find(&service, admin(), true).contains("from: workers"));
         assert!(find(&service, None, false).ends_with("80 (web), 81 (admin)"));
         service["status"] = json!({ "loadBalancer": { "ingress": [{ "hostname": "lb" }] } });

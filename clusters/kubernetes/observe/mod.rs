@@ -4,6 +4,7 @@ mod addresses;
 mod attempt;
 pub mod declared;
 mod delivery;
+mod last_known;
 mod leases;
 mod lists;
 pub mod metrics;

@@ -135,9 +135,16 @@ impl NodeProber {
             let mut stream = TcpStream::connect((from, PROBER_PORT)).await?;
             stream.set_nodelay(true)?;
             stream.write_all(request.as_bytes()).await?;
-            // The answer is one flat JSON object, and the server behind the tunnel is silent until it is asked.
-            let mut answer = Vec::with_capacity(512);
-            while !answer.ends_with(b"}") && answer.len() < 4096 && stream.read_buf(&mut answer).await? > 0 {}
+            // The answer is one flat JSON object. What follows it is from a server that speaks first.
+            let (mut answer, mut piece) = (Vec::new(), [0; 512]);
+            while !answer.ends_with(b"}")
+                && answer.len() < 4096
+                && let count @ 1.. = stream.peek(&mut piece).await?
+            {
+                let count = piece[..count].iter().position(|byte| *byte == b'}').map_or(count, |at| at + 1);
+                stream.read_exact(&mut piece[..count]).await?;
+                answer.extend(&piece[..count]);
+            }
             Ok::<_, std::io::Error>((stream, String::from_utf8_lossy(&answer).into_owned()))
         };
         let opened = timeout(limit + LATE, opening).await.map_err(|_| timed_out(limit));

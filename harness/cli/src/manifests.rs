@@ -14,6 +14,9 @@ pub fn read(plans: &mut [Plan], setup: &[PathBuf], allow_programs: bool) -> Resu
     let programs = if allow_programs { Programs::Allowed } else { Programs::Refused };
     let runtime = runtime::real_time()?;
     for plan in plans {
+        if allow_programs {
+            recoup_model::streams::allow_commands(&mut plan.declared);
+        }
         let given = setup.iter().map(|file| Apply::of_files(vec![file.display().to_string()]));
         plan.setup.splice(..0, given.map(|apply| SetupStep::Apply(Box::new(apply))));
         let read = runtime.block_on(manifests::load(plan, programs));

@@ -58,6 +58,9 @@ pub fn observe(args: &args::Observe) -> Result<Exit> {
     for file in &args.streams {
         streams::load(&file.display().to_string(), &user_file::read(file)?, &mut declared)?;
     }
+    if crate::library::allows_programs()? {
+        streams::allow_commands(&mut declared);
+    }
     let is_web =
         |url: &&String| ["http://", "https://"].iter().any(|web| url.to_lowercase().starts_with(web));
     if let Some(number) = args.url.iter().position(|url| !is_web(&url)) {

@@ -3,6 +3,8 @@
 //! The agent itself (`main.rs`) is one static program that recoup copies to every node. Its first argument is a command, the
 //! next one contains the settings as JSON. The answer is JSON on stdout, an error is a sentence on stderr.
 
+pub mod pod_command;
+
 use std::collections::BTreeMap;
 
 use recoup_action::{

@@ -5,12 +5,13 @@
 //! `try MEANS` tests that. `serve`, `prober` and `agent` are the workload, its prober and this agent as a service, in
 //! containers. `ingress MODE` is a stand-in for an ingress controller, in the image of a proxy, into which
 //! `install PATH` copies this program. Answers are written to stdout as JSON; an error is a sentence on stderr with
-//! exit status 1.
+//! exit status 1. `exec` runs commands in pods, one for each line of stdin.
 
 mod cgroup;
 mod delay;
 mod disks;
 mod etcd;
+mod exec;
 mod ingress;
 mod node;
 mod ops;
@@ -32,7 +33,8 @@ fn main() -> ExitCode {
     let node = Node::this();
     let result = run(&node, &arguments);
     // These run while another agent process still needs the program.
-    let services = ["delay", "hold", "try", "serve", "prober", "agent", "enter", "ingress", "install"];
+    let services =
+        ["delay", "hold", "try", "exec", "serve", "prober", "agent", "enter", "ingress", "install"];
     if !arguments.first().is_some_and(|command| services.contains(command)) {
         node.clean_up();
     }
@@ -65,6 +67,7 @@ fn run(node: &Node, arguments: &[&str]) -> Result<String> {
         ["try", means] => ops::slow_network::test_means(node, means)?,
         // `hold` is its name in release 0.1.0.
         ["delay" | "hold", settings] => delay::run(parse(settings)?).map_err(|error| error.to_string())?,
+        ["exec"] => exec::serve(node)?,
         ["serve"] => workload::serve_workload()?,
         ["prober"] => workload::serve_prober()?,
         ["agent"] => workload::serve_agent()?,
@@ -73,7 +76,7 @@ fn run(node: &Node, arguments: &[&str]) -> Result<String> {
         ["ingress", mode] => ingress::serve(mode)?,
         _ => {
             let commands = "act|capabilities|settings|audit|lock|undo|try|delay|serve|prober|agent|enter|install|\
-                            ingress";
+                            ingress|exec";
             return Err(format!("usage: recoup-node {commands} [SETTINGS]"));
         }
     }

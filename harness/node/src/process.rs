@@ -16,6 +16,8 @@ pub struct Stat {
     pub state: char,
     /// Field 4: the id of the parent process.
     pub parent: u32,
+    /// Field 6: the id of the process that leads its session.
+    pub session: u32,
     /// Field 22.
     pub started: u64,
 }
@@ -27,8 +29,9 @@ impl Stat {
         let mut fields = fields.split_whitespace();
         let state = fields.next()?.chars().next()?;
         let parent = fields.next()?.parse().ok()?;
-        let started = fields.nth(17)?.parse().ok()?;
-        Some(Stat { state, parent, started })
+        let session = fields.nth(1)?.parse().ok()?;
+        let started = fields.nth(15)?.parse().ok()?;
+        Some(Stat { state, parent, session, started })
     }
 }
 

@@ -4,7 +4,7 @@ use std::{
     collections::BTreeMap,
     env, fs,
     io::Read as _,
-    net::{IpAddr, SocketAddr},
+    net::IpAddr,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
@@ -20,60 +20,48 @@ use k8s_openapi::ByteString;
 use recoup_model::{
     cluster::observation::{Failure, FailureClass, Observed},
     limits,
-    streams::{self, Connection, Expect, Http, Kind as _, Secret, Statuses, Tls},
+    streams::{self, Connection, Expect, Grpc, Http, Kind as _, Secret, Statuses, Tls},
 };
 use reqwest::Url;
 use rustls::{
     ClientConfig,
     pki_types::{CertificateDer, ServerName, pem::PemObject as _},
 };
-use tokio::{
-    net::TcpStream,
-    time::{Instant, timeout_at},
-};
+use tokio::time::{Instant, timeout_at};
 
-use super::{DeclaredStream, unfit};
+use super::{
+    DeclaredStream, grpc,
+    route::{Network, Route},
+    unfit,
+};
 use crate::{
     Attempt,
     kubernetes::{
         client::{
             application::{AppConnection, connect},
-            failure::{from_status, from_transport, observer, timed_out},
+            failure::{from_status, from_transport, timed_out},
             http::{AGENT, authority},
             tls::{trust, trust_anybody, trust_this_machine},
         },
-        observe::{
-            addresses::{Addresses, name_server},
-            node_prober::NodeProber,
-        },
-        state::KubernetesCluster,
+        observe::node_prober::NodeProber,
     },
 };
 
 /// This much of a body is kept, in bytes.
 const BODY: usize = 1 << 20;
 
-/// Where requests go.
-enum Target {
-    /// The host and port of a URL.
-    Fixed(String, u16),
-    /// A Service or pods.
-    Found(Arc<Addresses>),
-}
-
-/// The requests of an `http` stream.
+/// The requests of an `http` or `grpc` stream.
 pub struct HttpStream {
     settings: Http,
-    target: Target,
+    route: Route,
     /// The host in the requests, with its port if that is part of it; none for a pod's own address.
     host: Option<String>,
     path: String,
     headers: HeaderMap,
     tls: Option<Arc<ClientConfig>>,
     proxy: Option<Intercept>,
-    probers: NodeProber,
-    /// The cluster's DNS, if nodes must look up the host.
-    name_server: Option<SocketAddr>,
+    /// The body of a gRPC health check, if the requests are that.
+    health_check: Option<Bytes>,
     /// A redirect to the same host by HTTPS is no answer.
     refuses_upgrade: bool,
     /// The idle connection of each sender.
@@ -143,31 +131,33 @@ impl HttpStream {
     pub(super) async fn open(
         settings: &Http,
         may_be_missing: bool,
-        cluster: &KubernetesCluster,
+        network: Network<'_>,
     ) -> Result<HttpStream, Failure> {
-        let (api, port, probers) = (&cluster.api, settings.port.clone(), cluster.prober.clone());
-        let is_inside = settings.is_from_workers();
-        let (addresses, host) = match (&settings.service, &settings.pods) {
-            (Some(service), _) => {
-                let node = cluster.fingerprint.nodes.first().map(|node| node.address);
-                let lacks = || unfit("the API shows no nodes: request the Service by a `url`");
-                let outside = if is_inside { None } else { Some(node.ok_or_else(lacks)?) };
-                let host = format!("{}.{}.svc", service.name, service.namespace);
-                (Addresses::of_service(service, port, outside, may_be_missing, api).await?, Some(host))
-            }
-            (_, Some(pods)) => (Addresses::of_pods(pods, port, api).await?, None),
-            _ => {
-                let mut stream = HttpStream::of_url(settings, probers)?;
-                if is_inside
-                    && matches!(&stream.target, Target::Fixed(host, _) if host.parse::<IpAddr>().is_err())
-                {
-                    stream.name_server = Some(name_server(&api.lb).await?);
-                }
-                return Ok(stream);
-            }
-        };
+        let to = settings.destination();
+        if settings.url.is_some() {
+            let stream = HttpStream::of_url(settings, network.probers.clone())?;
+            return Ok(HttpStream {
+                route: stream.route.with_name_server(&to, network.api).await?,
+                ..stream
+            });
+        }
+        let host = to.service.as_ref().map(|service| format!("{}.{}.svc", service.name, service.namespace));
         let path = settings.path.clone().unwrap_or_else(|| "/".to_owned());
-        HttpStream::new(settings, Target::Found(addresses), host, path, probers)
+        HttpStream::new(settings, Route::open(&to, may_be_missing, network).await?, host, path)
+    }
+
+    pub(super) async fn of_grpc(
+        settings: &Grpc,
+        may_be_missing: bool,
+        network: Network<'_>,
+    ) -> Result<HttpStream, Failure> {
+        let mut stream = HttpStream::open(&settings.request(), may_be_missing, network).await?;
+        match &mut stream.tls {
+            Some(tls) => Arc::make_mut(tls).alpn_protocols = vec![b"h2".to_vec()],
+            // A proxy does not forward HTTP/2.
+            None => stream.proxy = None,
+        }
+        Ok(HttpStream { health_check: Some(grpc::request(&settings.name)), ..stream })
     }
 
     /// The requests to the `url` of these settings. From this machine, they use the proxy that the environment names.
@@ -184,9 +174,8 @@ impl HttpStream {
             url.query().map_or_else(|| url.path().to_owned(), |query| format!("{}?{query}", url.path()));
         let server = format!("{}://{host}", url.scheme()).parse().map_err(unfit)?;
         let tls = settings.tls.clone().or_else(|| (url.scheme() == "https").then(Tls::default));
-        let target = Target::Fixed(name.trim_matches(['[', ']']).to_owned(), port);
-        let mut stream =
-            HttpStream::new(&Http { tls, ..settings.clone() }, target, Some(host), path, probers)?;
+        let route = Route::fixed(name.trim_matches(['[', ']']), port, probers);
+        let mut stream = HttpStream::new(&Http { tls, ..settings.clone() }, route, Some(host), path)?;
         stream.headers.extend(basic_authorization(&url).map(|value| (AUTHORIZATION, value)));
         stream.proxy = Matcher::from_env().intercept(&server).filter(|_| !settings.is_from_workers());
         if stream
@@ -210,13 +199,7 @@ impl HttpStream {
         Ok(HttpStream { refuses_upgrade: stream.tls.is_none(), ..stream })
     }
 
-    fn new(
-        settings: &Http,
-        target: Target,
-        host: Option<String>,
-        path: String,
-        probers: NodeProber,
-    ) -> Result<HttpStream, Failure> {
+    fn new(settings: &Http, route: Route, host: Option<String>, path: String) -> Result<HttpStream, Failure> {
         let mut tls = settings.tls.as_ref().map(trusted).transpose()?;
         if let Some(tls) = &mut tls {
             let http2 = (settings.connection == Connection::New).then(|| b"h2".to_vec());
@@ -224,14 +207,13 @@ impl HttpStream {
         }
         Ok(HttpStream {
             settings: settings.clone(),
-            target,
+            route,
             host,
             path,
             headers: headers(settings)?,
             tls: tls.map(Arc::new),
             proxy: None,
-            probers,
-            name_server: None,
+            health_check: None,
             refuses_upgrade: false,
             kept: Mutex::default(),
         })
@@ -252,42 +234,34 @@ impl HttpStream {
             host.as_ref().unwrap_or(&own),
             self.path
         ));
-        let body = Full::from(self.settings.body.clone().unwrap_or_default());
+        let body = Full::new(
+            self.health_check
+                .clone()
+                .unwrap_or_else(|| self.settings.body.clone().unwrap_or_default().into()),
+        );
         let mut request = head.body(body).map_err(|error| unfit(format!("its host or path: {error}")))?;
         *request.headers_mut() = headers;
-        let usual = match (&self.target, &self.host) {
-            (Target::Found(_), Some(service)) => service,
+        let usual = match (self.route.fixed_host(), &self.host) {
+            (None, Some(service)) => service,
             _ => address,
         };
         let name = self.settings.tls.as_ref().and_then(|tls| tls.server_name.as_ref()).unwrap_or(usual);
         Ok((request, name.clone()))
     }
 
-    /// A TCP connection from a node.
-    async fn tunnel(
-        &self,
-        prober: IpAddr,
-        (host, port): &(String, u16),
-        deadline: Instant,
-    ) -> Result<TcpStream, Failure> {
-        let left = || deadline.saturating_duration_since(Instant::now());
-        let ip = match self.name_server {
-            Some(server) => self.probers.look_up(prober, server, host, left()).await?,
-            None => host.parse().map_err(observer)?,
-        };
-        self.probers.tunnel(prober, SocketAddr::new(ip, *port), left()).await
-    }
-
     /// Reads an answer to its end, and compares it with what is expected.
     async fn check(&self, answer: Response<Incoming>) -> Result<(), Failure> {
-        let (head, mut rest) = answer.into_parts();
+        let (mut head, mut rest) = answer.into_parts();
         let mut body = Vec::new();
         while let Some(frame) = rest.frame().await {
-            let piece = frame.map_err(from_transport)?.into_data().unwrap_or_default();
+            let frame = frame.map_err(from_transport)?;
+            head.headers.extend(frame.trailers_ref().cloned().unwrap_or_default());
+            let piece = frame.into_data().unwrap_or_default();
             body.extend(&piece[..piece.len().min(BODY - body.len())]);
         }
         let location = head.headers.get(LOCATION).and_then(|to| Url::parse(to.to_str().ok()?).ok());
-        let is_same = |to: &Url| matches!(&self.target, Target::Fixed(host, _) if to.host_str().map(|to| to.trim_matches(['[', ']'])) == Some(host));
+        let is_same =
+            |to: &Url| to.host_str().map(|to| to.trim_matches(['[', ']'])) == self.route.fixed_host();
         if self.refuses_upgrade
             && head.status.is_redirection()
             && location.is_some_and(|to| to.scheme() == "https" && is_same(&to))
@@ -295,9 +269,12 @@ impl HttpStream {
             return Err(unfit("it only redirects to HTTPS: give the URL with https://"));
         }
         let (status, expect) = (head.status.as_u16(), &self.settings.expect);
+        // A server may repeat a secret, in any encoding.
+        let has_secret = self.headers.values().any(HeaderValue::is_sensitive);
+        if self.health_check.is_some() && status < 400 {
+            return grpc::check(head.headers, &body, !has_secret);
+        }
         if !expect.status.as_ref().map_or(head.status.is_success(), |wanted| wanted.all().contains(&status)) {
-            // A server may repeat a secret, in any encoding.
-            let has_secret = self.headers.values().any(HeaderValue::is_sensitive);
             let is_quoted = !has_secret && status >= 400 && !body.is_empty();
             let reason = head.status.canonical_reason().unwrap_or_default();
             let failure = from_status(status, if is_quoted { &body } else { reason.as_bytes() });
@@ -320,10 +297,7 @@ impl HttpStream {
 impl DeclaredStream for HttpStream {
     async fn attempt(&self, prober: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {
         let deadline = Instant::now() + attempt.timeout;
-        let address = match &self.target {
-            Target::Fixed(host, port) => (host.clone(), *port),
-            Target::Found(addresses) => addresses.pick(attempt.number)?,
-        };
+        let (address, is_http2) = (self.route.pick(attempt.number)?, self.health_check.is_some());
         let (request, name) = self.request(&address)?;
         let name = |tls| {
             Ok::<_, Failure>((
@@ -338,18 +312,17 @@ impl DeclaredStream for HttpStream {
         {
             kept = None;
         }
-        // The prober itself reports a connection that hangs.
         let tunnel = match prober.filter(|_| kept.is_none()) {
-            Some(prober) => Some(self.tunnel(prober, &address, deadline).await?),
+            Some(prober) => Some(self.route.tunnel(prober, &address, deadline).await?),
             None => None,
         };
         let exchange = async {
             let mut connection = match (kept, tunnel) {
                 (Some(kept), _) => kept,
-                (_, Some(tunnel)) => AppConnection::open(tunnel, tls).await?,
+                (_, Some(tunnel)) => AppConnection::open(tunnel, tls, is_http2).await?,
                 _ => {
                     let stream = connect(&address.0, address.1, self.proxy.as_ref(), tls.is_some()).await?;
-                    AppConnection::open(stream, tls).await?
+                    AppConnection::open(stream, tls, is_http2).await?
                 }
             };
             let answer = connection.send(request, self.proxy.as_ref().filter(|_| self.tls.is_none())).await?;
@@ -360,13 +333,7 @@ impl DeclaredStream for HttpStream {
             checked
         };
         let answer = timeout_at(deadline, exchange).await.unwrap_or_else(|_| Err(timed_out(attempt.timeout)));
-        // A tunnel also breaks or hangs if its prober does.
-        if let (Some(prober), Err(Failure { class: FailureClass::Reset | FailureClass::Timeout, .. })) =
-            (prober, &answer)
-        {
-            self.probers.check_alive(prober).await?;
-        }
-        answer.map(|()| Observed::Answered)
+        self.route.conclude(prober, answer).await
     }
 }
 

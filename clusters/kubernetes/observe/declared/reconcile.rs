@@ -5,7 +5,7 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 use async_trait::async_trait;
 use recoup_model::{
     cluster::observation::{Conn, Failure, Observed},
-    streams::Reconcile,
+    streams::{Reconcile, as_text as text},
 };
 use serde_json::{Value, json};
 
@@ -32,12 +32,6 @@ pub(super) struct RoundTrip {
     path: String,
     original: Value,
     values: Vec<Value>,
-}
-
-/// A value as a text, so that `"2"` in a status equals `2` in a spec. Kubernetes leaves out fields that are zero.
-fn text(value: Option<&Value>) -> String {
-    let text = value.map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned));
-    text.filter(|text| !["0", "false", "null"].contains(&text.as_str())).unwrap_or_default()
 }
 
 /// The two values of a field if the suite names none.

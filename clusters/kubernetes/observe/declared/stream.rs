@@ -13,7 +13,7 @@ use futures::future::try_join_all;
 use recoup_model::{
     cluster::observation::{Failure, FailureClass, Observation, Observed},
     probes::Stream,
-    streams::Streams,
+    streams::{Kind as _, Streams},
 };
 use tokio::time::{Instant, sleep};
 
@@ -84,8 +84,20 @@ pub(crate) fn unfit(message: impl Display) -> Failure {
 /// The first stream that lacks something.
 pub fn check_local_inputs(declared: &Streams) -> Result<(), ClusterError> {
     declared.iter().try_for_each(|(name, stream)| {
-        let checked = stream.http.as_ref().map_or(Ok(()), http::check_local_inputs);
+        let checked = stream.request().as_ref().map_or(Ok(()), http::check_local_inputs);
         checked.map_err(|failure| ClusterError::Stream { name: name.clone(), why: failure.message })
+    })
+}
+
+/// Refuses commands that the user has not allowed, for a cluster that recoup did not create.
+pub(crate) fn check_consent(declared: &Streams) -> Result<(), ClusterError> {
+    declared.iter().try_for_each(|(name, stream)| {
+        let Some(exec) = stream.exec.as_ref().filter(|exec| !exec.is_allowed) else { return Ok(()) };
+        let why = format!(
+            "recoup did not create this cluster, so it needs --allow-programs or RECOUP_ALLOW_PROGRAMS=1 to {}",
+            exec.describe()
+        );
+        Err(ClusterError::Stream { name: name.clone(), why })
     })
 }
 
@@ -115,10 +127,13 @@ async fn patiently<T, F: Future<Output = Result<T, Failure>>>(
 impl KubernetesCluster {
     /// See [`crate::Cluster::declare`].
     pub async fn open_streams(&self, declared: &Streams, streams: &[Stream]) -> Result<(), ClusterError> {
+        if !self.own {
+            check_consent(declared)?;
+        }
         try_join_all(declared.iter().map(|(name, spec)| async move {
-            let (Some(settings), Some(kind)) = (spec.settings(), spec.kind()) else { return Ok(()) };
+            let Some(kind) = spec.kind() else { return Ok(()) };
             let doing = kind.describe();
-            self.observer.declared.insert(name, patiently(name, &doing, |_| open(settings, spec.fails_at_first, self)).await?);
+            self.observer.declared.insert(name, patiently(name, &doing, |_| open(spec, self)).await?);
             if spec.fails_at_first {
                 return Ok(());
             }

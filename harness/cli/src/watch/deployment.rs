@@ -88,7 +88,7 @@ fn check_self_contained(plan: &Plan) -> Result<()> {
     let has_ca = plan
         .declared
         .values()
-        .any(|stream| stream.http.iter().flat_map(|http| &http.tls).any(|tls| tls.ca.is_some()));
+        .any(|stream| stream.request().iter().flat_map(|http| &http.tls).any(|tls| tls.ca.is_some()));
     if renders || has_ca || is_kind_config(&plan.profile) {
         let message = format!("{} names other files, which its pod would not have", plan.id);
         let help = "write manifests under `objects`, use a built-in `profile`, and leave out `tls.ca`";
@@ -122,7 +122,11 @@ fn arguments(args: &Args) -> Vec<String> {
     let values = given.into_iter().chain(objectives).chain(queries);
     // The kubelet expands `$(NAME)`, and makes one `$` of two.
     let values = values.filter_map(|(name, value)| Some(format!("{name}={}", value?.replace('$', "$$"))));
-    let switches = [("--random", args.random), ("--node-agent", options.node_agent)];
+    let switches = [
+        ("--random", args.random),
+        ("--node-agent", options.node_agent),
+        ("--allow-programs", options.allow_programs),
+    ];
     fixed
         .into_iter()
         .chain(values)

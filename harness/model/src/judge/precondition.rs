@@ -82,7 +82,7 @@ pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<String>
 
 /// The decisive streams in which recoup itself lost more than a tenth of the attempts.
 fn too_many_lost(timeline: &Timeline) -> impl Iterator<Item = String> {
-    decisive(timeline).into_iter().filter_map(|series| {
+    decisive(timeline).into_iter().filter(|series| !is_only_awaited(timeline, series)).filter_map(|series| {
         // Ignore attempts of an earlier baseline, and those of a prober that the experiment froze or killed.
         let absent = [prober_frozen(timeline, series), pods_killed(timeline, series)].concat();
         let counted = series.attempts.iter().filter(|attempt| {
@@ -94,6 +94,18 @@ fn too_many_lost(timeline: &Timeline) -> impl Iterator<Item = String> {
         let name = &series.stream.name;
         (lost * 10 > all).then(|| format!("{name}: recoup lost {lost} of {all} attempts"))
     })
+}
+
+/// True for an `object` stream that is read again, and of which only the recovery is timed. It cannot be read while the
+/// API is down, and the bounds of its milestones allow for that.
+fn is_only_awaited(timeline: &Timeline, series: &Series) -> bool {
+    let (plan, name) = (&timeline.plan, &series.stream.name);
+    let others = plan.milestones.iter().filter(|one| !matches!(one.when, When::Succeeds(_)));
+    let mut others =
+        others.filter_map(|one| one.pattern()).chain(plan.assertions.iter().flat_map(Assertion::patterns));
+    plan.declared.get(name).is_some_and(|stream| stream.object.is_some())
+        && series.attempts.last().is_some_and(|last| last.outcome != Outcome::Lost)
+        && !others.any(|pattern| pattern.fits(name, &[], &[]))
 }
 
 /// The differences between etcd's member list and the control planes, and whether they affect the experiment.

@@ -4,6 +4,7 @@ use std::fmt;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 /// A field of an object, as in `.spec.size`, `.spec.ports[0].port` or `.metadata.annotations['example.com/size']`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -19,6 +20,12 @@ impl Field {
     pub fn pointer(&self) -> &str {
         &self.pointer
     }
+}
+
+/// A field's value as a text, so that `"2"` equals `2`. Kubernetes leaves out fields that are zero.
+pub fn as_text(value: Option<&Value>) -> String {
+    let text = value.map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned));
+    text.filter(|text| !["0", "false", "null"].contains(&text.as_str())).unwrap_or_default()
 }
 
 /// The first key of a path, and the rest.

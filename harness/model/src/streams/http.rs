@@ -5,8 +5,8 @@ use std::{collections::BTreeMap, fmt};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Kind, Namespaced, Refuse};
-use crate::{cluster::objects::PodSelector, probes::Rate, record::credentials::hide_in_urls};
+use super::{Destination, Kind, Namespaced, Refuse};
+use crate::{cluster::objects::PodSelector, probes::Rate};
 
 /// The settings of an `http` stream. It needs exactly one of `service`, `pods` and `url`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -69,7 +69,7 @@ impl fmt::Display for Port {
     }
 }
 
-/// Who sends the requests of an `http` stream.
+/// Who sends the requests of a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Origin {
@@ -86,7 +86,7 @@ pub enum Connection {
     /// A new one, which is closed after the response.
     #[default]
     New,
-    /// A kept HTTP/1.1 connection. If it is closed or still busy, the request opens another one.
+    /// A kept one; for `http`, it speaks HTTP/1.1. If it is closed or still busy, another one is opened.
     Kept,
 }
 
@@ -138,7 +138,7 @@ pub struct Expect {
     pub body: Option<String>,
 }
 
-/// One HTTP status, or several.
+/// One status, or several.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged, expecting = "expected a status, as in 200, or a list of them")]
 pub enum Statuses {
@@ -164,46 +164,23 @@ fn is_token(text: &str) -> bool {
 }
 
 impl Http {
-    fn check_target(&self, refuse: &mut Refuse<'_>) {
-        let targets = [self.service.is_some(), self.pods.is_some(), self.url.is_some()];
-        refuse(
-            targets.iter().filter(|given| **given).count() != 1,
-            "",
-            "needs exactly one of service, pods, url",
-        );
-        if let Some(pods) = &self.pods {
-            pods.check(".pods", refuse);
-            refuse(
-                pods.holder_of.is_some(),
-                ".pods.holderOf",
-                "selects pods only in steps: use labels or a Deployment",
-            );
-        }
-        let is_path = |path: &str| path.starts_with('/') && path.chars().all(|c| c.is_ascii_graphic());
-        refuse(
-            !self.path.as_deref().is_none_or(is_path),
-            ".path",
-            "must begin with /, and have no spaces: write %20",
-        );
-        refuse(self.port == Some(Port::Number(0)), ".port", "must be at least 1");
-        let Some(url) = &self.url else { return };
-        let rest = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://"));
-        let server = rest.and_then(|rest| rest.split(['/', '?']).next()).unwrap_or_default();
-        refuse(server.is_empty(), ".url", "write it as in https://shop.example.com/healthz");
-        refuse(
-            server.contains('@'),
-            ".url",
-            "has a user: send the header Authorization from {env: NAME} instead",
-        );
-        refuse(self.port.is_some(), ".port", "belongs into the URL");
-        refuse(self.path.is_some(), ".path", "belongs into the URL");
-        refuse(self.tls.is_some() && url.starts_with("http://"), ".tls", "needs a URL with https://");
+    /// Where its requests go.
+    pub fn destination(&self) -> Destination {
+        let Http { service, pods, url: address, port, from, .. } = self.clone();
+        Destination { service, pods, address, port, from }
     }
-}
 
-impl Kind for Http {
-    fn check(&self, refuse: &mut Refuse<'_>) {
-        self.check_target(refuse);
+    /// The variables that it sends, each after a comma.
+    pub(super) fn describe_secrets(&self) -> String {
+        let secrets = self.headers.values().filter_map(|value| match value {
+            HeaderValue::Secret(secret) => Some(format!(", with ${}", secret.env)),
+            HeaderValue::Text(_) => None,
+        });
+        secrets.collect()
+    }
+
+    /// Validates all but its target.
+    pub(super) fn check_message(&self, refuse: &mut Refuse<'_>) {
         let is_method = |method: &str| is_token(method) && method == method.to_uppercase();
         refuse(!self.method.as_deref().is_none_or(is_method), ".method", "write it in capitals, as in POST");
         for (name, value) in &self.headers {
@@ -226,6 +203,35 @@ impl Kind for Http {
         );
     }
 
+    fn check_target(&self, refuse: &mut Refuse<'_>) {
+        self.destination().check("url", refuse);
+        let is_path = |path: &str| path.starts_with('/') && path.chars().all(|c| c.is_ascii_graphic());
+        refuse(
+            !self.path.as_deref().is_none_or(is_path),
+            ".path",
+            "must begin with /, and have no spaces: write %20",
+        );
+        let Some(url) = &self.url else { return };
+        let rest = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://"));
+        let server = rest.and_then(|rest| rest.split(['/', '?']).next()).unwrap_or_default();
+        refuse(server.is_empty(), ".url", "write it as in https://shop.example.com/healthz");
+        refuse(
+            server.contains('@'),
+            ".url",
+            "has a user: send the header Authorization from {env: NAME} instead",
+        );
+        refuse(self.port.is_some(), ".port", "belongs into the URL");
+        refuse(self.path.is_some(), ".path", "belongs into the URL");
+        refuse(self.tls.is_some() && url.starts_with("http://"), ".tls", "needs a URL with https://");
+    }
+}
+
+impl Kind for Http {
+    fn check(&self, refuse: &mut Refuse<'_>) {
+        self.check_target(refuse);
+        self.check_message(refuse);
+    }
+
     // The timeout is 3 s because TCP resends a lost packet only after 1 s (RFC 6298).
     fn rate(&self) -> Rate {
         Rate::millis(100, 3000).slow_after(1000)
@@ -233,19 +239,9 @@ impl Kind for Http {
 
     fn describe(&self) -> String {
         let path = self.path.as_deref().and_then(|path| path.split('?').next()).unwrap_or("/");
-        let target = match (&self.service, &self.pods) {
-            (Some(service), _) => format!("{path} of the Service {service}"),
-            (_, Some(pods)) => format!("{path} of the {pods}"),
-            _ => hide_in_urls(self.url.as_deref().unwrap_or_default()).into_owned(),
-        };
-        let from = if self.is_from_workers() { "each worker" } else { "this machine" };
-        let kept = if self.connection == Connection::Kept { ", on a kept connection" } else { "" };
-        let secrets = self.headers.values().filter_map(|value| match value {
-            HeaderValue::Secret(secret) => Some(format!(", with ${}", secret.env)),
-            HeaderValue::Text(_) => None,
-        });
+        let path = if self.url.is_some() { String::new() } else { format!("{path} of ") };
         let method = self.method.as_deref().unwrap_or("GET");
-        format!("{method} {target} from {from}{kept}{}", secrets.collect::<String>())
+        format!("{method} {path}{}{}", self.destination().describe(self.connection), self.describe_secrets())
     }
 
     fn outage(&self) -> &'static str {
@@ -253,6 +249,6 @@ impl Kind for Http {
     }
 
     fn is_from_workers(&self) -> bool {
-        self.from.map_or(self.url.is_none(), |from| from == Origin::Workers)
+        self.destination().is_from_workers()
     }
 }

@@ -3,37 +3,47 @@
 //! A new kind needs a file here and a line in the list below, and the same in `clusters/kubernetes/observe/declared/`.
 
 mod clean_up;
+mod destination;
 mod dns;
+mod exec;
 mod field;
 mod file;
+mod grpc;
 mod http;
 mod kind;
 mod lease;
 mod names;
+mod object;
 mod on_workers;
 mod planned;
 mod pods;
 mod reconcile;
+mod tcp;
 mod token;
 mod write;
 
 use std::collections::BTreeMap;
 
 pub use clean_up::CleanUp;
+pub use destination::Destination;
 pub use dns::Dns;
-pub use field::Field;
+pub use exec::{Exec, ExpectedEnd, allow_commands};
+pub use field::{Field, as_text};
 pub use file::load;
+pub use grpc::Grpc;
 pub use http::{Connection, Expect, HeaderValue, Http, Origin, Port, Secret, Statuses, Tls};
 pub use kind::Kind;
 use kind::Refuse;
 pub use lease::Lease;
 pub use names::{Namespaced, is_declared};
+pub use object::ObjectState;
 pub use on_workers::OnWorkers;
 pub use planned::streams;
 pub use pods::ReadyPods;
 pub use reconcile::Reconcile;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+pub use tcp::{Payload, Tcp};
 pub use token::Token;
 pub use write::Write;
 
@@ -59,7 +69,7 @@ macro_rules! kinds {
             /// A slower response counts as an outage from the request to the response.
             #[serde(default, skip_serializing_if = "Option::is_none")]
             pub slow: Option<Span>,
-            /// For `http` and `pods`: it fails until a step creates what it asks for (default false).
+            /// For `http`, `grpc`, `tcp`, `exec`, `object` and `pods`: it fails until a step creates what it asks for (default false).
             #[serde(default, skip_serializing_if = "std::ops::Not::not")]
             pub fails_at_first: bool,
         }
@@ -91,6 +101,14 @@ kinds! {
     http: Http,
     /// Looks up a full name in the cluster's DNS, from each worker.
     dns: Dns,
+    /// Opens a TCP connection, or exchanges bytes on a new or a kept one.
+    tcp: Tcp,
+    /// Asks a gRPC server for its health.
+    grpc: Grpc,
+    /// Runs a command in a pod.
+    exec: Exec,
+    /// Checks a field or a condition of any object.
+    object: ObjectState,
     /// Reads who holds a Lease: `NAMESPACE/NAME`.
     lease: Lease,
     /// Counts ready pods.
@@ -125,11 +143,33 @@ impl StreamSpec {
         self.kind().is_some_and(Kind::is_from_workers)
     }
 
+    /// Where it connects to, if it is an `http`, `grpc` or `tcp` stream.
+    pub fn destination(&self) -> Option<Destination> {
+        self.request().as_ref().map(Http::destination).or_else(|| self.tcp.as_ref().map(Tcp::destination))
+    }
+
+    /// The request of an `http` or `grpc` stream.
+    pub fn request(&self) -> Option<Http> {
+        self.http.clone().or_else(|| self.grpc.as_ref().map(Grpc::request))
+    }
+
     fn check(&self, refuse: &mut Refuse<'_>) {
         let given = self.given();
         refuse(given.len() != 1, "", &format!("needs exactly one of {}", Self::KEYS.join(", ")));
-        let may_fail = self.http.is_some() || self.pods.is_some();
-        refuse(self.fails_at_first && !may_fail, ".failsAtFirst", "is only for `http` and `pods`");
+        let may_fail = self.destination().is_some()
+            || self.exec.is_some()
+            || self.object.is_some()
+            || self.pods.is_some();
+        let message = "is only for `http`, `grpc`, `tcp`, `exec`, `object` and `pods`";
+        refuse(self.fails_at_first && !may_fail, ".failsAtFirst", message);
+        let must_fail = self.object.as_ref().is_some_and(|object| object.changed == Some(true));
+        let message = "cannot hold before a step: add `failsAtFirst: true` beside `object`";
+        refuse(must_fail && !self.fails_at_first, ".object.changed", message);
+        let (Rate { period, timeout, .. }, most) = (self.rate(), Exec::AT_ONCE);
+        let message = format!(
+            "could run more than {most} commands at once: its `timeout` of {timeout} must be at most {most} times its `period` of {period}"
+        );
+        refuse(self.exec.is_some() && timeout.0 / most > period.0, "", &message);
         for (key, kind) in given {
             kind.check(&mut |condition, field, message| {
                 refuse(condition, &format!(".{key}{field}"), message)
@@ -169,6 +209,9 @@ pub(crate) fn check(streams: &Streams, at: &str, found: &mut Findings<'_>) {
 
 /// Makes the paths in the streams relative to the folder from which their `file` was named.
 pub(crate) fn resolve_paths(streams: &mut Streams, file: &str) {
-    let files = streams.values_mut().filter_map(|stream| stream.http.as_mut()?.tls.as_mut()?.ca.as_mut());
+    let files = streams.values_mut().filter_map(|StreamSpec { http, grpc, .. }| {
+        let tls = http.as_mut().map(|http| &mut http.tls).or(grpc.as_mut().map(|grpc| &mut grpc.tls));
+        tls?.as_mut()?.ca.as_mut()
+    });
     files.for_each(|path| *path = crate::suite::beside(file, path));
 }

@@ -1,10 +1,14 @@
 //! Streams that a suite declares.
 
 use recoup_model::{
-    cluster::observation::{FailureClass, Observed},
+    analysis::{outage::outages, timeline::Series},
+    cluster::observation::{Failure, FailureClass, Observed},
+    record::event::Sample,
     result::Verdict,
-    streams::{self, Streams},
+    streams::{self, ObjectState, Streams},
+    time::Offset,
 };
+use serde_json::json;
 
 use super::common::{Scenario, cluster, plan};
 use crate::bad_suites::problems;
@@ -96,6 +100,14 @@ fn wrong_streams_are_refused_with_their_place() {
         ("a: {http: {url: 'http://me:pw@a'}}", "has a user"),
         ("a: {http: {url: 'http://a', headers: {A: {evn: B}}}}", "{env: NAME}"),
         ("a: {http: {service: a/b, expect: {status: []}}}", "200 to 599"),
+        ("a: {tcp: {address: db}}", "HOST:PORT"),
+        ("a: {tcp: {service: a/b, connection: kept}}", "needs `send` and `expect`"),
+        ("a: {tcp: {service: a/b, send: {hex: abc}}}", "pairs of hexadecimal digits"),
+        ("a: {grpc: {service: a/b, address: 'a:1'}}", "exactly one of service, pods, address"),
+        ("a: {exec: {in: {namespace: a}, command: []}}", "needs a program"),
+        ("a: {exec: {in: {namespace: a}, command: [b]}, period: 100ms}", "more than 10 commands"),
+        ("a: {object: {of: a/b/c, equals: 1}}", "exactly one of field, condition"),
+        ("a: {object: {of: a/b/c, field: .a, changed: true}}", "failsAtFirst"),
         ("a: {pods: {namespace: a, atLeast: 0}}", "could not fail"),
         ("a: {reconcile: {object: a/b/c, change: spec, until: .b}}", "names no field"),
     ] {
@@ -134,4 +146,83 @@ fn a_stream_that_fails_at_first_is_timed_only_if_it_did() {
         scenario.down("web", from, 15.0).judged().verdict
     };
     assert_eq!([0.0, 5.0, 15.0].map(judged), [Verdict::Pass, Verdict::Inconclusive, Verdict::Inconclusive]);
+}
+
+#[test]
+fn a_share_notices_what_a_gap_does_not_also_after_a_fault_without_a_duration() {
+    let lines = "  assertions: [{gap: {of: shop, max: 2s}}, {succeeds: {of: shop, share: 0.95}}]";
+    let verdicts = |until: f64| {
+        let half = move |n: u64, t| n.is_multiple_of(2) && (11.0..until).contains(&t);
+        let result = scenario(KUBELET, lines).fails("shop", FailureClass::Refused, half).judged();
+        [0, 1].map(|n| result.assertions[n].verdict)
+    };
+    assert_eq!([verdicts(31.0), verdicts(12.0)], [[Verdict::Pass, Verdict::Fail], [Verdict::Pass; 2]]);
+}
+
+#[test]
+fn an_outage_has_its_most_frequent_error_in_one_line() {
+    let mut plan = scenario(KUBELET, "  assertions: [{sameHolder: operator}]").plan;
+    let mut series = Series::new(plan.streams.pop().unwrap());
+    for (at, message) in (1..).map(Offset).zip(["410 gone", "404 page\nnot found", "404 page\nnot found"]) {
+        let failure = Some(Failure::new(FailureClass::Rejected, message));
+        series.push(
+            &Sample { stream: 0, due: at, sent: at, done: at, observed: None, failure },
+            &mut Default::default(),
+        );
+    }
+    assert_eq!(outages(&series.attempts)[0].error.as_deref(), Some("404 page not found"));
+}
+
+#[test]
+fn a_field_or_a_condition_is_compared() {
+    let conditions = json!([
+        { "type": "Ready", "status": "False", "message": "no primary" },
+        { "type": "Old", "status": "True", "observedGeneration": 1 },
+    ]);
+    let mut object = json!({ "metadata": { "generation": 2 }, "size": 2, "leader": "b", "status": { "conditions": conditions } });
+    let state = |mut settings: serde_json::Value| {
+        settings["of"] = json!("a/b");
+        serde_json::from_value::<ObjectState>(settings).unwrap()
+    };
+    for (settings, expected) in [
+        (json!({ "field": ".size", "equals": "2", "atLeast": 2, "atMost": 2.5 }), ""),
+        (json!({ "field": ".size", "atLeast": 3 }), ".size is 2, and should be at least 3"),
+        (json!({ "field": ".leader", "atMost": 3 }), r#".leader is "b", and should be at most 3"#),
+        (json!({ "field": ".leader", "changed": false }), r#".leader is "b", and should be unchanged"#),
+        (json!({ "field": ".leader", "changed": true }), ""),
+        (json!({ "field": ".other", "equals": 0 }), ""),
+        (json!({ "field": ".other", "notEquals": 1 }), ".other is missing, and should be other than 1"),
+        (json!({ "field": ".other" }), ".other is missing, and should be set"),
+        (
+            json!({ "condition": "Ready" }),
+            r#"the condition Ready is "False", and should be "True": no primary"#,
+        ),
+        (json!({ "condition": "Ready", "equals": false }), ""),
+        (
+            json!({ "condition": "Redy", "equals": false }),
+            "the condition Redy is missing, and should be false",
+        ),
+        (json!({ "condition": "Old" }), "the condition Old is about an earlier generation"),
+    ] {
+        assert_eq!(state(settings).violation(&object, Some(&json!("a"))).unwrap_or_default(), expected);
+    }
+    object["kind"] = json!("Secret");
+    let secret = state(json!({ "field": ".leader", "changed": false })).violation(&object, None);
+    assert_eq!(secret.unwrap(), ".leader should be unchanged");
+}
+
+#[test]
+fn an_object_that_was_unreadable_for_a_time_has_a_recovery_but_no_gap() {
+    let verdict = |condition: &str| {
+        let lines = format!("    pg: {{object: {{of: db/cluster/pg, condition: Ready}}}}\n  {condition}");
+        let scenario = scenario(KUBELET, &lines).answering("pg", |_, _, t| match t {
+            11.0..25.0 => Err(FailureClass::Observer),
+            25.0..28.0 => Err(FailureClass::Unavailable),
+            _ => Ok(Observed::Answered),
+        });
+        scenario.judged().verdict
+    };
+    assert_eq!(verdict("milestones: [{name: a, when: {succeeds: pg}, within: 20s}]"), Verdict::Pass);
+    assert_eq!(verdict("milestones: [{name: a, when: {succeeds: pg}, within: 16s}]"), Verdict::Fail);
+    assert_eq!(verdict("assertions: [{gap: {of: pg, max: 20s}}]"), Verdict::Inconclusive);
 }

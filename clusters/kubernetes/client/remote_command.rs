@@ -1,0 +1,194 @@
+//! A command in a pod through the API: the WebSocket protocol `v4.channel.k8s.io`.
+//!
+//! API server and kubelet pass this version on to the container runtime, which answers pings. That tells a command that
+//! hangs from a way to it that does.
+
+use std::time::Duration;
+
+use hyper::StatusCode;
+use hyper_util::rt::TokioIo;
+use recoup_model::cluster::observation::{Conn, Failure};
+use recoup_node::pod_command::{Ended, OUTPUT, PodCommand, Ran};
+use reqwest::Url;
+use serde_json::Value;
+use tokio::{
+    io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _},
+    time::{Instant, timeout_at},
+};
+
+use super::{
+    api::Server,
+    failure::{from_transport, observer},
+    http::{Call, successful},
+};
+
+const UPGRADE: &[(&str, &str)] = &[
+    ("connection", "Upgrade"),
+    ("upgrade", "websocket"),
+    ("sec-websocket-version", "13"),
+    ("sec-websocket-key", "cmVjb3VwIHBvZCBleGVjIQ=="),
+    ("sec-websocket-protocol", "v4.channel.k8s.io"),
+];
+/// A ping without data, masked as a client's frames must be.
+const PING: [u8; 6] = [0x89, 0x80, 0, 0, 0, 0];
+const BINARY: u8 = 2;
+const CLOSE: u8 = 8;
+/// A ping is sent after this long without a frame.
+const QUIET: Duration = Duration::from_millis(200);
+/// If its answer takes this much longer than it took to connect, the way to the command has stalled.
+const STALLED: Duration = Duration::from_millis(500);
+/// Runtimes send frames of 32 KiB at most.
+const LONGEST_FRAME: usize = 1 << 20;
+
+/// A command that has been started. The API cannot end it.
+pub struct RemoteCommand<S> {
+    socket: S,
+    /// For how long the socket may be silent although it is pinged.
+    patience: Duration,
+    unread: Vec<u8>,
+    /// Standard output, standard error and the status.
+    channels: [Vec<u8>; 3],
+}
+
+/// Starts a command, on a connection of its own.
+pub async fn start(
+    server: &Server,
+    PodCommand { namespace, pod, container, words, .. }: &PodCommand,
+) -> Result<RemoteCommand<impl AsyncRead + AsyncWrite + Send + Unpin + use<>>, Failure> {
+    let mut url = Url::parse("query:?stdout=true&stderr=true").map_err(observer)?;
+    url.query_pairs_mut()
+        .append_pair("container", container)
+        .extend_pairs(words.iter().map(|word| ("command", word)));
+    let path = format!("/api/v1/namespaces/{namespace}/pods/{pod}/exec?{}", url.query().unwrap_or_default());
+    let began = Instant::now();
+    let answer = server.requests.send(Conn::New, Call { headers: UPGRADE, ..Call::get(path) }).await?;
+    if answer.status() != StatusCode::SWITCHING_PROTOCOLS {
+        return successful(answer).await.and(Err(observer("it opens no WebSocket")));
+    }
+    let socket = TokioIo::new(hyper::upgrade::on(answer).await.map_err(from_transport)?);
+    Ok(RemoteCommand::new(socket, began.elapsed()))
+}
+
+/// Takes the first frame from the bytes, if it is complete: its opcode and its data.
+fn take_frame(bytes: &mut Vec<u8>) -> Option<(u8, Vec<u8>)> {
+    let (head, length): (usize, usize) = match bytes.get(1)? & 0x7f {
+        126 => (4, u16::from_be_bytes(*bytes[2..].first_chunk()?).into()),
+        127 => (10, u64::from_be_bytes(*bytes[2..].first_chunk()?).try_into().ok()?),
+        length => (2, length.into()),
+    };
+    let frame = (bytes[0] & 0x0f, bytes[head..].get(..length)?.to_vec());
+    bytes.drain(..head + length);
+    Some(frame)
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> RemoteCommand<S> {
+    fn new(socket: S, connecting: Duration) -> RemoteCommand<S> {
+        let patience = QUIET + STALLED + connecting;
+        RemoteCommand { socket, patience, unread: Vec::new(), channels: Default::default() }
+    }
+
+    /// Waits for its end, or until the deadline.
+    ///
+    /// # Errors
+    /// If the connection breaks or stalls, which says nothing about the command.
+    pub async fn wait(&mut self, deadline: Instant) -> Result<Ran, Failure> {
+        let began = Instant::now();
+        let mut heard = began;
+        let status = loop {
+            match timeout_at(deadline.min(Instant::now() + QUIET), self.receive()).await {
+                Ok(received) => heard = received.map(|()| Instant::now())?,
+                // If the other side has closed, its last frames can still be read.
+                Err(_) => drop(self.socket.write_all(&PING).await.and(self.socket.flush().await)),
+            }
+            if let Some(status) = self.status() {
+                let mut causes = status["details"]["causes"].as_array().into_iter().flatten();
+                let code = causes.find(|cause| cause["reason"] == "ExitCode");
+                let code = code.and_then(|cause| cause["message"].as_str()?.parse().ok());
+                match code.or((status["status"] == "Success").then_some(0)) {
+                    None => {
+                        return Ok(Ran::NotStarted(status["message"].as_str().unwrap_or_default().to_owned()));
+                    }
+                    code => break code,
+                }
+            }
+            let is_over = Instant::now() >= deadline;
+            if heard.elapsed() > self.patience
+                || is_over && heard.elapsed() * 2 > began.elapsed().max(QUIET * 3)
+            {
+                return Err(observer("the connection has stalled"));
+            }
+            if is_over {
+                break None;
+            }
+        };
+        let [stdout, stderr, _] =
+            self.channels.each_ref().map(|bytes| String::from_utf8_lossy(bytes).into_owned());
+        Ok(Ran::Ended(Ended { status, stdout, stderr, took: began.elapsed() }))
+    }
+
+    /// Waits for as long as the command runs and its connection is open.
+    pub async fn outlast(mut self) {
+        while self.status().is_none() && self.receive().await.is_ok() {}
+    }
+
+    fn status(&self) -> Option<Value> {
+        serde_json::from_slice(&self.channels[2]).ok()
+    }
+
+    /// Reads one frame. Nothing is lost if this is cancelled.
+    async fn receive(&mut self) -> Result<(), Failure> {
+        let closed = || observer("the connection was closed before the command's end");
+        let (opcode, data) = loop {
+            if let Some(frame) = take_frame(&mut self.unread) {
+                break frame;
+            }
+            if self.unread.len() > LONGEST_FRAME
+                || self.socket.read_buf(&mut self.unread).await.map_err(observer)? == 0
+            {
+                return Err(closed());
+            }
+        };
+        if let (BINARY, [number @ 1..=3, data @ ..]) = (opcode, &data[..]) {
+            let channel = &mut self.channels[usize::from(number - 1)];
+            channel.extend(&data[..data.len().min(OUTPUT - channel.len())]);
+        }
+        if opcode == CLOSE { Err(closed()) } else { Ok(()) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use recoup_model::cluster::observation::FailureClass;
+
+    use super::*;
+
+    /// The exit status and the output, if the runtime sends these messages, and then answers so many pings.
+    async fn ended(messages: &[&str], pongs: usize) -> Result<(Option<i32>, String), FailureClass> {
+        let (client, mut runtime) = tokio::io::duplex(4096);
+        for message in messages {
+            let head = [[0x82, 126], (message.len() as u16).to_be_bytes()].concat();
+            runtime.write_all(&[&head, message.as_bytes()].concat()).await.unwrap();
+        }
+        tokio::spawn(async move {
+            for number in 0.. {
+                runtime.read_exact(&mut [0; PING.len()]).await?;
+                runtime.write_all(if number < pongs { &[0x8a, 0] } else { &[] }).await?;
+            }
+            std::io::Result::Ok(())
+        });
+        match RemoteCommand::new(client, Duration::ZERO).wait(Instant::now() + Duration::from_secs(5)).await {
+            Ok(Ran::Ended(ended)) => Ok((ended.status, ended.stdout)),
+            other => Err(other.unwrap_err().class),
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_command_is_late_only_if_the_way_to_it_still_answers() {
+        let success = ["\x01", "\x01a", "\x02x", "\x01b", "\x03{\"status\":\"Success\"}"];
+        assert_eq!(ended(&success, 0).await, Ok((Some(0), "ab".into())));
+        let failure = "\x03{\"details\":{\"causes\":[{\"reason\":\"ExitCode\",\"message\":\"7\"}]}}";
+        assert_eq!(ended(&[failure], 0).await, Ok((Some(7), String::new())));
+        assert_eq!(ended(&["\x01a"], 99).await, Ok((None, "a".into())));
+        assert_eq!(ended(&["\x01a"], 3).await, Err(FailureClass::Observer));
+    }
+}

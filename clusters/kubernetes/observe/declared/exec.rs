@@ -1,0 +1,319 @@
+//! Runs a command in a pod: through its node if the provider can, and otherwise through the API.
+
+use std::{
+    collections::BTreeMap,
+    net::IpAddr,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use k8s_openapi::api::core::v1::Pod;
+use recoup_model::{
+    cluster::observation::{Failure, FailureClass, Observed},
+    streams::{Exec, ExpectedEnd, Statuses},
+    time::Span,
+};
+use recoup_node::pod_command::{Ended, PodCommand, Ran};
+use tokio::{
+    sync::Semaphore,
+    task::JoinSet,
+    time::{Instant, timeout_at},
+};
+
+use super::{DeclaredStream, unfit};
+use crate::{
+    Attempt,
+    kubernetes::{
+        client::{
+            api::{Api, REQUEST_TIMEOUT},
+            failure::{observer, timed_out},
+            remote_command,
+        },
+        host::Hosts,
+        objects::states::pod_state,
+        observe::{
+            addresses::{PodList, Reader},
+            last_known::{LOOK_LIMIT, LastKnown},
+        },
+    },
+};
+
+const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
+/// If the way to the command takes this much longer than at best, and longer than the command, its time means nothing.
+const DETOUR: Duration = Duration::from_millis(500);
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum State {
+    Ready,
+    Running,
+    /// The node may know better than the API.
+    Stopped,
+}
+
+/// A container, as the API last showed it.
+#[derive(Clone)]
+struct Place {
+    state: State,
+    node: String,
+    pod: String,
+    container: String,
+    /// The id that its runtime has given it.
+    id: String,
+}
+
+pub(super) struct Commands {
+    settings: Exec,
+    /// After this time, an attempt without an answer counts as an outage.
+    patience: Duration,
+    hosts: Option<Arc<dyn Hosts>>,
+    servers: Reader,
+    pods: Arc<PodList>,
+    /// The best first.
+    places: LastKnown<Vec<Place>>,
+    shortest_way: Mutex<Duration>,
+    /// By the container's id: how many more commands may be started in it through the API.
+    room: Mutex<BTreeMap<String, Arc<Semaphore>>>,
+    /// Each holds its room until a command has ended for which no attempt waits.
+    overdue: Mutex<JoinSet<()>>,
+}
+
+fn place(pod: &Pod, wanted: Option<&String>) -> Option<Result<Place, Failure>> {
+    let (spec, status) = (pod.spec.as_ref()?, pod.status.as_ref()?);
+    let names: Vec<&str> =
+        spec.containers.iter().chain(spec.init_containers.iter().flatten()).map(|one| &*one.name).collect();
+    let usual = || {
+        pod.metadata
+            .annotations
+            .as_ref()?
+            .get(DEFAULT_CONTAINER)
+            .filter(|name| names.contains(&name.as_str()))
+    };
+    let container = wanted.or_else(usual).unwrap_or(&spec.containers.first()?.name).clone();
+    if !names.contains(&&*container) {
+        return Some(Err(unfit(format!("`container` must be one of its containers: {}", names.join(", ")))));
+    }
+    let mut all = status.container_statuses.iter().chain(&status.init_container_statuses).flatten();
+    let found = all.find(|one| one.name == container);
+    let (runs, pod) = (found.and_then(|one| one.state.as_ref()?.running.as_ref()), pod_state(pod));
+    let state = runs.map_or(State::Stopped, |_| if pod.serves() { State::Ready } else { State::Running });
+    let id = found.and_then(|one| one.container_id.clone()).unwrap_or_default();
+    Some(Ok(Place { state, node: pod.node?, pod: pod.name, container, id }))
+}
+
+async fn look(pods: Arc<PodList>, container: Option<String>, limit: Duration) -> Result<Vec<Place>, Failure> {
+    let pods = pods.all(limit).await?;
+    let mut places: Vec<Place> =
+        pods.iter().filter_map(|pod| place(pod, container.as_ref())).collect::<Result<_, _>>()?;
+    places.sort_by_key(|place| place.state);
+    Ok(places)
+}
+
+/// Compares the end of a command with what is expected.
+fn check(Ended { status, stdout, stderr, .. }: &Ended, expect: &ExpectedEnd) -> Result<Observed, Failure> {
+    let failure = |class, what: String, said: &str| {
+        let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
+        Err(Failure::new(class, if said.is_empty() { what } else { format!("{what}: {said}") }))
+    };
+    let Some(status) = *status else {
+        return failure(FailureClass::Timeout, "it did not end in time".to_owned(), stderr);
+    };
+    if !expect.status.as_ref().map_or(&[0][..], Statuses::all).iter().any(|one| i32::from(*one) == status) {
+        let said = if stderr.trim().is_empty() { stdout } else { stderr };
+        return failure(FailureClass::Unavailable, format!("exit status {status}"), said);
+    }
+    match expect.output.as_ref().filter(|wanted| !stdout.contains(*wanted)) {
+        Some(wanted) => failure(FailureClass::Unavailable, format!("its output lacks {wanted:?}"), stdout),
+        None => Ok(Observed::Answered),
+    }
+}
+
+/// The runtime's failure. Only a program that the container cannot run is not the observer's.
+fn not_started(message: &str) -> Failure {
+    match message.split_once("container process: exec: ") {
+        Some((_, why)) => Failure::new(FailureClass::Rejected, why.replace(['\\', '"'], "").trim()),
+        None => observer(message.trim()),
+    }
+}
+
+impl Commands {
+    pub async fn open(
+        settings: &Exec,
+        patience: Duration,
+        api: &Arc<Api>,
+        hosts: Option<Arc<dyn Hosts>>,
+    ) -> Result<Commands, Failure> {
+        let pods = Arc::new(PodList::open(&settings.pods, api).await?);
+        Ok(Commands {
+            settings: settings.clone(),
+            patience,
+            hosts,
+            servers: Reader::new(api),
+            places: LastKnown::new(
+                look(Arc::clone(&pods), settings.container.clone(), REQUEST_TIMEOUT).await?,
+            ),
+            pods,
+            shortest_way: Mutex::new(Duration::MAX),
+            room: Mutex::default(),
+            overdue: Mutex::default(),
+        })
+    }
+
+    /// Every failure is the observer's.
+    async fn run(&self, place: &Place, began: Instant, limit: Duration) -> Result<Ran, Failure> {
+        // The rest of the time is for the answer's way back.
+        let deadline = began + limit * 9 / 10;
+        let command = PodCommand {
+            namespace: self.settings.pods.namespace.clone(),
+            pod: place.pod.clone(),
+            container: place.container.clone(),
+            words: self.settings.command.clone(),
+            millis: deadline.saturating_duration_since(Instant::now()).as_millis() as u64,
+        };
+        if let Some(hosts) = &self.hosts {
+            let ran = timeout_at(began + limit, hosts.run_in_pod(&place.node, &command)).await;
+            let ran =
+                ran.map_err(|_| observer(format!("{} does not answer", place.node)))?.map_err(observer)?;
+            if ran != Ran::Unsupported {
+                return Ok(ran);
+            }
+        }
+        let ran =
+            self.run_by_api(place, &command, deadline.min(began + self.patience * 9 / 10), deadline).await;
+        ran.map_err(|failure| observer(format!("through the API: {}", failure.message)))
+    }
+
+    async fn run_by_api(
+        &self,
+        place: &Place,
+        command: &PodCommand,
+        start_by: Instant,
+        end_by: Instant,
+    ) -> Result<Ran, Failure> {
+        if place.state == State::Stopped {
+            return self.places.check_current().map(|()| Ran::NoContainer);
+        }
+        let room = {
+            let mut all = self.room.lock().unwrap_or_else(PoisonError::into_inner);
+            all.retain(|_, room| Arc::strong_count(room) > 1);
+            let room =
+                all.entry(place.id.clone()).or_insert_with(|| Semaphore::new(Exec::AT_ONCE as usize).into());
+            Arc::clone(room).try_acquire_owned()
+        };
+        let room = room.map_err(|_| {
+            observer(format!("{} earlier commands still run in {}", Exec::AT_ONCE, place.pod))
+        })?;
+        let start = |server| async move {
+            timeout_at(start_by, remote_command::start(server, command))
+                .await
+                .map_err(|_| timed_out(self.patience))?
+        };
+        let mut running = self.servers.ask(start).await?;
+        let ran = running.wait(end_by).await;
+        let mut overdue = self.overdue.lock().unwrap_or_else(PoisonError::into_inner);
+        while overdue.try_join_next().is_some() {}
+        overdue.spawn(async move {
+            running.outlast().await;
+            drop(room);
+        });
+        ran
+    }
+
+    /// Judges a command after an attempt that `took` so long. A wrong answer counts however late it is.
+    fn judge(&self, ended: &Ended, took: Duration) -> Result<Observed, Failure> {
+        let (way, checked) = (took.saturating_sub(ended.took), check(ended, &self.settings.expect));
+        let mut shortest = self.shortest_way.lock().unwrap_or_else(PoisonError::into_inner);
+        *shortest = way.min(*shortest);
+        if (checked.is_ok() || ended.status.is_none()) && way > ended.took.max(*shortest + DETOUR) {
+            return Err(observer(format!("the way to the pod took {}", Span(way))));
+        }
+        checked
+    }
+}
+
+#[async_trait]
+impl DeclaredStream for Commands {
+    async fn attempt(&self, _: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {
+        let began = Instant::now();
+        let again = || look(Arc::clone(&self.pods), self.settings.container.clone(), LOOK_LIMIT);
+        self.places.refresh(Duration::from_millis(200), again);
+        let mut places = self.places.get();
+        let best = places.iter().take_while(|place| place.state == places[0].state).count();
+        places[..best].rotate_left(attempt.number as usize % best.max(1));
+        if places.is_empty() {
+            self.places.check_current()?;
+        }
+        for place in &places {
+            match self.run(place, began, attempt.timeout).await? {
+                Ran::Ended(ended) => return self.judge(&ended, began.elapsed()),
+                Ran::NotStarted(message) => return Err(not_started(&message)),
+                Ran::NoContainer | Ran::Unsupported => {}
+            }
+        }
+        Err(Failure::new(FailureClass::Unavailable, "none of its pods runs"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+    use wiremock::{Mock, MockServer, ResponseTemplate, matchers::path};
+
+    use super::*;
+    use crate::kubernetes::example::cluster;
+
+    #[test]
+    fn exit_status_and_output_are_compared() {
+        for (status, expect, failure) in [
+            (Some(0), json!({ "output": "0 1" }), None),
+            (Some(2), json!({ "status": [0, 2] }), None),
+            (Some(2), json!({}), Some("exit status 2: read only")),
+            (Some(0), json!({ "output": "read" }), Some("its output lacks \"read\": INSERT 0 1")),
+            (None, json!({}), Some("it did not end in time: read only")),
+        ] {
+            let ended = Ended {
+                status,
+                stdout: "INSERT 0 1\n".into(),
+                stderr: "read\n only".into(),
+                ..Ended::default()
+            };
+            let found = check(&ended, &from_value(expect).unwrap());
+            assert_eq!(found.err().map(|failure| failure.message).as_deref(), failure);
+        }
+    }
+
+    #[tokio::test]
+    async fn an_api_that_fails_hangs_or_is_slow_is_no_outage() {
+        let status = json!({ "containerStatuses": [{ "name": "c", "state": { "running": {} } }] });
+        let pod = json!({ "metadata": { "name": "p" }, "spec": { "nodeName": "n", "containers": [{ "name": "c" }] }, "status": status });
+        let settings = from_value(json!({ "in": { "namespace": "db" }, "command": ["true"] })).unwrap();
+        let timeout = Duration::from_secs(1);
+        for answer in [ResponseTemplate::new(503), ResponseTemplate::new(200).set_delay(timeout * 60)] {
+            let api = MockServer::start().await;
+            let pods = ResponseTemplate::new(200).set_body_json(json!({ "metadata": {}, "items": [pod] }));
+            Mock::given(path("/api/v1/namespaces/db/pods")).respond_with(pods).mount(&api).await;
+            Mock::given(path("/api/v1/namespaces/db/pods/p/exec")).respond_with(answer).mount(&api).await;
+            let stream =
+                Commands::open(&settings, timeout, &cluster(&api.uri(), true).api, None).await.unwrap();
+            let failure = stream.attempt(None, Attempt { number: 0, timeout }).await.unwrap_err();
+            assert_eq!(failure.class, FailureClass::Observer, "{failure}");
+            let class = |status, millis| {
+                let ended = Ended { status: Some(status), ..Ended::default() };
+                stream.judge(&ended, Duration::from_millis(millis)).err().map(|failure| failure.class)
+            };
+            let expected = [None, Some(FailureClass::Observer), Some(FailureClass::Unavailable)];
+            assert_eq!([class(0, 700), class(0, 1300), class(1, 1300)], expected);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_command_needs_consent_on_a_cluster_that_recoup_did_not_create() {
+        let (api, mut exec) =
+            (MockServer::start().await, json!({ "in": { "namespace": "db" }, "command": ["true"] }));
+        let declared = from_value(json!({ "a": { "exec": exec } })).unwrap();
+        let error = cluster(&api.uri(), false).open_streams(&declared, &[]).await.unwrap_err().to_string();
+        assert!(error.contains("--allow-programs"), "{error}");
+        exec["isAllowed"] = json!(true);
+        assert!(from_value::<Exec>(exec).is_err(), "a file gives the consent");
+    }
+}

@@ -1,0 +1,125 @@
+//! The way of a stream's connections: to which address, and through which prober.
+
+use std::{
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+};
+
+use recoup_model::{
+    cluster::{
+        observation::{Failure, FailureClass, Observed},
+        topology::Node,
+    },
+    streams::Destination,
+};
+use tokio::{net::TcpStream, time::Instant};
+
+use super::unfit;
+use crate::kubernetes::{
+    client::{api::Api, failure::observer},
+    observe::{
+        addresses::{Addresses, name_server},
+        node_prober::NodeProber,
+    },
+};
+
+/// What a route needs of a cluster.
+#[derive(Clone, Copy)]
+pub(super) struct Network<'a> {
+    pub api: &'a Arc<Api>,
+    pub nodes: &'a [Node],
+    pub probers: &'a NodeProber,
+}
+
+enum Target {
+    Fixed(String, u16),
+    /// A Service or pods.
+    Found(Addresses),
+}
+
+pub(super) struct Route {
+    target: Target,
+    probers: NodeProber,
+    /// The cluster's DNS, if nodes must look up the host.
+    name_server: Option<SocketAddr>,
+}
+
+impl Route {
+    /// With `may_be_missing`, a Service need not exist yet.
+    pub async fn open(
+        to: &Destination,
+        may_be_missing: bool,
+        network: Network<'_>,
+    ) -> Result<Route, Failure> {
+        let (api, port, probers) = (network.api, to.port.clone(), network.probers.clone());
+        let addresses = match (&to.service, &to.pods) {
+            (Some(service), _) => {
+                let outside = (!to.is_from_workers()).then(|| network.nodes.to_vec());
+                Addresses::of_service(service, port, outside, may_be_missing, api).await?
+            }
+            (_, Some(pods)) => Addresses::of_pods(pods, port, api).await?,
+            _ => {
+                let (host, port) = to.host_and_port().ok_or_else(|| unfit("its address is not HOST:PORT"))?;
+                return Route::fixed(host, port, probers).with_name_server(to, api).await;
+            }
+        };
+        Ok(Route { target: Target::Found(addresses), probers, name_server: None })
+    }
+
+    pub fn fixed(host: &str, port: u16, probers: NodeProber) -> Route {
+        Route { target: Target::Fixed(host.to_owned(), port), probers, name_server: None }
+    }
+
+    /// Finds the cluster's DNS, if workers must look up the host.
+    pub async fn with_name_server(mut self, to: &Destination, api: &Api) -> Result<Route, Failure> {
+        if to.is_from_workers() && self.fixed_host().is_some_and(|host| host.parse::<IpAddr>().is_err()) {
+            self.name_server = Some(name_server(&api.lb).await?);
+        }
+        Ok(self)
+    }
+
+    /// None for a Service or pods.
+    pub fn fixed_host(&self) -> Option<&str> {
+        match &self.target {
+            Target::Fixed(host, _) => Some(host),
+            Target::Found(_) => None,
+        }
+    }
+
+    /// The host and port for the attempt of that number.
+    pub fn pick(&self, number: u64) -> Result<(String, u16), Failure> {
+        match &self.target {
+            Target::Fixed(host, port) => Ok((host.clone(), *port)),
+            Target::Found(addresses) => addresses.pick(number),
+        }
+    }
+
+    /// A TCP connection from a node. The prober itself reports one that hangs.
+    pub async fn tunnel(
+        &self,
+        prober: IpAddr,
+        (host, port): &(String, u16),
+        deadline: Instant,
+    ) -> Result<TcpStream, Failure> {
+        let left = || deadline.saturating_duration_since(Instant::now());
+        let ip = match self.name_server {
+            Some(server) => self.probers.look_up(prober, server, host, left()).await?,
+            None => host.parse().map_err(observer)?,
+        };
+        self.probers.tunnel(prober, SocketAddr::new(ip, *port), left()).await
+    }
+
+    /// The outcome of an exchange. A tunnel also breaks or hangs if its prober does, which is the observer's failure.
+    pub async fn conclude(
+        &self,
+        prober: Option<IpAddr>,
+        answer: Result<(), Failure>,
+    ) -> Result<Observed, Failure> {
+        if let (Some(prober), Err(Failure { class: FailureClass::Reset | FailureClass::Timeout, .. })) =
+            (prober, &answer)
+        {
+            self.probers.check_alive(prober).await?;
+        }
+        answer.map(|()| Observed::Answered)
+    }
+}

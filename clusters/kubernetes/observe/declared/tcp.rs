@@ -1,0 +1,152 @@
+//! TCP connections, and an exchange of bytes on them.
+
+use std::{
+    collections::BTreeMap,
+    net::IpAddr,
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+
+use async_trait::async_trait;
+use recoup_model::{
+    cluster::observation::{Failure, FailureClass, Observed},
+    streams::{Connection, Payload, Tcp},
+};
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    net::TcpStream,
+    time::{Instant, timeout_at},
+};
+
+use super::{DeclaredStream, route::Route};
+use crate::{
+    Attempt,
+    kubernetes::client::failure::{from_transport, timed_out},
+};
+
+/// This much of an answer is searched, in bytes.
+const ANSWER: usize = 64 * 1024;
+
+pub(super) struct Exchanges {
+    route: Route,
+    connection: Connection,
+    hello: Vec<u8>,
+    send: Vec<u8>,
+    expect: Vec<u8>,
+    /// The idle connection of each sender.
+    kept: Mutex<BTreeMap<Option<IpAddr>, TcpStream>>,
+}
+
+impl Exchanges {
+    pub fn new(settings: &Tcp, route: Route) -> Exchanges {
+        let [hello, send, expect] = [&settings.hello, &settings.send, &settings.expect]
+            .map(|payload| payload.as_ref().and_then(Payload::bytes).unwrap_or_default());
+        Exchanges { route, connection: settings.connection, hello, send, expect, kept: Mutex::default() }
+    }
+
+    fn kept(&self) -> MutexGuard<'_, BTreeMap<Option<IpAddr>, TcpStream>> {
+        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Sends, and reads into `answer` until that has what is expected.
+    async fn exchange(
+        &self,
+        stream: &mut TcpStream,
+        is_new: bool,
+        answer: &mut Vec<u8>,
+    ) -> Result<(), Failure> {
+        // The rest of the last answer is not part of this one.
+        while !is_new && stream.try_read(&mut [0; 4096]).is_ok_and(|count| count > 0) {
+            tokio::task::yield_now().await;
+        }
+        let hello = if is_new { &self.hello[..] } else { &[] };
+        stream.write_all(&[hello, &self.send].concat()).await.map_err(from_transport)?;
+        while !self.expect.is_empty() && !answer.windows(self.expect.len()).any(|part| part == self.expect) {
+            if answer.len() >= ANSWER {
+                return Err(Failure::new(FailureClass::Rejected, "the answer is too long"));
+            }
+            if stream.read_buf(answer).await.map_err(from_transport)? == 0 {
+                return Err(Failure::new(FailureClass::Reset, "the server closed the connection"));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The failure with the end of what the server has said instead, as far as that is text.
+fn quoting(failure: Failure, answer: &[u8]) -> Failure {
+    if answer.is_empty() {
+        return failure;
+    }
+    let end = answer[answer.len().saturating_sub(160)..].trim_ascii().iter();
+    let text: String =
+        end.map(|byte| if (b' '..=b'~').contains(byte) { char::from(*byte) } else { '.' }).collect();
+    Failure::new(failure.class, format!("unexpected answer: {text}"))
+}
+
+#[async_trait]
+impl DeclaredStream for Exchanges {
+    async fn attempt(&self, prober: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {
+        let (deadline, late) = (Instant::now() + attempt.timeout, |_| timed_out(attempt.timeout));
+        let kept = self.kept().remove(&prober);
+        let (is_new, mut answer) = (kept.is_none(), Vec::new());
+        let mut stream = match (kept, prober) {
+            (Some(kept), _) => kept,
+            (_, Some(prober)) => {
+                self.route.tunnel(prober, &self.route.pick(attempt.number)?, deadline).await?
+            }
+            _ => {
+                let connecting = TcpStream::connect(self.route.pick(attempt.number)?);
+                timeout_at(deadline, connecting).await.map_err(late)?.map_err(from_transport)?
+            }
+        };
+        let outcome = timeout_at(deadline, self.exchange(&mut stream, is_new, &mut answer))
+            .await
+            .map_err(late)
+            .flatten();
+        if outcome.is_ok() && self.connection == Connection::Kept {
+            self.kept().insert(prober, stream);
+        }
+        self.route.conclude(prober, outcome.map_err(|failure| quoting(failure, &answer))).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use serde_json::json;
+    use tokio::net::TcpListener;
+
+    use super::*;
+    use crate::kubernetes::observe::node_prober::NodeProber;
+
+    #[tokio::test]
+    async fn a_kept_connection_says_hello_once_and_fails_once_when_it_ends() {
+        let ended = Some("unexpected answer: -BYE");
+        for (connection, expected) in [("new", [None; 4]), ("kept", [None, None, ended, None])] {
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let route =
+                Route::fixed("127.0.0.1", listener.local_addr().unwrap().port(), NodeProber::new().unwrap());
+            tokio::spawn(async move {
+                while let Ok((mut client, _)) = listener.accept().await {
+                    for (wanted, answer) in
+                        [(&b"\0\xffPING"[..], "+PONG"), (b"PING", "+PONG"), (b"PING", "-BYE\r\n")]
+                    {
+                        let mut asked = vec![0; wanted.len()];
+                        if client.read_exact(&mut asked).await.is_err() || asked != wanted {
+                            break;
+                        }
+                        client.write_all(answer.as_bytes()).await.unwrap();
+                    }
+                }
+            });
+            let settings = json!({ "connection": connection, "hello": { "hex": "00 fF" }, "send": "PING", "expect": "PONG" });
+            let stream = Exchanges::new(&serde_json::from_value(settings).unwrap(), route);
+            for failure in expected {
+                let answer =
+                    stream.attempt(None, Attempt { number: 0, timeout: Duration::from_secs(10) }).await;
+                assert_eq!(answer.err().map(|failure| failure.message).as_deref(), failure, "{connection}");
+            }
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! What `http`, `grpc` and `tcp` streams connect to, and from where.
+
+use super::{Connection, Namespaced, Origin, Port, Refuse};
+use crate::{cluster::objects::PodSelector, record::credentials::hide_in_urls};
+
+/// A Service, pods or an address; exactly one of them if its stream is valid.
+#[derive(Clone, Debug)]
+pub struct Destination {
+    /// A Service.
+    pub service: Option<Namespaced>,
+    /// Pods.
+    pub pods: Option<PodSelector>,
+    /// `HOST:PORT`, or the URL of an `http` stream.
+    pub address: Option<String>,
+    /// The port of the Service or the pods.
+    pub port: Option<Port>,
+    /// Who connects, if the suite says so.
+    pub from: Option<Origin>,
+}
+
+impl Destination {
+    /// True if each worker connects.
+    pub fn is_from_workers(&self) -> bool {
+        self.from.map_or(self.address.is_none(), |from| from == Origin::Workers)
+    }
+
+    /// The parts of an address that is written as `HOST:PORT`. The host has no brackets.
+    pub fn host_and_port(&self) -> Option<(&str, u16)> {
+        let (host, port) = self.address.as_ref()?.rsplit_once(':')?;
+        let in_brackets = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
+        let (host, signs) = in_brackets.map_or((host, "-._"), |host| (host, ":."));
+        let is_host =
+            !host.is_empty() && host.chars().all(|c| c.is_ascii_alphanumeric() || signs.contains(c));
+        port.parse().ok().filter(|port| is_host && *port > 0).map(|port| (host, port))
+    }
+
+    /// Validates all but the address, whose field has the name `key`.
+    pub(super) fn check(&self, key: &str, refuse: &mut Refuse<'_>) {
+        let targets = [self.service.is_some(), self.pods.is_some(), self.address.is_some()];
+        let count = targets.iter().filter(|given| **given).count();
+        refuse(count != 1, "", &format!("needs exactly one of service, pods, {key}"));
+        self.pods.iter().for_each(|pods| check_pods(pods, ".pods", refuse));
+        refuse(self.port == Some(Port::Number(0)), ".port", "must be at least 1");
+    }
+
+    pub(super) fn check_with_address(&self, refuse: &mut Refuse<'_>) {
+        self.check("address", refuse);
+        if self.address.is_some() {
+            refuse(self.host_and_port().is_none(), ".address", "write HOST:PORT, as in db.example.com:5432");
+            refuse(self.port.is_some(), ".port", "belongs into the address");
+        }
+    }
+
+    /// As in `the Service shop/web from each worker`.
+    pub(super) fn describe(&self, connection: Connection) -> String {
+        let target = match (&self.service, &self.pods) {
+            (Some(service), _) => format!("the Service {service}"),
+            (_, Some(pods)) => format!("the {pods}"),
+            _ => hide_in_urls(self.address.as_deref().unwrap_or_default()).into_owned(),
+        };
+        let from = if self.is_from_workers() { "each worker" } else { "this machine" };
+        let kept = if connection == Connection::Kept { ", on a kept connection" } else { "" };
+        format!("{target} from {from}{kept}")
+    }
+}
+
+/// Validates the pods of a stream, in the field `at`.
+pub(super) fn check_pods(pods: &PodSelector, at: &str, refuse: &mut Refuse<'_>) {
+    pods.check(at, refuse);
+    let message = "selects pods only in steps: use labels or a Deployment";
+    refuse(pods.holder_of.is_some(), &format!("{at}.holderOf"), message);
+}

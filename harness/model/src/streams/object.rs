@@ -1,0 +1,134 @@
+//! A condition on a field of any object.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Number, Value};
+
+use super::{Field, Kind, Refuse, field::as_text};
+use crate::{cluster::objects::ObjectRef, probes::Rate};
+
+/// The settings of an `object` stream. It needs either `field` or `condition`. All comparisons that are given must hold.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ObjectState {
+    /// The object.
+    pub of: ObjectRef,
+    /// The field, as in `.status.phase`. Without a comparison, it must exist.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub field: Option<Field>,
+    /// The type of an entry of `.status.conditions`, as in `Ready`. Without a comparison, its status must be `True`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub condition: Option<String>,
+    /// It has this value. A missing field equals 0, false and the empty text, which the API leaves out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub equals: Option<Value>,
+    /// It exists, and has another value.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub not_equals: Option<Value>,
+    /// It is this number or a higher one. A missing field counts as 0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub at_least: Option<Number>,
+    /// It is this number or a lower one. A missing field counts as 0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub at_most: Option<Number>,
+    /// With `false`, it has the value that it had before the baseline. With `true`, it exists and has another one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub changed: Option<bool>,
+}
+
+impl ObjectState {
+    /// What is compared, as in `.status.phase` or `the condition Ready`.
+    pub fn subject(&self) -> String {
+        let condition = || format!("the condition {}", self.condition.as_deref().unwrap_or_default());
+        self.field.as_ref().map_or_else(condition, Field::to_string)
+    }
+
+    fn entry<'a>(&self, object: &'a Value) -> Option<&'a Value> {
+        let wanted = self.condition.as_ref()?;
+        let mut all = object["status"]["conditions"].as_array()?.iter();
+        all.find(|one| one["type"].as_str().is_some_and(|name| name.eq_ignore_ascii_case(wanted)))
+    }
+
+    /// The value that is compared, if the object has it.
+    pub fn value<'a>(&self, object: &'a Value) -> Option<&'a Value> {
+        let value = match &self.field {
+            Some(field) => object.pointer(field.pointer()),
+            None => self.entry(object)?.get("status"),
+        };
+        value.filter(|value| !value.is_null())
+    }
+
+    /// Each comparison in words, and whether it holds.
+    fn comparisons(&self, value: Option<&Value>, first: Option<&Value>) -> Vec<(String, bool)> {
+        // YAML reads `True` as a boolean, and the status of a condition is a text.
+        let is = |wanted: &Value| match (wanted, value) {
+            (Value::Bool(wanted), Some(Value::String(text))) => {
+                text.eq_ignore_ascii_case(&wanted.to_string())
+            }
+            (_, None) if self.condition.is_some() => false,
+            _ => as_text(value) == as_text(Some(wanted)),
+        };
+        let number = value.map_or(Some(0.0), |value| value.as_f64().or_else(|| value.as_str()?.parse().ok()));
+        let all = [
+            self.equals.as_ref().map(|wanted| (wanted.to_string(), is(wanted))),
+            self.not_equals
+                .as_ref()
+                .map(|other| (format!("other than {other}"), value.is_some() && !is(other))),
+            self.at_least.as_ref().map(|least| (format!("at least {least}"), number >= least.as_f64())),
+            self.at_most
+                .as_ref()
+                .map(|most| (format!("at most {most}"), number.is_some() && number <= most.as_f64())),
+            self.changed.map(|changed| match changed {
+                true => ("changed".to_owned(), value.is_some() && value != first),
+                false => ("unchanged".to_owned(), value == first),
+            }),
+        ];
+        let given: Vec<_> = all.into_iter().flatten().collect();
+        match (given.is_empty(), &self.condition) {
+            (false, _) => given,
+            (true, Some(_)) => vec![("\"True\"".to_owned(), is(&Value::Bool(true)))],
+            (true, None) => vec![("set".to_owned(), value.is_some())],
+        }
+    }
+
+    /// What is wrong with the object, if anything. `first` is the value before the baseline. No value of a Secret is quoted.
+    pub fn violation(&self, object: &Value, first: Option<&Value>) -> Option<String> {
+        let (subject, value, entry) = (self.subject(), self.value(object), self.entry(object));
+        let seen = entry.and_then(|entry| entry["observedGeneration"].as_i64());
+        if seen.is_some() && seen < object["metadata"]["generation"].as_i64() {
+            return Some(format!("{subject} is about an earlier generation"));
+        }
+        let (wanted, _) = self.comparisons(value, first).into_iter().find(|(_, holds)| !holds)?;
+        if object["kind"] == "Secret" {
+            return Some(format!("{subject} should be {wanted}"));
+        }
+        let shown = value.map_or_else(|| "missing".to_owned(), Value::to_string);
+        let why = entry.and_then(|entry| entry["message"].as_str().or(entry["reason"].as_str()));
+        let why = why.map(|why| format!(": {why}")).unwrap_or_default();
+        Some(format!("{subject} is {shown}, and should be {wanted}{why}"))
+    }
+}
+
+impl Kind for ObjectState {
+    fn check(&self, refuse: &mut Refuse<'_>) {
+        refuse(self.field.is_some() == self.condition.is_some(), "", "needs exactly one of field, condition");
+        let [least, most] =
+            [&self.at_least, &self.at_most].map(|limit| limit.as_ref().and_then(Number::as_f64));
+        let message = "has a status, which is no number: compare it with `equals`";
+        refuse(self.condition.is_some() && least.or(most).is_some(), ".condition", message);
+        refuse(most.is_some() && least > most, ".atLeast", "is more than `atMost`");
+    }
+
+    fn rate(&self) -> Rate {
+        Rate::millis(250, 1000)
+    }
+
+    fn describe(&self) -> String {
+        let wanted: Vec<String> = self.comparisons(None, None).into_iter().map(|(words, _)| words).collect();
+        format!("read whether {} of {} is {}", self.subject(), self.of, wanted.join(" and "))
+    }
+
+    fn outage(&self) -> &'static str {
+        "its condition did not hold"
+    }
+}
