@@ -59,6 +59,10 @@ fn add_stream(scope: &mut Scope, settings: Settings<'_>) {
     };
     match settings {
         Settings::Http(http) => add_target(&http.service, &http.pods),
+        Settings::Tcp(tcp) => add_target(&tcp.service, &tcp.pods),
+        Settings::Grpc(grpc) => add_target(&grpc.service, &grpc.pods),
+        Settings::Exec(exec) => scope.pods.extend([exec.pods.clone()]),
+        Settings::ObjectState(state) => scope.objects.extend([state.of.clone()]),
         Settings::ReadyPods(pods) => scope.pods.extend([pods.of()]),
         Settings::Lease(lease) => {
             scope.pods.insert(PodSelector { holder_of: Some(lease.0.to_string()), ..PodSelector::default() });
