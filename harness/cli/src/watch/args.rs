@@ -15,8 +15,9 @@ pub const HELP: &str = "\
 To pause it: kubectl annotate namespace kube-system recoup.dev/pause=REASON
 To resume:   kubectl annotate namespace kube-system recoup.dev/pause-
 
-The exit code is 1 if an objective is missed, or a round has failed that no objective without `within` allows for; 3 if an
-experiment or an objective never got a verdict; otherwise as for `run`.";
+The exit code is 1 if an objective is missed, an invariant is broken, or a round has failed that no objective without
+`within` allows for; 3 if a guard has stopped such a round, or an experiment or an objective never got a verdict;
+otherwise as for `run`.";
 
 #[derive(Debug, clap::Args)]
 #[command(mut_args(hidden(["repeat", "retries", "delete"])))]
@@ -28,7 +29,7 @@ pub struct Args {
     /// Begin no round after this time [default: until Ctrl-C or SIGTERM].
     #[arg(long = "for", value_name = "DURATION")]
     pub duration: Option<Span>,
-    /// Stop after this number of rounds.
+    /// Stop after this number of rounds, or when no experiment can be set up.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub rounds: Option<u64>,
     /// The time between two rounds: a duration, or the bounds of a random one.

@@ -15,7 +15,7 @@ use recoup_model::{
     plan::Plan,
     random::{SplitMix64, mixed},
     remedy::Remedy,
-    result::ExperimentResult,
+    result::{ExperimentResult, Verdict},
 };
 use recoup_report::summarize;
 use serde_json::json;
@@ -43,6 +43,8 @@ use crate::{
 
 /// Time between two looks at whether a suspension is over, or another replica has run a round.
 const LOOK_PERIOD: Duration = Duration::from_secs(10);
+/// With `--rounds`, how often in a row each experiment may fail to begin.
+const SET_UP_TRIES: u64 = 3;
 
 /// A watch in progress.
 pub struct Watch<'a> {
@@ -58,6 +60,8 @@ pub struct Watch<'a> {
     pub state: State,
     /// The clusters that it has connected to.
     pub used: BTreeSet<String>,
+    /// The provider and the names of its clusters, if recoup creates them. Any other is known only once it answers.
+    pub own_clusters: Option<String>,
     webhook: Option<Webhook>,
     tally: Tally,
     started: (Timestamp, Instant),
@@ -82,7 +86,11 @@ pub fn watch(args: &Args) -> Result<Exit> {
         print(&side.block_on(deployment::manifests(args, image, &plans))?)?;
         return Ok(Exit::Passed);
     }
-    let (store, state) = Store::open(&settings.runs, args.state.as_ref().filter(|_| !kind.simulated()))?;
+    let (store, mut state) = Store::open(&settings.runs, args.state.as_ref().filter(|_| !kind.simulated()))?;
+    let names = plans.iter().map(|plan| Ok(settings.wanted(&plan.profile)?.name));
+    let names = Vec::from_iter(names.collect::<Result<BTreeSet<String>>>()?).join(",");
+    let own_clusters = (!settings.adopt).then(|| format!("{kind} {names}"));
+    own_clusters.iter().for_each(|clusters| state.attend(clusters));
     let metrics = WatchMetrics::new(&plans)?;
     if let Some(listener) = side.block_on(metrics::listen(args.listen))? {
         side.spawn(Arc::clone(&metrics.streams).serve(listener));
@@ -106,6 +114,7 @@ pub fn watch(args: &Args) -> Result<Exit> {
             store,
             state,
             used,
+            own_clusters,
             webhook,
             tally,
             started,
@@ -187,12 +196,20 @@ impl Watch<'_> {
         self.plans[(number % self.plans.len() as u64) as usize].clone()
     }
 
+    /// True if it would wait in vain for its number of rounds, because no experiment can be set up.
+    fn is_stuck(&self) -> bool {
+        self.args
+            .rounds
+            .is_some_and(|rounds| self.tally.unready >= rounds.min(SET_UP_TRIES) * self.plans.len() as u64)
+    }
+
     /// The time that is left; none if the watch is over.
     fn time_left(&self) -> Option<Duration> {
         let has_failed = self.plans.iter().any(|plan| self.tally.of(&plan.id, Ending::Fail) > 0);
         let is_over = self.settings.cancel.is_cancelled()
             || self.args.rounds.is_some_and(|rounds| self.tally.total() >= rounds)
             || self.args.options.fail_fast && has_failed
+            || self.is_stuck()
             || self.tally.is_hopeless(&self.plans);
         let left =
             self.args.duration.map_or(Duration::MAX, |all| all.0.saturating_sub(self.started.1.elapsed()));
@@ -216,9 +233,18 @@ impl Watch<'_> {
             self.settings.cancel.run_until_cancelled(sleep(pause)).await;
         }
         let is_healed = self.clean_up(&*provider_of(&self.args.options, self.kind)).await?;
+        if self.own_clusters.is_none() && self.used.is_empty() && !self.store.is_shared() {
+            // Its rounds may be those of another cluster.
+            self.state = State::default();
+        }
         let objectives =
             self.args.objective.iter().map(|one| (one, self.state.standing(one, self.seconds())));
-        let (text, verdict) = self.tally.conclude(&self.plans, &objectives.collect::<Vec<_>>());
+        let (mut text, mut verdict) =
+            self.tally.conclude(&self.plans, &objectives.collect::<Vec<_>>(), self.seconds());
+        if self.is_stuck() {
+            text += "the watch ends before --rounds is reached, because no experiment can begin\n";
+            verdict = verdict.max(Verdict::Inconclusive);
+        }
         terminal().finish();
         print(&format!("{text}{verdict}{}\n", if self.kind.simulated() { " (SIMULATED)" } else { "" }))?;
         if !is_healed {
@@ -254,6 +280,7 @@ impl Watch<'_> {
         let Some(suspension) = suspension.filter(|_| !cancel.is_cancelled()) else {
             return Ok(Duration::ZERO);
         };
+        self.tally.unready += u64::from(suspension.reason == Reason::Unready);
         self.status.set(Some(suspension));
         Ok(LOOK_PERIOD)
     }
@@ -316,8 +343,11 @@ impl Watch<'_> {
         // Also if it did not begin: one experiment that never can must not keep the others from running.
         self.state.turn += 1;
         if ending != Ending::Unstarted {
-            let has_changed = self.state.count(result, &self.args.objective, now);
-            self.tally.add(&result.id, ending);
+            let has_changed = self.state.count(ending, result, &self.args.objective, now);
+            self.tally.add(ending, result);
+            for objective in &self.args.objective {
+                self.tally.follow(objective, self.state.standing(objective, now), now);
+            }
             self.metrics.count(ending, result);
             self.announce(ending, result, dir, has_changed.then_some(&cluster.fingerprint().cluster));
         }
@@ -336,7 +366,8 @@ impl Watch<'_> {
             format!("{}{simulated}  {}: {}", ending.label().to_uppercase(), result.id, summarize(result));
         let report = dir.join("report.html");
         say(&if ending == Ending::Pass { line.clone() } else { format!("{line} ({})", report.display()) });
-        for objective in self.args.objective.iter().filter(|one| one.is_met_by(result) == Some(false)) {
+        for objective in self.args.objective.iter().filter(|one| one.is_met_by(ending, result) == Some(false))
+        {
             say(&format!("objective {objective}: {}", self.state.standing(objective, self.seconds())));
         }
         if let Some((webhook, cluster)) = self.webhook.as_ref().zip(changed) {

@@ -12,6 +12,8 @@ use recoup_model::{
 };
 use serde::{Deserialize, Serialize};
 
+use super::round::Ending;
+
 /// A window is counted in this many parts, so that its size does not depend on the number of rounds.
 const PARTS: u64 = 240;
 /// 100 % as a [`Percent`].
@@ -87,6 +89,11 @@ pub fn times(result: &ExperimentResult) -> impl Iterator<Item = (&str, Measure)>
     milestones.chain(gaps.filter_map(|one| Some((&*one.name, one.measure?))))
 }
 
+/// True if a round has failed by an invariant, such as a lost write. No objective allows for that.
+pub fn breaks_invariant(result: &ExperimentResult) -> bool {
+    result.verdict == Verdict::Fail && result.invariants.iter().any(|one| one.verdict == Verdict::Fail)
+}
+
 /// The names that [`times`] gives for a plan.
 pub fn time_names(plan: &Plan) -> Vec<String> {
     let gaps = plan.assertions.iter().filter_map(|one| match one {
@@ -125,7 +132,10 @@ impl Objective {
     }
 
     /// Whether a round was good; none if it does not count, or does not tell.
-    pub fn is_met_by(&self, result: &ExperimentResult) -> Option<bool> {
+    pub fn is_met_by(&self, ending: Ending, result: &ExperimentResult) -> Option<bool> {
+        if ending == Ending::Tripped || breaks_invariant(result) {
+            return self.covers(&result.id).then_some(false);
+        }
         if !self.covers(&result.id) || !matches!(result.verdict, Verdict::Pass | Verdict::Fail) {
             return None;
         }
@@ -172,8 +182,10 @@ impl Window {
 
     pub fn standing(&self, objective: &Objective, now: u64) -> Standing {
         let inside = self.0.iter().filter(|(begin, _)| *begin + objective.window.0.as_secs() > now);
+        let oldest_bad = inside.clone().find(|(_, [_, bad])| *bad > 0);
+        let forgets = oldest_bad.map(|(begin, _)| begin + objective.window.0.as_secs());
         let [good, bad] = inside.fold([0, 0], |sum, (_, part)| [sum[0] + part[0], sum[1] + part[1]]);
-        Standing { good, bad, target: objective.target }
+        Standing { good, bad, target: objective.target, forgets }
     }
 }
 
@@ -183,9 +195,16 @@ pub struct Standing {
     pub good: u32,
     pub bad: u32,
     target: Percent,
+    /// When the oldest bad round leaves the window.
+    forgets: Option<u64>,
 }
 
 impl Standing {
+    /// True if it is missed, and by now a bad round has left its window: no later round can make up for that one.
+    pub fn is_missed_for_good(self, now: u64) -> bool {
+        self.is_missed() && self.forgets.is_some_and(|at| at <= now)
+    }
+
     pub fn rounds(self) -> u32 {
         self.good + self.bad
     }
@@ -259,12 +278,15 @@ mod tests {
                 detail: String::new(),
                 measure: Some(measure),
             };
-            objective.is_met_by(&ExperimentResult {
-                id: id.into(),
-                verdict,
-                assertions: vec![gap],
-                ..ExperimentResult::default()
-            })
+            objective.is_met_by(
+                Ending::Inconclusive,
+                &ExperimentResult {
+                    id: id.into(),
+                    verdict,
+                    assertions: vec![gap],
+                    ..ExperimentResult::default()
+                },
+            )
         };
         let took = |seconds| Measure::Measured {
             value: Span::seconds(seconds),

@@ -43,14 +43,16 @@ pub enum Ending {
     Fail,
     Inconclusive,
     Skipped,
-    /// A guard or a signal ended it after its first step.
+    /// A pause, the hours or a signal ended it after its first step.
     Stopped,
+    /// A guard's stream or query ended it after its first step: users were harmed, by its fault or by something else.
+    Tripped,
     /// It did not reach its first step.
     Unstarted,
 }
 
 impl Ending {
-    /// Those that count as rounds.
+    /// Those that count as rounds, one for each label.
     pub const COUNTED: [Ending; 5] =
         [Ending::Pass, Ending::Fail, Ending::Inconclusive, Ending::Skipped, Ending::Stopped];
 
@@ -60,7 +62,7 @@ impl Ending {
             Ending::Fail => "fail",
             Ending::Inconclusive => "inconclusive",
             Ending::Skipped => "skipped",
-            Ending::Stopped => "stopped",
+            Ending::Stopped | Ending::Tripped => "stopped",
             Ending::Unstarted => "unstarted",
         }
     }
@@ -119,8 +121,9 @@ impl Watch<'_> {
                 ..Default::default()
             };
             let result = run.experiments.last().cloned().unwrap_or_else(unrecorded);
+            let is_aborted = matches!(error, Some(EngineError::Interrupted));
             let ending =
-                ending_of(&result, began.load(Relaxed), matches!(error, Some(EngineError::Interrupted)));
+                ending_of(&result, began.load(Relaxed), is_aborted, stopped.as_ref().map(|one| one.reason));
             if ending == Ending::Unstarted && stopped.is_none() && error.is_none() {
                 stopped = Some(self.unready(&result));
             }
@@ -187,6 +190,10 @@ impl Watch<'_> {
                 Reason::Unreachable.because(format!("the shared state cannot be read: {error:#}")),
             )));
         }
+        let found = cluster.fingerprint();
+        // Contexts of different clusters may have one name. recoup's own cluster stays the same if it is created again.
+        let identity = if found.instance.is_empty() { &found.cluster } else { &found.instance };
+        self.state.attend(self.own_clusters.as_ref().unwrap_or(identity));
         if self.state.turn != turn {
             return Ok(Err(None));
         }
@@ -270,12 +277,13 @@ impl Watch<'_> {
     }
 }
 
-fn ending_of(result: &ExperimentResult, began: bool, is_aborted: bool) -> Ending {
+fn ending_of(result: &ExperimentResult, began: bool, is_aborted: bool, guard: Option<Reason>) -> Ending {
     match result.verdict {
         Verdict::Pass => Ending::Pass,
         Verdict::Fail => Ending::Fail,
         Verdict::Skipped if !is_aborted => Ending::Skipped,
         _ if !began => Ending::Unstarted,
+        _ if matches!(guard, Some(Reason::Stream | Reason::Query)) => Ending::Tripped,
         _ if is_aborted => Ending::Stopped,
         _ => Ending::Inconclusive,
     }
@@ -294,5 +302,17 @@ mod tests {
         assert_eq!(reason(away(), false), Some(Reason::Unreachable));
         assert_eq!(reason(away(), true), Some(Reason::Undo));
         assert_eq!(reason(ClusterError::Foreign { name: "theirs".into() }, false), None);
+    }
+
+    #[test]
+    fn only_a_guard_that_saw_harm_during_the_steps_makes_a_bad_round() {
+        let result = ExperimentResult { verdict: Verdict::Inconclusive, ..ExperimentResult::default() };
+        let objective: super::super::objective::Objective = "99% within 30s over 1h".parse().unwrap();
+        let met = |began, guard| objective.is_met_by(ending_of(&result, began, true, Some(guard)), &result);
+        assert_eq!([met(true, Reason::Stream), met(true, Reason::Query)], [Some(false); 2]);
+        assert_eq!(
+            [met(true, Reason::Pause), met(true, Reason::Hours), met(false, Reason::Stream)],
+            [None; 3]
+        );
     }
 }

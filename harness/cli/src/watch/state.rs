@@ -4,6 +4,7 @@ use std::{
     collections::BTreeMap,
     fs::{self, File, TryLockError},
     io::ErrorKind,
+    mem,
     path::{Path, PathBuf},
 };
 
@@ -18,10 +19,13 @@ use recoup_model::{
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::objective::{Objective, Standing, Window};
+use super::{
+    objective::{Objective, Standing, Window},
+    round::Ending,
+};
 use crate::exit::{CliError, Exit};
 
-const FORMAT: u32 = 1;
+const FORMAT: u32 = 2;
 /// The name of the file, and of the key in the ConfigMap.
 const FILE: &str = "watch.json";
 const LOCK: &str = "watch.lock";
@@ -39,6 +43,19 @@ pub struct State {
     pub experiments: BTreeMap<String, Latest>,
     /// By the objective's text.
     windows: BTreeMap<String, Window>,
+    /// The cluster that `experiments` and `windows` are about. Format 1 does not say.
+    #[serde(default)]
+    cluster: Option<String>,
+    /// The other clusters that were watched with this state.
+    #[serde(default)]
+    others: BTreeMap<String, History>,
+}
+
+/// The rounds on a cluster that is not watched now.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct History {
+    experiments: BTreeMap<String, Latest>,
+    windows: BTreeMap<String, Window>,
 }
 
 /// The latest verdicts on an experiment.
@@ -52,10 +69,27 @@ pub struct Latest {
 }
 
 impl State {
+    /// From now on, only the rounds on this cluster count. Those of an unknown cluster are taken to be its own.
+    pub fn attend(&mut self, cluster: &str) {
+        let Some(former) = self.cluster.replace(cluster.to_owned()).filter(|former| former != cluster) else {
+            return;
+        };
+        let mut history = self.others.remove(cluster).unwrap_or_default();
+        mem::swap(&mut history.experiments, &mut self.experiments);
+        mem::swap(&mut history.windows, &mut self.windows);
+        self.others.insert(former, history);
+    }
+
     /// Counts a round. True if its experiment has changed between pass and fail; a first failure is such a change.
-    pub fn count(&mut self, result: &ExperimentResult, objectives: &[Objective], now: u64) -> bool {
+    pub fn count(
+        &mut self,
+        ending: Ending,
+        result: &ExperimentResult,
+        objectives: &[Objective],
+        now: u64,
+    ) -> bool {
         for objective in objectives {
-            if let Some(is_good) = objective.is_met_by(result) {
+            if let Some(is_good) = objective.is_met_by(ending, result) {
                 self.windows.entry(objective.to_string()).or_default().add(objective, now, is_good);
             }
         }
@@ -164,8 +198,14 @@ mod tests {
     fn only_a_change_between_pass_and_fail_is_one() {
         use Verdict::{Fail, Inconclusive, Pass};
         let mut state = State::default();
-        let changes = [Pass, Fail, Inconclusive, Fail, Pass, Inconclusive, Pass]
-            .map(|verdict| state.count(&ExperimentResult { verdict, ..ExperimentResult::default() }, &[], 7));
+        let changes = [Pass, Fail, Inconclusive, Fail, Pass, Inconclusive, Pass].map(|verdict| {
+            state.count(
+                Ending::Inconclusive,
+                &ExperimentResult { verdict, ..ExperimentResult::default() },
+                &[],
+                7,
+            )
+        });
         assert_eq!(changes, [false, true, false, false, true, false, false]);
     }
 
@@ -174,7 +214,7 @@ mod tests {
         let text = r#"{"experiments":{"a":{"failing":true,"passed":5}},"format":1,"next":9,"turn":3,"windows":{"99% over 1h":{"0":[2,1]}}}"#;
         let state = State::read(text).unwrap();
         assert_eq!(state.standing(&"99% over 1h".parse().unwrap(), 10).bad, 1);
-        assert_eq!(State::read(&state.text()).unwrap(), state);
-        assert!(State::read(&text.replace(r#""format":1"#, r#""format":2"#)).is_err());
+        assert_eq!(State::read(&state.text()).unwrap(), State { format: FORMAT, ..state });
+        assert!(State::read(&text.replace(r#""format":1"#, r#""format":3"#)).is_err());
     }
 }

@@ -102,3 +102,43 @@ fn mistakes_are_refused_before_any_round() {
     }
     assert!(!dir.path().join("recoup-runs").exists());
 }
+
+#[test]
+fn rounds_count_only_for_their_own_cluster() {
+    let dir = tempfile::tempdir().unwrap();
+    for (profile, within, standing) in
+        [("single", "1m", "met, 1 of 1"), ("ha", "1ms", "MISSED, 0 of 1"), ("single", "1m", "met, 2 of 2")]
+    {
+        write_suite(dir.path(), within);
+        let (_, out, log) =
+            watch(dir.path(), &["--rounds", "1", "--objective", "50% over 24h", "--profile", profile]);
+        assert!(out.contains(standing), "{out}{log}");
+    }
+}
+
+#[test]
+fn a_bad_round_is_made_up_for_only_within_its_window() {
+    for (objective, wanted) in [("100% over 1m", 1), ("50% over 1h", 0)] {
+        let dir = tempfile::tempdir().unwrap();
+        write_suite(dir.path(), "1ms");
+        let bad = fs::read_to_string(dir.path().join("heal.yaml")).unwrap().replace("own/heal", "own/bad");
+        fs::write(dir.path().join("bad.yaml"), bad).unwrap();
+        write_suite(dir.path(), "1m");
+        let both = [
+            "watch",
+            "bad.yaml",
+            "heal.yaml",
+            "--cluster=sim",
+            "--interval=2m",
+            "--rounds=2",
+            "--objective",
+            objective,
+        ];
+        let (code, out, log) = run_recoup(dir.path(), &both);
+        assert_eq!(
+            (code, out.contains("earlier window: MISSED, 0 of 1")),
+            (wanted, wanted == 1),
+            "{out}{log}"
+        );
+    }
+}
