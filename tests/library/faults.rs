@@ -14,6 +14,8 @@ pub const TESTS: &[(&str, fn())] = named![
     the_shutdown_of_a_runtime_undoes_the_fault,
     the_cluster_is_usable_after_a_dropped_fault,
     a_fault_that_was_over_or_never_began_is_an_error,
+    an_undo_ends_a_long_fault_beside_one_that_is_over,
+    steps_that_an_expired_wait_has_left_out_are_not_injected,
 ];
 
 /// A simulated run starts no reaper.
@@ -116,5 +118,26 @@ fn a_fault_that_was_over_or_never_began_is_an_error() {
         let over = Experiment::from("pause: {on: worker, for: 2s}").step("wait: 10s");
         let expired = cluster.inject(over).await.unwrap().undo().await;
         assert!(matches!(expired, Err(Error::Expired(_))), "{expired:?}");
+    });
+}
+
+fn an_undo_ends_a_long_fault_beside_one_that_is_over() {
+    runtime().block_on(async {
+        let mut cluster = Cluster::get("ha", REAPER).await.unwrap();
+        let both = outage().step("pause: {on: worker, for: 1s}").step("wait: 5s");
+        let undone = cluster.inject(both).await.unwrap().undo().await;
+        assert!(matches!(&undone, Err(Error::Expired(one)) if lasted(one.result()) < FOR / 2), "{undone:?}");
+    });
+}
+
+fn steps_that_an_expired_wait_has_left_out_are_not_injected() {
+    runtime().block_on(async {
+        let mut cluster = Cluster::get("ha", REAPER).await.unwrap();
+        let waits = outage()
+            .milestone("{name: elected, when: newLeader, within: 2s}")
+            .step("waitFor: {milestone: elected, within: 2s}")
+            .step("pause: {on: worker, for: 5s}");
+        let refused = cluster.inject(waits).await.err();
+        assert!(matches!(refused, Some(Error::NotInjected(_))), "{refused:?}");
     });
 }

@@ -13,6 +13,7 @@ pub const TESTS: &[(&str, fn())] = named![
     without_a_cluster_tests_fail_but_can_be_listed,
     a_directory_without_suites_and_a_mistyped_header_are_failures,
     variables_that_cannot_be_followed_are_refused,
+    a_suite_mounts_files_of_this_machine_only_with_consent,
 ];
 
 const SUITE: &str = "\
@@ -121,4 +122,12 @@ fn variables_that_cannot_be_followed_are_refused() {
     ] {
         check(test(&project, variables, &[]), false, &[message]);
     }
+}
+
+fn a_suite_mounts_files_of_this_machine_only_with_consent() {
+    let project = project(&SUITE.replace("profile: ha", "profile: ../kind.yaml"));
+    let config = "kind: Cluster\napiVersion: kind.x-k8s.io/v1alpha4\nnodes: [extraMounts: [{hostPath: data, containerPath: /d}]]\n";
+    fs::write(project.path().join("kind.yaml"), config).unwrap();
+    check(test(&project, &[], &[]), false, &["which mounts", "set RECOUP_ALLOW_HOST_ACCESS=1"]);
+    check(test(&project, &[("RECOUP_ALLOW_HOST_ACCESS", "1")], &[]), false, &["no cluster to run on"]);
 }

@@ -237,18 +237,20 @@ fn check_profiles(args: &args::RunOptions, plans: &[Plan]) -> Result<()> {
     Ok(())
 }
 
+/// How the cluster of an experiment would reach into this machine, if it would.
+pub fn host_access(plan: &Plan, wanted: &ClusterRequest) -> Option<String> {
+    let access = wanted.profile.kind_config.as_ref()?.host_access().join(" and ");
+    let Plan { id, profile, .. } = plan;
+    (!access.is_empty())
+        .then(|| format!("{id} would create privileged containers from {profile}, which {access}"))
+}
+
 /// Refuses a kind configuration that reaches into this machine, unless the command line names or allows it.
 fn check_host_access(args: &args::RunOptions, plan: &Plan, wanted: &ClusterRequest) -> Result<(), CliError> {
     let creates = args.adopt.is_none() && args.disrupt.is_none() && args.cluster != ClusterOption::Sim;
     let is_allowed = args.allow_host_access || args.kind_config.file.is_some();
-    let access = wanted.profile.kind_config.as_ref().map(|config| config.host_access()).unwrap_or_default();
-    if !creates || is_allowed || access.is_empty() {
-        return Ok(());
-    }
-    let (id, file, access) = (&plan.id, &plan.profile, access.join(" and "));
-    let message = format!(
-        "{id} would create privileged containers from {file}, which {access}; the command line does not allow that"
-    );
+    let Some(access) = host_access(plan, wanted).filter(|_| creates && !is_allowed) else { return Ok(()) };
+    let message = format!("{access}; the command line does not allow that");
     Err(CliError::new(
         Exit::Usage,
         message,

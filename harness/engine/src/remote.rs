@@ -22,7 +22,7 @@ tokio::task_local! {
 /// Controls one try of an experiment from outside. Clones share it.
 #[derive(Clone, Default)]
 pub struct RemoteControl {
-    /// The engine cancels it when every step has begun, unless evidence says that a fault had no effect.
+    /// The engine cancels it when every step has begun, unless a fault had no effect or a `waitFor` has expired.
     pub injected: CancellationToken,
     /// Cancel it to undo the faults now. The recovery is observed and judged as usual.
     pub undo: CancellationToken,
@@ -67,7 +67,10 @@ impl RemoteControl {
             (self.undo.clone(), context.reached.clone(), context.recorder.clone());
         let mut task = JoinSet::new();
         let records = recorder.experiment();
-        if records.iter().any(|record| matches!(record.event, Event::Evidence { effective: false, .. })) {
+        let falls_short = |event: &Event| {
+            matches!(event, Event::Evidence { effective: false, .. } | Event::WaitExpired { .. })
+        };
+        if records.iter().any(|record| falls_short(&record.event)) {
             reached.cancel();
             return task;
         }

@@ -78,6 +78,11 @@ pub fn allows_programs() -> Result<bool> {
     Ok(switch("RECOUP_ALLOW_PROGRAMS")? == Some(true))
 }
 
+/// Whether the kind configurations that suites name may reach into this machine.
+pub fn allows_host_access() -> Result<bool> {
+    Ok(switch("RECOUP_ALLOW_HOST_ACCESS")? == Some(true))
+}
+
 /// Whether this process runs one test of many.
 pub fn is_nextest() -> bool {
     read("NEXTEST_RUN_ID").is_some()

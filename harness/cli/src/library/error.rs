@@ -17,7 +17,7 @@ pub enum Error {
     /// The cluster lacks something that the experiment needs.
     #[error("the experiment cannot run on this cluster: {0}")]
     Skipped(String),
-    /// The cluster was not in a steady state, or a fault had no effect. Everything is undone.
+    /// The cluster was not in a steady state, a fault had no effect, or a `waitFor` has expired. Everything is undone.
     #[error("the faults did not take effect\n{0}")]
     NotInjected(Outcome),
     /// The fault had ended by itself before [`Fault::undo`](crate::Fault::undo) was called.

@@ -65,7 +65,7 @@ impl<'a> Fault<'a> {
     pub async fn undo(self) -> Result<Outcome, Error> {
         let is_undone = |step| self.undone.lock().unwrap_or_else(PoisonError::into_inner).contains(&step);
         let is_expired = self.last_timed.is_some_and(is_undone);
-        if self.last_timed.is_some() && !is_expired {
+        if self.last_timed.is_some() {
             self.remote.undo.cancel();
         }
         let outcome = self.wait().await?;

@@ -12,7 +12,7 @@ use std::{
 use anyhow::{Context, Result, anyhow, bail};
 use recoup_clusters::{
     Discarded, Provider, driver,
-    select::{SelectedProvider, provider, select_provider},
+    select::{ClusterOption, SelectedProvider, provider, select_provider},
 };
 use recoup_engine::{
     EngineError, Listener, Session, Settings,
@@ -73,6 +73,7 @@ impl Live {
         let environment = Environment::read(defaults)?;
         let mut plans = plans.to_vec();
         assign_drivers(&mut plans)?;
+        check_host_access(&environment, &plans)?;
         let chosen = choose(&environment, &plans.first().context("there is no experiment")?.profile)?;
         Ok(Live { environment, built_in: defaults.built_in, chosen, plans, active_run: None, tested: false })
     }
@@ -169,6 +170,21 @@ pub fn assign_drivers(plans: &mut [Plan]) -> Result<()> {
     consent::assign_drivers(plans, given.as_deref())?;
     crate::upgrade::assign_release(plans, std::env::var("RECOUP_UPGRADE_TO").ok().as_deref())?;
     crate::manifests::read(plans, &[], environment::allows_programs()?)
+}
+
+/// Refuses a suite's kind configuration that reaches into this machine, unless a variable names or allows it.
+fn check_host_access(environment: &Environment, plans: &[Plan]) -> Result<()> {
+    let Environment { settings, cluster, .. } = environment;
+    let is_allowed = environment::allows_host_access()? || settings.kind_config.is_some();
+    if is_allowed || settings.adopt || *cluster == ClusterOption::Sim {
+        return Ok(());
+    }
+    for plan in plans {
+        if let Some(access) = crate::run::host_access(plan, &settings.wanted(&plan.profile)?) {
+            bail!("{access}: if you trust that file, set RECOUP_ALLOW_HOST_ACCESS=1");
+        }
+    }
+    Ok(())
 }
 
 /// The provider for a profile, or why there is none and what to do.
