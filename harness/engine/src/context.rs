@@ -14,6 +14,7 @@ use recoup_model::{
     action::ActionReport,
     actions::{Action, ApiAction, ApiReport, Outcome},
     cluster::{objects::ObjectRef, topology::NodeRole},
+    faults::EvidenceCheck,
     record::event::Event,
 };
 use tokio::{
@@ -59,6 +60,8 @@ pub struct Context {
     pub remote: Option<RemoteControl>,
     /// People look for the faults and mend them: the API gets no notes of their undos, and they need not last.
     pub is_game: bool,
+    /// In a game, the checks which show that a fault on a node is still in place.
+    pub unmended: Arc<Mutex<Vec<EvidenceCheck>>>,
     /// The user's application, once the plan's manifests are read. A simulated cluster has none.
     pub application: Arc<OnceLock<Arc<dyn Application>>>,
     /// The set-up stays in place if the experiment does not pass.
@@ -104,6 +107,7 @@ impl Context {
             reached: CancellationToken::new(),
             remote: RemoteControl::current(),
             is_game: false,
+            unmended: Arc::default(),
             application: Arc::default(),
             keeps_failed: false,
             has_kept: Arc::default(),

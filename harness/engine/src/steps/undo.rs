@@ -11,7 +11,7 @@ use recoup_model::{
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::{evidence::Expected, overlap};
-use crate::{context::StepContext, error::ExperimentError, perform::perform, undo_log::Entry};
+use crate::{context::StepContext, error::ExperimentError, perform::perform, sync::lock, undo_log::Entry};
 
 /// How long before the end of a fault the last readings begin, so that the undo is on time: a reading is a
 /// `docker exec` of 0.1 to 0.3 s.
@@ -80,7 +80,12 @@ impl StepContext {
         last: Vec<Expected>,
         over: Vec<EvidenceCheck>,
     ) {
-        let (last, over) = if self.context.is_game { Default::default() } else { (last, over) };
+        let (last, over) = if self.context.is_game {
+            lock(&self.context.unmended).extend(last.into_iter().map(|expected| expected.sign));
+            Default::default()
+        } else {
+            (last, over)
+        };
         let (counters, states): (Vec<Expected>, Vec<Expected>) =
             last.into_iter().partition(|expected| expected.sign.compare == Compare::Since);
         for expected in &counters {

@@ -67,8 +67,11 @@ pub(super) fn conclude(result: &mut ExperimentResult, timeline: &Timeline, scena
     };
     let ended = timeline.ended();
     let totals = all.iter().map(|(_, outages)| outages.iter().map(|one| one.length(ended)).sum::<Duration>());
-    let undone = timeline.steps.values().flat_map(|trace| &trace.undone).map(|(_, began, _)| *began).min();
+    let undos = timeline.steps.values().flat_map(|trace| &trace.undone).map(|(_, began, _)| *began);
+    let (undone, all_undone) = (undos.clone().min(), undos.max());
     let mended = timeline.remarks.iter().find(|(_, kind, _)| *kind == RemarkKind::Mended).map(|(at, ..)| *at);
+    // Afterwards, the faults are gone whatever the team has done.
+    let mended = mended.filter(|at| all_undone.is_none_or(|undo| *at <= undo));
     let ends = all.iter().flat_map(|(_, outages)| outages).filter_map(Outage::end);
     let repaired =
         ends.filter(|end| Some(*end) <= mended).max().filter(|end| undone.is_none_or(|undo| *end < undo));

@@ -75,3 +75,9 @@ fn a_scenario_needs_its_users_streams() {
         "{problems}"
     );
 }
+
+#[test]
+fn an_outage_that_ended_with_the_fault_in_place_is_no_repair() {
+    let game = game().down(USERS, 10.0, 20.0).and(55.0, remark(RemarkKind::Mended));
+    assert_eq!(game.judged().verdict, Verdict::Fail);
+}
