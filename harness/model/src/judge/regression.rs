@@ -89,6 +89,11 @@ impl Comparison<'_> {
             Measure::Measured { .. } if milestone.verdict != Verdict::Skipped => {
                 return decided(Verdict::Pass, format!("{}, within {baseline}", milestone.measure));
             }
+            Measure::NotSeen { resolution } if resolution > *limit => {
+                return unknown(format!(
+                    "no attempt failed, but the probes may miss an outage of {resolution}, which is above {baseline}"
+                ));
+            }
             Measure::NotSeen { .. } if milestone.verdict != Verdict::Skipped => {
                 return decided(Verdict::Pass, format!("no attempt failed, so nothing exceeds {baseline}"));
             }
@@ -144,6 +149,20 @@ mod tests {
     /// The results of tries with these times and this time of a write, against a limit of 3 s and writes of 10 ms, for as
     /// long as they ask for another one.
     fn tries(seconds: &[u64], write: u64, cluster: Layout) -> Vec<ExperimentResult> {
+        tries_of(
+            |value| Measure::Measured { value, low: Span(value.0 / 2), high: value },
+            seconds,
+            write,
+            cluster,
+        )
+    }
+
+    fn tries_of(
+        measure: fn(Span) -> Measure,
+        seconds: &[u64],
+        write: u64,
+        cluster: Layout,
+    ) -> Vec<ExperimentResult> {
         let milestone = builtin().unwrap().into_iter().flat_map(|plan| plan.milestones).next().unwrap();
         let limit = Limit { limit: Span::seconds(3), median: Span::seconds(2), trials: 5 };
         let milestones = [(milestone.name.clone(), limit)].into();
@@ -156,7 +175,7 @@ mod tests {
                 milestone: milestone.clone(),
                 from: Offset(0),
                 prediction: None,
-                measure: Measure::Measured { value, low: Span(value.0 / 2), high: value },
+                measure: measure(value),
                 verdict: Verdict::Pass,
                 cause: None,
                 detail: String::new(),
@@ -203,5 +222,13 @@ mod tests {
         assert_eq!(last(4, 14, LAYOUT).verdict, Verdict::Fail);
         let larger = last(1, 10, Layout { processors: Some(8), ..LAYOUT });
         assert!(larger.verdict == Verdict::Inconclusive && !larger.spoiled(), "{larger:?}");
+    }
+
+    #[test]
+    fn probes_that_could_miss_an_outage_above_the_limit_pass_nothing() {
+        let unseen = |seconds| {
+            tries_of(|resolution| Measure::NotSeen { resolution }, &[seconds], 10, LAYOUT)[0].verdict
+        };
+        assert_eq!([unseen(3), unseen(4)], [Verdict::Pass, Verdict::Inconclusive]);
     }
 }
