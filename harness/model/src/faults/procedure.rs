@@ -11,6 +11,14 @@ pub(super) const BACK_LIMIT: Duration = Duration::from_secs(150);
 /// An API server sends its clients away as soon as it gets SIGTERM, and answers their requests within this time.
 pub(super) const API_GRACE: Span = Span::seconds(3);
 
+const API_READY: &str = "the API server is ready";
+pub(super) const UPGRADED: &str = "kubeadm has upgraded the node";
+pub(super) const NEW_VERSION: &str = "the node runs the new version";
+pub(super) const OLD_KUBELET: &str = "only its kubelet still runs the old version";
+pub(super) const WORKLOAD_READY: &str = "the workload is ready";
+pub(super) const RESTORED: &str = "the member serves the restored data";
+pub(super) const REPLACED: &str = "another member votes in its place";
+
 /// A phase of a procedure. Its injections are carried out at once. Their undos are needed only if the procedure is not
 /// completed.
 #[derive(Clone, Default)]
@@ -33,6 +41,10 @@ pub enum Rebuild {
 }
 
 impl ProcedurePhase {
+    /// The checks of how the cluster has come through a phase, as records name them. Others show that recoup did its part.
+    pub(crate) const OUTCOMES: [&str; 7] =
+        [API_READY, UPGRADED, NEW_VERSION, OLD_KUBELET, WORKLOAD_READY, RESTORED, REPLACED];
+
     /// A phase with an injection on each of these nodes.
     pub(super) fn on<'a>(
         what: impl Into<String>,
@@ -72,5 +84,5 @@ pub(super) fn share(site: &Site<'_>) -> ProcedurePhase {
 
 /// Evidence that the node's API server is ready.
 pub(super) fn api_ready(node: &str) -> EvidenceCheck {
-    EvidenceCheck::of_task(node, "the API server is ready", Task::CheckApi, BACK_LIMIT)
+    EvidenceCheck::of_task(node, API_READY, Task::CheckApi, BACK_LIMIT)
 }

@@ -3,7 +3,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Effect, EvidenceCheck, Fault, Injection, ProcedurePhase, Rebuild, Site, Target, all,
-    procedure::{BACK_LIMIT, doing, doubt},
+    procedure::{BACK_LIMIT, REPLACED, doing, doubt},
 };
 use crate::{
     action::{Capability, NodeAction, Process, StaticPod},
@@ -92,8 +92,8 @@ impl Fault for ReplaceMember {
                 ProcedurePhase::of_task(site.hit, &Task::RemoveMember),
                 ProcedurePhase::of_task(site.hit, &Task::AddLearner),
                 ProcedurePhase::on(Task::Promote.name(), site.hit, |node| {
-                    let check = "another member votes in its place";
-                    let checks = vec![EvidenceCheck::of_task(node, check, Task::CheckReplaced, BACK_LIMIT)];
+                    let checks =
+                        vec![EvidenceCheck::of_task(node, REPLACED, Task::CheckReplaced, BACK_LIMIT)];
                     Injection { checks, ..doing([Task::Promote]) }
                 }),
             ],

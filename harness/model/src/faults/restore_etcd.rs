@@ -3,7 +3,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     AT_ONCE, Declared, Effect, EvidenceCheck, Fault, Injection, ProcedurePhase, Rebuild, Site, Target, all,
-    procedure::{BACK_LIMIT, doubt, share},
+    procedure::{BACK_LIMIT, RESTORED, doubt, share},
 };
 use crate::{
     action::{Capability, HoldMethod, NodeAction, Process, StaticPod},
@@ -92,11 +92,10 @@ impl Fault for RestoreEtcd {
         let restore =
             Task::RestoreSnapshot { token: site.mark.to_owned(), bump: self.bump_revision.then_some(BUMP) };
         let start = |node: &String| {
-            let check = "the member serves the restored data";
             let pods = [StaticPod::Etcd, StaticPod::KubeApiserver];
             Injection {
                 actions: all(pods.map(|pod| NodeAction::StaticPodRestore { pod })),
-                checks: vec![EvidenceCheck::of_task(node, check, Task::CheckRestored, BACK_LIMIT)],
+                checks: vec![EvidenceCheck::of_task(node, RESTORED, Task::CheckRestored, BACK_LIMIT)],
                 ..Injection::default()
             }
         };

@@ -5,7 +5,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Effect, EvidenceCheck, Fault, Injection, ProcedurePhase, Rebuild, Site, Target, all,
-    procedure::{API_GRACE, BACK_LIMIT, api_ready, doing, doubt},
+    procedure::{
+        API_GRACE, BACK_LIMIT, NEW_VERSION, OLD_KUBELET, UPGRADED, WORKLOAD_READY, api_ready, doing, doubt,
+    },
 };
 use crate::{
     action::{Capability, Process},
@@ -43,14 +45,14 @@ pub struct Upgrade {
 /// API server.
 fn stage_checks(node: &String, is_control_plane: bool, kubelet: bool) -> ProcedurePhase {
     let check = match kubelet {
-        true => "the node runs the new version",
-        false => "only its kubelet still runs the old version",
+        true => NEW_VERSION,
+        false => OLD_KUBELET,
     };
     let objects = vec![ObjectRef::namespaced("recoup", "deployment", "workload")];
     let workload = ApiAction::AwaitReady { objects, within: Span::seconds(10) };
     let checks = [
         EvidenceCheck::of_task(node, check, Task::CheckVersions { kubelet }, BACK_LIMIT),
-        EvidenceCheck::of_api(node, "the workload is ready", workload, BACK_LIMIT, |_| Ok(String::new())),
+        EvidenceCheck::of_api(node, WORKLOAD_READY, workload, BACK_LIMIT, |_| Ok(String::new())),
     ];
     let checks: Vec<_> = is_control_plane.then(|| api_ready(node)).into_iter().chain(checks).collect();
     ProcedurePhase::on("checking API, versions and workload", [node], |_| Injection {
@@ -60,8 +62,7 @@ fn stage_checks(node: &String, is_control_plane: bool, kubelet: bool) -> Procedu
 }
 
 fn kubeadm(node: &str, first: bool) -> Injection {
-    let ended =
-        EvidenceCheck::of_task(node, "kubeadm has upgraded the node", Task::CheckKubeadm, KUBEADM_LIMIT);
+    let ended = EvidenceCheck::of_task(node, UPGRADED, Task::CheckKubeadm, KUBEADM_LIMIT);
     Injection { undo: all([Task::StopKubeadm]), checks: vec![ended], ..doing([Task::StartKubeadm { first }]) }
 }
 

@@ -302,7 +302,7 @@ fn invariants(timeline: &Timeline) -> Vec<AssertionResult> {
 }
 
 /// Derives the verdict, its reasons and the findings from the results of all conditions. If a precondition is missing, only
-/// a broken invariant decides, but the other findings are still reported.
+/// a broken invariant or a failed procedure decides, but the other findings are still reported.
 fn decide(result: &mut ExperimentResult, timeline: &Timeline, contention: Option<&Contention>) {
     let unhealthy = timeline.after.as_ref().filter(|problems| !problems.is_empty());
     let unhealthy =
@@ -316,7 +316,13 @@ fn decide(result: &mut ExperimentResult, timeline: &Timeline, contention: Option
         }
         let failed = result.invariants.iter().filter(|one| one.verdict == Verdict::Fail);
         let (broken, invariants): (Vec<_>, Vec<_>) = failed.partition(|one| is_certain(one, timeline));
-        let broken: Vec<String> = broken.into_iter().map(AssertionResult::reason).collect();
+        let mut broken: Vec<String> = broken.into_iter().map(AssertionResult::reason).collect();
+        let is_starved = contention.is_some_and(|contention| contention.lasting);
+        if let Some(failure) = super::steps::failed_procedure(timeline).filter(|_| !is_starved) {
+            // What is missing follows from it.
+            result.reasons.clear();
+            broken.push(failure);
+        }
         let application =
             result.application.iter().map(|one| &one.whole).filter(|one| one.verdict == Verdict::Fail);
         let invariants = invariants.into_iter().chain(application);

@@ -3,7 +3,7 @@
 use super::outcome::AssertionOutcome;
 use crate::{
     analysis::timeline::{MilestoneOutcome, Timeline, Trace},
-    faults::{Drain, Step},
+    faults::{Drain, ProcedurePhase, Step},
     result::{AssertionResult, Verdict},
 };
 
@@ -40,6 +40,17 @@ pub(super) fn conditions(timeline: &Timeline) -> Vec<AssertionResult> {
         }
     }
     all
+}
+
+/// The procedure that recoup carried out and the cluster did not come through, with what was found.
+pub(super) fn failed_procedure(timeline: &Timeline) -> Option<String> {
+    let mut missed = timeline.faults().flat_map(|(number, step, trace)| {
+        let evidence = trace.into_iter().flat_map(|trace| &trace.evidence);
+        evidence.filter(|(_, _, held, _)| !held).map(move |one| (number, step, one))
+    });
+    let (number, step, (node, check, _, seen)) = missed.next().filter(|_| timeline.aborted.is_none())?;
+    (step.fault().rebuilds().is_some() && ProcedurePhase::OUTCOMES.contains(&check.as_str()))
+        .then(|| format!("step {number} ({}) failed on {node}; expected: {check}; found: {seen}", step.key()))
 }
 
 fn drained(drain: &Drain, trace: &Trace) -> AssertionOutcome {

@@ -248,3 +248,21 @@ fn an_unrouted_node_is_left_out_unless_it_is_needed() {
         needed.reasons
     );
 }
+
+#[test]
+fn an_upgrade_that_breaks_fails_and_one_that_cannot_begin_is_inconclusive() {
+    let missing = |check: &str| {
+        let (node, check, seen) = ("cp1".into(), check.into(), "exit status 1".into());
+        let upgrade = Scenario::new(
+            "upgrade: {graceful: false}",
+            "  assertions: [gap: {of: api/write/lb/reused, max: 5s}]",
+            "cp1",
+        );
+        upgrade.and(20.0, Event::Evidence { step: 1, node, check, effective: false, seen }).judged()
+    };
+    let failed = missing("kubeadm has upgraded the node");
+    let reason =
+        "step 1 (upgrade) failed on cp1; expected: kubeadm has upgraded the node; found: exit status 1";
+    assert_eq!((failed.verdict, failed.reasons), (Verdict::Fail, vec![reason.to_owned()]));
+    assert_eq!(missing("kubeadm can upgrade to it").verdict, Verdict::Inconclusive);
+}
