@@ -42,6 +42,7 @@ pub fn act(node: &Node, action: &NodeAction) -> Result<ActionReport> {
         }
         NodeAction::AwaitProcess(wait) => await_process::wait(node, wait),
         NodeAction::StaticPodHold { pod, kill, by: HoldMethod::Manifest } => {
+            static_pod::refuse_copies(node, pod.process())?;
             static_pod::hold_manifest(node, pod.process(), *kill)
         }
         NodeAction::StaticPodHold { pod, kill, by: HoldMethod::Runtime } => {

@@ -5,13 +5,15 @@ use std::{fs, time::Duration};
 use recoup_action::action::{ActionReport, Process, ProcessId, ProcessState, Signal};
 
 use crate::{
-    node::{Node, Result, create_folder_of, remove_with_folder, to_json, with_path, write},
+    node::{Node, Result, create_folder_of, file_name, list, remove_with_folder, to_json, with_path, write},
     process::add_process,
 };
 
+const MANIFESTS: &str = "/etc/kubernetes/manifests";
+
 /// The manifest of a pod, where the kubelet looks for it.
 pub fn manifest(process: Process) -> String {
-    format!("/etc/kubernetes/manifests/{process}.yaml")
+    format!("{MANIFESTS}/{process}.yaml")
 }
 
 /// The path of the manifest while the pod is held down. It is on the same file system, so the move is an atomic rename.
@@ -22,6 +24,32 @@ pub fn held_manifest(process: Process) -> String {
 /// The file that lists the container runtime's processes that are frozen for a pod.
 fn frozen_list(process: Process) -> String {
     format!("/etc/kubernetes/recoup-held/{process}.frozen")
+}
+
+/// Fails if another file would keep the pod running without its manifest. The kubelet reads every file whose name does
+/// not begin with a dot.
+pub fn refuse_copies(node: &Node, process: Process) -> Result<()> {
+    let own = manifest(process);
+    let defines_pod = |text: String| match serde_json::from_str::<serde_json::Value>(&text) {
+        Ok(pod) => pod["metadata"]["name"] == process.to_string(),
+        Err(_) => {
+            let metadata = text.lines().skip_while(|line| line.trim_end() != "metadata:").skip(1);
+            metadata
+                .take_while(|line| line.starts_with(' '))
+                .any(|line| line.trim_end() == format!("  name: {process}"))
+        }
+    };
+    let names = list(&node.path(MANIFESTS)).into_iter().map(|path| file_name(&path));
+    let files = names.filter(|name| !name.starts_with('.')).map(|name| format!("{MANIFESTS}/{name}"));
+    let copies: Vec<String> =
+        files.filter(|file| *file != own && node.text(file).is_some_and(defines_pod)).collect();
+    if copies.is_empty() {
+        return Ok(());
+    }
+    Err(format!(
+        "the kubelet would keep running {process} from {}: move copies of a manifest out of that directory",
+        copies.join(" and ")
+    ))
 }
 
 /// Keeps a static pod from being restarted by moving its manifest aside, and kills the process if asked to.
@@ -209,5 +237,16 @@ mod tests {
         shim.0.wait().unwrap();
         assert!(!restore(&lab.node, SCHEDULER).unwrap().changed);
         assert!(!lab.node.path("/etc/kubernetes/recoup-held").exists(), "something is left");
+    }
+
+    #[test]
+    fn a_copy_that_the_kubelet_reads_is_named() {
+        let (lab, pod) = (Lab::new(), "kind: Pod\nmetadata:\n  name: kube-scheduler\nspec: {}\n");
+        lab.write(&manifest(SCHEDULER), pod);
+        lab.write(&format!("{MANIFESTS}/.hidden"), pod);
+        lab.write(&format!("{MANIFESTS}/second.yaml"), &pod.replace("scheduler", "scheduler-2"));
+        refuse_copies(&lab.node, SCHEDULER).unwrap();
+        lab.write(&format!("{MANIFESTS}/old.bak"), pod);
+        assert!(refuse_copies(&lab.node, SCHEDULER).unwrap_err().contains("manifests/old.bak: move"));
     }
 }

@@ -24,6 +24,7 @@ const PROMOTE_LIMIT: Duration = Duration::from_secs(80);
 
 pub fn lose_data(node: &Node) -> Result<ActionReport> {
     let (layout, identity) = (Layout::read(node)?, Identity::note(node)?);
+    static_pod::refuse_copies(node, Process::Etcd)?;
     let stopped = static_pod::hold_manifest(node, Process::Etcd, true)?;
     rename(node, &layout.data, &layout.former)?;
     let seen = finally(Ok(format!("member {:x} is stopped, and {} is gone", identity.own.id, layout.data)));

@@ -16,14 +16,22 @@ use crate::{
     ops::static_pod,
 };
 
-/// Runs a program of etcd's image with the files of the running member's container. The image has no shell.
-fn run_in_container(node: &Node, program: &str, arguments: &[&str]) -> Result<()> {
+/// Kubernetes' images of etcd 3.5 have only `etcdctl`, which cannot restore from 3.6 on.
+const RESTORERS: [&str; 2] = ["etcdutl", "etcdctl"];
+
+/// The path of the first of these programs that the container with that root has.
+fn find_program(node: &Node, root: &str, programs: &[&str]) -> Result<String> {
+    let mut paths = programs.iter().map(|program| format!("/usr/local/bin/{program}"));
+    let found = paths.find(|path| node.path(&format!("{root}{path}")).symlink_metadata().is_ok());
+    found.ok_or_else(|| format!("etcd's image has no {} in /usr/local/bin", programs.join(" or ")))
+}
+
+/// Runs one of these programs with the files of the running member's container. The image has no shell.
+fn run_in_container(node: &Node, programs: &[&str], arguments: &[&str]) -> Result<()> {
     let found = node.find_component(Process::Etcd);
     let pid = found.first().ok_or("no etcd runs on this node")?.id.pid;
-    let (root, program) = (format!("/proc/{pid}/root"), format!("/usr/local/bin/{program}"));
-    if !node.path(&format!("{root}{program}")).exists() {
-        return Err(format!("etcd's image has no {program}"));
-    }
+    let root = format!("/proc/{pid}/root");
+    let program = find_program(node, &root, programs)?;
     node.run("chroot", &[&[root.as_str(), &program], arguments].concat()).map(drop)
 }
 
@@ -39,7 +47,7 @@ fn copy(node: &Node, from: &str, to: &str) -> Result<()> {
 pub fn save(node: &Node) -> Result<ActionReport> {
     let file = snapshot_file(node, &Layout::read(node)?)?;
     let client = ["--endpoints", LOCAL, "--cacert", AUTHORITY, "--cert", CERTIFICATE, "--key", KEY];
-    run_in_container(node, "etcdctl", &[client.as_slice(), &["snapshot", "save", &file]].concat())?;
+    run_in_container(node, &["etcdctl"], &[client.as_slice(), &["snapshot", "save", &file]].concat())?;
     copy(node, &file, SHARED).map(|()| changed())
 }
 
@@ -72,7 +80,7 @@ pub fn build(node: &Node, token: &str, bump: Option<u64>) -> Result<ActionReport
     let mut arguments = vec!["snapshot", "restore", &file];
     arguments.extend(flags.iter().map(String::as_str));
     arguments.extend(bump.iter().flat_map(|bump| [bump.as_str(), "--mark-compacted"]));
-    run_in_container(node, "etcdutl", &arguments).map(|()| changed())
+    run_in_container(node, &RESTORERS, &arguments).map(|()| changed())
 }
 
 pub fn swap(node: &Node) -> Result<ActionReport> {
@@ -153,5 +161,25 @@ mod tests {
         roll_back(&lab.node).unwrap();
         assert_eq!(lab.node.text(DATA).unwrap(), "restored");
         assert!(!lab.node.path(recoup_node::DOUBT).exists());
+    }
+
+    #[test]
+    fn a_second_restore_neither_meets_nor_brings_back_the_data_from_before_the_first() {
+        let lab = stopped_with_restored_data();
+        swap(&lab.node).unwrap();
+        super::super::work::doubt(&lab.node, "a second restore").unwrap();
+        lab.write("/data/recoup/restored/member/db", "restored again");
+        swap(&lab.node).unwrap();
+        roll_back(&lab.node).unwrap();
+        assert_eq!(lab.node.text(DATA).unwrap(), "restored");
+    }
+
+    #[test]
+    fn etcdctl_restores_only_where_there_is_no_etcdutl() {
+        let lab = Lab::new();
+        for program in ["/usr/local/bin/etcdctl", "/usr/local/bin/etcdutl"] {
+            lab.write(&format!("/image{program}"), "");
+            assert_eq!(find_program(&lab.node, "/image", &RESTORERS).unwrap(), program);
+        }
     }
 }

@@ -16,6 +16,8 @@ pub fn file(name: &str) -> String {
 /// Marks the cluster, and creates the folder. Only root may read it: a snapshot contains every Secret.
 pub fn doubt(node: &Node, why: &str) -> Result<ActionReport> {
     write(&node.path(DOUBT), why)?;
+    // An undo of this procedure must not bring back the data from before an earlier one.
+    remove_scratch(node)?;
     let folder = node.path(WORK);
     fs::DirBuilder::new().recursive(true).mode(0o700).create(&folder).map_err(with_path(&folder))?;
     Ok(changed())
@@ -23,11 +25,13 @@ pub fn doubt(node: &Node, why: &str) -> Result<ActionReport> {
 
 /// Removes the mark last, so that no later undo finds the files of this procedure.
 pub fn trust(node: &Node) -> Result<ActionReport> {
-    if let Ok(layout) = Layout::read(node) {
-        remove_tree(&node.path(&layout.scratch))?;
-    }
+    remove_scratch(node)?;
     remove_tree(&node.path(WORK))?;
     Ok(ActionReport { changed: remove_file(&node.path(DOUBT))?, ..ActionReport::default() })
+}
+
+fn remove_scratch(node: &Node) -> Result<()> {
+    Layout::read(node).map_or(Ok(()), |layout| remove_tree(&node.path(&layout.scratch)))
 }
 
 pub fn remove_tree(path: &Path) -> Result<()> {
