@@ -4,7 +4,7 @@
 //! only after it has created the nodes.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fs::{self, File},
     io::Read as _,
     path::{self, PathBuf},
@@ -187,6 +187,13 @@ impl Patch {
         texts.map(|text| yaml::parse("patch", text)).collect()
     }
 
+    /// `kind` and `apiVersion` of each document; empty where it has none.
+    fn targets(&self) -> impl Iterator<Item = (String, String)> {
+        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+        let documents = self.documents().unwrap_or_default().into_iter().filter(Value::is_object);
+        documents.map(move |one| (text(&one["kind"]), text(&one["apiVersion"])))
+    }
+
     /// Its keys and values as JSON, without comments.
     fn content(&self) -> String {
         Value::from(self.documents().unwrap_or_default()).to_string()
@@ -272,6 +279,28 @@ impl KindConfig {
             ("kubeProxyMode", kube_proxy_mode.is_some_and(|mode| mode != KubeProxyMode::Iptables)),
         ];
         fields.into_iter().filter(|(_, is_set)| *is_set).map(|(field, _)| field).collect()
+    }
+
+    /// Describes each patch that matches no document of the kubeadm configuration that kind has generated.
+    pub(crate) fn ignored_patches(&self, generated: &str) -> BTreeSet<String> {
+        let of_nodes = self.nodes.iter().flat_map(|node| &node.kubeadm_config_patches);
+        let merging = self.kubeadm_config_patches.iter().chain(of_nodes).flat_map(Patch::targets);
+        let json = self.json_patches.iter().chain(self.nodes.iter().flat_map(|node| &node.json_patches));
+        let json = json.map(|JsonPatch { group, version, kind, .. }| {
+            let group = group.iter().filter(|group| !group.is_empty()).map(|group| format!("{group}/"));
+            (kind.clone(), group.chain(version.clone()).collect::<String>())
+        });
+        let known: BTreeMap<String, String> = Patch(generated.to_owned()).targets().collect();
+        let ignored = merging.chain(json).filter_map(|(kind, version)| match known.get(&kind) {
+            Some(used) if version.is_empty() || version == *used => None,
+            Some(used) => Some(format!("the patch of {kind} for {version}, because this cluster has {used}: write it for that version")),
+            None if known.is_empty() => None,
+            None => {
+                let kinds = Vec::from_iter(known.keys().map(String::as_str)).join(", ");
+                Some(format!("the patch with the kind {kind:?}: write one of {kinds}"))
+            }
+        });
+        ignored.collect()
     }
 
     /// Whether a patch of kubeadm's configuration has this text in a key or value.
@@ -400,5 +429,26 @@ mod tests {
         let data = std::env::current_dir().unwrap().join("data");
         let mounts = format!("mounts {}", data.display());
         assert_eq!(config.host_access(), [&mounts, "runs the image kindest/node-of-mine:1"]);
+    }
+
+    #[test]
+    fn patches_of_another_version_or_an_unknown_kind_are_named() {
+        let generated = "apiVersion: k/v4\nkind: Cluster\n---\napiVersion: k/v4\nkind: Init\n";
+        for (fields, part) in [
+            ("kubeadmConfigPatches: ['{kind: Init}', '{kind: Cluster, apiVersion: k/v4}']", None),
+            ("kubeadmConfigPatchesJSON6902: [{group: k, version: v4, kind: Init, patch: '[]'}]", None),
+            (
+                "kubeadmConfigPatchesJSON6902: [{group: k, version: v3, kind: Init, patch: '[]'}]",
+                Some("for k/v3"),
+            ),
+            (
+                "nodes: [kubeadmConfigPatches: ['{kind: Init, apiVersion: k/v3}']]",
+                Some("this cluster has k/v4"),
+            ),
+            ("kubeadmConfigPatches: ['{kind: Inti}']", Some("one of Cluster, Init")),
+        ] {
+            let said = String::from_iter(read(fields).ignored_patches(generated));
+            assert!(part.map_or(said.is_empty(), |part| said.contains(part)), "{fields}: {said}");
+        }
     }
 }

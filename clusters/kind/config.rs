@@ -3,9 +3,9 @@
 use recoup_model::cluster::{configuration::names, topology::NodeRole};
 use serde_json::{Value, json};
 
-use super::{audit, containers::TOKENS};
+use super::{audit, containers::TOKENS, docker::Docker};
 use crate::{
-    Profile, ProfileNode,
+    ClusterRequest, Profile, ProfileNode,
     kind_config::{JsonPatch, KindConfig, Mount, Node, Patch, Role},
     kubernetes::objects::states::ZONE,
 };
@@ -45,6 +45,24 @@ pub fn render(cluster: &str, profile: &Profile, images: &[String], token: &str) 
         }
     }
     format!("{:#}\n", json!(config))
+}
+
+/// Warns of the user's patches that kind has left out without a word when it created the cluster.
+pub async fn patch_warnings(docker: &Docker, wanted: &ClusterRequest) -> Vec<String> {
+    let Some(config) = wanted.profile.kind_config.as_ref().filter(|_| !wanted.adopt) else {
+        return Vec::new();
+    };
+    let (file, node) = (&wanted.profile.name, format!("{}-control-plane", wanted.name));
+    match docker.shell(&node, "grep -E '^(apiVersion:|kind:|---)' /kind/kubeadm.conf").await {
+        Ok(generated) => config
+            .ignored_patches(&generated)
+            .iter()
+            .map(|what| format!("warning: {file}: kind has ignored {what}"))
+            .collect(),
+        Err(error) => {
+            vec![format!("warning: {file}: it is not known whether kind has applied its patches: {error}")]
+        }
+    }
 }
 
 fn built_in(profile: &Profile) -> KindConfig {

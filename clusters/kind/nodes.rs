@@ -12,7 +12,7 @@ use recoup_model::{
 use recoup_node::{Answer, SHARED};
 
 use super::{
-    containers::nodes,
+    containers::{load_balancer, nodes},
     deadlines::HostDeadlines,
     docker::{ContainerRun, Docker, EXEC_LIMIT, failed},
     release,
@@ -21,12 +21,17 @@ use crate::{ClusterError, Nodes};
 
 /// An uptime is read in hundredths of a second.
 const UPTIME_RESOLUTION: Duration = Duration::from_millis(10);
+/// Makes Envoy connect anew for each health check: on a kept connection, it does not notice that a server refuses new
+/// ones. `sed -i` renames the file into place, upon which Envoy reads it.
+const FRESH_CHECKS: &str = r"grep -q reuse_connection cds.yaml || sed -i 's/^\( *\)http_health_check:/\1reuse_connection: false\n&/' cds.yaml";
 
 /// The nodes of one kind cluster. Cheap to clone.
 #[derive(Clone)]
 pub struct KindNodes {
     docker: Docker,
     names: BTreeSet<String>,
+    /// The load balancer's container, if that is Envoy.
+    envoy: Option<String>,
 }
 
 impl KindNodes {
@@ -37,7 +42,9 @@ impl KindNodes {
         if names.is_empty() {
             return Err(ClusterError::NoSuchCluster(cluster.to_owned()));
         }
-        Ok(KindNodes { docker, names })
+        let envoy =
+            load_balancer(&containers).filter(|one| one.image.contains("envoy")).map(|one| one.name.clone());
+        Ok(KindNodes { docker, names, envoy })
     }
 
     /// The capabilities common to all nodes. Each node tests its own without side effects.
@@ -180,6 +187,13 @@ impl Nodes for KindNodes {
                 self.docker.pipe((from, &["cat", SHARED]), (node, &receive)).await?;
                 Ok(ActionReport { changed: true, ..ActionReport::default() })
             }
+            NodeAction::Maintain { task: Task::CloseApi } => {
+                // It needs no undo, because an upgraded cluster is never used again.
+                if let Some(envoy) = &self.envoy {
+                    self.docker.shell(envoy, &format!("cd /home/envoy || exit; {FRESH_CHECKS}")).await?;
+                }
+                self.ask_agent(node, action).await
+            }
             NodeAction::Maintain { task: Task::FetchRelease { image } } => {
                 release::copy(&self.docker, image, &self.names).await?;
                 Ok(ActionReport { changed: true, ..ActionReport::default() })
@@ -216,5 +230,22 @@ mod tests {
             assert_eq!(widened(asked, answered, seen), (Span::millis(400), seen));
         }
         assert_eq!(widened(Some(10_000), Some(10_600), None).1, None, "it did not come");
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn envoy_is_told_once_not_to_keep_the_connection_of_its_health_check() {
+        let dir = tempfile::tempdir().unwrap();
+        let text = |more| {
+            format!("  health_checks:\n  - timeout: 3s\n{more}    http_health_check:\n      path: /healthz\n")
+        };
+        std::fs::write(dir.path().join("cds.yaml"), text("")).unwrap();
+        for _ in 0..2 {
+            std::process::Command::new("sh").args(["-c", FRESH_CHECKS]).current_dir(&dir).status().unwrap();
+            assert_eq!(
+                std::fs::read_to_string(dir.path().join("cds.yaml")).unwrap(),
+                text("    reuse_connection: false\n")
+            );
+        }
     }
 }

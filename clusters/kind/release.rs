@@ -74,6 +74,7 @@ async fn copy_from(docker: &Docker, scratch: &str, nodes: &BTreeSet<String>) -> 
     let list = "ctr --namespace=k8s.io images ls -q";
     let offered =
         wait_for("containerd in the new node image", deadline, || docker.shell(scratch, list)).await?;
+    let export = export_command(&docker.shell(scratch, "ctr images export --help").await?);
     let pack = ["tar", "-ch", "-C", "/usr/bin", "kubeadm", "kubelet", "kubectl", "-C", "/kind", "version"];
     let unpack = ["sh", "-c", r#"mkdir -p "$1" && tar -x -C "$1""#, "recoup", RELEASE];
     for node in nodes {
@@ -82,13 +83,34 @@ async fn copy_from(docker: &Docker, scratch: &str, nodes: &BTreeSet<String>) -> 
         let own = CONTROL_PLANE.iter().filter(|_| manifests.contains("kube-apiserver"));
         let is_needed = |name: &&str| EVERYWHERE.iter().chain(own.clone()).any(|part| name.contains(part));
         let present = docker.shell(node, list).await?;
-        let missing =
-            offered.lines().filter(is_needed).filter(|name| present.lines().all(|line| line != *name));
-        let export: Vec<&str> = IMAGES.into_iter().chain(["export", "-"]).chain(missing).collect();
-        if export.len() > IMAGES.len() + 2 {
+        let missing: Vec<&str> = offered
+            .lines()
+            .filter(is_needed)
+            .filter(|name| present.lines().all(|line| line != *name))
+            .collect();
+        if !missing.is_empty() {
+            let export = [&export[..], &missing].concat();
             // Unpacked now, and not while the upgrade is measured.
             docker.pipe((scratch, &export), (node, &[&IMAGES[..], &["import", "-"]].concat())).await?;
         }
     }
     Ok(())
+}
+
+/// The command that writes images to stdout, given its help. Without `--local`, containerd 2 copies them in the
+/// background, and may exit before the end. containerd 1.6 does not know that option.
+fn export_command(help: &str) -> Vec<&'static str> {
+    let local = help.contains("--local").then_some("--local");
+    IMAGES.into_iter().chain(["export"]).chain(local).chain(["-"]).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn images_are_exported_locally_where_ctr_has_that_option() {
+        assert_eq!(export_command("  --all-platforms\n  --local\n")[3..], ["export", "--local", "-"]);
+        assert_eq!(export_command("  --all-platforms\n")[3..], ["export", "-"]);
+    }
 }
