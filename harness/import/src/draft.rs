@@ -32,6 +32,8 @@ pub struct Fault {
 pub enum Recovery {
     /// The pods are replaced.
     Replaced,
+    /// The pods have ended. The other tool waits for that before it goes on.
+    Gone,
     /// The node is ready after the undo.
     NodeReady,
     /// These pods, as a `pods` stream has them, were never all gone.

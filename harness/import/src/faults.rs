@@ -71,6 +71,22 @@ pub fn node_named(name: &str) -> String {
     mapping(&[("node", scalar(name))])
 }
 
+/// One of the nodes that the selector in this field matches.
+pub fn node_labelled(labels: &Field<'_>, selector: &str) -> Read<String> {
+    match selector.split_once('=').unwrap_or((selector, "")) {
+        (_, value) if value.contains([',', '=', '*']) => {
+            Err(labels.refuse("recoup finds a node by one label"))
+        }
+        ("kubernetes.io/hostname", name) => Ok(node_named(name)),
+        ("topology.kubernetes.io/zone", zone) => Ok(mapping(&[("zone", scalar(zone))])),
+        ("node-role.kubernetes.io/worker", _) => Ok("worker".to_owned()),
+        ("node-role.kubernetes.io/control-plane" | "node-role.kubernetes.io/master", _) => {
+            Ok("controlPlane".to_owned())
+        }
+        _ => Err(labels.refuse("recoup finds a node by its name, its role or its zone")),
+    }
+}
+
 /// A header of a request. The value of one that looks like a secret is not copied: the suite takes it from a variable.
 pub fn header(name: &str, value: &str, differences: &mut Vec<String>) -> (String, String) {
     let is_secret = ["auth", "cookie", "token", "key", "secret", "password"]

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use crate::{
     draft::{Draft, Fault, Item},
-    faults::{Pods, node_named, on_node, one_namespace, own_grace},
+    faults::{Pods, node_labelled, node_named, on_node, one_namespace, own_grace},
     source::{Field, Read},
-    text::{literal, mapping, scalar, time},
+    text::{literal, time},
 };
 
 /// For how long a node or a kubelet stays down if krkn only restarts it.
@@ -77,8 +77,14 @@ fn pods(config: &Field<'_>) -> Read<Item> {
     let pattern = config.at("namespace_pattern");
     let written = pattern.required()?;
     let pods = selected(config, one_namespace(&pattern, literal(&written))?)?;
+    if config.at("label_selector").text()?.is_none_or(|selector| selector.is_empty()) {
+        return Err(match config.at("name_pattern") {
+            names if names.is_given() => names.refuse("recoup selects pods by their labels"),
+            _ => config.refuse("without `label_selector`, krkn kills nothing"),
+        });
+    }
     let count = config.at("kill").count()?.unwrap_or(1);
-    let within = config.at("krkn_pod_recovery_time").seconds()?.or(Some(Duration::from_secs(60)));
+    let within = config.at("krkn_pod_recovery_time").seconds()?.or(Some(Duration::from_secs(120)));
     config.skip(&["timeout", "duration", "backoff"]);
     let is_serial = config.at("execution").text()?.as_deref() != Some("parallel") && count > 1;
     let is_static = |selector: &String| {
@@ -131,18 +137,7 @@ fn target(scenario: &Field<'_>, name: &str) -> Read<String> {
         return Ok(node_named(&scenario.at(name).required()?));
     }
     scenario.skip(&[name]);
-    match selector.split_once('=').unwrap_or((&selector, "")) {
-        (_, value) if value.contains([',', '=', '*']) => {
-            Err(labels.refuse("recoup finds a node by one label"))
-        }
-        ("kubernetes.io/hostname", name) => Ok(node_named(name)),
-        ("topology.kubernetes.io/zone", zone) => Ok(mapping(&[("zone", scalar(zone))])),
-        ("node-role.kubernetes.io/worker", _) => Ok("worker".to_owned()),
-        ("node-role.kubernetes.io/control-plane" | "node-role.kubernetes.io/master", _) => {
-            Ok("controlPlane".to_owned())
-        }
-        _ => Err(labels.refuse("recoup finds a node by its name, its role or its zone")),
-    }
+    node_labelled(&labels, &selector)
 }
 
 fn node(scenario: &Field<'_>, action: &str) -> Read<Item> {

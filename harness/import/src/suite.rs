@@ -37,6 +37,8 @@ struct Suite {
     observe: Duration,
     /// The number of the last fault, and the waits since it.
     last: Option<(usize, Duration)>,
+    /// How long the other tool waits at most for the pods of that fault to end.
+    ending: Duration,
     /// The objects that steps create.
     created: Vec<Value>,
 }
@@ -125,6 +127,7 @@ impl Suite {
         }
         let (number, within) = (self.step_count, fault.within.unwrap_or(RECOVERY));
         self.last = Some((number, Duration::ZERO));
+        self.ending = Duration::ZERO;
         let why = if fault.within.is_some() {
             ""
         } else {
@@ -139,6 +142,13 @@ impl Suite {
                     &format!("{{step: {number}}}"),
                     within,
                 );
+            }
+            Some(Recovery::Gone) => {
+                let name = format!("pods of step {number} gone");
+                self.milestone(why, &name, "gone", &format!("{{step: {number}}}"), within);
+                let wait = mapping(&[("milestone", scalar(&name)), ("within", time(within))]);
+                self.step(&[], &format!("        - waitFor: {wait}\n"));
+                self.ending = within;
             }
             Some(Recovery::NodeReady) => {
                 self.milestone(why, &format!("node of step {number} ready"), "ready", "undo", within)
@@ -175,11 +185,20 @@ impl Suite {
         let name = self.stream(&check.name, mapping(&fields), &differences);
         match self.last {
             Some((step, waited)) => {
-                let why = format!(
-                    "The original asks {} after step {step}. recoup asks all the time, and every failure must be over when \
+                let why = if self.ending.is_zero() {
+                    format!(
+                        "The original asks {} after step {step}. recoup asks all the time, and every failure must be over when \
                      the original would give up.",
-                    time(waited)
-                );
+                        time(waited)
+                    )
+                } else {
+                    format!(
+                        "The original asks {} after the pods of step {step} are gone. This budget includes the whole {} that \
+                         they may take, so it can pass what the original fails: shorten it to what you expect.",
+                        time(waited),
+                        time(self.ending)
+                    )
+                };
                 // No failure may follow before the moment at which the original asks.
                 self.stable = self.stable.max(waited);
                 let label =
@@ -194,7 +213,7 @@ impl Suite {
                     &label,
                     &format!("{{stable: {name}}}"),
                     &format!("{{step: {step}}}"),
-                    waited + check.patience(),
+                    self.ending + waited + check.patience(),
                 );
             }
             None if has_faults => {}

@@ -55,3 +55,25 @@ fn a_pattern_of_names_leaves_the_fault_out_and_controls_are_listed() {
     assert_eq!(import(&EXPERIMENT.replace("qty: 2", "name_pattern: canary")).experiments, 0);
     assert_eq!(lines(&import(&format!("{EXPERIMENT}controls: [{{name: tracing}}]\n"))), [14]);
 }
+
+#[test]
+fn a_drain_spares_local_storage_and_is_over_when_its_pods_are_gone() {
+    let drain = |arguments| {
+        EXPERIMENT.replace("terminate_pods", "drain_nodes").replace(r#"ns: "${space}", qty: 2"#, arguments)
+    };
+    let plan = json!(plans(&drain("name: w1, timeout: 30"))[0]);
+    assert_eq!(
+        plan["steps"][0]["drain"],
+        json!({ "on": { "node": "w1" }, "within": "30s", "emptyDir": "keep" })
+    );
+    assert_eq!(plan["steps"][1]["waitFor"]["milestone"], plan["milestones"][0]["name"]);
+    assert_eq!([&plan["milestones"][0]["when"], &plan["milestones"][1]["within"]], ["gone", "37s"]);
+    let one = drain(
+        "label_selector: node-role.kubernetes.io/worker, count: 1, delete_pods_with_local_storage: true",
+    );
+    assert_eq!(
+        json!(plans(&one)[0].steps)[0]["drain"],
+        json!({ "on": "worker", "within": "2m", "emptyDir": "evict" })
+    );
+    assert_eq!(import(&one.replace("count: 1, ", "")).experiments, 0, "there, all workers are drained");
+}

@@ -46,3 +46,15 @@ fn a_filter_of_a_node_drops_its_ports_and_that_of_a_pod_is_refused() {
     let both = import(&format!("{text}{}", text.replace("node_", "pod_")));
     assert_eq!((both.experiments, lines(&both)), (1, vec![2, 2]));
 }
+
+#[test]
+fn pods_have_two_minutes_by_default_and_none_is_killed_without_a_selector() {
+    let text = "- {id: kill-pods, config: {namespace_pattern: ^shop$, label_selector: app=web}}";
+    assert_eq!(json!(plans(text)[0].milestones)[0]["within"], "2m");
+    let unselected = import(&text.replace("label_selector", "exclude_label"));
+    assert!(
+        unselected.experiments == 0 && unselected.suite.contains("kills nothing"),
+        "{}",
+        unselected.suite
+    );
+}

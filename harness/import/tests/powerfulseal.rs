@@ -102,3 +102,19 @@ fn an_endless_policy_names_its_watch_and_no_secret_is_copied() {
     assert!(suite.contains("recoup watch ours.yaml --interval 3s..8s\n"), "{suite}");
     assert!(suite.contains("{env: HEADER_AUTHORIZATION}") && !suite.contains("s3cret"), "{suite}");
 }
+
+#[test]
+fn scenarios_share_the_pause_of_a_run() {
+    let one = policy(&[KILL]).replace("runs: 1", "minSecondsBetweenRuns: 20, maxSecondsBetweenRuns: 40");
+    let suite = import(&format!("{one}- name: Another\n  steps:\n  - {KILL}\n")).suite;
+    assert!(suite.contains("--interval 10s..20s\n"), "{suite}");
+}
+
+#[test]
+fn no_fault_runs_in_the_hours_of_another() {
+    let from =
+        |hour| KILL.replace("filters: [", &format!("filters: [dayTime: {{startTime: {{hour: {hour}}}}}, "));
+    let translation = import(&policy(&[&from(14), &from(14), &from(3)]));
+    assert_eq!(lines(&translation), [7]);
+    assert!(translation.suite.contains("14:00-15:59"), "{}", translation.suite);
+}

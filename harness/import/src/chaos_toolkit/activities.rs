@@ -6,8 +6,8 @@ use serde_json::Value;
 
 use super::values::Values;
 use crate::{
-    draft::{Check, Fault, Item},
-    faults::{Pods, header, node_named, one_namespace, own_grace, url, with},
+    draft::{Check, Fault, Item, Recovery},
+    faults::{Pods, header, node_labelled, node_named, one_namespace, own_grace, url, with},
     source::{Field, Read},
     text::{literal, mapping, scalar, time},
 };
@@ -57,15 +57,44 @@ pub fn action(activity: &Field<'_>, values: &Values<'_>) -> Read<Item> {
         }
         "delete_deployment" => ("delete", vec![object("deployment")?]),
         "delete_service" | "remove_service_endpoint" => ("delete", vec![object("service")?]),
-        "cordon_node" => ("cordon", vec![("on", node_named(&name()?))]),
-        "drain_nodes" => {
-            arguments.skip(&["delete_pods_with_local_storage"]);
-            let within = arguments.at("timeout").seconds()?.unwrap_or(Duration::from_secs(120));
-            ("drain", vec![("on", node_named(&name()?)), ("within", time(within))])
-        }
+        "cordon_node" => ("cordon", vec![("on", node(&arguments, values)?)]),
+        "drain_nodes" => return drain(&arguments, values),
         _ => return Err(provider.at("func").refuse("recoup does not translate this function")),
     };
     Ok(Item::from(Fault { key, fields, ..Fault::default() }).differs(true, "recoup undoes it at the end."))
+}
+
+/// The node of an action. Without `count`, a selector stands for all nodes that it matches.
+fn node(arguments: &Field<'_>, values: &Values<'_>) -> Read<String> {
+    let (name, labels) = (arguments.at("name"), arguments.at("label_selector"));
+    let is_one = values.count(&arguments.at("count"))? == Some(1);
+    match values.text(&labels)? {
+        None => Ok(node_named(&values.required(&name)?)),
+        Some(_) if name.is_given() => {
+            Err(labels.refuse("recoup finds a node by its name or by a label, not by both"))
+        }
+        Some(selector) if is_one || selector.starts_with("kubernetes.io/hostname=") => {
+            node_labelled(&labels, &selector)
+        }
+        Some(_) => Err(labels.refuse("recoup takes one node in a step, and this may match several")),
+    }
+}
+
+fn drain(arguments: &Field<'_>, values: &Values<'_>) -> Read<Item> {
+    let within = arguments.at("timeout").seconds()?.unwrap_or(Duration::from_secs(120));
+    let empty_dir =
+        if arguments.at("delete_pods_with_local_storage").flag()? == Some(true) { "evict" } else { "keep" };
+    let fields =
+        vec![("on", node(arguments, values)?), ("within", time(within)), ("emptyDir", empty_dir.to_owned())];
+    let fault = Fault {
+        key: "drain",
+        fields,
+        recovery: Some(Recovery::Gone),
+        within: Some(within),
+        ..Fault::default()
+    };
+    Ok(Item::from(fault)
+        .differs(true, "recoup repeats an eviction that is refused, and uncordons the node at the end."))
 }
 
 fn terminate(arguments: &Field<'_>, values: &Values<'_>) -> Read<Item> {

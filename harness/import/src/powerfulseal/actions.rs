@@ -41,9 +41,16 @@ fn sample(action: &Field<'_>, repeats: &mut Repeats, differences: &mut Vec<Strin
                     .push("There, it happens only with some probability. Here, it always does.".to_owned());
             }
             ("dayTime", field) => {
-                repeats.times = times(&field)?;
+                let times = times(&field)?;
+                if !repeats.times.is_empty() && repeats.times != times {
+                    return Err(field.refuse(
+                        "a watch has the same hours for all steps, and an earlier step has other ones",
+                    ));
+                }
+                repeats.times = times;
                 differences.push(
-                    "It keeps to its hours only with the command at the top; put in your time zone there."
+                    "It keeps to its hours only with the command at the top; put in your time zone there. There, the \
+                     hours hold for this step alone. Here, no scenario runs outside them."
                         .to_owned(),
                 );
             }

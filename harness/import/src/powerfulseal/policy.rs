@@ -1,6 +1,6 @@
 //! A policy: its scenarios, and how often they run.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 use serde_json::{Value, json};
 
@@ -16,6 +16,8 @@ use crate::{
 pub struct Repeats {
     /// How often each scenario runs; none for ever.
     runs: Option<u32>,
+    /// The bounds of the pause after all scenarios have run.
+    pause: Option<[Duration; 2]>,
     options: Vec<String>,
     /// The options of a `dayTime` filter.
     pub(super) times: Vec<String>,
@@ -27,7 +29,13 @@ impl Repeats {
             .runs
             .iter()
             .flat_map(|runs| ["--rounds".to_owned(), (*runs as usize * scenarios).max(1).to_string()]);
-        rounds.chain(self.options).chain(self.times).collect()
+        // A watch pauses after each scenario, so each gets its share.
+        let share = |pause: Duration| {
+            time(Duration::from_millis((pause.as_millis() / scenarios.max(1) as u128) as u64))
+        };
+        let interval =
+            self.pause.into_iter().flat_map(|pause| ["--interval".to_owned(), pause.map(share).join("..")]);
+        rounds.chain(interval).chain(self.options).chain(self.times).collect()
     }
 }
 
@@ -57,6 +65,7 @@ pub fn translate(roots: &[Field<'_>], repeats: &mut Option<Repeats>) -> Vec<Draf
         };
         let refusal = strategy.as_ref().err().cloned();
         let mut strategy = strategy.unwrap_or_default();
+        strategy.times = repeats.as_ref().map(|earlier| earlier.times.clone()).unwrap_or_default();
         for scenario in scenarios {
             let mut draft = Draft {
                 setup: setup.clone(),
@@ -96,10 +105,15 @@ fn namespaces(manifests: &[Value]) -> Vec<Value> {
 fn strategy(config: &Field<'_>) -> Read<Repeats> {
     let run = config.at("runStrategy");
     let min = run.at("minSecondsBetweenRuns").seconds()?.unwrap_or_default();
-    let max = run.at("maxSecondsBetweenRuns").seconds()?.unwrap_or(std::time::Duration::from_secs(300));
-    let mut options = vec!["--interval".to_owned(), format!("{}..{}", time(min), time(max.max(min)))];
+    let max = run.at("maxSecondsBetweenRuns").seconds()?.unwrap_or(Duration::from_secs(300));
+    let mut options = Vec::new();
     options.extend((run.at("strategy").text()?.as_deref() == Some("random")).then(|| "--random".to_owned()));
     let stops = config.at("exitStrategy").at("strategy").text()?.as_deref() == Some("fail-fast");
     options.extend(stops.then(|| "--fail-fast".to_owned()));
-    Ok(Repeats { runs: run.at("runs").count()?, options, times: Vec::new() })
+    Ok(Repeats {
+        runs: run.at("runs").count()?,
+        pause: Some([min, max.max(min)]),
+        options,
+        times: Vec::new(),
+    })
 }
