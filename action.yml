@@ -35,14 +35,14 @@ runs:
       shell: bash
       env:
         GH_TOKEN: ${{ github.token }}
-        REF: ${{ github.action_ref }}
-        REPOSITORY: ${{ github.action_repository }}
       run: |
         if command -v recoup; then exit 0; fi
         cd "$GITHUB_ACTION_PATH"
         to="$RUNNER_TEMP/recoup" program="recoup-$(uname -m)-linux"
         mkdir -p "$to"
-        if [ -n "$REF" ] && gh release download "$REF" --repo "$REPOSITORY" --pattern "$program" --pattern "$program.sha256" --dir "$to"; then
+        # Inside another action, github.action_ref is the outer one's. The runner unpacks into _actions/OWNER/NAME/REF.
+        if [[ $PWD =~ /_actions/([^/]+/[^/]+)/(.+)$ ]] &&
+          gh release download "${BASH_REMATCH[2]}" --repo "${BASH_REMATCH[1]}" --pattern "$program" --pattern "$program.sha256" --dir "$to"; then
           (cd "$to" && sha256sum --check "$program.sha256")
           install "$to/$program" "$to/recoup"
         else

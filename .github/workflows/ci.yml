@@ -9,8 +9,9 @@ permissions:
   contents: read
 
 concurrency:
-  group: ci-${{ github.ref }}
-  # A newer push makes the older result worthless, but every commit of main keeps its own.
+  # A group keeps only one pending run, so each commit of main has its own.
+  group: ci-${{ github.ref == 'refs/heads/main' && github.sha || github.ref }}
+  # A newer push makes the older result worthless.
   cancel-in-progress: ${{ github.ref != 'refs/heads/main' }}
 
 env:

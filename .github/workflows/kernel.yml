@@ -9,7 +9,8 @@ permissions:
   contents: read
 
 concurrency:
-  group: kernel-${{ github.ref }}
+  # A group keeps only one pending run, so each commit of main has its own.
+  group: kernel-${{ github.ref == 'refs/heads/main' && github.sha || github.ref }}
   cancel-in-progress: ${{ github.ref != 'refs/heads/main' }}
 
 env:

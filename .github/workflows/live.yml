@@ -10,7 +10,8 @@ permissions:
   contents: read
 
 concurrency:
-  group: live-${{ github.ref }}
+  # A group keeps only one pending run, so each commit of main has its own.
+  group: live-${{ github.ref == 'refs/heads/main' && github.sha || github.ref }}
   cancel-in-progress: ${{ github.ref != 'refs/heads/main' }}
 
 jobs:
