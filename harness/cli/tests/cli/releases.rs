@@ -42,6 +42,7 @@ fn command_lines_suites_records_undo_logs_and_bundles_of_all_releases_work() {
             "SHA256SUMS" => ("bundle", |sums, dir| {
                 drop(succeed(dir, &["verify", sums.parent().unwrap().to_str().unwrap()]))
             }),
+            "watch.json" => ("state of a watch", watch_state),
             name if name.ends_with(EVENTS) => ("record", record),
             name if name.starts_with("ledger") => ("undo log", undo_log),
             _ => continue,
@@ -50,7 +51,7 @@ fn command_lines_suites_records_undo_logs_and_bundles_of_all_releases_work() {
         check(&path, tempfile::tempdir().unwrap().path());
         kinds.insert(kind);
     }
-    assert_eq!(kinds.len(), 5, "{kinds:?}");
+    assert_eq!(kinds.len(), 6, "{kinds:?}");
 }
 
 fn command_lines(file: &Path, dir: &Path) {
@@ -182,6 +183,20 @@ fn contains(new: &Value, old: &Value, place: &str) {
             old.iter().enumerate().for_each(|(at, old)| contains(&new[at], old, &format!("{place}[{at}]")));
         }
         old => assert_eq!(new, old, "{place}"),
+    }
+}
+
+fn watch_state(file: &Path, dir: &Path) {
+    let text = fs::read_to_string(file).unwrap();
+    fs::write(dir.join("watch.json"), &text).unwrap();
+    succeed(
+        dir,
+        &["watch", "scheduler/lease-expiry/kill", "--cluster=sim", "--seed=1", "--rounds=1", "--runs=."],
+    );
+    let (old, new) = (parse(&text), parse(&fs::read_to_string(dir.join("watch.json")).unwrap()));
+    assert_eq!(new["turn"], old["turn"].as_u64().unwrap() + 1);
+    for key in ["experiments", "windows"] {
+        contains(&new[key], &old[key], key);
     }
 }
 
