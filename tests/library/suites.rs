@@ -126,7 +126,7 @@ fn variables_that_cannot_be_followed_are_refused() {
 
 fn a_suite_mounts_files_of_this_machine_only_with_consent() {
     let project = project(&SUITE.replace("profile: ha", "profile: ../kind.yaml"));
-    let config = "kind: Cluster\napiVersion: kind.x-k8s.io/v1alpha4\nnodes: [extraMounts: [{hostPath: data, containerPath: /d}]]\n";
+    let config = "kind: Cluster\napiVersion: kind.x-k8s.io/v1alpha4\nnodes: [{}, {}, role: worker, extraMounts: [{hostPath: data, containerPath: /d}]]\n";
     fs::write(project.path().join("kind.yaml"), config).unwrap();
     check(test(&project, &[], &[]), false, &["which mounts", "set RECOUP_ALLOW_HOST_ACCESS=1"]);
     check(test(&project, &[("RECOUP_ALLOW_HOST_ACCESS", "1")], &[]), false, &["no cluster to run on"]);
