@@ -41,7 +41,7 @@ pub enum ExperimentError {
     /// The whole run must end: Ctrl-C, or a record that cannot be written.
     #[error(transparent)]
     Run(#[from] EngineError),
-    #[error(transparent)]
+    #[error("{}", cause_first(.0))]
     Cluster(#[from] ClusterError),
     #[error("nothing was injected, because the undo log cannot be written: {0}")]
     UndoLog(#[from] UndoLogError),
@@ -59,4 +59,14 @@ pub enum ExperimentError {
     Refused(u32, String),
     #[error("recoup panicked: {0}")]
     Panicked(String),
+}
+
+/// A summary has room only for the beginning of a reason, which a command line would fill.
+fn cause_first(error: &ClusterError) -> String {
+    match error {
+        ClusterError::Command { command, status, output } if !output.trim().is_empty() => {
+            format!("{}; `{command}` failed ({status})", output.trim())
+        }
+        error => error.to_string(),
+    }
 }
