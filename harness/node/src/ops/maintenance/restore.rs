@@ -132,6 +132,7 @@ mod tests {
         lab.write(ETCD, "  - command:\n    - etcd\n    - --data-dir=/data\n");
         lab.write("/etc/kubernetes/manifests/kube-apiserver.yaml", "api");
         lab.write(DATA, "present");
+        super::super::work::doubt(&lab.node, "a restore").unwrap();
         lab.write("/data/recoup/restored/member/db", "restored");
         static_pod::hold_manifest(&lab.node, Process::Etcd, true).unwrap();
         lab
@@ -155,7 +156,6 @@ mod tests {
     #[test]
     fn a_trusted_cluster_has_nothing_that_a_later_undo_could_put_back() {
         let lab = stopped_with_restored_data();
-        super::super::work::doubt(&lab.node, "a restore").unwrap();
         swap(&lab.node).unwrap();
         assert!(super::super::work::trust(&lab.node).unwrap().changed);
         roll_back(&lab.node).unwrap();
