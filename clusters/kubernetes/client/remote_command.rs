@@ -61,7 +61,8 @@ pub async fn start(
         .extend_pairs(words.iter().map(|word| ("command", word)));
     let path = format!("/api/v1/namespaces/{namespace}/pods/{pod}/exec?{}", url.query().unwrap_or_default());
     let began = Instant::now();
-    let answer = server.requests.send(Conn::New, Call { headers: UPGRADE, ..Call::get(path) }).await?;
+    let answer =
+        server.requests.send(Conn::New, Call { headers: UPGRADE, accept: "*/*", ..Call::get(path) }).await?;
     if answer.status() != StatusCode::SWITCHING_PROTOCOLS {
         return successful(answer).await.and(Err(observer("it opens no WebSocket")));
     }
@@ -106,7 +107,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> RemoteCommand<S> {
                 let code = code.and_then(|cause| cause["message"].as_str()?.parse().ok());
                 match code.or((status["status"] == "Success").then_some(0)) {
                     None => {
-                        return Ok(Ran::NotStarted(status["message"].as_str().unwrap_or_default().to_owned()));
+                        return Ok(Ran::NotStarted(
+                            status["message"].as_str().unwrap_or_default().to_owned(),
+                        ));
                     }
                     code => break code,
                 }
