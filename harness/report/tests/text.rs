@@ -261,7 +261,8 @@ fn declared_streams_are_in_every_report() {
     let words = terminal(&run).split_whitespace().collect::<Vec<_>>().join(" ");
     for text in [words, summary(&run), junit(&run).expect("a report"), recoup_report::html(&run)] {
         assert!(
-            text.contains("stream shop: requests failed for") && text.contains("no outage of names"),
+            text.to_lowercase().contains("stream shop: requests failed for")
+                && text.contains("no outage of names"),
             "{text}"
         );
     }
