@@ -24,7 +24,7 @@ use recoup_model::{
 use crate::{
     args::Selection,
     exit::{CliError, Exit},
-    suite_file::is_suite,
+    suite_file::{is_json_suite, is_suite},
     terminal::terminal,
     user_file,
 };
@@ -201,6 +201,8 @@ fn search(dir: &Path, searched: &mut BTreeSet<PathBuf>, found: &mut Vec<PathBuf>
             if is_suite(&entry) {
                 found.push(entry);
             }
+        } else if has_extension(&entry, &["json"]) && entry.is_file() && is_json_suite(&entry) {
+            found.push(entry);
         }
     }
     Ok(())

@@ -5,18 +5,36 @@
 
 use std::{fs::File, io::Read, path::Path};
 
-use recoup_model::{limits, similar::similar, suite::yaml::decode};
+use recoup_model::{
+    limits,
+    similar::similar,
+    suite::yaml::{decode, write},
+};
 
 /// recoup's kinds of files that are no suites.
 const OTHER_KINDS: [&str; 3] = ["Acceptance", "Baseline", "Control"];
 
 /// Whether a file is meant as a suite. True if it cannot be read, so that loading it reports why.
 pub fn is_suite(path: &Path) -> bool {
+    beginning(path).is_none_or(|text| has_suite(&text))
+}
+
+/// The same for a file in JSON. Schemas and results have a suite's words too, but at other depths.
+pub fn is_json_suite(path: &Path) -> bool {
+    beginning(path).is_some_and(|text| has_json_suite(&text))
+}
+
+fn beginning(path: &Path) -> Option<String> {
     let mut bytes = Vec::new();
-    if File::open(path).and_then(|file| file.take(limits::FILE_BYTES).read_to_end(&mut bytes)).is_err() {
-        return true;
+    File::open(path).and_then(|file| file.take(limits::FILE_BYTES).read_to_end(&mut bytes)).ok()?;
+    Some(decode("", &bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes).replace('\0', "")))
+}
+
+fn has_json_suite(text: &str) -> bool {
+    match serde_json::from_str::<serde_json::Value>(text) {
+        Ok(value) => value.is_object() && has_suite(&write(&value)),
+        Err(_) => inline(&Vec::from_iter(text.lines())).contains(&("kind", "Experiment")),
     }
-    has_suite(&decode("", &bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes).replace('\0', "")))
 }
 
 fn has_suite(text: &str) -> bool {
@@ -94,6 +112,13 @@ mod tests {
         ] {
             assert!(has_suite(text), "{text}");
         }
+    }
+
+    #[test]
+    fn a_suite_in_json_is_told_from_its_schema() {
+        assert!(has_json_suite(r#"{"apiVersion": "recoup/v1", "kind": "Experiment"}"#));
+        assert!(has_json_suite(r#"{"kind": "Experiment", "spec": {,}"#), "its mistake is to be reported");
+        assert!(!has_json_suite(include_str!("../../../suites/schema.json")));
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! Defaults of fields, for serde.
 
+use serde::{Deserialize, Deserializer};
+
 use crate::time::Span;
 
 pub(crate) fn number<const N: u32>() -> u32 {
@@ -12,4 +14,11 @@ pub(crate) fn seconds<const N: u64>() -> Span {
 
 pub(crate) fn is_one(number: &u32) -> bool {
     *number == 1
+}
+
+/// Reads a section without fields, as one with only comments below it, like one that is left out.
+pub(crate) fn if_empty<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
+    section: D,
+) -> Result<T, D::Error> {
+    Option::deserialize(section).map(Option::unwrap_or_default)
 }

@@ -34,7 +34,7 @@ macro_rules! probes {
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
         #[serde(rename_all = "camelCase", deny_unknown_fields)]
         pub struct ProbeSpecs {
-            $($(#[$doc])* #[serde(default)] pub $probe: RateSpec,)*
+            $($(#[$doc])* #[serde(default, deserialize_with = "crate::defaults::if_empty")] pub $probe: RateSpec,)*
         }
 
         impl ProbeSpecs {

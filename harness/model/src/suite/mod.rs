@@ -95,10 +95,10 @@ pub struct ExperimentSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub setup: Vec<SetupStep>,
     /// The workload.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "crate::defaults::if_empty")]
     pub workload: WorkloadSpec,
     /// Changes to the default probes.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "crate::defaults::if_empty")]
     pub probes: ProbeSpecs,
     /// Streams of your own, by their names, as in `shop: {http: {service: shop/web}}`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

@@ -3,11 +3,11 @@
 use std::{collections::BTreeMap, fmt::Display, ops::Range};
 
 use serde::de::DeserializeOwned;
-use serde_yaml::Error;
+use serde_yaml::{DuplicateKeyPolicy, Error};
 
 use super::{
     Problem, SuiteError,
-    scan::{Node, Place, Shape, Weight, scan},
+    scan::{Node, Place, Shape, Weight, indent_quoted, scan},
     text, wording,
 };
 use crate::{limits, remedy::Remedy, similar::similar};
@@ -23,7 +23,8 @@ pub fn parse<T: DeserializeOwned>(file: &str, text: &str) -> Result<T, SuiteErro
 }
 
 /// Reads the documents of a file of manifests, and passes each to `check`. The limits on values hold for each document
-/// by itself, and `0644` is octal, as for kubectl.
+/// by itself, and as for kubectl, `0644` is octal, the last of two equal keys counts, and a quoted text may continue
+/// without indentation.
 pub fn parse_manifests(
     file: &str,
     text: &str,
@@ -34,7 +35,10 @@ pub fn parse_manifests(
         let mut document =
             Document { file, lines_before, text: written.clone(), written, ..Document::default() };
         let mut weight = Weight::default();
-        document.scan(&mut weight).map_err(|problem| document.cause().unwrap_or(problem))?;
+        if document.scan(&mut weight).is_err() {
+            (document.text, weight) = (indent_quoted(&document.written), Weight::default());
+            document.scan(&mut weight).map_err(|problem| document.cause().unwrap_or(problem))?;
+        }
         total += weight.bytes;
         if total > 2 * limits::MANIFEST_BYTES {
             return Err(document.problem("", "the file is too large with its aliases written out").into());
@@ -294,7 +298,7 @@ fn deserialize<T: DeserializeOwned>(text: &str) -> Result<T, Error> {
     deserialize_as(text, false)
 }
 
-fn deserialize_as<T: DeserializeOwned>(text: &str, octal: bool) -> Result<T, Error> {
+fn deserialize_as<T: DeserializeOwned>(text: &str, as_kubectl: bool) -> Result<T, Error> {
     // The scan has applied recoup's own limits; the library's must not be lower.
     let budget = serde_yaml::budget! {
         max_depth: limits::NESTING,
@@ -303,7 +307,14 @@ fn deserialize_as<T: DeserializeOwned>(text: &str, octal: bool) -> Result<T, Err
         max_merge_keys: limits::VALUES,
         enforce_alias_anchor_ratio: false,
     };
-    let options = serde_yaml::options! { with_snippet: false, emit_comments: false, budget: budget, legacy_octal_numbers: octal };
+    let repeated = if as_kubectl { DuplicateKeyPolicy::LastWins } else { DuplicateKeyPolicy::Error };
+    let options = serde_yaml::options! {
+        with_snippet: false,
+        emit_comments: false,
+        budget: budget,
+        legacy_octal_numbers: as_kubectl,
+        duplicate_keys: repeated,
+    };
     serde_yaml::from_str_with_options(text, options)
 }
 

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, ops::Range};
 
-use serde_yaml::granit_parser::{Event, Options, Parser, ScalarStyle};
+use serde_yaml::granit_parser::{ErrorKind, Event, Options, Parser, ScalarStyle};
 
 use super::{text::straightened, wording};
 use crate::{figure, limits};
@@ -146,6 +146,25 @@ pub(super) fn scan(text: &str, weight: &mut Weight) -> Result<Scan, (Place, Stri
         found.nodes.push(Node { path, at, value_at: start, bytes, end, shape });
     }
     Ok(found)
+}
+
+/// The text with those lines indented that continue a quoted text too far to the left. That changes no value. Where
+/// this does not mend the syntax, a quote is probably missing, and the text stays as it is.
+pub(super) fn indent_quoted(text: &str) -> String {
+    let mut lines: Vec<String> = text.split_inclusive('\n').map(str::to_owned).collect();
+    // Each line costs a pass.
+    let mut read = 0;
+    while read < 4 * limits::MANIFEST_BYTES {
+        let indented = lines.concat();
+        read += indented.len() as u64;
+        let Some(error) = Parser::new_from_str(&indented).find_map(Result::err) else { return indented };
+        let is_quoted = matches!(error.kind(), ErrorKind::InvalidQuotedScalarIndent);
+        let Some(line) = lines.get_mut(error.marker().line().saturating_sub(1)).filter(|_| is_quoted) else {
+            break;
+        };
+        line.insert_str(0, &" ".repeat(limits::NESTING));
+    }
+    text.to_owned()
 }
 
 /// The limit that is exceeded, if any.
