@@ -5,7 +5,7 @@ use std::{sync::PoisonError, time::Duration};
 use futures::future::join_all;
 use tokio::time::{Instant, timeout_at};
 
-use super::namespace;
+use super::{api::ObjectApi, namespace, waiting::wait_for_answer};
 use crate::{
     cluster::LOAD_NAMESPACE,
     kubernetes::{
@@ -36,14 +36,19 @@ impl KubernetesCluster {
 
     /// See [`crate::Cluster::remove_own_objects`]; regardless of who created the cluster.
     pub async fn delete_own_objects(&self) -> Vec<String> {
-        let notes = super::api::ObjectApi::new(&self.api.lb).notes().await.unwrap_or_default();
+        let (api, deadline) = (ObjectApi::new(&self.api.lb), Instant::now() + LIMIT);
+        let notes = match wait_for_answer("the list of notes", deadline, || api.notes()).await {
+            Ok(notes) => notes,
+            Err(error) => {
+                return vec![format!("the namespace {NAMESPACE} stays, because it may note undos: {error}")];
+            }
+        };
         if !notes.is_empty() {
             let (count, heal) = (notes.len(), recoup_model::remedy::Remedy::Heal(None));
             return vec![format!(
                 "the namespace {NAMESPACE} stays, because it notes {count} undos: see `{heal}`"
             )];
         }
-        let deadline = Instant::now() + LIMIT;
         *self.placed.write().unwrap_or_else(PoisonError::into_inner) = None;
         let namespaces = join_all([NAMESPACE, LOAD_NAMESPACE].map(|name| async move {
             let removed = namespace::remove(&self.api.lb, name, deadline).await;
@@ -164,6 +169,16 @@ mod tests {
             assert_eq!(cluster.remove_own_objects().await, Vec::<String>::new());
             assert_eq!(there.load(Ordering::Relaxed), own, "it stays on recoup's own clusters alone");
         }
+    }
+
+    #[tokio::test]
+    async fn the_namespace_stays_if_its_notes_cannot_be_listed() {
+        let (api, there) = api(String::new()).await;
+        there.store(true, Ordering::Relaxed);
+        let secrets = wiremock::matchers::path(format!("/api/v1/namespaces/{NAMESPACE}/secrets"));
+        Mock::given(secrets).respond_with(ResponseTemplate::new(400)).with_priority(1).mount(&api).await;
+        let left = cluster(&api.uri(), false).remove_own_objects().await;
+        assert!(there.load(Ordering::Relaxed) && left[0].contains("may note undos"), "{left:?}");
     }
 
     #[tokio::test]

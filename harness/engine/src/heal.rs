@@ -334,9 +334,19 @@ pub(crate) async fn heal_from_api(cluster: &dyn recoup_clusters::Cluster) -> Vec
     undo_notes(cluster, &cluster.fingerprint().cluster, notes).await
 }
 
+/// Carries out the undos of notes. Those of steps are over before the set-up goes, whose objects they may create again.
+async fn undo_notes(api: &dyn Objects, cluster: &str, notes: Vec<(String, Option<ApiNote>)>) -> Vec<Healed> {
+    let (setup, steps) = notes
+        .into_iter()
+        .partition(|(_, note)| note.as_ref().is_some_and(|note| note.step == undo_log::SETUP));
+    let mut healed = undo_twice(api, cluster, steps).await;
+    healed.extend(undo_twice(api, cluster, setup).await);
+    healed
+}
+
 /// Carries out the undos of notes, the latest first, and then all of them once more: a request of the dead run may have
 /// been under way. Only then are the notes removed.
-async fn undo_notes(
+async fn undo_twice(
     api: &dyn Objects,
     cluster: &str,
     mut notes: Vec<(String, Option<ApiNote>)>,

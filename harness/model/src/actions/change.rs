@@ -66,9 +66,7 @@ impl Change {
     pub fn revert(&self, now: &Value) -> Value {
         let Some(pointer) = &self.field else { return revert(&self.before, &self.after, now) };
         let mut object = now.clone();
-        if let Some(field) = object.pointer_mut(pointer) {
-            field.clone_from(&self.before);
-        }
+        set(&mut object, pointer, self.before.clone());
         object
     }
 
@@ -83,6 +81,22 @@ pub fn merge_patch(from: &Value, to: &Value) -> Value {
     let (Some(_), Some(_)) = (from.as_object(), to.as_object()) else { return to.clone() };
     let changed = keys([from, to]).into_iter().filter(|key| from[key] != to[key]);
     changed.map(|key| (key, merge_patch(&from[key], &to[key]))).collect()
+}
+
+/// Sets a field, also one that is missing: the API omits a zero, and a mapping that has become empty.
+fn set(object: &mut Value, pointer: &str, value: Value) {
+    if let Some(field) = object.pointer_mut(pointer) {
+        *field = value;
+    } else if let Some((above, key)) = pointer.rsplit_once('/').filter(|_| !value.is_null()) {
+        let mut fields = match object.pointer(above) {
+            Some(Value::Object(fields)) => fields.clone(),
+            None if key.parse::<usize>().is_err() => Map::new(),
+            // Somebody has removed the item of a list that had the field.
+            _ => return,
+        };
+        fields.insert(key.replace("~1", "/").replace("~0", "~"), value);
+        set(object, above, fields.into());
+    }
 }
 
 fn keys(mappings: [&Value; 2]) -> BTreeSet<&str> {
@@ -191,5 +205,14 @@ mod tests {
     fn a_field_that_a_stream_keeps_changing_gets_its_value_back() {
         let change = Change::of_field(&json!({ "spec": { "size": 1 } }), "/spec/size");
         assert_eq!(change.revert(&json!({ "spec": { "size": 77 } })), json!({ "spec": { "size": 1 } }));
+    }
+
+    #[test]
+    fn a_field_that_the_api_omits_at_zero_gets_its_value_back() {
+        let before = json!({ "spec": { "a/b": 1 } });
+        let change = Change::of_field(&before, "/spec/a~1b");
+        assert_eq!(change.revert(&json!({ "spec": {} })), before);
+        assert_eq!(change.revert(&json!({})), before);
+        assert!(!Change::of_field(&json!({}), "/spec/size").is_in(&json!({})));
     }
 }
