@@ -1,6 +1,6 @@
 //! Reads the manifests that an experiment applies: from files, or from the user's own `helm` and `kubectl`.
 //!
-//! The programs only render. recoup applies what they print, so its undo needs no program.
+//! No cluster is involved yet. A chart is rendered only to find its mistakes early; Helm installs it later.
 
 use std::{
     fs,
@@ -21,11 +21,14 @@ use tokio::process::Command;
 
 use crate::{
     ClusterError, driver,
+    kubernetes::objects::helm::{chart_arguments, without_preamble},
     subprocess::{self, command_line},
 };
 
 /// Time limit of a program, which may download a chart.
-const RENDER_LIMIT: Duration = Duration::from_secs(120);
+pub(crate) const RENDER_LIMIT: Duration = Duration::from_secs(120);
+/// Helm's words for errors that a chart may not have on the cluster, with its version, kinds and objects.
+const WITHOUT_CLUSTER: [&str; 3] = ["execution error", "executing \"", "kubeVersion"];
 
 /// Whether the user allows suites to run `helm` and `kubectl`. A chart or kustomization can make them fetch and run more.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -61,20 +64,48 @@ pub async fn load(plan: &mut Plan, programs: Programs) -> Result<(), ManifestErr
     let id = plan.id.clone();
     let unread: Vec<&mut Apply> = plan.applies_mut().filter(|apply| apply.loaded.is_none()).collect();
     for apply in unread {
+        check_paths(apply)?;
         let mut manifests = Vec::new();
         for path in &apply.files {
             for file in files(Path::new(path))? {
                 manifests.extend(read(&file)?);
             }
         }
-        for words in commands(apply) {
-            manifests.extend(render(&id, &words, programs).await?);
+        if let Some(folder) = &apply.kustomize {
+            let words = ["kubectl", "kustomize", "--", folder].map(str::to_owned);
+            let source = format!("the output of `{}`", command_line(&words));
+            manifests.extend(parse(&source, &output(&id, &words, programs).await?)?);
         }
-        if manifests.is_empty() && apply.objects.is_empty() {
+        if let Some(helm) = &apply.helm {
+            apply.previewed = preview(&id, helm, apply.namespace(), programs).await?;
+        } else if manifests.is_empty() && apply.objects.is_empty() {
             let sources = recoup_model::faults::Fault::describe(apply, "");
             return Err(problem(Path::new(&id), format!("{sources}: that has no manifest")).into());
         }
         apply.loaded = Some(manifests);
+    }
+    Ok(())
+}
+
+/// Checks that the local chart, its files of values and the kustomization exist. Runs no program.
+///
+/// # Errors
+/// The first that does not.
+pub fn check_paths(apply: &Apply) -> Result<(), SuiteError> {
+    let chart = apply.helm.iter().map(|helm| (&helm.chart, "chart"));
+    let values = apply.helm.iter().flat_map(|helm| &helm.values).map(|file| (file, "file of values"));
+    let all = chart.chain(values).chain(apply.kustomize.iter().map(|folder| (folder, "kustomization")));
+    for (path, what) in all.filter(|(path, _)| path.starts_with(['.', '/'])) {
+        let path = Path::new(path);
+        if !path.exists() {
+            return Err(problem(
+                path,
+                format!("there is no such {what}; paths in a suite are relative to its file"),
+            ));
+        }
+        if what == "chart" && path.is_dir() && !path.join("Chart.yaml").exists() {
+            return Err(problem(path, "the folder has no Chart.yaml: name a chart's folder or archive"));
+        }
     }
     Ok(())
 }
@@ -132,23 +163,35 @@ fn parse(source: &str, bytes: &[u8]) -> Result<Vec<Value>, SuiteError> {
     yaml::parse_manifests(source, &text, validate_manifest)
 }
 
-/// The command lines that render the rest. No value of a suite can be taken for an option.
-fn commands(apply: &Apply) -> Vec<Vec<String>> {
-    let words = |fixed: &[&str]| fixed.iter().map(ToString::to_string).collect::<Vec<_>>();
-    let kustomize = apply.kustomize.iter().map(|folder| words(&["kubectl", "kustomize", "--", folder]));
-    let helm = apply.helm.iter().map(|Helm { chart, release, version, values, set }| {
-        let mut line = words(&["helm", "template", "--include-crds", "--skip-tests"]);
-        line.push(format!("--namespace={}", apply.namespace()));
-        line.extend(version.iter().map(|version| format!("--version={version}")));
-        line.extend(values.iter().map(|file| format!("--values={file}")));
-        line.extend(set.iter().map(|(key, value)| format!("--set={key}={value}")));
-        line.extend(words(&["--", release, chart]));
-        line
-    });
-    kustomize.chain(helm).collect()
+/// The manifests of a chart; none if it needs a cluster for them.
+async fn preview(
+    id: &str,
+    helm: &Helm,
+    namespace: &str,
+    programs: Programs,
+) -> Result<Vec<Value>, ManifestError> {
+    let namespace = format!("--namespace={namespace}");
+    let words = ["helm", "template", "--include-crds", "--skip-tests", &namespace].map(str::to_owned);
+    match output(id, &[&words[..], &chart_arguments(helm)].concat(), programs).await {
+        Err(ManifestError::Program(ClusterError::Command { output, .. }))
+            if WITHOUT_CLUSTER.iter().any(|words| output.contains(words)) =>
+        {
+            Ok(Vec::new())
+        }
+        output => {
+            let (source, output) = (format!("the chart {}", helm.chart), output?);
+            let mut all =
+                yaml::parse_manifests(&source, &String::from_utf8_lossy(without_preamble(&output)), |_| {
+                    Ok(())
+                })?;
+            // A hook need not have a name.
+            all.retain(|manifest| validate_manifest(manifest).is_ok());
+            Ok(all)
+        }
+    }
 }
 
-async fn render(id: &str, words: &[String], programs: Programs) -> Result<Vec<Value>, ManifestError> {
+async fn output(id: &str, words: &[String], programs: Programs) -> Result<Vec<u8>, ManifestError> {
     let (id, line) = (id.to_owned(), command_line(words));
     let [program, arguments @ ..] = words else { return Ok(Vec::new()) };
     if programs == Programs::Refused {
@@ -163,7 +206,7 @@ async fn render(id: &str, words: &[String], programs: Programs) -> Result<Vec<Va
         let (status, output) = (ended.status.to_string(), ended.lines.join("\n"));
         return Err(ClusterError::Command { command: line, status, output }.into());
     }
-    Ok(parse(&format!("the output of `{line}`"), &ended.stdout)?)
+    Ok(ended.stdout)
 }
 
 #[cfg(test)]
@@ -208,6 +251,12 @@ mod tests {
         assert!(of_folder(&[]).await.unwrap_err().contains("has no .yaml"));
         assert!(of_folder(&[("a.yaml", "# empty\n")]).await.unwrap_err().contains("has no manifest"));
         assert!(of_folder(&[("kustomization.yaml", "")]).await.unwrap_err().contains("`kustomize`"));
+    }
+
+    #[tokio::test]
+    async fn a_missing_chart_is_found_without_helm() {
+        let apply = yaml::parse("f", "helm: {chart: ./nope, release: a}").unwrap();
+        assert!(loaded(apply).await.unwrap_err().contains("./nope: there is no such chart"));
     }
 
     #[tokio::test]

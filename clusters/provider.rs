@@ -249,6 +249,11 @@ pub trait Objects: Send + Sync {
     /// Why the API did not carry it out, in its own words.
     async fn request(&self, action: &ApiAction) -> Result<ApiReport, Failure>;
 
+    /// What the latest action is doing, or what it waits for and why; for people.
+    fn activity(&self) -> Option<String> {
+        None
+    }
+
     /// The resource of a kind, which is written as for kubectl.
     ///
     /// # Errors

@@ -38,7 +38,33 @@ pub struct Ended {
 /// # Errors
 /// [`ClusterError::TimedOut`] if it does not end within `limit`; it and its children are killed by then.
 pub async fn run(
+    command: Command,
+    line: &str,
+    limit: Duration,
+    on_line: &mut (dyn FnMut(&str) + Send),
+) -> Result<Ended, ClusterError> {
+    run_beside(command, None, line, limit, on_line).await
+}
+
+/// As [`run`], for a program that must not go on changing a cluster while the reaper undoes its work: if this process is
+/// killed, so is the program, and its `scratch` file is removed.
+pub async fn run_tethered(
+    command: Command,
+    line: &str,
+    limit: Duration,
+    scratch: Option<&Path>,
+) -> Result<Ended, ClusterError> {
+    let mut guard = Command::new("/bin/sh");
+    // Its input ends with this process.
+    guard.args(["-c", r#"read -r _; rm -f -- "$@"; kill -9 0"#, "sh"]).args(scratch);
+    guard.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).kill_on_drop(true);
+    run_beside(command, Some(guard), line, limit, &mut |_| ()).await
+}
+
+/// Runs a program, with `guard` in its process group.
+async fn run_beside(
     mut command: Command,
+    guard: Option<Command>,
     line: &str,
     limit: Duration,
     on_line: &mut (dyn FnMut(&str) + Send),
@@ -48,6 +74,8 @@ pub async fn run(
     // The group is what gets killed, and a Ctrl-C at the terminal, which recoup handles itself, does not reach it.
     let child = command.process_group(0).spawn().map_err(failed)?;
     let mut group = Group { pid: child.id(), child };
+    let guard = guard.zip(group.pid).map(|(mut guard, pid)| guard.process_group(pid.cast_signed()).spawn());
+    let _guard = guard.transpose().map_err(failed)?;
     let mut lines = Vec::new();
     let ended = timeout(limit, group.read(&mut lines, on_line)).await;
     match ended {

@@ -2,6 +2,7 @@
 
 use std::{env, error::Error, ffi::OsStr, net::IpAddr, path::PathBuf};
 
+use async_trait::async_trait;
 use hyper::Uri;
 use hyper_util::client::proxy::matcher::{Intercept, Matcher};
 use jiff::Timestamp;
@@ -13,7 +14,7 @@ use recoup_model::cluster::observation::{Failure, FailureClass};
 
 use crate::{
     ClusterError,
-    kubernetes::{client::http::authority, settings::certificates::first_expiry},
+    kubernetes::{client::http::authority, objects::helm, settings::certificates::first_expiry},
 };
 
 /// Where a pod has the files of its service account.
@@ -168,6 +169,18 @@ impl KubeconfigOptions {
             return Err(refused());
         }
         Ok(Target { context, place, config, proxy, plugin })
+    }
+}
+
+#[async_trait]
+impl helm::KubeconfigSource for KubeconfigOptions {
+    async fn kubeconfig(&self) -> Result<helm::Kubeconfig, ClusterError> {
+        let Target { context, place, .. } = self.read().await?;
+        // Helm finds a pod's service account by itself.
+        Ok(helm::Kubeconfig::Named {
+            file: self.file.clone(),
+            context: (place != SERVICE_ACCOUNT).then_some(context),
+        })
     }
 }
 

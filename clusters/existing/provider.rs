@@ -213,6 +213,7 @@ impl ExistingProvider {
             configuration,
             members,
             image: self.image.clone().map(|name| Image { name, pulled: true }),
+            objects: ObjectApi::new(&api.lb).with_kubeconfig(self.kubeconfig.clone()).into(),
             ..KubernetesCluster::by_api(api, fingerprint, left_out)?
         })
     }
@@ -327,7 +328,7 @@ impl Provider for ExistingProvider {
         // Not `NoSuchCluster`: what is in a cluster is not gone because no kubeconfig is named.
         self.check_name(cluster).map_err(|_| without_kubeconfig(cluster))?;
         let client = super::client::ApiClient::for_target(&self.kubeconfig.read().await?).await?;
-        Ok(Arc::new(ObjectApi::of_server(Arc::new(client))))
+        Ok(Arc::new(ObjectApi::of_server(Arc::new(client)).with_kubeconfig(self.kubeconfig.clone())))
     }
 
     async fn nodes(&self, cluster: &str) -> Result<Arc<dyn Nodes>, ClusterError> {

@@ -28,12 +28,28 @@ use super::{
 use crate::{
     Cluster, ClusterError, ClusterLock, ClusterRequest, Discarded, Holder, ListedCluster, Nodes, NotedUndo,
     Progress, Provider,
-    kubernetes::objects::{diagnosis::check_alarms, own_objects::OBJECTS},
+    kubernetes::objects::{
+        api::ObjectApi,
+        diagnosis::check_alarms,
+        helm::{Kubeconfig, KubeconfigSource},
+        own_objects::OBJECTS,
+    },
 };
 
 /// kind clusters, through the `kind` command and its Docker engine.
 #[derive(Clone, Copy, Debug)]
 pub struct KindProvider;
+
+/// The administrator of the cluster of that name.
+struct Administrator(String);
+
+#[async_trait]
+impl KubeconfigSource for Administrator {
+    async fn kubeconfig(&self) -> Result<Kubeconfig, ClusterError> {
+        let in_network = network::join(&Docker::connect().await?).await?;
+        Kind::default().kubeconfig(&self.0, in_network).await.map(Kubeconfig::Text)
+    }
+}
 
 /// What exists under a name.
 enum Existing {
@@ -121,7 +137,9 @@ impl Provider for KindProvider {
         // An adopted cluster has the nodes that it has.
         let profile = if wanted.adopt { "" } else { &*wanted.profile.name };
         let class = wanted.ingress_class.as_deref();
-        let cluster = connect::connect(docker, &wanted.name, profile, &image, &version, class).await?;
+        let mut cluster = connect::connect(docker, &wanted.name, profile, &image, &version, class).await?;
+        cluster.objects =
+            ObjectApi::new(&cluster.api.lb).with_kubeconfig(Administrator(wanted.name.clone())).into();
         check_alarms(&cluster.members).await?;
         cluster.left_out.describe().into_iter().for_each(progress);
         if !cluster.own {
@@ -213,7 +231,7 @@ impl Provider for KindProvider {
             return Err(ClusterError::NoSuchCluster(cluster.to_owned()));
         }
         let (lb, _) = connect::open_api(&docker, cluster).await?;
-        Ok(Arc::new(crate::kubernetes::objects::api::ObjectApi::new(&lb)))
+        Ok(Arc::new(ObjectApi::new(&lb).with_kubeconfig(Administrator(cluster.to_owned()))))
     }
 
     async fn nodes(&self, cluster: &str) -> Result<Arc<dyn Nodes>, ClusterError> {

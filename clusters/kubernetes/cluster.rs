@@ -69,6 +69,10 @@ impl Objects for KubernetesCluster {
             _ => objects.request(action).await,
         }
     }
+
+    fn activity(&self) -> Option<String> {
+        self.objects.get()?.activity()
+    }
 }
 
 #[async_trait]

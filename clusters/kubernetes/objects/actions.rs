@@ -3,19 +3,20 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use jiff::Timestamp;
 use kube::{
     Api,
     api::{DynamicObject, Patch, PatchParams},
 };
 use recoup_model::{
-    actions::{ApiAction, ApiReport, Found, Part},
+    actions::{ApiAction, ApiReport, Found, MARK, Part},
     cluster::{objects::ObjectRef, observation::Failure},
 };
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::{
-    api::{ObjectApi, refusal},
+    api::{ObjectApi, lock, refusal},
     waiting::PERIOD,
 };
 use crate::{
@@ -39,13 +40,14 @@ impl Objects for ObjectApi {
     async fn request(&self, action: &ApiAction) -> Result<ApiReport, Failure> {
         let found = |found| ApiReport { found, ..ApiReport::default() };
         let pods = |pods| ApiReport { pods, ..ApiReport::default() };
+        self.report(action.name());
         let changed = match action {
             ApiAction::Get { object, part } => {
                 let now = self.get(&self.of(object, None, REQUEST_TIMEOUT).await?, object, *part).await?;
                 return Ok(found(Found { now, ..Found::default() }));
             }
             ApiAction::Find { manifest, namespace } => {
-                return self.find(manifest, namespace).await.map(found);
+                return self.find(manifest, namespace, true).await.map(found);
             }
             ApiAction::Patch { object, part, patch, kind, dry_run: true } => {
                 return self.try_patch(object, *part, patch, *kind).await.map(found);
@@ -55,6 +57,19 @@ impl Objects for ObjectApi {
             ApiAction::Notes => return Ok(ApiReport { notes: self.notes().await?, ..ApiReport::default() }),
             ApiAction::AwaitReady { objects, within } => {
                 self.await_ready(objects, within.0).await.map(|()| false)
+            }
+            ApiAction::AwaitConditions { awaited, within } => {
+                self.await_conditions(awaited, within.0).await.map(|()| false)
+            }
+            ApiAction::Render { helm, release, part } => {
+                let rendered = Box::pin(self.render(helm, release, *part)).await?;
+                return Ok(ApiReport { rendered, ..ApiReport::default() });
+            }
+            ApiAction::Install { helm, release, mark, hooks, within } => {
+                Box::pin(self.install(helm, release, mark, hooks, within.0)).await
+            }
+            ApiAction::Uninstall { release, mark, objects, with_hooks } => {
+                Box::pin(self.uninstall(release, mark, objects, *with_hooks)).await
             }
             ApiAction::Create { object, manifest, within } => self.create(object, manifest, within.0).await,
             ApiAction::Patch { object, part, patch, kind, dry_run: false } => {
@@ -78,6 +93,10 @@ impl Objects for ObjectApi {
             ApiAction::ReuseAddress { .. } => Err(refusal(400, "that needs access to the nodes")),
         };
         changed.map(ApiReport::of_change)
+    }
+
+    fn activity(&self) -> Option<String> {
+        lock(&self.activity).clone()
     }
 
     async fn resource_of(&self, kind: &str) -> Result<crate::ResourceName, Failure> {
@@ -107,7 +126,38 @@ pub fn is_deleted(object: &Value) -> bool {
     !object["metadata"]["deletionTimestamp"].is_null()
 }
 
+/// True if a step or a set-up has created the object.
+pub fn is_marked(object: &Value) -> bool {
+    object["metadata"]["labels"][MARK].is_string()
+}
+
+/// When an object was created, by the API server's clock.
+pub fn created(object: &Value) -> Option<Timestamp> {
+    object["metadata"]["creationTimestamp"].as_str()?.parse().ok()
+}
+
 impl ObjectApi {
+    /// Reads an object; none if it or its kind does not exist.
+    pub(super) async fn read(&self, object: &ObjectRef) -> Result<Option<Value>, Failure> {
+        let Some(api) = unless_missing(self.of(object, None, REQUEST_TIMEOUT).await)? else {
+            return Ok(None);
+        };
+        self.get(&api, object, Part::Whole).await
+    }
+
+    /// True if a step or a set-up has created the namespace.
+    pub(super) async fn is_own_namespace(&self, name: &str) -> Result<bool, Failure> {
+        Ok(self.read(&ObjectRef::global("Namespace", name)).await?.as_ref().is_some_and(is_marked))
+    }
+
+    /// Waits until none of the objects is being deleted.
+    pub(super) async fn await_gone(&self, objects: &[ObjectRef]) -> Result<(), Failure> {
+        for object in objects {
+            self.settled(&self.of(object, None, REQUEST_TIMEOUT).await?, object).await?;
+        }
+        Ok(())
+    }
+
     /// Reads an object of a collection; none if it does not exist.
     pub(super) async fn get(
         &self,
@@ -135,15 +185,24 @@ impl ObjectApi {
         loop {
             match self.get(api, object, Part::Whole).await? {
                 Some(now) if is_deleted(&now) && Instant::now() >= deadline => {
-                    return Err(refusal(423, format!("it is deleted, but {}", what_keeps(&now))));
+                    return Err(refusal(423, format!("{object} is deleted, but {}", what_keeps(&now))));
                 }
-                Some(now) if is_deleted(&now) => sleep(PERIOD).await,
+                Some(now) if is_deleted(&now) => {
+                    self.report(format!("waiting until {object} is gone"));
+                    sleep(PERIOD).await;
+                }
                 settled => return Ok(settled),
             }
         }
     }
 
-    async fn find(&self, manifest: &Value, namespace: &str) -> Result<Found, Failure> {
+    /// Looks for the object of a manifest; with `compare`, also for what applying the manifest would make of it.
+    pub(super) async fn find(
+        &self,
+        manifest: &Value,
+        namespace: &str,
+        compare: bool,
+    ) -> Result<Found, Failure> {
         let kind = ObjectRef::of_manifest(manifest, None).kind;
         let Some(resource) = unless_missing(self.resource(&kind, version(manifest), REQUEST_TIMEOUT).await)?
         else {
@@ -153,7 +212,10 @@ impl ObjectApi {
         let api = self.of(&object, version(manifest), REQUEST_TIMEOUT).await?;
         let now = self.settled(&api, &object).await?;
         let mut after = None;
-        if now.as_ref().is_some_and(|now| !contains(now, manifest)) {
+        if let (None, Some(namespace)) = (&now, &object.namespace) {
+            self.check_claims(manifest, namespace).await?;
+        }
+        if compare && now.as_ref().is_some_and(|now| !contains(now, manifest)) {
             // The server knows that `0.5` is `500m`.
             let (tried, applied) = (PatchParams::apply(MANAGER).force().dry_run(), Patch::Apply(manifest));
             after = Some(json!(self.within(WRITE_TIMEOUT, api.patch(&object.name, &tried, &applied)).await?));

@@ -15,9 +15,12 @@ use recoup_model::cluster::{
     objects::{ObjectRef, PodSelector},
     observation::{Failure, FailureClass},
 };
-use tokio::time::timeout;
+use tokio::{sync::OnceCell, time::timeout};
 
-use super::discovery::{Resource, Resources};
+use super::{
+    discovery::{Resource, Resources},
+    helm::{Kubeconfig, KubeconfigSource},
+};
 use crate::kubernetes::client::{
     api::{Requests, Server},
     failure::timed_out,
@@ -31,6 +34,11 @@ pub struct ObjectApi {
     /// None before the first request, and after one without an answer.
     client: Mutex<Option<Client>>,
     resources: Mutex<Arc<Resources>>,
+    /// How Helm reaches the cluster, and the answer once it was needed.
+    pub(super) source: Option<Box<dyn KubeconfigSource>>,
+    pub(super) kubeconfig: OnceCell<Kubeconfig>,
+    /// See [`crate::Objects::activity`].
+    pub(super) activity: Mutex<Option<String>>,
 }
 
 /// A failure with an HTTP status and a message of any length, for what recoup itself finds wrong.
@@ -44,7 +52,7 @@ pub fn is_refusal(failure: &Failure) -> bool {
     failure.class == FailureClass::Rejected && !failure.message.contains("RBAC: ")
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -56,7 +64,24 @@ impl ObjectApi {
 
     /// The same for the requests to a server.
     pub fn of_server(server: Arc<dyn Requests>) -> ObjectApi {
-        ObjectApi { server, client: Mutex::default(), resources: Mutex::default() }
+        ObjectApi {
+            server,
+            client: Mutex::default(),
+            resources: Mutex::default(),
+            source: None,
+            kubeconfig: OnceCell::new(),
+            activity: Mutex::default(),
+        }
+    }
+
+    /// Lets it run Helm against the same cluster.
+    pub fn with_kubeconfig(self, source: impl KubeconfigSource + 'static) -> ObjectApi {
+        ObjectApi { source: Some(Box::new(source)), ..self }
+    }
+
+    /// Notes what it is doing or waiting for.
+    pub(super) fn report(&self, activity: String) {
+        *lock(&self.activity) = Some(activity);
     }
 
     /// The current client. Send its requests through [`ObjectApi::within`].
@@ -78,6 +103,16 @@ impl ObjectApi {
         })
     }
 
+    /// The resources that the cluster has now.
+    pub(super) async fn discover(&self, limit: Duration) -> Result<Arc<Resources>, Failure> {
+        let client = self.client();
+        let core = self.within(limit, client.list_core_api_versions_aggregated()).await?;
+        let groups = self.within(limit, client.list_api_groups_aggregated()).await?;
+        let resources = Arc::new(Resources::new([core, groups]));
+        *lock(&self.resources) = Arc::clone(&resources);
+        Ok(resources)
+    }
+
     /// The resource of a kind, in this version or the preferred one.
     ///
     /// # Errors
@@ -91,11 +126,7 @@ impl ObjectApi {
         if let Some(known) = lock(&self.resources).find(kind, version) {
             return Ok(known.clone());
         }
-        let client = self.client();
-        let core = self.within(limit, client.list_core_api_versions_aggregated()).await?;
-        let groups = self.within(limit, client.list_api_groups_aggregated()).await?;
-        let resources = Arc::new(Resources::new([core, groups]));
-        *lock(&self.resources) = Arc::clone(&resources);
+        let resources = self.discover(limit).await?;
         resources.find(kind, version).cloned().ok_or_else(|| {
             if resources.is_stale(kind) {
                 return Failure::new(

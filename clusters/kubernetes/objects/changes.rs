@@ -9,12 +9,13 @@ use kube::{
 use recoup_model::{
     actions::{Change, Found, MARK, Part, PatchKind, merge_patch},
     cluster::{objects::ObjectRef, observation::Failure},
+    faults::is_automatic,
 };
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use super::{
-    actions::{MANAGER, WRITE_TIMEOUT, is_deleted, unless_missing, version},
+    actions::{MANAGER, WRITE_TIMEOUT, created, is_deleted, is_marked, unless_missing, version},
     api::{ObjectApi, refusal},
     waiting::PERIOD,
 };
@@ -63,12 +64,22 @@ impl ObjectApi {
                 Some(409) => {
                     let api = self.of(object, version(manifest), REQUEST_TIMEOUT).await?;
                     let mark = |object: &Value| object["metadata"]["labels"][MARK].clone();
-                    let is_ours = self
-                        .get(&api, object, Part::Whole)
-                        .await?
-                        .is_some_and(|now| mark(&now) == mark(manifest));
-                    return if is_ours { Ok(true) } else { Err(failure) };
+                    match (self.get(&api, object, Part::Whole).await?, &object.namespace) {
+                        (Some(now), _) if mark(&now) == mark(manifest) => return Ok(true),
+                        (Some(_), Some(namespace))
+                            if is_automatic(object) && self.is_own_namespace(namespace).await? =>
+                        {
+                            return self
+                                .patch(object, Part::Whole, manifest, PatchKind::Merge, false)
+                                .await
+                                .map(|_| true);
+                        }
+                        (Some(_), _) => return Err(failure),
+                        // The conflict is about a quota's status.
+                        (None, _) => KNOWN_LIMIT.min(within),
+                    }
                 }
+                Some(403) if failure.message.contains("status unknown for quota") => within,
                 Some(404) => KNOWN_LIMIT.min(within),
                 // A new namespace gets its default ServiceAccount a moment later.
                 _ if is_final(&failure) && !failure.message.contains("serviceaccount") => Duration::ZERO,
@@ -77,6 +88,7 @@ impl ObjectApi {
             if began.elapsed() >= limit {
                 return Err(failure);
             }
+            self.report(format!("waiting until {object} can be created: {}", failure.message));
             sleep(PERIOD).await;
         }
     }
@@ -195,29 +207,65 @@ impl ObjectApi {
         mark: Option<&str>,
         with_dependents: bool,
     ) -> Result<bool, Failure> {
-        let Some(api) = unless_missing(self.of(object, None, REQUEST_TIMEOUT).await)? else {
-            return Ok(false);
-        };
         let is_ours = |now: &Value| mark.is_none_or(|mark| now["metadata"]["labels"][MARK] == mark);
-        let Some(now) = self.get(&api, object, Part::Whole).await?.filter(is_ours) else { return Ok(false) };
+        let Some(now) = self.read(object).await?.filter(is_ours) else { return Ok(false) };
+        self.remove_found(object, &now, with_dependents).await
+    }
+
+    /// Removes an object that recoup has created, and waits until it is gone.
+    pub(super) async fn remove_found(
+        &self,
+        object: &ObjectRef,
+        now: &Value,
+        with_dependents: bool,
+    ) -> Result<bool, Failure> {
+        let delete_claims = async || match (&object.namespace, created(now)) {
+            (Some(namespace), Some(since)) => self.delete_claims(now, namespace, since).await,
+            _ => Ok(Vec::new()),
+        };
+        // First, because nothing tells whose they are if this process dies after the deletion.
+        let has_claims = !delete_claims().await?.is_empty();
         let uid = now["metadata"]["uid"].as_str().unwrap_or_default();
         // The garbage collector learns of a new kind only after half a minute, and other kinds have no pods.
         let has_pods = ["apps/v1", "batch/v1"].iter().any(|group| now["apiVersion"] == *group);
-        let changed = !is_deleted(&now) && self.delete(object, uid, with_dependents && has_pods).await?;
-        self.settled(&api, object).await.map(|_| changed)
+        let changed = !is_deleted(now) && self.delete(object, uid, with_dependents && has_pods).await?;
+        if !self.is_claimed_by_own(now).await? {
+            self.await_gone(std::slice::from_ref(object)).await?;
+        }
+        // The controller may have replaced the claim of a pending pod.
+        let claims = if has_claims { delete_claims().await? } else { Vec::new() };
+        if with_dependents {
+            self.await_gone(&claims).await?;
+        }
+        Ok(changed)
     }
 
     pub(super) async fn recreate(&self, object: &ObjectRef, manifest: &Value) -> Result<bool, Failure> {
-        let Some(api) = unless_missing(self.of(object, version(manifest), REQUEST_TIMEOUT).await)? else {
-            return Ok(false);
-        };
-        if self.settled(&api, object).await?.is_some() {
-            return Ok(false);
-        }
-        match self.post(object, manifest).await {
-            // Somebody else was quicker, or its namespace is gone.
-            Err(failure) if matches!(status(&failure), Some(404 | 409)) => Ok(false),
-            answer => answer.map(|()| true),
+        let mut conflicts = 0;
+        loop {
+            let recreated = async {
+                let api = self.of(object, version(manifest), REQUEST_TIMEOUT).await?;
+                match self.settled(&api, object).await? {
+                    Some(_) => Ok(false),
+                    None => self.post(object, manifest).await.map(|()| true),
+                }
+            };
+            let mut failure = match recreated.await {
+                Err(failure) => failure,
+                done => return done,
+            };
+            match status(&failure) {
+                // The next read shows whether somebody else was quicker.
+                Some(409) if conflicts < CONFLICTS => conflicts += 1,
+                // It was recoup's own, and its namespace or CRD is removed already.
+                Some(404) if is_marked(manifest) => return Ok(false),
+                Some(404) => {
+                    failure.message +=
+                        "; the object stays saved, and can be healed once its namespace and kind exist";
+                    return Err(failure);
+                }
+                _ => return Err(failure),
+            }
         }
     }
 }

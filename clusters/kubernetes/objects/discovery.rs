@@ -1,5 +1,7 @@
 //! Finds the resource that a kind's name means, as kubectl does.
 
+use std::collections::BTreeSet;
+
 use kube::{
     api::ApiResource,
     core::discovery::v2::{APIGroupDiscoveryList, APIResourceDiscovery},
@@ -10,6 +12,8 @@ use kube::{
 pub struct Resource {
     pub api: ApiResource,
     pub namespaced: bool,
+    /// It has the subresource `status`.
+    pub has_status: bool,
     /// Its kind, plural, singular and short names, in lower case.
     names: Vec<String>,
 }
@@ -50,6 +54,14 @@ impl Resources {
         })
     }
 
+    /// All versions and kinds, as a chart's `.Capabilities.APIVersions` has them.
+    pub fn api_versions(&self) -> BTreeSet<String> {
+        let both = |Resource { api, .. }: &Resource| {
+            [api.api_version.clone(), format!("{}/{}", api.api_version, api.kind)]
+        };
+        self.all.iter().flat_map(both).collect()
+    }
+
     /// True if the kind names a group of which it is not known what resources it has.
     pub fn is_stale(&self, kind: &str) -> bool {
         kind.split_once('.').is_some_and(|(_, group)| self.stale.iter().any(|stale| stale == group))
@@ -62,5 +74,6 @@ fn resource(group: &str, version: &str, listed: APIResourceDiscovery) -> Option<
     let names = names.chain(listed.singular_resource).chain(listed.short_names).collect();
     let api_version = if group.is_empty() { version.to_owned() } else { format!("{group}/{version}") };
     let api = ApiResource { group: group.to_owned(), version: version.to_owned(), api_version, kind, plural };
-    Some(Resource { api, namespaced: listed.scope.as_deref() == Some("Namespaced"), names })
+    let has_status = listed.subresources.iter().any(|one| one.subresource.as_deref() == Some("status"));
+    Some(Resource { api, has_status, namespaced: listed.scope.as_deref() == Some("Namespaced"), names })
 }

@@ -3,14 +3,17 @@
 mod actions;
 pub mod api;
 pub(super) mod changes;
+mod claims;
 pub mod diagnosis;
 mod discovery;
+pub mod helm;
 pub mod namespace;
 mod notes;
 pub mod own_objects;
 mod pods;
 mod readiness;
 pub mod states;
+mod status;
 #[cfg(test)]
 mod tests;
 pub mod waiting;

@@ -2,10 +2,13 @@
 
 use std::time::Duration;
 
-use k8s_openapi::{api::core::v1::Pod, apimachinery::pkg::apis::meta::v1::LabelSelector};
-use kube::core::Selector;
+use k8s_openapi::{
+    api::core::v1::{Event, Pod},
+    apimachinery::pkg::apis::meta::v1::LabelSelector,
+};
+use kube::{Api, api::ListParams, core::Selector};
 use recoup_model::{
-    actions::Part,
+    actions::{Awaited, Part},
     cluster::{
         objects::{ObjectRef, PodSelector},
         observation::Failure,
@@ -18,6 +21,7 @@ use tokio::time::{Instant, sleep};
 use super::{
     api::{ObjectApi, refusal},
     states::{deleting, name, pod_state, unschedulable},
+    status::{Unready, doubt, judge, judge_condition},
     waiting::PERIOD,
 };
 use crate::kubernetes::client::{api::REQUEST_TIMEOUT, failure::is_final};
@@ -36,59 +40,33 @@ const STUCK: [&str; 6] = [
     "CreateContainerError",
 ];
 
-/// Why an object is not ready.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct Unready {
-    pub why: String,
-    /// Waiting will not help, if this lasts.
-    pub is_stuck: bool,
-}
+/// The reasons of the event with which the controller gives a Job up.
+const JOB_FAILURES: [&str; 5] = [
+    "BackoffLimitExceeded",
+    "DeadlineExceeded",
+    "PodFailurePolicy",
+    "FailedIndexes",
+    "MaxFailedIndexesExceeded",
+];
+/// How long an object may take to get its first status, once all others, and so its controller, are ready.
+const FIRST_STATUS: Duration = Duration::from_secs(10);
+/// Between two looks at the hooks that Helm waits for.
+const HOOK_PERIOD: Duration = Duration::from_secs(1);
 
-fn condition<'a>(object: &'a Value, kind: &str) -> Option<&'a Value> {
-    object["status"]["conditions"].as_array()?.iter().find(|one| one["type"] == kind)
-}
-
-/// What the object's own status says; none if it is ready.
-pub(super) fn judge(object: &Value) -> Option<Unready> {
-    let (spec, status) = (&object["spec"], &object["status"]);
-    let waits = |why: String| Some(Unready { why, is_stuck: false });
-    let said =
-        |one: &Value| one["message"].as_str().or(one["reason"].as_str()).unwrap_or_default().to_owned();
-    let is_true = |kind| condition(object, kind).is_some_and(|one| one["status"] == "True");
-    let is_built_in = |kind| {
-        object["kind"] == kind && ["apps/v1", "batch/v1", "v1"].iter().any(|one| object["apiVersion"] == *one)
-    };
-    let has_pods = ["Deployment", "StatefulSet", "ReplicaSet", "DaemonSet"].into_iter().any(is_built_in);
-    let seen = status["observedGeneration"].as_u64().or(has_pods.then_some(0));
-    if seen.is_some_and(|seen| Some(seen) < object["metadata"]["generation"].as_u64()) {
-        return waits("its controller has not seen it yet".to_owned());
-    }
-    let failure = if is_built_in("Job") { "Failed" } else { "ReplicaFailure" };
-    if let Some(failed) = condition(object, failure).filter(|_| is_true(failure)) {
-        return Some(Unready { why: said(failed), is_stuck: true });
-    }
-    let count = |value: &Value| value.as_u64().unwrap_or_default();
-    if has_pods {
-        let (wanted, ready) = match is_built_in("DaemonSet") {
-            true => {
-                let ready = count(&status["numberReady"]).min(count(&status["updatedNumberScheduled"]));
-                (count(&status["desiredNumberScheduled"]), ready)
+/// What the events of a Job that is gone say about its end. An earlier Job may have had the same name.
+pub(super) fn judge_gone_job(events: &[Event]) -> Option<Unready> {
+    let latest = events.iter().max_by_key(|event| &event.metadata.creation_timestamp);
+    let uid = latest.map(|event| &event.involved_object.uid);
+    for event in events.iter().filter(|event| Some(&event.involved_object.uid) == uid) {
+        match event.reason.as_deref().unwrap_or_default() {
+            "Completed" => return None,
+            reason if JOB_FAILURES.contains(&reason) => {
+                return Some(Unready::stuck(event.message.as_deref().unwrap_or(reason)));
             }
-            false => (count(&spec["replicas"]), count(&status["readyReplicas"])),
-        };
-        return waits(format!("{ready} of {wanted} pods are ready")).filter(|_| ready < wanted);
+            _ => {}
+        }
     }
-    let needed = match object["kind"].as_str().unwrap_or_default() {
-        "CustomResourceDefinition" => "Established",
-        "APIService" => "Available",
-        _ if is_built_in("Job") => "Complete",
-        _ if is_built_in("Pod") && status["phase"] == "Succeeded" => return None,
-        _ if is_built_in("Pod") || condition(object, "Ready").is_some() => "Ready",
-        _ => return None,
-    };
-    let detail = condition(object, needed).map(said).filter(|said| !said.is_empty());
-    let detail = detail.map(|said| format!(": {said}")).unwrap_or_default();
-    waits(format!("it is not {needed}{detail}")).filter(|_| !is_true(needed))
+    Some(Unready::stuck("it is gone, and no event says that it was complete"))
 }
 
 /// Why a pod is not ready, if it says more than that.
@@ -133,10 +111,23 @@ pub(super) fn judge_pod(pod: &Pod) -> Option<Unready> {
 impl ObjectApi {
     async fn unready(&self, object: &ObjectRef) -> Result<Option<Unready>, Failure> {
         let api = self.of(object, None, REQUEST_TIMEOUT).await?;
-        let Some(now) = self.get(&api, object, Part::Whole).await? else {
-            return Ok(Some(Unready { why: "somebody has deleted it".to_owned(), is_stuck: true }));
-        };
-        let Some(own) = judge(&now) else { return Ok(None) };
+        match (self.get(&api, object, Part::Whole).await?, &object.namespace) {
+            (Some(now), _) => Ok(self.explain(object, now).await),
+            // With `ttlSecondsAfterFinished`, it goes whether it has succeeded or failed.
+            (None, Some(namespace)) if object.kind == "Job.batch" => {
+                let about = format!("involvedObject.kind=Job,involvedObject.name={}", object.name);
+                let events = Api::<Event>::namespaced(self.client(), namespace);
+                let listed =
+                    self.within(REQUEST_TIMEOUT, events.list(&ListParams::default().fields(&about))).await?;
+                Ok(judge_gone_job(&listed.items))
+            }
+            (None, _) => Ok(Some(Unready::stuck("somebody has deleted it"))),
+        }
+    }
+
+    /// Why an object is not ready, with what its pods say.
+    async fn explain(&self, object: &ObjectRef, now: Value) -> Option<Unready> {
+        let own = judge(&now)?;
         let selector = serde_json::from_value::<LabelSelector>(now["spec"]["selector"].clone()).ok();
         let selector = selector.and_then(|one| Selector::try_from(one).ok()).filter(|one| !one.selects_all());
         let pods = match (selector, &object.namespace) {
@@ -148,38 +139,122 @@ impl ObjectApi {
             _ => serde_json::from_value(now).into_iter().collect(),
         };
         let unready = pods.iter().filter(|pod| !deleting(&pod.metadata) && !pod_state(pod).ready);
-        Ok(Some(match unready.filter_map(judge_pod).max_by_key(|one| one.is_stuck) {
+        Some(match unready.filter_map(judge_pod).max_by_key(|one| one.is_stuck) {
             Some(pod) => {
                 Unready { why: format!("{}; {}", own.why, pod.why), is_stuck: own.is_stuck || pod.is_stuck }
             }
             None => own,
-        }))
+        })
     }
 
-    pub(super) async fn await_ready(&self, objects: &[ObjectRef], within: Duration) -> Result<(), Failure> {
+    /// Repeats a check of each object, which gets its index, until all have passed it once.
+    async fn await_all<F>(
+        &self,
+        objects: &[ObjectRef],
+        within: Duration,
+        check: impl Fn(usize) -> F,
+    ) -> Result<(), Failure>
+    where
+        F: Future<Output = Result<Option<Unready>, Failure>>,
+    {
         let began = Instant::now();
-        let mut left: Vec<(&ObjectRef, Option<Instant>)> =
-            objects.iter().map(|object| (object, None)).collect();
-        while !left.is_empty() {
-            let mut still = Vec::new();
-            for (object, stuck_since) in left {
-                let Unready { why, is_stuck } = match self.unready(object).await {
+        let mut left: Vec<(usize, Option<Instant>, String)> =
+            (0..objects.len()).map(|n| (n, None, String::new())).collect();
+        loop {
+            for (n, stuck_since, _) in std::mem::take(&mut left) {
+                let Unready { why, is_stuck } = match check(n).await {
                     Ok(None) => continue,
                     Ok(Some(unready)) => unready,
                     Err(failure) => Unready { is_stuck: is_final(&failure), why: failure.message },
                 };
-                let stuck_since = is_stuck.then(|| stuck_since.unwrap_or_else(Instant::now));
-                if began.elapsed() >= within || stuck_since.is_some_and(|since| since.elapsed() >= PATIENCE) {
-                    let waited = figure::duration(began.elapsed());
-                    return Err(refusal(408, format!("{object} is not ready after {waited}: {why}")));
-                }
-                still.push((object, stuck_since));
+                left.push((n, is_stuck.then(|| stuck_since.unwrap_or_else(Instant::now)), why));
             }
-            left = still;
-            if !left.is_empty() {
-                sleep(PERIOD).await;
+            // What has been stuck for longest is the likeliest cause of the rest.
+            let Some((n, stuck_since, why)) =
+                left.iter().min_by_key(|(_, since, _)| (since.is_none(), *since))
+            else {
+                return Ok(());
+            };
+            let object = &objects[*n];
+            if began.elapsed() >= within || stuck_since.is_some_and(|since| since.elapsed() >= PATIENCE) {
+                let waited = figure::duration(began.elapsed());
+                return Err(refusal(408, format!("{object} is not ready after {waited}: {why}")));
+            }
+            let more = if left.len() > 1 { format!(" (and {} more)", left.len() - 1) } else { String::new() };
+            self.report(format!("waiting for {object}{more}: {why}"));
+            sleep(PERIOD).await;
+        }
+    }
+
+    pub(super) async fn await_ready(&self, objects: &[ObjectRef], within: Duration) -> Result<(), Failure> {
+        let deadline = Instant::now() + within;
+        self.await_all(objects, within, |n| self.unready(&objects[n])).await?;
+        // Only now do the controllers run that give the others their first status.
+        let silent = Vec::from_iter(objects.iter().filter(|object| may_be_silent(object)).cloned());
+        let until = deadline.min(Instant::now() + FIRST_STATUS);
+        let within = deadline.saturating_duration_since(Instant::now()) + REQUEST_TIMEOUT;
+        self.await_all(&silent, within, |n| self.unready_or_silent(&silent[n], until)).await
+    }
+
+    /// Why an object is not ready. Up to that time, it is not if its status says nothing.
+    async fn unready_or_silent(
+        &self,
+        object: &ObjectRef,
+        until: Instant,
+    ) -> Result<Option<Unready>, Failure> {
+        let Some(now) = self.read(object).await? else { return Ok(None) };
+        let has_status = self.resource(&object.kind, None, REQUEST_TIMEOUT).await?.has_status;
+        let doubt = doubt(&now, has_status).filter(|_| Instant::now() < until);
+        Ok(judge(&now).or(doubt.map(Unready::waits)))
+    }
+
+    pub(super) async fn await_conditions(
+        &self,
+        awaited: &[Awaited],
+        within: Duration,
+    ) -> Result<(), Failure> {
+        let objects = Vec::from_iter(awaited.iter().map(|one| one.object.clone()));
+        self.await_all(&objects, within, |n| self.unmet(&awaited[n])).await
+    }
+
+    async fn unmet(&self, awaited: &Awaited) -> Result<Option<Unready>, Failure> {
+        let object = &awaited.object;
+        let api = self.of(object, None, REQUEST_TIMEOUT).await?;
+        Ok(match (self.get(&api, object, Part::Whole).await?, awaited.condition()) {
+            (None, _) => Some(Unready::waits("it does not exist")),
+            (Some(now), Some((kind, status))) => judge_condition(&now, kind, status),
+            (Some(now), None) => match doubt(&now, true) {
+                Some(why) => Some(Unready::waits(why)),
+                None => self.explain(object, now).await,
+            },
+        })
+    }
+
+    /// Reports the hook that Helm waits for. Returns only when it is clear that one will not end, with the reason.
+    pub(super) async fn stuck_hook(&self, hooks: &[ObjectRef]) -> String {
+        let with_pods = hooks.iter().filter(|hook| matches!(&*hook.kind, "Job.batch" | "Pod"));
+        let mut hooks = Vec::from_iter(with_pods.map(|hook| (hook, Instant::now())));
+        loop {
+            sleep(HOOK_PERIOD).await;
+            for (hook, last_fine) in &mut hooks {
+                let unready = match self.read(hook).await {
+                    Ok(Some(now)) => self.explain(hook, now).await,
+                    _ => None,
+                };
+                if unready.as_ref().is_none_or(|unready| !unready.is_stuck) {
+                    *last_fine = Instant::now();
+                }
+                let Some(Unready { why, .. }) = unready else { continue };
+                if last_fine.elapsed() >= PATIENCE {
+                    return format!("the hook {hook} does not end: {why}");
+                }
+                self.report(format!("waiting for the hook {hook}: {why}"));
             }
         }
-        Ok(())
     }
+}
+
+/// True if [`doubt`] may have something to say about it. The group of a custom resource has a dot.
+fn may_be_silent(object: &ObjectRef) -> bool {
+    object.kind == "PersistentVolumeClaim" || object.kind.matches('.').count() > 1
 }

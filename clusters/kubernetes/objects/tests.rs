@@ -1,7 +1,7 @@
 //! Actions on objects never touch what is somebody else's. The API server has one ConfigMap, `shop/a`.
 
 use recoup_model::{
-    actions::{ApiAction, Change, MARK, Part},
+    actions::{ApiAction, Change, MARK, Part, Release},
     cluster::objects::{ObjectRef, PodSelector},
     time::Span,
 };
@@ -13,7 +13,8 @@ use wiremock::{
 
 use super::{
     api::ObjectApi,
-    readiness::{judge, judge_pod},
+    readiness::{judge_gone_job, judge_pod},
+    status::{doubt, judge, judge_condition},
 };
 use crate::{Objects, kubernetes::example::server};
 
@@ -106,7 +107,7 @@ fn an_object_is_ready_only_when_its_controller_says_so() {
         judge(&object).map(|unready| unready.why).unwrap_or_default()
     };
     assert_eq!(why("apps/v1", "DaemonSet", json!({})), "its controller has not seen it yet");
-    let ready = |count: u32| json!({ "observedGeneration": 1, "readyReplicas": count });
+    let ready = |count: u32| json!({ "observedGeneration": 1, "readyReplicas": count, "availableReplicas": count, "updatedReplicas": 2 });
     assert_eq!(why("apps/v1", "Deployment", ready(1)), "1 of 2 pods are ready");
     assert_eq!(why("apps/v1", "Deployment", ready(2)), "");
     assert_eq!(
@@ -132,4 +133,111 @@ fn a_missing_image_ends_the_wait_and_a_first_crash_does_not() {
     assert!(is_stuck(json!({ "restartCount": 0, "state": { "waiting": { "reason": "ImagePullBackOff" } } })));
     let crashed = |count: u32| json!({ "restartCount": count, "state": {}, "lastState": { "terminated": { "exitCode": 1 } } });
     assert!(!is_stuck(crashed(1)) && is_stuck(crashed(4)));
+}
+
+#[test]
+fn a_custom_resource_is_judged_by_its_conditions_and_doubted_without_a_status() {
+    let widget =
+        |status: Value| json!({ "apiVersion": "example.com/v1", "kind": "Widget", "status": status });
+    let with = |kind: &str| widget(json!({ "conditions": [{ "type": kind, "status": "True" }] }));
+    assert!(doubt(&widget(Value::Null), true).is_some() && doubt(&widget(Value::Null), false).is_none());
+    assert!(judge(&with("Stalled")).unwrap().is_stuck && !judge(&with("Reconciling")).unwrap().is_stuck);
+    assert_eq!(judge_condition(&with("Synced"), "synced", "true"), None);
+    assert_eq!(
+        judge_condition(&with("Synced"), "Up", "True").unwrap().why,
+        "it is not Up: its conditions are Synced"
+    );
+}
+
+#[test]
+fn a_job_that_has_removed_itself_is_complete_only_if_its_own_events_say_so() {
+    let is_complete = |earlier: &str, latest: &str| {
+        let events = [(1, earlier), (2, latest)].map(|(n, reason)| {
+            let metadata = json!({ "creationTimestamp": format!("2026-01-01T00:00:0{n}Z") });
+            let event =
+                json!({ "metadata": metadata, "involvedObject": { "uid": n.to_string() }, "reason": reason });
+            serde_json::from_value(event).unwrap()
+        });
+        judge_gone_job(&events).is_none()
+    };
+    assert!(is_complete("BackoffLimitExceeded", "Completed"));
+    assert!(
+        !is_complete("Completed", "BackoffLimitExceeded") && !is_complete("Completed", "SuccessfulCreate")
+    );
+}
+
+#[tokio::test]
+async fn an_object_that_cannot_be_created_again_is_not_undone() {
+    for object in ["gone/cm/a", "shop/widget/a", "shop/cm/conflicts"] {
+        let manifest = json!({ "apiVersion": "v1" });
+        let (done, _) = request(|_| ApiAction::Recreate { object: object.parse().unwrap(), manifest }).await;
+        assert!(done.is_err(), "{object}");
+    }
+}
+
+#[tokio::test]
+async fn a_release_with_another_mark_is_not_uninstalled_and_an_option_is_no_release() {
+    let mock = MockServer::start().await;
+    let record =
+        json!({ "metadata": { "creationTimestamp": "2026-01-01T00:00:00Z", "labels": { MARK: "theirs" } } });
+    answer(
+        &mock,
+        "GET",
+        "/api/v1/namespaces/shop/secrets",
+        200,
+        json!({ "metadata": {}, "items": [record] }),
+    )
+    .await;
+    let uninstall = async |name: &str| {
+        let release = Release { namespace: "shop".into(), name: name.into() };
+        ObjectApi::new(&server(&mock.uri())).uninstall(&release, "ours", &[], true).await.ok()
+    };
+    assert_eq!((uninstall("web").await, uninstall("--debug").await), (Some(false), None));
+    assert_eq!(mock.received_requests().await.unwrap().len(), 1);
+}
+
+#[tokio::test]
+async fn only_the_claims_that_a_stateful_set_has_created_are_deleted() {
+    let mock = MockServer::start().await;
+    let resources = json!([
+        { "resource": "persistentvolumeclaims", "responseKind": { "kind": "PersistentVolumeClaim" }, "scope": "Namespaced" },
+        { "resource": "persistentvolumes", "responseKind": { "kind": "PersistentVolume" }, "scope": "Cluster" },
+    ]);
+    answer(
+        &mock,
+        "GET",
+        "/api",
+        200,
+        json!({ "items": [{ "versions": [{ "version": "v1", "resources": resources }] }] }),
+    )
+    .await;
+    answer(&mock, "GET", "/apis", 200, json!({ "items": [] })).await;
+    let (old, new) = ("2025-01-01T00:00:00Z", "2026-01-01T00:00:00Z");
+    let claims = [("data-db-0", old, ""), ("data-db-1", new, "pvc-u"), ("data-db-2", new, "theirs"), ("data-db-x-0", new, "")]
+        .map(|(name, at, volume)| json!({ "metadata": { "name": name, "uid": "u", "creationTimestamp": at }, "spec": { "volumeName": volume } }));
+    answer(
+        &mock,
+        "GET",
+        "/api/v1/namespaces/shop/persistentvolumeclaims",
+        200,
+        json!({ "metadata": {}, "items": claims }),
+    )
+    .await;
+    answer(
+        &mock,
+        "GET",
+        "/api/v1/persistentvolumes/theirs",
+        200,
+        json!({ "metadata": { "creationTimestamp": old } }),
+    )
+    .await;
+    let spec = json!({
+        "volumeClaimTemplates": [{ "metadata": { "name": "data" } }],
+        "persistentVolumeClaimRetentionPolicy": { "whenDeleted": "Delete" },
+    });
+    let set = json!({ "kind": "StatefulSet", "metadata": { "name": "db" }, "spec": spec });
+    let api = ObjectApi::new(&server(&mock.uri()));
+    let deleted = api.delete_claims(&set, "shop", new.parse().unwrap()).await.unwrap();
+    assert_eq!(deleted, [ObjectRef::namespaced("shop", "PersistentVolumeClaim", "data-db-1")]);
+    assert!(api.check_claims(&set, "shop").await.unwrap_err().message.contains("data-db-0 exists"));
 }

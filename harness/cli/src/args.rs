@@ -241,7 +241,7 @@ pub struct RunOptions {
     /// repeated.
     #[arg(long, value_name = "FILE")]
     pub setup: Vec<PathBuf>,
-    /// Let suite files render manifests with `helm` and `kubectl`. They run on this machine.
+    /// Let suite files run `helm` and `kubectl` on this machine, and the commands of `exec` streams in pods.
     #[arg(long, env = "RECOUP_ALLOW_PROGRAMS", value_parser = clap::builder::BoolishValueParser::new())]
     pub allow_programs: bool,
     /// Let the kind configurations that suite files name mount files of this machine, and run node images other than kind's.
@@ -307,6 +307,9 @@ impl RunOptions {
         Ok(RunOptions { retries: Some(0), ..self.clone() })
     }
 }
+
+const PLAN_CLUSTER: &str = "Predict recovery times from the settings of the existing kind cluster (`kind`) or of the \
+                            simulation (`sim`). `auto` uses the defaults of Kubernetes unless a cluster is named";
 
 /// Hides the options that a command takes over from `run`, and has no use for.
 pub fn hidden(names: [&str; 3]) -> impl Fn(clap::Arg) -> clap::Arg {
@@ -433,29 +436,11 @@ pub struct List {
 }
 
 #[derive(Debug, Args)]
+#[command(mut_arg("cluster", |option| option.env(None).help(PLAN_CLUSTER)), mut_arg("baseline", |option| option.env(None)))]
+#[command(after_help = "It takes the options of `run`, and shows what a run with them would do.")]
 pub struct Plan {
     #[command(flatten)]
-    pub selection: Selection,
-    #[command(flatten)]
-    pub creation: ClusterArgs,
-    #[command(flatten)]
-    pub kind_config: KindConfig,
-    /// Predict recovery times from the settings of the existing kind cluster (`kind`) or of the simulation (`sim`). `auto`
-    /// uses the defaults of Kubernetes unless a cluster is named.
-    #[arg(long, value_name = "auto|kind|sim", default_value_t)]
-    pub cluster: ClusterOption,
-    /// Read the settings of an existing kind cluster that recoup did not create.
-    #[arg(long, value_name = "NAME", conflicts_with = "name")]
-    pub adopt: Option<String>,
-    /// Show what a run with the same option would do to the cluster of this kubeconfig context, and what it would skip.
-    #[arg(long, value_name = "CONTEXT", conflicts_with_all = ["adopt", "name", "image", "kubernetes", "cluster", "kind_config"])]
-    pub disrupt: Option<String>,
-    /// The kubeconfig of --disrupt [default: the files in KUBECONFIG, or ~/.kube/config].
-    #[arg(long, value_name = "FILE", requires = "disrupt")]
-    pub kubeconfig: Option<PathBuf>,
-    /// The image of recoup's own pods that the run would use. Nothing is pulled.
-    #[arg(long, visible_alias = "agent-image", value_name = "IMAGE", requires = "disrupt")]
-    pub workload_image: Option<String>,
+    pub run: Run,
     /// The output format.
     #[arg(short, long, value_name = "FORMAT", default_value = "text")]
     pub output: Format,

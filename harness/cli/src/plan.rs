@@ -7,6 +7,7 @@ use anyhow::Result;
 use recoup_clusters::{
     Cluster, ClusterCreation, ClusterError, ClusterRequest, Profile, Provider,
     existing::{ExistingProvider, KubeconfigOptions},
+    manifests::check_paths,
     select::{ClusterOption, provider},
 };
 use recoup_engine::{
@@ -20,6 +21,7 @@ use recoup_model::{
         configuration::{Configuration, Setting, names},
         topology::{NodeRole, ProviderKind},
     },
+    faults::Step,
     figure::count,
     plan::{
         Plan,
@@ -33,16 +35,58 @@ use recoup_model::{
 };
 
 use crate::{
-    args,
+    args, baseline,
     describe::{self, join_lines},
     exit::{CliError, Exit},
+    manifests,
     output::{is_verbose, print, tell},
     select::select,
+    shard,
 };
 
-pub fn plan(args: &args::Plan) -> Result<()> {
-    let plans = args.kind_config.apply(select(&args.selection)?);
-    crate::manifests::check_files(&plans)?;
+/// The experiments as a run with these options would have them. Their manifests are checked, too.
+fn selected(run: &args::Run) -> Result<Vec<Plan>> {
+    let options = &run.options;
+    let mut plans = options.kind_config.apply(select(&run.selection)?);
+    for plan in &mut plans {
+        plan.probes.mesh.enabled = run.mesh.then_some(true).or(plan.probes.mesh.enabled);
+    }
+    if let Some(file) = &run.baseline {
+        baseline::apply(file, &mut plans)?;
+    }
+    if let Some(part) = run.shard {
+        if run.selection.suites.is_empty() {
+            let is_quick = !run.all && options.disrupt.is_none();
+            plans.retain(|plan| {
+                (plan.smoke || !is_quick) && (options.upgrade_to.is_some() || !plan.lacks_release())
+            });
+        }
+        plans = shard::take(part, plans)?;
+    }
+    let mut given = [Plan::default()];
+    manifests::read(&mut given, &options.setup, false)?;
+    for plan in &mut plans {
+        options.profile.iter().for_each(|profile| plan.profile.clone_from(profile));
+        plan.setup.splice(..0, given[0].setup.clone());
+        for step in &mut plan.steps {
+            if let (Step::Upgrade(upgrade), Some(to)) =
+                (step, options.upgrade_to.as_ref().filter(|to| !to.is_empty()))
+            {
+                upgrade.to = Some(to.clone());
+            }
+        }
+        let checked = plan.applies_mut().try_for_each(|apply| check_paths(apply));
+        checked.map_err(|error| CliError::new(Exit::Usage, error.to_string(), "nothing was run"))?;
+    }
+    match options.allow_programs {
+        true => manifests::read(&mut plans, &[], true)?,
+        false => manifests::check_files(&plans)?,
+    }
+    Ok(plans)
+}
+
+pub fn plan(args::Plan { run, output }: &args::Plan) -> Result<()> {
+    let (plans, args) = (selected(run)?, &run.options);
     let kind = if args.cluster == ClusterOption::Sim { ProviderKind::Sim } else { ProviderKind::Kind };
     // Must outlive the clusters, whose connections run on it.
     let runtime = runtime::of(kind)?;
@@ -74,7 +118,7 @@ pub fn plan(args: &args::Plan) -> Result<()> {
         let plan = plan.for_control_planes(settings.control_planes as usize);
         (Plan { predictions: predict(&plan, &settings), ..plan }, settings, source.cluster.as_deref())
     });
-    if args.output == args::Format::Json {
+    if *output == args::Format::Json {
         let plans: Vec<Plan> = predicted.map(|(plan, ..)| plan).collect();
         return print(&format!("{:#}\n", serde_json::to_value(plans)?));
     }
@@ -121,7 +165,7 @@ pub struct Source {
 }
 
 /// True if an argument names or describes a cluster.
-fn names_cluster(args: &args::Plan) -> bool {
+fn names_cluster(args: &args::RunOptions) -> bool {
     let args::ClusterArgs { name, image, kubernetes } = &args.creation;
     let named = [&args.adopt, &args.disrupt, name, image, kubernetes].into_iter().any(Option::is_some);
     named || args.cluster != ClusterOption::Auto
@@ -137,7 +181,7 @@ fn use_defaults(profile: &Profile) -> Source {
 }
 
 /// Reads the accessible settings of the cluster of a kubeconfig context.
-async fn read_by_kubeconfig(args: &args::Plan, context: &str, profile: &str) -> Result<Source> {
+async fn read_by_kubeconfig(args: &args::RunOptions, context: &str, profile: &str) -> Result<Source> {
     let kubeconfig = KubeconfigOptions { file: args.kubeconfig.clone(), context: Some(context.to_owned()) };
     // Without node agents, because they would have to be deployed first.
     let provider = ExistingProvider::new(kubeconfig, args.workload_image.clone(), false);

@@ -227,7 +227,8 @@ async fn restore_on_node(context: &Context, entry: &Entry, is_last: bool) -> Res
 
 /// Undoes a change to an object. Pods that are restarted for that are waited for, unless the run is cancelled.
 async fn restore_object(context: &Context, entry: &Entry, undo: &ApiAction) -> Result<(), ClusterError> {
-    let changed = context.in_flight.undo(&context.cluster, &context.undo_log, entry, None).await?;
+    let undoing = context.in_flight.undo(&context.cluster, &context.undo_log, entry, None);
+    let changed = crate::setup::with_progress(context, || context.cluster.activity(), undoing).await?;
     if let (ApiAction::Restore { object, change, .. }, true) = (undo, changed)
         && !change.after["spec"]["template"].is_null()
     {

@@ -291,7 +291,9 @@ pub(crate) fn answer_limit(action: &Action) -> Duration {
         Action::Node(action) => {
             action.time_limit().map_or(ANSWER_LIMIT, |limit| limit + Duration::from_secs(5))
         }
-        Action::Api(ApiAction::Create { within, .. }) => within.0 + ANSWER_LIMIT,
+        Action::Api(ApiAction::Create { within, .. } | ApiAction::Install { within, .. }) => {
+            within.0 + ANSWER_LIMIT
+        }
         // A driver is killed after its own limit.
         Action::Driver(operation) => operation.within.0 + ANSWER_LIMIT,
         Action::Api(_) => ANSWER_LIMIT,

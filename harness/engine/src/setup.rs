@@ -1,9 +1,20 @@
 //! An experiment's set-up: the user's images and objects. [`crate::flags::restore`] removes the objects afterwards.
 
+use std::{pin::pin, time::Duration};
+
 use recoup_clusters::manifests::{self, Programs};
-use recoup_model::{faults::KeepField, plan::Plan, suite::SetupStep};
+use recoup_model::{
+    actions::{Action, ApiAction},
+    faults::{Apply, KeepField},
+    plan::Plan,
+    suite::SetupStep,
+};
+use tokio::time::timeout;
 
 use crate::{context::Context, error::ExperimentError, heal::heal_from_api, steps::put_in_place};
+
+/// The shortest time between two lines of progress.
+const PROGRESS_PERIOD: Duration = Duration::from_secs(3);
 
 /// Undoes what a killed run has noted in an API that did not answer before, and reads the plan's manifests unless the
 /// caller has.
@@ -24,7 +35,7 @@ pub(crate) async fn put(context: &Context, plan: &Plan) -> Result<(), Experiment
         context.recorder.progress(format!("{}: set-up: {}", plan.id, step.describe()));
         let done = match step {
             SetupStep::LoadImage(image) => load_image(context, image).await,
-            SetupStep::Apply(apply) => put_in_place(context, &**apply).await,
+            SetupStep::Apply(apply) => install(context, apply).await,
         };
         done.map_err(in_setup)?;
     }
@@ -48,8 +59,44 @@ pub(crate) fn in_setup(error: ExperimentError) -> ExperimentError {
     }
 }
 
+/// Says every few seconds what the work is waiting for, if that has changed.
+pub(crate) async fn with_progress<T>(
+    context: &Context,
+    activity: impl Fn() -> Option<String>,
+    work: impl Future<Output = T>,
+) -> T {
+    let (mut work, mut said) = (pin!(work), None);
+    loop {
+        if let Ok(done) = timeout(PROGRESS_PERIOD, &mut work).await {
+            return done;
+        }
+        if let Some(now) = activity().filter(|now| Some(now) != said.as_ref()) {
+            context.recorder.progress(format!("set-up: {now}"));
+            said = Some(now);
+        }
+    }
+}
+
+async fn install(context: &Context, apply: &Apply) -> Result<(), ExperimentError> {
+    let Context { cluster, recorder, undo_log, .. } = context;
+    for hook in apply.left_out() {
+        recorder.progress(format!("set-up: {hook} is left out: it is a Helm hook that no installation runs"));
+    }
+    with_progress(context, || cluster.activity(), put_in_place(context, apply)).await?;
+    let Some(wanted) = apply.release() else { return Ok(()) };
+    let uninstalls = |undo: &Action| matches!(undo, Action::Api(ApiAction::Uninstall { release, .. }) if *release == wanted);
+    if !undo_log.pending().iter().any(|entry| uninstalls(&entry.undo)) {
+        recorder.progress(format!(
+            "set-up: {wanted} was applied as manifests, not by Helm: some of its objects exist already, or need a CRD \
+             from its templates"
+        ));
+    }
+    Ok(())
+}
+
 async fn load_image(context: &Context, image: &str) -> Result<(), ExperimentError> {
-    if !context.cluster.load_image(image).await? {
+    let copying = || Some(format!("copying the image {image} into the nodes"));
+    if !with_progress(context, copying, context.cluster.load_image(image)).await? {
         context
             .recorder
             .progress(format!("recoup cannot copy {image} into these nodes: they must have it, or pull it"));

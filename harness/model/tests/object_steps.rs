@@ -2,7 +2,7 @@
 
 use recoup_model::{
     action::{KubeProxyMode, NodeAction},
-    actions::{Action, ApiAction, ApiReport, Found, MARK},
+    actions::{Action, ApiAction, ApiReport, Found, MARK, Rendered},
     faults::{Injection, Site, Step},
     plan::{from_suite::load, requirements::requirements},
     suite::yaml::parse,
@@ -146,4 +146,73 @@ fn the_holder_of_a_stream_is_that_of_its_lease() {
         .replace("- signal:", "- pause: {on: {nodeOf: {holderOf: operator}}, for: 5s}\n        - signal:");
     let target = load("f", &text).unwrap()[0].steps[0].on().unwrap().to_string();
     assert_eq!(target, "the node of the pod that holds the Lease shop/lock");
+}
+
+fn manifest(version: &str, kind: &str, name: &str, hook: &str) -> Value {
+    json!({ "apiVersion": version, "kind": kind, "metadata": { "name": name, "annotations": { "helm.sh/hook": hook } } })
+}
+
+fn names(actions: &[Action]) -> Vec<String> {
+    actions.iter().map(Action::name).collect()
+}
+
+#[test]
+fn manifests_have_helms_order_without_delete_hooks_and_a_gateway_is_a_custom_resource() {
+    let objects = json!([
+        manifest("gateway.networking.k8s.io/v1", "Gateway", "4", ""),
+        manifest("apps/v1", "Deployment", "3", ""),
+        manifest("batch/v1", "Job", "uninstaller", "pre-delete, test"),
+        manifest("v1", "Secret", "2", "pre-upgrade, pre-install"),
+        manifest("v1", "ServiceAccount", "1", ""),
+    ]);
+    let undo = inject(&format!("apply: {{objects: {objects}}}"), vec![found(None, None); 5]).unwrap().undo;
+    assert_eq!(names(&undo).iter().filter_map(|name| name.rsplit('/').next()).collect::<String>(), "1234");
+}
+
+#[test]
+fn the_default_account_is_patched_and_restored() {
+    let step = "apply: {objects: [{apiVersion: v1, kind: ServiceAccount, metadata: {name: default}}]}";
+    let injection = inject(step, [found(Some(json!({})), Some(json!({ "imagePullSecrets": [] })))]).unwrap();
+    assert_eq!(names(&injection.undo), ["restoring default/ServiceAccount/default"]);
+}
+
+#[test]
+fn helm_gets_no_chart_of_which_an_object_or_the_release_exists() {
+    let undos = |has_release, existing: &[&str]| {
+        let manifests =
+            [("app", ""), ("first", "pre-install"), ("last", "pre-delete")].map(|(name, hook)| {
+                (
+                    manifest("v1", "Secret", name, hook),
+                    found(existing.contains(&name).then(|| json!({})), None),
+                )
+            });
+        let rendered = Rendered { manifests: manifests.into(), has_release, refusal: None };
+        let found = [ApiReport { rendered, ..ApiReport::default() }];
+        let site = Site { found: &found, mark: "m", phase: 1, is_setup: true, ..Site::default() };
+        let step = parse::<Step>("f", "apply: {helm: {chart: ./c, release: r}}").unwrap();
+        step.fault().injection(&site).map(|injection| names(&injection.undo))
+    };
+    assert_eq!(undos(false, &[]).unwrap(), ["uninstalling the release default/r"]);
+    assert_eq!(undos(false, &["first"]).unwrap(), ["removing default/Secret/app"]);
+    assert!(undos(true, &["app"]).unwrap().is_empty());
+    assert!(undos(true, &[]).unwrap_err().contains("leaves it alone"));
+}
+
+#[test]
+fn manifests_are_read_as_kubectl_reads_them() {
+    let read = |text| recoup_model::suite::yaml::parse_manifests("f", text, |_| Ok(()));
+    assert_eq!(
+        read("a:\n  b: \"goes\n  on\nand on\"\n").unwrap(),
+        [json!({ "a": { "b": "goes on and on" } })]
+    );
+    assert_eq!(read("a: 1\na: 2\n").unwrap(), [json!({ "a": 2 })]);
+    assert!(read("a: \"open\nb: 1\n").is_err());
+}
+
+#[test]
+fn a_section_with_only_comments_is_like_none() {
+    for section in ["probes", "workload", "streams", "flags", "setup", "expects", "probes:\n    api"] {
+        let text = SOUND.replace("  profile:", &format!("  {section}:\n    # nothing\n  profile:"));
+        assert_eq!(load("f", &text).unwrap(), load("f", SOUND).unwrap(), "{section}");
+    }
 }

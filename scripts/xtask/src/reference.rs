@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use anyhow::{Context as _, Result, bail};
 use recoup_model::{
+    actions::Awaited,
     cluster::metrics::{CATALOGUE, Kind, Metric},
     faults::{Declared, Helm, PodSelector, Step, Target},
     limits,
@@ -50,6 +51,7 @@ pub fn page() -> Result<String> {
     part("Targets", "The values of `on`, found when the step begins.", key, words::<Target>()?);
     part("Pods", "The fields of `of` and `nodeOf`.", key, fields::<PodSelector>()?);
     part("Charts", "The fields of `helm`.", key, fields::<Helm>()?);
+    part("Awaited objects", "The fields of an entry of `until`.", key, fields::<Awaited>()?);
     part("Declared effects", "Each of a step's `effects` is one of these.", key, words::<Declared>()?);
     part("Probes", "The fields of `probes`.", key, fields::<ProbeSpecs>()?);
     part("Rates", "The fields of each probe.", key, fields::<RateSpec>()?);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures::future::{join_all, try_join_all};
 use recoup_model::{
     action::{NodeAction, ProcessId},
-    actions::Action,
+    actions::{Action, ApiAction},
     faults::{Fault, Injection, KillPods, Site, Step},
     time::Offset,
 };
@@ -122,6 +122,10 @@ async fn act(
         let report = match action {
             // Nothing has to wait for its answer, so Ctrl-C ends it.
             Action::Api(read) if read.only_reads() => {
+                perform(&step.context.cluster, &on.node, action).await?.report
+            }
+            // Ctrl-C kills Helm, which may wait for a hook for minutes.
+            Action::Api(ApiAction::Install { .. }) if step.step == SETUP => {
                 perform(&step.context.cluster, &on.node, action).await?.report
             }
             _ => step.inject(&on.node, action.clone()).await?,

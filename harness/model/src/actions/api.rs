@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::Change;
+use super::{Awaited, Change, ChartPart, Helm, Release, Rendered};
 use crate::{
     cluster::{
         objects::{ObjectRef, PodSelector},
@@ -32,7 +32,17 @@ pub enum ApiAction {
     PodsOn { node: String },
     /// Reads only: waits until objects are ready. Fails as soon as it is clear that one will not be.
     AwaitReady { objects: Vec<ObjectRef>, within: Span },
-    /// Creates an object; never changes one that exists. Waits for its kind, and for webhooks that are starting.
+    /// Reads only: waits until objects exist and have their conditions.
+    AwaitConditions { awaited: Vec<Awaited>, within: Span },
+    /// Reads only: a part of a chart, through the user's `helm`.
+    Render { helm: Box<Helm>, release: Release, part: ChartPart },
+    /// Runs `helm install`. The release gets the label [`MARK`]; `hooks` are the objects that Helm will wait for.
+    Install { helm: Box<Helm>, release: Release, mark: String, hooks: Vec<ObjectRef>, within: Span },
+    /// Undoes `Install`, if the release has that mark: runs `helm uninstall`, and removes what that leaves. `objects`
+    /// are those of the release, for a machine without Helm.
+    Uninstall { release: Release, mark: String, objects: Vec<ObjectRef>, with_hooks: bool },
+    /// Creates an object; changes none that exists, except what Kubernetes puts into a namespace that recoup has created.
+    /// Waits for its kind, and for webhooks that are starting.
     Create { object: ObjectRef, manifest: Value, within: Span },
     /// Patches an object. A dry run reads only: the object before and after.
     Patch { object: ObjectRef, part: Part, patch: Value, kind: PatchKind, dry_run: bool },
@@ -51,7 +61,7 @@ pub enum ApiAction {
     /// Waits until a deleted pod of the workload is replaced, and gives its address to a pod of another Service.
     ReuseAddress { pod: PodState, within: Span },
     /// Undoes `Create`: deletes the object if its label [`MARK`] has that value (with none, in any case), and waits
-    /// until it is gone; `with_dependents`, also its pods.
+    /// until it is gone; `with_dependents`, also its pods. A StatefulSet takes the claims along that it has created.
     Remove { object: ObjectRef, mark: Option<String>, with_dependents: bool },
     /// Undoes `Patch`.
     Restore { object: ObjectRef, part: Part, uid: Option<String>, change: Change },
@@ -154,6 +164,8 @@ pub struct ApiReport {
     pub changed: bool,
     /// The object that was read.
     pub found: Found,
+    /// The chart that was read.
+    pub rendered: Rendered,
     /// The pods that were listed.
     pub pods: Vec<Pod>,
     /// The notes by their names; none for one that this version cannot read.
@@ -182,6 +194,10 @@ impl ApiAction {
             ApiAction::Pods { of: None } => "listing the workload's pods".into(),
             ApiAction::PodsOn { node } => format!("listing the pods on {node}"),
             ApiAction::AwaitReady { .. } => "waiting until objects are ready".into(),
+            ApiAction::AwaitConditions { .. } => "waiting for the objects of `until`".into(),
+            ApiAction::Render { helm, .. } => format!("reading the chart {}", helm.chart),
+            ApiAction::Install { release, .. } => format!("installing {release}"),
+            ApiAction::Uninstall { release, .. } => format!("uninstalling {release}"),
             ApiAction::Create { object, .. } => format!("creating {object}"),
             ApiAction::Patch { object, .. } => format!("patching {object}"),
             ApiAction::Delete { object, .. } => format!("deleting {object}"),
@@ -202,7 +218,7 @@ impl ApiAction {
 
     /// True if it changes nothing.
     pub fn only_reads(&self) -> bool {
-        use ApiAction::{AwaitReady, Find, Get, Notes, Patch, Pods, PodsOn};
+        use ApiAction::{AwaitConditions, AwaitReady, Find, Get, Notes, Patch, Pods, PodsOn, Render};
         matches!(
             self,
             Get { .. }
@@ -210,6 +226,8 @@ impl ApiAction {
                 | Pods { .. }
                 | PodsOn { .. }
                 | AwaitReady { .. }
+                | AwaitConditions { .. }
+                | Render { .. }
                 | Notes
                 | Patch { dry_run: true, .. }
         )
@@ -217,8 +235,11 @@ impl ApiAction {
 
     /// True for the actions that recoup writes down as undos. No other is carried out for an undo log or a note.
     pub fn is_undo(&self) -> bool {
-        use ApiAction::{Recreate, Remove, RemoveLoad, Restore};
-        matches!(self, Remove { mark: Some(_), .. } | Restore { .. } | Recreate { .. } | RemoveLoad)
+        use ApiAction::{Recreate, Remove, RemoveLoad, Restore, Uninstall};
+        matches!(
+            self,
+            Remove { mark: Some(_), .. } | Restore { .. } | Recreate { .. } | RemoveLoad | Uninstall { .. }
+        )
     }
 
     pub(super) fn redacted(&self) -> ApiAction {

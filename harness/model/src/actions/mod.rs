@@ -5,10 +5,12 @@ mod api;
 mod change;
 mod driver;
 mod former;
+mod install;
 
 pub use api::{ApiAction, ApiNote, ApiReport, Found, MARK, Part, PatchKind, Pod};
 pub use change::{Change, merge_patch};
 pub use driver::{DriverAction, DriverCommand};
+pub use install::{Awaited, ChartPart, Helm, Release, Rendered};
 use serde::{Deserialize, Deserializer, Serialize, de::Error};
 use serde_json::Value;
 

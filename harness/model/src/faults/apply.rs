@@ -5,12 +5,14 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{
-    AT_ONCE, Declared, Effect, EvidenceCheck, Fault, Injection, Site, all,
-    manifests::{is_namespaced_by, rank, validate_manifest},
+    AT_ONCE, Declared, Effect, EvidenceCheck, Fault, Injection, Site, all, chart,
+    manifests::{
+        header, is_automatic, is_installed, is_namespaced_by, needs_back_end, rank, validate_manifest,
+    },
     shown,
 };
 use crate::{
-    actions::{Action, ApiAction, Change, Found, MARK, Part},
+    actions::{Action, ApiAction, Awaited, Change, Found, Helm, MARK, Part, PatchKind, Release, merge_patch},
     cluster::objects::{ObjectRef, is_name},
     defaults::seconds,
     time::Span,
@@ -30,16 +32,19 @@ pub struct Apply {
     /// A folder that `kubectl kustomize` renders. It needs `--allow-programs`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kustomize: Option<String>,
-    /// A chart that `helm template` renders. It needs `--allow-programs`.
+    /// A chart that `helm install` installs. It needs `--allow-programs`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub helm: Option<Helm>,
-    /// The namespace of manifests that name none (default `default`).
+    /// The namespace of manifests that name none, and of a release (default `default`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
     /// Whether to wait until the objects are ready (default true).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready: Option<bool>,
-    /// Time limit of that wait (default 2m).
+    /// More to wait for afterwards: conditions, and objects that a controller creates.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub until: Vec<Awaited>,
+    /// Time limit of each wait (default 2m).
     #[serde(default = "seconds::<120>")]
     pub within: Span,
     /// Duration of the fault, from when the objects are ready (default: to the end of the experiment).
@@ -48,28 +53,12 @@ pub struct Apply {
     /// What it does that recoup cannot know.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub effects: Vec<Declared>,
-    /// The manifests of `files`, `kustomize` and `helm`, once they are read. No record has them.
+    /// The manifests of `files` and `kustomize`, once they are read. No record has them.
     #[serde(skip)]
     pub loaded: Option<Vec<Value>>,
-}
-
-/// A Helm chart. Its hooks are applied like its other objects, and its tests are left out.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Helm {
-    /// The chart: a path that begins with `.` or `/`, or a reference as `helm` takes it.
-    pub chart: String,
-    /// The release's name.
-    pub release: String,
-    /// The chart's version, for a reference.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub version: Option<String>,
-    /// Files of values.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub values: Vec<String>,
-    /// Single values, as in `{image.tag: dev}`.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub set: BTreeMap<String, String>,
+    /// The manifests of `helm`, if the chart renders without a cluster. Those of the release may differ.
+    #[serde(skip)]
+    pub previewed: Vec<Value>,
 }
 
 impl Apply {
@@ -92,43 +81,115 @@ impl Apply {
         paths
     }
 
-    /// All manifests, in the order in which they are created.
-    fn manifests(&self) -> Vec<&Value> {
+    /// The release of its chart.
+    pub fn release(&self) -> Option<Release> {
+        self.helm
+            .as_ref()
+            .map(|helm| Release { namespace: self.namespace().to_owned(), name: helm.release.clone() })
+    }
+
+    /// All manifests that it installs, with those of [`Apply::previewed`].
+    pub fn manifests(&self) -> Vec<&Value> {
+        let of_chart = self.previewed.iter().filter(|manifest| is_installed(manifest));
+        self.own_manifests().into_iter().chain(of_chart).collect()
+    }
+
+    /// The objects that it leaves out, because they are Helm hooks of another event than the installation.
+    pub fn left_out(&self) -> Vec<ObjectRef> {
+        let hooks =
+            self.loaded.iter().flatten().chain(&self.objects).filter(|manifest| !is_installed(manifest));
+        hooks.map(|manifest| ObjectRef::of_manifest(manifest, None)).collect()
+    }
+
+    /// The manifests beside the chart, in the order in which they are created.
+    fn own_manifests(&self) -> Vec<&Value> {
         let mut all: Vec<&Value> = self.loaded.iter().flatten().chain(&self.objects).collect();
+        all.retain(|manifest| is_installed(manifest));
         all.sort_by_key(|manifest| rank(manifest));
         all
     }
 
-    /// The object of each manifest, with the manifest if it is still to be created.
-    fn objects<'a>(&'a self, site: &Site<'_>) -> Result<Vec<(ObjectRef, Option<&'a Value>)>, String> {
-        let manifests = self.manifests();
-        let mut objects: Vec<(ObjectRef, Option<&Value>)> = Vec::new();
-        for (manifest, report) in manifests.iter().zip(site.found) {
-            let Found { namespaced, now, after } = &report.found;
-            let Some(namespaced) = namespaced.or_else(|| is_namespaced_by(manifest, &manifests)) else {
-                let (object, version) = (ObjectRef::of_manifest(manifest, None), &manifest["apiVersion"]);
-                return Err(format!(
-                    "{object}: the cluster does not have this kind in {version}; apply its CustomResourceDefinition, too"
-                ));
-            };
-            let object = ObjectRef::of_manifest(manifest, namespaced.then(|| self.namespace()));
-            if objects.iter().any(|(other, _)| *other == object) {
-                return Err(format!("{object} has two manifests; remove one"));
-            }
-            if now
-                .as_ref()
-                .zip(after.as_ref())
-                .is_some_and(|(now, after)| !Change::between(now, after).is_empty())
-            {
-                return Err(format!(
-                    "{object} exists and differs from its manifest, and recoup overwrites nothing: delete it, leave its \
-                     manifest out, or change it with a `patch` step"
-                ));
-            }
-            objects.push((object, now.is_none().then_some(*manifest)));
-        }
-        Ok(objects)
+    /// The object of a manifest. Its kind may be defined by one of `all`.
+    pub(super) fn object(
+        &self,
+        (manifest, found): Wanted<'_>,
+        all: &[Wanted<'_>],
+    ) -> Result<ObjectRef, String> {
+        let defined = || is_namespaced_by(manifest, &all.iter().map(|one| one.0).collect::<Vec<_>>());
+        let Some(namespaced) = found.namespaced.or_else(defined) else {
+            let (object, version) = (ObjectRef::of_manifest(manifest, None), &manifest["apiVersion"]);
+            return Err(format!(
+                "{object}: the cluster does not have this kind in {version}; apply its CustomResourceDefinition, too"
+            ));
+        };
+        Ok(ObjectRef::of_manifest(manifest, namespaced.then(|| self.namespace())))
     }
+
+    /// Creates those objects that do not exist.
+    pub(super) fn creation(&self, site: &Site<'_>, wanted: &[Wanted<'_>]) -> Result<Injection, String> {
+        let (mut injection, mut seen) = (Injection::default(), BTreeMap::new());
+        let mut ordered = wanted.to_vec();
+        ordered.sort_by_key(|(manifest, _)| rank(manifest));
+        for (manifest, found) in ordered {
+            let object = self.object((manifest, found), wanted)?;
+            match seen.insert(object.clone(), manifest) {
+                Some(other) if other == manifest => continue,
+                Some(_) => return Err(format!("{object} has two manifests; remove one")),
+                None => {}
+            }
+            let (action, undo) = match (&found.now, &found.after) {
+                (None, _) => create(site, &object, manifest, self.within),
+                (Some(now), Some(after)) if !Change::between(now, after).is_empty() => {
+                    amend(&object, now, after)?
+                }
+                _ => continue,
+            };
+            injection.actions.push(action);
+            injection.undo.push(undo);
+            injection.checks.extend(evidence(site, &object, manifest));
+        }
+        Ok(injection)
+    }
+
+    /// The wait until the objects are ready, unless the suite wants none.
+    pub(super) fn readiness(&self, wanted: &[Wanted<'_>]) -> Result<Option<Action>, String> {
+        let objects = wanted.iter().map(|one| self.object(*one, wanted)).collect::<Result<_, _>>()?;
+        Ok((self.ready != Some(false)).then(|| ApiAction::AwaitReady { objects, within: self.within }.into()))
+    }
+
+    /// Creates the objects, and waits until they are ready.
+    pub(super) fn application(&self, site: &Site<'_>, wanted: &[Wanted<'_>]) -> Result<Injection, String> {
+        let mut injection = self.creation(site, wanted)?;
+        if injection.actions.is_empty() && !site.is_setup {
+            return Err("all objects exist already, so applying them is no fault".to_owned());
+        }
+        injection.actions.extend(self.readiness(wanted)?);
+        Ok(injection)
+    }
+}
+
+/// A manifest, and what the cluster has of it.
+pub(super) type Wanted<'a> = (&'a Value, &'a Found);
+
+/// The patch of an object that differs from its manifest, and its undo. Only what nobody can create is patched.
+fn amend(object: &ObjectRef, now: &Value, after: &Value) -> Result<(Action, Action), String> {
+    if !is_automatic(object) {
+        return Err(format!(
+            "{object} exists and differs from its manifest, and recoup overwrites nothing: delete it, leave its \
+             manifest out, or change it with a `patch` step"
+        ));
+    }
+    let (change, part) = (Change::between(now, after), Part::Whole);
+    let patch = merge_patch(&change.before, &change.after);
+    let patch =
+        ApiAction::Patch { object: object.clone(), part, patch, kind: PatchKind::Merge, dry_run: false };
+    let uid = now["metadata"]["uid"].as_str().map(str::to_owned);
+    Ok((patch.into(), ApiAction::Restore { object: object.clone(), part, uid, change }.into()))
+}
+
+/// Evidence that a step has created an object. A Job that removes itself may be gone.
+pub(super) fn evidence(site: &Site<'_>, object: &ObjectRef, manifest: &Value) -> Option<EvidenceCheck> {
+    (!site.is_setup && manifest["spec"]["ttlSecondsAfterFinished"] != 0).then(|| exists(site, object))
 }
 
 /// The creation of an object with the step's mark, and its undo.
@@ -195,6 +256,19 @@ impl Fault for Apply {
         refuse(nothing, "", "one of `files`, `objects`, `kustomize` and `helm` is needed");
         refuse(self.within.0.is_zero(), ".within", "must be longer than 0 s");
         refuse(!is_name(self.namespace()), ".namespace", "is no namespace's name");
+        refuse(
+            self.helm.as_ref().is_some_and(|helm| !Release::is_name(&helm.release)),
+            ".helm.release",
+            "must have at most 53 lower-case letters, digits, `-` and `.`",
+        );
+        for (n, awaited) in self.until.iter().enumerate() {
+            let is_status = |text: &str| ["true", "false", "unknown"].contains(&&*text.to_lowercase());
+            refuse(
+                awaited.condition().is_some_and(|(kind, status)| kind.is_empty() || !is_status(status)),
+                &format!(".until[{n}].condition"),
+                "must be the type of a condition, as in `Available` or `Degraded=False`",
+            );
+        }
         for (n, manifest) in self.objects.iter().enumerate() {
             if let Err(why) = validate_manifest(manifest) {
                 refuse(true, &format!(".objects[{n}]"), &why);
@@ -202,28 +276,35 @@ impl Fault for Apply {
         }
     }
 
-    fn reads(&self, _site: &Site<'_>) -> Vec<ApiAction> {
+    fn phases(&self) -> u32 {
+        if self.helm.is_some() { chart::PHASES } else { 1 }
+    }
+
+    fn reads(&self, site: &Site<'_>) -> Vec<ApiAction> {
         let find = |manifest: &Value| ApiAction::Find {
-            manifest: manifest.clone(),
+            // What the first phase has created is not compared again.
+            manifest: if site.phase == 0 || needs_back_end(manifest) {
+                manifest.clone()
+            } else {
+                header(manifest)
+            },
             namespace: self.namespace().to_owned(),
         };
-        self.manifests().into_iter().map(find).collect()
+        let render = chart::Chart::of(self).map(|chart| chart.read(site));
+        self.own_manifests().into_iter().map(find).chain(render).collect()
     }
 
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
-        let objects = self.objects(site)?;
-        let new: Vec<_> =
-            objects.iter().filter_map(|(object, manifest)| Some((object, (*manifest)?))).collect();
-        if new.is_empty() && !site.is_setup {
-            return Err("all objects exist already, so applying them is no fault".to_owned());
+        let found = site.found.iter().map(|report| &report.found);
+        let own: Vec<Wanted<'_>> = self.own_manifests().into_iter().zip(found).collect();
+        let mut injection = match chart::Chart::of(self) {
+            Some(chart) => chart.injection(site, &own)?,
+            None => self.application(site, &own)?,
+        };
+        if !self.until.is_empty() && site.phase + 1 == self.phases() {
+            let awaited = self.until.clone();
+            injection.actions.extend(all([ApiAction::AwaitConditions { awaited, within: self.within }]));
         }
-        let (mut actions, undo): (Vec<Action>, _) =
-            new.iter().map(|(object, manifest)| create(site, object, manifest, self.within)).unzip();
-        let checks = new.iter().filter(|_| !site.is_setup).map(|(object, _)| exists(site, object)).collect();
-        if self.ready != Some(false) {
-            let objects = objects.iter().map(|(object, _)| object.clone()).collect();
-            actions.extend(all([ApiAction::AwaitReady { objects, within: self.within }]));
-        }
-        Ok(Injection { undo, actions, checks, ..Injection::default() })
+        Ok(injection)
     }
 }

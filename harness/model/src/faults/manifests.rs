@@ -1,17 +1,66 @@
 //! What recoup reads from manifests: which object each is, and when it is created.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::cluster::objects::{ObjectRef, is_name};
 
-/// Kinds that others depend on, in the order in which they are created.
-const FIRST: [&str; 2] = ["Namespace", "CustomResourceDefinition"];
-/// Kinds with pods, which need all other built-in kinds.
-const WITH_PODS: [&str; 7] =
-    ["Pod", "ReplicaSet", "Deployment", "StatefulSet", "DaemonSet", "Job", "CronJob"];
-/// Kinds that send requests to pods. Before these exist, they would refuse what creates them.
-const WITH_BACK_END: [&str; 3] =
-    ["MutatingWebhookConfiguration", "ValidatingWebhookConfiguration", "APIService"];
+/// The built-in kinds that Helm's order does not name. Pods may need them, as they do a RuntimeClass.
+const OTHER: &str = "*";
+/// The order in which Helm creates built-in kinds.
+const ORDER: [&str; 33] = [
+    "PriorityClass",
+    "Namespace",
+    "NetworkPolicy",
+    "ResourceQuota",
+    "LimitRange",
+    "PodDisruptionBudget",
+    "ServiceAccount",
+    "Secret",
+    "ConfigMap",
+    "StorageClass",
+    "PersistentVolume",
+    "PersistentVolumeClaim",
+    "CustomResourceDefinition",
+    "ClusterRole",
+    "ClusterRoleBinding",
+    "Role",
+    "RoleBinding",
+    "Service",
+    OTHER,
+    "DaemonSet",
+    "Pod",
+    "ReplicationController",
+    "ReplicaSet",
+    "Deployment",
+    "HorizontalPodAutoscaler",
+    "StatefulSet",
+    "Job",
+    "CronJob",
+    "IngressClass",
+    "Ingress",
+    "APIService",
+    "MutatingWebhookConfiguration",
+    "ValidatingWebhookConfiguration",
+];
+/// The API server's own groups below `k8s.io`. Others there, such as the Gateway API's, come from CRDs.
+const BUILT_IN: [&str; 16] = [
+    "admissionregistration",
+    "apiextensions",
+    "apiregistration",
+    "certificates",
+    "coordination",
+    "discovery",
+    "events",
+    "flowcontrol.apiserver",
+    "internal.apiserver",
+    "networking",
+    "node",
+    "rbac.authorization",
+    "resource",
+    "scheduling",
+    "storage",
+    "storagemigration",
+];
 
 fn text<'a>(manifest: &'a Value, pointer: &str) -> &'a str {
     manifest.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
@@ -55,16 +104,48 @@ impl ObjectRef {
 
 /// The manifest's place in the order of creation. Custom resources come last, so that they are removed first, while
 /// their controllers can still finalize them.
-pub(super) fn rank(manifest: &Value) -> usize {
-    let (kind, group) = (text(manifest, "/kind"), group(manifest));
-    let is_built_in = !group.contains('.') || group.ends_with(".k8s.io");
-    match FIRST.iter().position(|first| *first == kind) {
-        _ if !is_built_in => 5,
-        Some(place) => place,
-        None if WITH_PODS.contains(&kind) => 3,
-        None if WITH_BACK_END.contains(&kind) => 4,
-        None => 2,
-    }
+pub fn rank(manifest: &Value) -> usize {
+    let place = |kind| ORDER.iter().position(|known| *known == kind);
+    let built_in = place(text(manifest, "/kind")).or(place(OTHER));
+    built_in.filter(|_| !is_custom(manifest)).unwrap_or(ORDER.len())
+}
+
+/// The part of a manifest that names its object.
+pub(super) fn header(manifest: &Value) -> Value {
+    let metadata =
+        json!({ "name": manifest["metadata"]["name"], "namespace": manifest["metadata"]["namespace"] });
+    json!({ "apiVersion": manifest["apiVersion"], "kind": manifest["kind"], "metadata": metadata })
+}
+
+/// True for a custom resource.
+pub fn is_custom(manifest: &Value) -> bool {
+    let group = group(manifest);
+    group.contains('.') && !group.strip_suffix(".k8s.io").is_some_and(|name| BUILT_IN.contains(&name))
+}
+
+/// True for what needs pods that serve it: an APIService, a webhook or a custom resource.
+pub(super) fn needs_back_end(manifest: &Value) -> bool {
+    ORDER[..rank(manifest)].contains(&"Ingress")
+}
+
+/// True for what Kubernetes puts into every namespace.
+pub fn is_automatic(object: &ObjectRef) -> bool {
+    matches!(
+        (&*object.kind, &*object.name),
+        ("ServiceAccount", "default") | ("ConfigMap", "kube-root-ca.crt")
+    )
+}
+
+/// The events at which Helm creates the object, as in `pre-install`; none unless it is a hook.
+pub fn hook_events(manifest: &Value) -> Vec<String> {
+    let events = text(manifest, "/metadata/annotations/helm.sh~1hook").split(',');
+    events.map(|event| event.trim().to_lowercase()).filter(|event| !event.is_empty()).collect()
+}
+
+/// False for a hook of another event than the installation: of a deletion, test, upgrade or rollback.
+pub fn is_installed(manifest: &Value) -> bool {
+    let events = hook_events(manifest);
+    events.is_empty() || events.iter().any(|event| event.ends_with("-install"))
 }
 
 /// Whether the manifest's kind has namespaces, if one of `all` defines it.

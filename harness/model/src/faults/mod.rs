@@ -18,6 +18,7 @@ macro_rules! target_and_duration {
 }
 
 mod apply;
+mod chart;
 mod clone;
 mod container_down;
 mod cordon;
@@ -58,8 +59,9 @@ mod upgrade;
 mod wait;
 mod wait_for;
 
+pub use crate::actions::Helm;
 pub use crate::cluster::objects::PodSelector;
-pub use apply::{Apply, Helm};
+pub use apply::Apply;
 pub use clone::CloneStep;
 pub use container_down::ContainerDown;
 pub use cordon::Cordon;
@@ -79,7 +81,7 @@ pub use kill_container::KillContainer;
 pub use kill_pods::KillPods;
 pub use limit::LimitFault;
 pub use load::{LoadStep, LoadVerb, Ramp};
-pub use manifests::validate_manifest;
+pub use manifests::{hook_events, is_automatic, is_custom, is_installed, rank, validate_manifest};
 pub use operation::Operation;
 pub use patch::{KeepField, Patch};
 pub use pause::PauseFault;

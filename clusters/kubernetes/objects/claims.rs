@@ -1,0 +1,116 @@
+//! The claims that a StatefulSet creates from its templates. Kubernetes leaves them when the StatefulSet goes.
+
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use kube::{Api, api::ListParams};
+use recoup_model::cluster::{objects::ObjectRef, observation::Failure};
+use serde_json::{Value, json};
+
+use super::{
+    actions::{created, is_marked},
+    api::{ObjectApi, refusal},
+};
+use crate::kubernetes::client::{api::REQUEST_TIMEOUT, failure::status};
+
+const CLAIM: &str = "PersistentVolumeClaim";
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+impl ObjectApi {
+    /// The claims that have the names which a StatefulSet gives its own; none for another kind.
+    async fn claims_of(&self, set: &Value, namespace: &str) -> Result<Vec<(ObjectRef, Value)>, Failure> {
+        let templates = set["spec"]["volumeClaimTemplates"].as_array();
+        let Some(templates) = templates.filter(|all| set["kind"] == "StatefulSet" && !all.is_empty()) else {
+            return Ok(Vec::new());
+        };
+        let name = text(&set["metadata"]["name"]);
+        let api = Api::<PersistentVolumeClaim>::namespaced(self.client(), namespace);
+        let claims = match self.within(REQUEST_TIMEOUT, api.list(&ListParams::default())).await {
+            Err(failure) if status(&failure) == Some(403) => {
+                tracing::warn!(
+                    "the claims of the StatefulSet {namespace}/{name} are left alone: {}",
+                    failure.message
+                );
+                Vec::new()
+            }
+            listed => listed?.items,
+        };
+        let named = claims.iter().filter_map(|claim| {
+            let own = claim.metadata.name.as_deref()?;
+            let (stem, _) = own.rsplit_once('-').filter(|(_, ordinal)| ordinal.parse::<u32>().is_ok())?;
+            let fits =
+                templates.iter().any(|one| stem == format!("{}-{name}", text(&one["metadata"]["name"])));
+            fits.then(|| (ObjectRef::namespaced(namespace, CLAIM, own), json!(claim)))
+        });
+        Ok(named.collect())
+    }
+
+    /// Refuses a new StatefulSet that would take over somebody's claim, and have it deleted.
+    pub(super) async fn check_claims(&self, set: &Value, namespace: &str) -> Result<(), Failure> {
+        let policy = &set["spec"]["persistentVolumeClaimRetentionPolicy"];
+        if policy["whenDeleted"] != "Delete" && policy["whenScaled"] != "Delete" {
+            return Ok(());
+        }
+        let claims = self.claims_of(set, namespace).await?;
+        let Some((claim, _)) = claims.iter().find(|(_, now)| !is_marked(now)) else { return Ok(()) };
+        Err(refusal(
+            409,
+            format!(
+                "{claim} exists, and the StatefulSet would take it over and delete it: set its \
+             `persistentVolumeClaimRetentionPolicy` to Retain, or give it another name"
+            ),
+        ))
+    }
+
+    /// Deletes the claims that a StatefulSet has created since that time, and returns them. They go after their pods.
+    pub(super) async fn delete_claims(
+        &self,
+        set: &Value,
+        namespace: &str,
+        since: Timestamp,
+    ) -> Result<Vec<ObjectRef>, Failure> {
+        let is_new = |object: &Value| created(object).is_some_and(|at| at >= since);
+        let mut deleted = Vec::new();
+        for (claim, now) in self.claims_of(set, namespace).await? {
+            // The controller gives its claims the labels of the selector.
+            let mut labels = set["spec"]["selector"]["matchLabels"].as_object().into_iter().flatten();
+            if !is_new(&now)
+                || is_marked(&now)
+                || !labels.all(|(key, value)| now["metadata"]["labels"][key] == *value)
+            {
+                continue;
+            }
+            let (uid, volume) = (text(&now["metadata"]["uid"]), text(&now["spec"]["volumeName"]));
+            // A provisioner names a volume after its claim. Another one may have somebody's data, and go with the claim.
+            let is_foreign = !volume.is_empty()
+                && !volume.ends_with(uid)
+                && match self.read(&ObjectRef::global("PersistentVolume", volume)).await {
+                    Err(failure) if status(&failure) == Some(403) => true,
+                    found => found?.is_some_and(|found| !is_marked(&found) && !is_new(&found)),
+                };
+            if is_foreign {
+                tracing::warn!("{claim} stays, because recoup did not create its volume {volume}");
+            } else {
+                self.delete(&claim, uid, false).await?;
+                deleted.push(claim);
+            }
+        }
+        Ok(deleted)
+    }
+
+    /// True for a volume that goes only after a later undo: that of its claim, or of the claim's namespace.
+    pub(super) async fn is_claimed_by_own(&self, volume: &Value) -> Result<bool, Failure> {
+        let claim = &volume["spec"]["claimRef"];
+        let Some(namespace) = claim["namespace"].as_str().filter(|_| volume["kind"] == "PersistentVolume")
+        else {
+            return Ok(false);
+        };
+        let Some(claim) = self.read(&ObjectRef::namespaced(namespace, CLAIM, text(&claim["name"]))).await?
+        else {
+            return Ok(false);
+        };
+        Ok(is_marked(&claim) || self.is_own_namespace(namespace).await?)
+    }
+}

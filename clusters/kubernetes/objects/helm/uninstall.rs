@@ -1,0 +1,157 @@
+//! Removes a release that recoup has installed, with all that Helm leaves: hooks, objects that it keeps, and claims.
+//!
+//! The release's record is the proof that it is recoup's. So it goes last, and a removal that was killed can be repeated.
+
+use std::{cmp::Reverse, collections::BTreeSet, time::Duration};
+
+use jiff::Timestamp;
+use kube::api::ListParams;
+use recoup_model::{
+    actions::{MARK, Release},
+    cluster::{
+        objects::{ObjectRef, is_name},
+        observation::Failure,
+    },
+    faults::{hook_events, is_custom, rank},
+};
+use serde_json::Value;
+
+use super::command::{failed, has_name};
+use crate::kubernetes::{
+    client::api::REQUEST_TIMEOUT,
+    objects::{
+        actions::{GONE_LIMIT, created, unless_missing},
+        api::{ObjectApi, refusal},
+        states::{label, name},
+    },
+};
+
+/// Time limit of a delete hook.
+const HOOK_LIMIT: Duration = Duration::from_secs(60);
+
+impl ObjectApi {
+    pub(in super::super) async fn uninstall(
+        &self,
+        release: &Release,
+        mark: &str,
+        noted: &[ObjectRef],
+        with_hooks: bool,
+    ) -> Result<bool, Failure> {
+        if !Release::is_name(&release.name) || !is_name(&release.namespace) {
+            return Err(refusal(400, "that is no release's name, and recoup writes no such undo; remove it"));
+        }
+        let revisions = self.revisions(release).await?;
+        let marked = revisions.iter().filter(|revision| label(revision, MARK) == Some(mark));
+        let Some(since) = marked.filter_map(|revision| Some(revision.creation_timestamp.as_ref()?.0)).min()
+        else {
+            return Ok(false);
+        };
+        // Names may be random, so the record knows better than the note. If Helm fails, that is said below.
+        let (manifests, hooks) =
+            tokio::join!(self.recorded(release, "manifest"), self.recorded(release, "hooks"));
+        let (manifests, hooks) = (manifests.unwrap_or_default(), hooks.unwrap_or_default());
+        let mut objects = self.objects_of(release, &manifests).await?;
+        objects.extend(noted.iter().cloned());
+        let before = self.remaining(release, &objects, since).await?;
+        // A second `helm uninstall` would delete the record.
+        if !revisions.iter().any(|revision| label(revision, "status") == Some("uninstalled")) {
+            // Helm deletes a controller together with what it must finalize, unless a hook sees to that.
+            let has_hook =
+                with_hooks && hooks.iter().flat_map(hook_events).any(|event| event == "pre-delete");
+            for (object, now) in before.iter().filter(|(_, now)| !has_hook && is_custom(now)) {
+                self.remove_found(object, now, true).await?;
+            }
+            if let Err(failure) = self.run_uninstall(release, &hooks, with_hooks).await {
+                tracing::warn!("recoup removes the objects of {release} itself: {}", failure.message);
+            }
+        }
+        objects.extend(self.objects_of(release, &hooks).await?);
+        // Before the volumes, which their claims keep.
+        for set in before.iter().map(|(_, now)| now).chain(&manifests) {
+            let namespace = set["metadata"]["namespace"].as_str().unwrap_or(&release.namespace);
+            objects.extend(self.delete_claims(set, namespace, since).await?);
+        }
+        for (object, now) in self.remaining(release, &objects, since).await? {
+            self.remove_found(&object, &now, true).await?;
+        }
+        self.await_gone(&Vec::from_iter(
+            objects.into_iter().filter(|one| one.kind == "PersistentVolumeClaim"),
+        ))
+        .await?;
+        for revision in &revisions {
+            let record = ObjectRef::namespaced(&release.namespace, "Secret", name(revision));
+            self.delete(&record, revision.uid.as_deref().unwrap_or_default(), false).await?;
+        }
+        Ok(true)
+    }
+
+    async fn run_uninstall(
+        &self,
+        release: &Release,
+        hooks: &[Value],
+        with_hooks: bool,
+    ) -> Result<(), Failure> {
+        let is_run =
+            |hook: &&Value| with_hooks && hook_events(hook).iter().any(|event| event.ends_with("-delete"));
+        let hooks = Vec::from_iter(hooks.iter().filter(is_run).cloned());
+        let hooks = Vec::from_iter(self.objects_of(release, &hooks).await?);
+        let (timeout, no_hooks) =
+            (format!("--timeout={}s", HOOK_LIMIT.as_secs()), format!("--no-hooks={}", !with_hooks));
+        // In the foreground, so that a workload is gone only when its pods are.
+        let words = ["uninstall", "--keep-history", "--cascade=foreground", &timeout, &no_hooks];
+        let last = ["--".to_owned(), release.name.clone()];
+        tokio::select! {
+            ended = self.helm(release, &words, &last, GONE_LIMIT) => ended.map(drop),
+            why = self.stuck_hook(&hooks) => Err(failed(why)),
+        }
+    }
+
+    /// The objects of those manifests whose kinds the cluster has.
+    async fn objects_of(
+        &self,
+        release: &Release,
+        manifests: &[Value],
+    ) -> Result<BTreeSet<ObjectRef>, Failure> {
+        let mut objects = BTreeSet::new();
+        for manifest in manifests {
+            let kind = ObjectRef::of_manifest(manifest, None).kind;
+            let Some(resource) = unless_missing(self.resource(&kind, None, REQUEST_TIMEOUT).await)? else {
+                continue;
+            };
+            let object = ObjectRef::of_manifest(manifest, resource.namespaced.then_some(&*release.namespace));
+            if has_name(manifest) {
+                objects.insert(object);
+                continue;
+            }
+            let api = self.of(&object, None, REQUEST_TIMEOUT).await?;
+            let listed = unless_missing(
+                self.within(REQUEST_TIMEOUT, api.list_metadata(&ListParams::default())).await,
+            )?;
+            let prefix = manifest["metadata"]["generateName"].as_str();
+            let generated =
+                listed.into_iter().flatten().filter(|one| one.metadata.generate_name.as_deref() == prefix);
+            objects.extend(
+                generated.map(|one| ObjectRef { name: name(&one.metadata).to_owned(), ..object.clone() }),
+            );
+        }
+        Ok(objects)
+    }
+
+    /// Those of the objects that exist and that the release has created, in the order of their removal.
+    async fn remaining(
+        &self,
+        release: &Release,
+        objects: &BTreeSet<ObjectRef>,
+        since: Timestamp,
+    ) -> Result<Vec<(ObjectRef, Value)>, Failure> {
+        let is_ours = |now: &Value| {
+            (release.owns(now) || !hook_events(now).is_empty()) && created(now).is_some_and(|at| at >= since)
+        };
+        let mut remaining = Vec::new();
+        for object in objects {
+            remaining.extend(self.read(object).await?.filter(is_ours).map(|now| (object.clone(), now)));
+        }
+        remaining.sort_by_key(|(_, now)| Reverse(rank(now)));
+        Ok(remaining)
+    }
+}

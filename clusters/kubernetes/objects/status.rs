@@ -1,0 +1,140 @@
+//! What an object's own status says about its readiness, by the rules of kstatus, which Helm 4 and Flux wait with.
+
+use recoup_model::faults::is_custom;
+use serde_json::{Map, Value};
+
+use super::actions::is_deleted;
+
+/// Why an object is not ready.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Unready {
+    pub why: String,
+    /// Waiting will not help, if this lasts.
+    pub is_stuck: bool,
+}
+
+impl Unready {
+    pub fn waits(why: impl Into<String>) -> Unready {
+        Unready { why: why.into(), is_stuck: false }
+    }
+
+    pub fn stuck(why: impl Into<String>) -> Unready {
+        Unready { why: why.into(), is_stuck: true }
+    }
+}
+
+fn is(value: &Value, text: &str) -> bool {
+    value.as_str().is_some_and(|value| value.eq_ignore_ascii_case(text))
+}
+
+fn conditions(object: &Value) -> impl Iterator<Item = &Value> {
+    object["status"]["conditions"].as_array().into_iter().flatten()
+}
+
+fn condition<'a>(object: &'a Value, kind: &str) -> Option<&'a Value> {
+    conditions(object).find(|one| is(&one["type"], kind))
+}
+
+fn said(condition: &Value) -> Option<&str> {
+    ["message", "reason"].iter().filter_map(|field| condition[field].as_str()).find(|text| !text.is_empty())
+}
+
+/// None if the object has the condition with that status, for its current generation.
+pub(super) fn judge_condition(object: &Value, kind: &str, status: &str) -> Option<Unready> {
+    let wanted =
+        if status.eq_ignore_ascii_case("True") { kind.to_owned() } else { format!("{kind}={status}") };
+    let is_old = |one: &Value| {
+        one["observedGeneration"]
+            .as_u64()
+            .is_some_and(|seen| Some(seen) < object["metadata"]["generation"].as_u64())
+    };
+    let detail = match condition(object, kind) {
+        Some(found) if is_old(found) => Some("its controller has not seen it yet".to_owned()),
+        Some(found) if is(&found["status"], status) => return None,
+        Some(found) => said(found).map(str::to_owned),
+        None => {
+            let others = Vec::from_iter(conditions(object).filter_map(|one| one["type"].as_str()));
+            (!others.is_empty()).then(|| format!("its conditions are {}", others.join(", ")))
+        }
+    };
+    let detail = detail.map(|detail| format!(": {detail}")).unwrap_or_default();
+    Some(Unready::waits(format!("it is not {wanted}{detail}")))
+}
+
+/// What the object's own status says; none if it is ready.
+pub(super) fn judge(object: &Value) -> Option<Unready> {
+    let status = &object["status"];
+    let kind = object["kind"].as_str().filter(|_| !is_custom(object)).unwrap_or_default();
+    let has_pods =
+        matches!(kind, "Deployment" | "StatefulSet" | "ReplicaSet" | "DaemonSet" | "ReplicationController");
+    // A Job may remove itself.
+    if is_deleted(object) && kind != "Job" {
+        return Some(Unready::waits("it is being deleted"));
+    }
+    let seen = status["observedGeneration"].as_u64().or(has_pods.then_some(0));
+    if seen.is_some_and(|seen| Some(seen) < object["metadata"]["generation"].as_u64()) {
+        return Some(Unready::waits("its controller has not seen it yet"));
+    }
+    let raised = |(kind, status): (&str, &str)| {
+        let found = condition(object, kind).filter(|one| one["status"] == status)?;
+        Some(said(found).map_or_else(|| format!("{kind} is {status}"), str::to_owned))
+    };
+    let failures: &[(&str, &str)] = match kind {
+        "Job" => &[("Failed", "True")],
+        "CustomResourceDefinition" => &[("NamesAccepted", "False")],
+        "Deployment" => &[("ReplicaFailure", "True"), ("Progressing", "False")],
+        _ => &[("ReplicaFailure", "True"), ("Stalled", "True")],
+    };
+    let failed = failures.iter().copied().find_map(raised).map(Unready::stuck);
+    if let Some(unready) = failed.or_else(|| raised(("Reconciling", "True")).map(Unready::waits)) {
+        return Some(unready);
+    }
+    let needed = match kind {
+        _ if has_pods => return judge_rollout(object, kind).map(Unready::waits),
+        "CustomResourceDefinition" => "Established",
+        "APIService" => "Available",
+        "Job" if object["spec"]["suspend"] == true => return None,
+        "Job" => "Complete",
+        "Pod" if status["phase"] == "Succeeded" => return None,
+        "Pod" if status["phase"] == "Failed" => return Some(Unready::stuck("it has failed")),
+        _ if kind == "Pod" || condition(object, "Ready").is_some() => "Ready",
+        _ => return None,
+    };
+    judge_condition(object, needed, "True")
+}
+
+/// What a workload's pods lack.
+fn judge_rollout(object: &Value, kind: &str) -> Option<String> {
+    let (spec, status) = (&object["spec"], &object["status"]);
+    let count = |value: &Value| value.as_u64().unwrap_or_default();
+    let (wanted, fields) = match kind {
+        "DaemonSet" => (
+            count(&status["desiredNumberScheduled"]),
+            ["numberReady", "numberAvailable", "updatedNumberScheduled", "currentNumberScheduled"],
+        ),
+        _ => {
+            (count(&spec["replicas"]), ["readyReplicas", "availableReplicas", "updatedReplicas", "replicas"])
+        }
+    };
+    let [ready, available, updated, all] = fields.map(|field| count(&status[field]));
+    let strategy = &spec["updateStrategy"];
+    let rolls = !kind.starts_with("Replica") && strategy["type"] != "OnDelete" && spec["paused"] != true;
+    let to_update =
+        if rolls { wanted.saturating_sub(count(&strategy["rollingUpdate"]["partition"])) } else { 0 };
+    let counts =
+        [(ready, wanted, "ready"), (updated, to_update, "updated"), (available, wanted, "available")];
+    match counts.into_iter().find(|(has, needs, _)| has < needs) {
+        Some((has, needs, state)) => Some(format!("{has} of {needs} pods are {state}")),
+        None => (rolls && all > wanted).then(|| format!("it has {all} pods in place of {wanted}")),
+    }
+}
+
+/// What an object lacks that it may never get: a custom resource need not have a controller, nor a claim a pod.
+/// `has_status` is whether its kind has that subresource.
+pub(super) fn doubt(object: &Value, has_status: bool) -> Option<&'static str> {
+    let status = &object["status"];
+    if is_custom(object) {
+        return (has_status && status.as_object().is_none_or(Map::is_empty)).then_some("it has no status");
+    }
+    (object["kind"] == "PersistentVolumeClaim" && status["phase"] != "Bound").then_some("it is not bound")
+}

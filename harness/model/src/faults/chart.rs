@@ -1,0 +1,143 @@
+//! An `apply` with a Helm chart, in three phases: what the release needs, the release, and what needs the release.
+//!
+//! Helm never removes a release's namespace or the CRDs in `crds/`, so recoup creates these itself, each with its undo.
+
+use serde_json::Value;
+
+use super::{
+    Apply, Injection, Site, all,
+    apply::{Wanted, evidence},
+    manifests::{hook_events, is_installed, needs_back_end},
+};
+use crate::{
+    actions::{ApiAction, ChartPart, Helm, MARK, Release, Rendered},
+    cluster::objects::ObjectRef,
+};
+
+/// One for each [`ChartPart`].
+pub(super) const PHASES: u32 = 3;
+
+pub(super) struct Chart<'a> {
+    apply: &'a Apply,
+    helm: &'a Helm,
+    release: Release,
+}
+
+fn part(site: &Site<'_>) -> ChartPart {
+    match site.phase {
+        0 => ChartPart::Prerequisites,
+        1 => ChartPart::Templates,
+        _ => ChartPart::Installed,
+    }
+}
+
+fn is_hook((manifest, _): &Wanted<'_>) -> bool {
+    !hook_events(manifest).is_empty()
+}
+
+impl Chart<'_> {
+    pub fn of(apply: &Apply) -> Option<Chart<'_>> {
+        Some(Chart { apply, helm: apply.helm.as_ref()?, release: apply.release()? })
+    }
+
+    /// The last read of a phase.
+    pub fn read(&self, site: &Site<'_>) -> ApiAction {
+        ApiAction::Render {
+            helm: Box::new(self.helm.clone()),
+            release: self.release.clone(),
+            part: part(site),
+        }
+    }
+
+    /// `own` are the manifests beside the chart.
+    pub fn injection(&self, site: &Site<'_>, own: &[Wanted<'_>]) -> Result<Injection, String> {
+        let rendered = &site.found.last().ok_or("the chart was not read")?.rendered;
+        let mut of_chart: Vec<Wanted<'_>> =
+            rendered.manifests.iter().map(|(manifest, found)| (manifest, found)).collect();
+        let (late, early): (Vec<Wanted<'_>>, Vec<Wanted<'_>>) =
+            own.iter().copied().partition(|one| needs_back_end(one.0));
+        match part(site) {
+            ChartPart::Prerequisites => {
+                let named = |one: &Wanted<'_>| ObjectRef::of_manifest(one.0, None);
+                of_chart.retain(|one| {
+                    one.1.now.is_none() && !early.iter().any(|other| named(other) == named(one))
+                });
+                let wanted = [of_chart, early].concat();
+                let mut injection = self.apply.creation(site, &wanted)?;
+                // Helm must find their kinds.
+                let definitions = wanted.iter().filter(|one| one.0["kind"] == "CustomResourceDefinition");
+                let objects = definitions.map(named).collect();
+                injection.actions.extend(all([ApiAction::AwaitReady { objects, within: self.apply.within }]));
+                Ok(injection)
+            }
+            ChartPart::Templates => self.installation(site, rendered, of_chart),
+            ChartPart::Installed => {
+                let mut injection = self.apply.creation(site, &late)?;
+                for one in &of_chart {
+                    injection.checks.extend(evidence(site, &self.apply.object(*one, &of_chart)?, one.0));
+                }
+                injection.actions.extend(self.apply.readiness(&[&of_chart, own].concat())?);
+                Ok(injection)
+            }
+        }
+    }
+
+    fn installation(
+        &self,
+        site: &Site<'_>,
+        rendered: &Rendered,
+        mut wanted: Vec<Wanted<'_>>,
+    ) -> Result<Injection, String> {
+        let Chart { apply, helm, release } = self;
+        let with_hooks = helm.hooks != Some(false) && !rendered.has_release;
+        let runs = |event: &String| with_hooks && (event.ends_with("-install") || event.ends_with("-delete"));
+        wanted.retain(|one| !is_hook(one) || hook_events(one.0).iter().any(runs));
+        if rendered.has_release {
+            let lacking = wanted.iter().find(|(_, found)| found.now.is_none());
+            let used = match lacking {
+                Some((manifest, _)) => Err(format!("it lacks {}", ObjectRef::of_manifest(manifest, None))),
+                None => apply.application(site, &wanted),
+            };
+            return used.map_err(|why| {
+                format!("{release} exists, and recoup leaves it alone; choose another `release`, or leave the chart out: {why}")
+            });
+        }
+        // Helm would refuse, adopt or replace such an object, and delete it in the end.
+        let is_taken = |one: &Wanted<'_>| {
+            let is_prepared = |now: &Value| {
+                release.owns(now) && !is_hook(one) && now["metadata"]["labels"][MARK] == site.mark
+            };
+            one.1.now.as_ref().is_some_and(|now| !is_prepared(now))
+        };
+        let needs_own_kind =
+            |one: &Wanted<'_>| one.1.namespaced.is_none() && apply.object(*one, &wanted).is_ok();
+        if wanted.iter().any(|one| is_taken(one) || rendered.refusal.is_some() && needs_own_kind(one)) {
+            wanted.retain(|one| is_installed(one.0));
+            return apply.application(site, &wanted);
+        }
+        if let Some(refusal) = &rendered.refusal {
+            return Err(refusal.clone());
+        }
+        // The kind of a hook may be defined only by what an earlier hook does.
+        let object = |one: &Wanted<'_>| apply.object(*one, &wanted).ok();
+        let objects = wanted.iter().filter(|one| one.1.now.is_none()).filter_map(object).collect();
+        let hooks = wanted.iter().filter(|one| is_hook(one)).filter_map(object).collect();
+        let (helm, mark) = (Box::new(Helm::clone(helm)), site.mark.to_owned());
+        Ok(Injection {
+            undo: all([ApiAction::Uninstall {
+                release: release.clone(),
+                mark: mark.clone(),
+                objects,
+                with_hooks,
+            }]),
+            actions: all([ApiAction::Install {
+                helm,
+                release: release.clone(),
+                mark,
+                hooks,
+                within: apply.within,
+            }]),
+            ..Injection::default()
+        })
+    }
+}
