@@ -232,11 +232,20 @@ impl Rights {
     }
 
     fn add_apply(&mut self, apply: &Apply, named: &mut Vec<Named>) {
-        for manifest in apply.loaded.iter().flatten().chain(&apply.objects) {
+        named.extend(apply.until.iter().map(|one| Named::whole(&one.object, &["get"])));
+        for manifest in apply.manifests() {
             let object =
                 ObjectRef::of_manifest(manifest, Some(apply.namespace.as_deref().unwrap_or("default")));
             if manifest["kind"] == "Pod" || manifest["spec"]["template"].is_object() {
                 self.add_diagnosis(object.namespace.as_deref());
+            }
+            if manifest["spec"]["volumeClaimTemplates"].is_array() {
+                self.add(
+                    object.namespace.as_deref(),
+                    "persistentvolumeclaims",
+                    None,
+                    &["get", "list", "delete"],
+                );
             }
             named.push(Named {
                 role: manifest["roleRef"].clone(),

@@ -49,7 +49,9 @@ pub fn reference(object: &Value) -> ObjectRef {
 
 /// True for a kind, written `Kind.group`, whose controller recoup does not know.
 pub fn is_custom(kind: &str) -> bool {
-    kind.split_once('.').is_some_and(|(_, group)| group.contains('.') && !group.ends_with(".k8s.io"))
+    kind.split_once('.').is_some_and(|(_, group)| {
+        recoup_model::faults::is_custom(&json!({ "apiVersion": format!("{group}/v1") }))
+    })
 }
 
 /// True if Helm has installed the object as one of the scope's releases.

@@ -58,7 +58,7 @@ pub fn observe(args: &args::Observe) -> Result<Exit> {
     for file in &args.streams {
         streams::load(&file.display().to_string(), &user_file::read(file)?, &mut declared)?;
     }
-    if crate::library::allows_programs()? {
+    if args.allow_programs {
         streams::allow_commands(&mut declared);
     }
     let is_web =

@@ -21,6 +21,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use crate::{
     EngineError,
     perform::{PATIENTLY, insist},
+    restored,
     undo::{IN_FLIGHT, undo_all},
     undo_log::{self, CreatedCluster, Entry, UndoLog, Unreadable},
 };
@@ -130,12 +131,17 @@ pub async fn heal(runs: &Path, provider: &dyn Provider) -> Result<Report, Engine
                 continue;
             }
         };
+        let restored = restored::pending(&found.unhealed, provider, &cluster).await;
         let done =
             heal_locked(&found.unhealed, provider, &cluster, held.as_deref(), false, &mut unchecked).await?;
         // recoup's objects include the lock of a run that may be active, and the agents and notes that the next try needs.
         let needs_objects = (is_existing && held.is_none()) || done.iter().any(|one| one.outcome.is_err());
         healed.extend(done);
         if !needs_objects {
+            for (object, error) in restored::unready(provider, &cluster, restored).await {
+                let (run, what) = ("a killed run".to_owned(), format!("the fault on {object}"));
+                healed.push(Healed { run, what, outcome: Err(error) });
+            }
             healed.extend(remove_objects(provider, &cluster).await);
         }
     }
@@ -334,9 +340,19 @@ pub(crate) async fn heal_from_api(cluster: &dyn recoup_clusters::Cluster) -> Vec
     undo_notes(cluster, &cluster.fingerprint().cluster, notes).await
 }
 
+/// Carries out the undos of notes. Those of steps are over before the set-up goes, whose objects they may create again.
+async fn undo_notes(api: &dyn Objects, cluster: &str, notes: Vec<(String, Option<ApiNote>)>) -> Vec<Healed> {
+    let (setup, steps) = notes
+        .into_iter()
+        .partition(|(_, note)| note.as_ref().is_some_and(|note| note.step == undo_log::SETUP));
+    let mut healed = undo_twice(api, cluster, steps).await;
+    healed.extend(undo_twice(api, cluster, setup).await);
+    healed
+}
+
 /// Carries out the undos of notes, the latest first, and then all of them once more: a request of the dead run may have
 /// been under way. Only then are the notes removed.
-async fn undo_notes(
+async fn undo_twice(
     api: &dyn Objects,
     cluster: &str,
     mut notes: Vec<(String, Option<ApiNote>)>,

@@ -30,6 +30,7 @@ mod leftovers;
 mod lines;
 mod perform;
 mod remote;
+mod restored;
 mod session;
 mod setup;
 mod steps;

@@ -118,8 +118,9 @@ pub struct CreatedCluster {
 /// The time limit for a write. A disk that takes longer is treated as failed.
 pub(crate) const DISK_LIMIT: Duration = Duration::from_secs(30);
 
-/// The format that this version writes. Format 1 has no format line, and format 2 no undos through the API.
-const FORMAT: u32 = 3;
+/// The format that this version writes. Format 1 has no format line, format 2 no undos through the API, and format 3
+/// no Helm releases.
+const FORMAT: u32 = 4;
 
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

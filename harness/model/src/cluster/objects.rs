@@ -23,6 +23,12 @@ impl ObjectRef {
         ObjectRef { namespace: Some(namespace.to_owned()), kind: kind.to_owned(), name: name.to_owned() }
     }
 
+    /// The command line with which kubectl applies a verb to it.
+    pub fn kubectl(&self, verb: &str) -> String {
+        let namespace = self.namespace.as_ref().map(|name| format!(" -n {name}")).unwrap_or_default();
+        format!("kubectl {verb}{namespace} {}/{}", self.kind, self.name)
+    }
+
     /// An object of a kind without namespaces.
     pub fn global(kind: &str, name: &str) -> ObjectRef {
         ObjectRef { namespace: None, kind: kind.to_owned(), name: name.to_owned() }

@@ -8,7 +8,10 @@ use crate::{
         application::{History, Shortfall},
         timeline::Timeline,
     },
-    cluster::application::{ApplicationPod, PodStatus},
+    cluster::{
+        application::{ApplicationPod, PodStatus},
+        objects::ObjectRef,
+    },
     figure::count,
     result::{ApplicationResult, PodResult, Verdict},
     time::{Offset, Span},
@@ -60,18 +63,18 @@ fn broken(missing: &[Shortfall<'_>], contention: Option<&Contention>) -> Asserti
 /// The object, what is wrong with it, and a command for the user.
 fn describe(Shortfall { part, needed, pod }: &Shortfall<'_>) -> String {
     let object = &part.object;
-    let namespace = object.namespace.as_ref().map(|name| format!(" -n {name}")).unwrap_or_default();
     let state = part.problem.clone().unwrap_or_else(|| format!("{} of {needed} pods are ready", part.ready));
     let advice = match pod {
-        Some(ApplicationPod { name, status, detail, outdated, .. }) => {
+        Some(pod @ ApplicationPod { name, status, detail, outdated, .. }) => {
             let detail = detail.as_ref().map(|text| format!(" ({text})")).unwrap_or_default();
-            let command = match outdated {
-                true => "a StatefulSet does not replace it until you run `kubectl delete",
-                false => "see `kubectl describe",
+            let pod = ObjectRef::namespaced(pod.namespace(), "pod", name);
+            let (advice, verb) = match outdated {
+                true => ("a StatefulSet does not replace it until you run", "delete"),
+                false => ("see", "describe"),
             };
-            format!(", and {name} is in {}{detail}; {command}{namespace} pod/{name}`", status.word())
+            format!(", and {name} is in {}{detail}; {advice} `{}`", status.word(), pod.kubectl(verb))
         }
-        None => format!("; see `kubectl describe{namespace} {}/{}`", object.kind, object.name),
+        None => format!("; see `{}`", object.kubectl("describe")),
     };
     format!("{object} is not whole at the end: {state}{advice}")
 }

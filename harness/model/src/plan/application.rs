@@ -17,7 +17,7 @@ impl Plan {
         let mut scope = Scope::default();
         for step in &self.setup {
             let SetupStep::Apply(apply) = step else { continue };
-            let manifests = apply.loaded.iter().flatten().chain(&apply.objects);
+            let manifests = apply.manifests().into_iter();
             scope.objects.extend(manifests.map(|one| ObjectRef::of_manifest(one, Some(apply.namespace()))));
             scope
                 .releases

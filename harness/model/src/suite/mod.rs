@@ -92,20 +92,28 @@ pub struct ExperimentSpec {
     /// suite are relative to its file.
     pub profile: String,
     /// Images and objects that are put in place before the baseline. The objects are removed afterwards.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "crate::defaults::if_empty")]
     pub setup: Vec<SetupStep>,
     /// The workload.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "crate::defaults::if_empty")]
     pub workload: WorkloadSpec,
     /// Changes to the default probes.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "crate::defaults::if_empty")]
     pub probes: ProbeSpecs,
     /// Streams of your own, by their names, as in `shop: {http: {service: shop/web}}`.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(
+        default,
+        skip_serializing_if = "BTreeMap::is_empty",
+        deserialize_with = "crate::defaults::if_empty"
+    )]
     pub streams: Streams,
     /// Flags of static pods that are changed on every control plane during the experiment, as in
     /// `kube-controller-manager: {leader-elect-lease-duration: 30s}`.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(
+        default,
+        skip_serializing_if = "BTreeMap::is_empty",
+        deserialize_with = "crate::defaults::if_empty"
+    )]
     pub flags: Flags,
     /// Duration of the baseline: probing before the first step (default 10s).
     #[serde(default = "seconds::<10>")]
@@ -128,7 +136,7 @@ pub struct ExperimentSpec {
     pub assertions: Vec<Assertion>,
     /// Expected changes of bystanders in every variant. Any other change of something that no fault hits fails the
     /// experiment.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "crate::defaults::if_empty")]
     pub expects: Vec<Expected>,
     /// At least one variant. The name `default` of a single one is not part of the id.
     pub variants: Vec<Variant>,
@@ -208,13 +216,17 @@ pub struct Variant {
     #[serde(default)]
     pub smoke: bool,
     /// Its own set-up, after the common one.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "crate::defaults::if_empty")]
     pub setup: Vec<SetupStep>,
     /// Its own workload, in place of the common one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workload: Option<WorkloadSpec>,
     /// Its own flags, which have precedence over the common ones.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(
+        default,
+        skip_serializing_if = "BTreeMap::is_empty",
+        deserialize_with = "crate::defaults::if_empty"
+    )]
     pub flags: Flags,
     /// The mode of kube-proxy during the experiment: `nftables` (default: as the cluster has it).
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -231,6 +243,6 @@ pub struct Variant {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gameday: Option<GameDay>,
     /// Its own expected changes of bystanders.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "crate::defaults::if_empty")]
     pub expects: Vec<Expected>,
 }

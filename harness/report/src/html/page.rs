@@ -249,8 +249,7 @@ fn used_budget(group: &Group) -> Markup {
 /// An experiment, or one trial of it.
 fn section(number: usize, experiment: &ExperimentResult, trial: &str, names: &Names) -> Markup {
     let scale = Scale::of(experiment);
-    // For these verdicts, the summary already gives the first reason.
-    let summarized = usize::from(matches!(experiment.verdict, Verdict::Skipped | Verdict::Inconclusive));
+    let reasons = figures::further_reasons(experiment);
     html! {
         section class=(class(experiment.verdict)) id=(format!("e{number}")) {
             h2 {
@@ -259,8 +258,8 @@ fn section(number: usize, experiment: &ExperimentResult, trial: &str, names: &Na
             }
             p.answer { (names.shorten(&figures::summarize(experiment))) }
             p.hypothesis { span.quiet { "Hypothesis: " } (figures::sentence(&experiment.hypothesis)) }
-            @if experiment.reasons.len() > summarized {
-                ul.reasons { @for reason in experiment.reasons.iter().skip(summarized) { li { (reason) } } }
+            @if !reasons.is_empty() {
+                ul.reasons { @for reason in reasons { li { (reason) } } }
             }
             @for line in figures::earlier_tries(experiment) { p.note { (figures::sentence(&line)) } }
             @if experiment.verdict != Verdict::Skipped {
