@@ -190,7 +190,7 @@ impl Nodes for KindNodes {
             NodeAction::Maintain { task: Task::CloseApi } => {
                 // It needs no undo, because an upgraded cluster is never used again.
                 if let Some(envoy) = &self.envoy {
-                    self.docker.shell(envoy, &format!("cd /home/envoy || exit; {FRESH_CHECKS}")).await?;
+                    self.docker.shell(envoy, &format!("cd /home/envoy/ || exit; {FRESH_CHECKS}")).await?;
                 }
                 self.ask_agent(node, action).await
             }

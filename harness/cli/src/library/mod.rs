@@ -13,7 +13,6 @@ mod worker;
 
 pub use cluster::Cluster;
 pub use environment::Defaults;
-pub(crate) use environment::allows_programs;
 pub use error::Error;
 pub use experiment::Experiment;
 pub use fault::Fault;
