@@ -1,7 +1,5 @@
 //! Reads a suite file into plans, one per variant, and reports all problems at once.
 
-use std::collections::BTreeMap;
-
 use super::{Plan, bounds, check, predict};
 use crate::{
     cluster::{configuration::Configuration, topology::PROFILES},
@@ -231,12 +229,7 @@ fn plan(read: &ExperimentFile, variant: &Variant) -> Plan {
         assertions: spec.assertions.iter().chain(&variant.assertions).cloned().collect(),
         expects: Some(spec.expects.iter().chain(&variant.expects).cloned().collect()),
         gameday: variant.gameday.clone(),
-        regression: None,
-        earlier: Vec::new(),
-        predictions: BTreeMap::new(),
-        grace: BTreeMap::new(),
-        lacks: Vec::new(),
-        streams: Vec::new(),
+        ..Plan::default()
     })
 }
 

@@ -14,7 +14,7 @@ pub mod requirements;
 pub mod room;
 pub mod shard;
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::Range};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -49,6 +49,9 @@ pub struct Plan {
     pub profile: String,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub setup: Vec<SetupStep>,
+    /// The application that was put under this experiment.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub app: Option<App>,
     pub workload: WorkloadSpec,
     /// Changes to the default probes; `streams` has the result.
     #[serde(default)]
@@ -157,6 +160,20 @@ impl Plan {
         let latest = predicted.filter_map(|m| self.predictions.get(&m.name)).map(|p| p.high).max();
         self.observe.max(Span(latest.unwrap_or_default().0 + self.stable.0))
     }
+}
+
+/// The parts of a plan that come from a file of `kind: Application`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct App {
+    /// Its name.
+    pub name: String,
+    /// So many steps at the start of the plan's set-up are shared by the experiments of a session.
+    pub setup: usize,
+    /// The names of its declared streams.
+    pub streams: Vec<String>,
+    /// Its assertions among the plan's.
+    pub assertions: Range<usize>,
 }
 
 /// A try that was inconclusive because of recoup or its machine, so that the experiment was retried.
