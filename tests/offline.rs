@@ -10,7 +10,7 @@ use recoup_clusters::{
     ClusterCreation, ClusterRequest, Nodes, Observer, Provider,
     sim::{CAPABILITIES, SimProvider},
 };
-use recoup_engine::{EngineError, Listener, Session, Settings};
+use recoup_engine::{EngineError, Listener, Session, Settings, SharedSetup};
 use recoup_model::{
     action::NodeAction,
     plan::{Plan, builtin::builtin, requirements::requirements},
@@ -72,6 +72,8 @@ pub struct Lab {
     pub tries: u32,
     /// Its sessions treat clusters as if recoup had not created them.
     pub adopt: bool,
+    /// Keeps an application from one of its sessions to the next.
+    pub shared: Option<SharedSetup>,
     /// Cancels its runs.
     pub cancel: CancellationToken,
     records: Arc<Mutex<Vec<Record>>>,
@@ -99,6 +101,7 @@ impl Lab {
             provider: None,
             tries: 1,
             adopt: false,
+            shared: None,
             cancel: CancellationToken::new(),
             records: Arc::default(),
         })
@@ -178,6 +181,7 @@ impl Lab {
             seed,
             adopt: self.adopt,
             tries: self.tries,
+            shared: self.shared.clone(),
             cancel: self.cancel.clone(),
             ..Settings::default()
         };

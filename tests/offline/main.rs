@@ -23,6 +23,7 @@ mod ownership;
 mod predictions;
 mod records;
 mod set_up;
+mod shared;
 mod sizes;
 mod steady_state;
 mod undo;

@@ -67,7 +67,7 @@ async fn only_a_runs_own_unfinished_or_temporary_cluster_is_deleted() {
                 // Inspecting the cluster shows that it is incomplete, regardless of who created it.
                 _ if !ours && !complete => continue,
                 "heal" => drop(heal(lab.runs(), &*lab.sim).await.unwrap()),
-                _ => drop(heal_cluster(lab.runs(), &*lab.sim, CLUSTER, None, false).await.unwrap()),
+                _ => drop(heal_cluster(lab.runs(), &*lab.sim, CLUSTER, None, false, &[]).await.unwrap()),
             }
             let case = format!("{how}: ours {ours}, complete {complete}, delete {delete}, whole {whole}");
             assert_eq!(lab.sim.cluster(CLUSTER).is_some(), stays, "{case}");
@@ -90,7 +90,7 @@ async fn an_adopted_cluster_is_never_deleted() {
         if !complete {
             lab.sim.leave_unfinished(CLUSTER);
         }
-        heal_cluster(lab.runs(), &*lab.sim, CLUSTER, None, true).await.unwrap();
+        heal_cluster(lab.runs(), &*lab.sim, CLUSTER, None, true, &[]).await.unwrap();
         assert!(lab.sim.cluster(CLUSTER).is_some(), "delete {delete}, complete {complete}");
         // The dead run's undo log no longer asks for the deletion either.
         assert!(!UndoLog::open(&dir).unwrap().has_pending_work(), "delete {delete}, complete {complete}");

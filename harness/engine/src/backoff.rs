@@ -1,12 +1,12 @@
 //! Clears the restart back-off that an earlier experiment has left in a kubelet, which would be measured as a slow
 //! recovery.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::future::join_all;
 use recoup_clusters::{Attempt, Cluster};
 use recoup_model::{
-    action::{NodeAction, Unit},
+    action::{Capability, NodeAction, Unit},
     cluster::observation::{Observation, Observed},
     figure,
 };
@@ -20,8 +20,12 @@ const PERIOD: Duration = Duration::from_millis(500);
 const ATTEMPT: Attempt = Attempt { number: 0, timeout: Duration::from_secs(5) };
 
 /// Restarts the kubelets that would delay the next start of a container, and waits until they work again. Returns each
-/// finding with what was done about it.
-pub(crate) async fn clear(cluster: &Arc<dyn Cluster>, in_flight: &InFlight) -> Vec<(String, String)> {
+/// finding with what was done about it. `known` are more such nodes, each with the reason.
+pub(crate) async fn clear(
+    cluster: &Arc<dyn Cluster>,
+    in_flight: &InFlight,
+    known: Vec<(String, String)>,
+) -> Vec<(String, String)> {
     let began = Instant::now();
     let delayed = loop {
         match cluster.in_backoff().await {
@@ -35,6 +39,8 @@ pub(crate) async fn clear(cluster: &Arc<dyn Cluster>, in_flight: &InFlight) -> V
             }
         }
     };
+    let can_restart = cluster.capabilities().contains(&Capability::Systemd);
+    let delayed: BTreeMap<_, _> = known.into_iter().filter(|_| can_restart).chain(delayed).collect();
     join_all(delayed.into_iter().map(|(node, ended)| async move {
         let remedy = restart(cluster, in_flight, &node).await;
         (format!("the kubelet of {node} would delay the next restart of a container: {ended}"), remedy)

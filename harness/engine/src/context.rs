@@ -7,15 +7,15 @@ use std::{
     time::Duration,
 };
 
-use futures::future::join_all;
 use rand::{Rng, SeedableRng, rngs::StdRng, seq::SliceRandom};
 use recoup_clusters::{Cluster, ClusterError, ClusterLock, application::Application};
 use recoup_model::{
     action::ActionReport,
     actions::{Action, ApiAction, ApiReport, Outcome},
     cluster::{objects::ObjectRef, topology::NodeRole},
-    faults::EvidenceCheck,
+    faults::{EvidenceCheck, Step},
     record::event::Event,
+    trials::seed::step_seed,
 };
 use tokio::{
     task::JoinSet,
@@ -27,12 +27,13 @@ use tracing::Instrument as _;
 use crate::{
     error::ExperimentError,
     in_flight::{ANSWER_LIMIT, InFlight, answer_limit},
-    perform::{BRIEFLY, insist, is_unanswered, perform},
+    perform::{BRIEFLY, insist, perform},
     probes::Latest,
     recorder::Recorder,
     remote::RemoteControl,
     sync::lock,
-    undo_log::{DISK_LIMIT, Entry, SETUP, UndoLog},
+    undo::in_order,
+    undo_log::{DISK_LIMIT, Entry, SETUP, Scope, UndoLog},
 };
 
 /// A cluster may still be recovering from the previous experiment, and the restart back-off of a killed static pod
@@ -79,6 +80,9 @@ pub struct Context {
     /// Held while the nodes' deadlines for changed flags are extended, and while flags are restored: a deadline that is
     /// set after its flags were restored would never be cleared.
     pub flag_deadlines: Arc<tokio::sync::Mutex<()>>,
+    /// The parts of the application whose nodes count as the workload's; unset without `--app`.
+    pub aimed_at: Arc<OnceLock<BTreeSet<ObjectRef>>>,
+    seed: u64,
     rng: Arc<Mutex<StdRng>>,
     background: Background,
     /// The nodes that each step hit.
@@ -103,9 +107,9 @@ impl Context {
             lock,
             recorder,
             undo_log,
-            cancel: RemoteControl::current().map_or(cancel, |remote| remote.abort),
+            cancel,
             reached: CancellationToken::new(),
-            remote: RemoteControl::current(),
+            remote: None,
             is_game: false,
             unmended: Arc::default(),
             application: Arc::default(),
@@ -116,6 +120,8 @@ impl Context {
             in_flight,
             latest: Latest::default(),
             flag_deadlines: Arc::default(),
+            aimed_at: Arc::default(),
+            seed,
             rng: Arc::new(Mutex::new(StdRng::seed_from_u64(seed))),
             background: Arc::default(),
             hit: Arc::default(),
@@ -123,7 +129,13 @@ impl Context {
         }
     }
 
-    /// Shuffles with the experiment's random numbers.
+    /// The context of the last of these steps, with random numbers of its own.
+    pub fn for_step(&self, steps: &[Step]) -> Context {
+        let rng = StdRng::seed_from_u64(step_seed(self.seed, steps));
+        Context { rng: Arc::new(Mutex::new(rng)), ..self.clone() }
+    }
+
+    /// Shuffles with the step's random numbers.
     pub fn shuffle<T>(&self, items: &mut [T]) {
         items.shuffle(&mut *lock(&self.rng));
     }
@@ -264,24 +276,12 @@ impl Context {
     pub async fn undo_all(&self) -> Vec<String> {
         // Wait first: an undo that is still being registered is not in the undo log yet.
         self.in_flight.settle().await;
-        let mut lanes: BTreeMap<_, Vec<Entry>> = BTreeMap::new();
-        // Flags are restored when the steps are over (see `flags`).
-        for entry in self.undo_log.pending().into_iter().filter(|entry| entry.step != SETUP) {
-            lanes.entry(entry.lane()).or_default().push(entry);
-        }
-        let nodes = lanes.into_values().map(|entries| async move {
-            let mut problems = Vec::new();
-            for entry in entries {
-                if let Err(error) = self.undo(&entry).await {
-                    problems.push(format!("{} was not undone: {error}", entry.undo.name_on(&entry.node)));
-                    if is_unanswered(&error) {
-                        break;
-                    }
-                }
-            }
-            problems
-        });
-        join_all(nodes).await.concat()
+        let undo =
+            |entry, is_api_away| async move { if is_api_away { Ok(false) } else { self.undo(&entry).await } };
+        let undone = in_order(self.undo_log.pending_in(..=Scope::Step), undo).await.into_iter();
+        let problem =
+            |entry: Entry, error| format!("{} was not undone: {error}", entry.undo.name_on(&entry.node));
+        undone.filter_map(|(entry, outcome)| Some(problem(entry, outcome.err()?))).collect()
     }
 }
 

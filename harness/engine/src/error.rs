@@ -61,6 +61,17 @@ pub enum ExperimentError {
     Panicked(String),
 }
 
+impl ExperimentError {
+    /// Says that the error is the set-up's.
+    pub(crate) fn in_setup(self) -> ExperimentError {
+        match self {
+            ExperimentError::Run(_) => self,
+            ExperimentError::NoTarget(why) => ExperimentError::Setup(why),
+            error => ExperimentError::Setup(error.to_string()),
+        }
+    }
+}
+
 /// A summary has room only for the beginning of a reason, which a command line would fill.
 fn cause_first(error: &ClusterError) -> String {
     match error {

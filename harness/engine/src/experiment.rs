@@ -2,9 +2,13 @@
 
 use std::{sync::Arc, time::Duration};
 
-use recoup_clusters::{ClusterError, Fixture, Observer};
+use recoup_clusters::{
+    ClusterError, Fixture, Observer, Provider,
+    manifests::{self, Programs},
+};
 use recoup_model::{
     action::{Capability, ProcessId},
+    actions::ApiAction,
     await_process::ProcessChange,
     cluster::{
         configuration::Configuration,
@@ -40,11 +44,13 @@ use crate::{
     diagnostics,
     error::ExperimentError,
     flags, gameday, hashes,
+    heal::heal_from_api,
     leftovers::{self, Snapshots, take_snapshots},
     overhead, probes,
     requirements::unobserved_stream,
     set_up_failures::is_plain,
     setup,
+    shared::SharedSetup,
     signals::unless_cancelled,
     steps::{self, Next},
     watchers::Watchers,
@@ -73,16 +79,21 @@ const LOOK_PERIOD: Duration = Duration::from_millis(500);
 /// # Errors
 /// [`EngineError::Interrupted`], a record that cannot be written, or [`ClusterError::Blocked`].
 #[tracing::instrument(name = "experiment", skip_all, fields(id = plan.id, trial = plan.trial))]
-pub async fn run(context: &Context, plan: &Plan) -> Result<ExperimentResult, EngineError> {
+pub async fn run(
+    context: &Context,
+    plan: &Plan,
+    provider: &dyn Provider,
+    shared: &SharedSetup,
+) -> Result<ExperimentResult, EngineError> {
     let Context { cluster, recorder, cancel, .. } = context;
     recorder.progress(format!("{}: preparing the workload", plan.id));
     let _deadlines = flags::extend_deadlines(context);
     let mut plan = plan.clone();
     let Prepared { backoffs, configuration, refused, ready } =
-        match unless_cancelled(cancel, prepare(context, &mut plan)).await {
+        match unless_cancelled(cancel, prepare(context, &mut plan, provider, shared)).await {
             Ok(prepared) => prepared,
             Err(interrupted) => {
-                if let Err(error) = flags::restore(context).await {
+                if let Err(error) = setup::remove(context).await {
                     recorder.note(error.to_string());
                 }
                 return Err(interrupted);
@@ -138,7 +149,7 @@ pub async fn run(context: &Context, plan: &Plan) -> Result<ExperimentResult, Eng
         (None, Err(error)) => Err(error),
     };
     let diagnostics = examine(context, &plan, outcome.is_err()).await;
-    let mut outcome = outcome.and(flags::restore(context).await);
+    let mut outcome = outcome.and(setup::remove(context).await);
     if is_surveyed {
         // Last, when nothing changes any more.
         outcome = outcome.and(record_last_snapshots(context).await);
@@ -154,6 +165,7 @@ pub async fn run(context: &Context, plan: &Plan) -> Result<ExperimentResult, Eng
         recorder.record(Event::Diagnosed { diagnostics: Box::new(diagnostics) });
     }
     recorder.end_experiment();
+    shared.note(&plan, &result);
     if plan.rebuilds() == Some(Rebuild::Reusable) && result.verdict == Verdict::Pass {
         steps::trust(context).await;
     }
@@ -208,25 +220,22 @@ struct Prepared {
     ready: Result<(Fixture, Option<Snapshots>), ExperimentError>,
 }
 
-async fn prepare(context: &Context, plan: &mut Plan) -> Prepared {
+async fn prepare(
+    context: &Context,
+    plan: &mut Plan,
+    provider: &dyn Provider,
+    shared: &SharedSetup,
+) -> Prepared {
     let Context { cluster, .. } = context;
     // The kubelets first: their restart has settled by the time that the workload serves.
-    let backoffs = backoff::clear(cluster, &context.in_flight).await;
+    let backoffs = backoff::clear(cluster, &context.in_flight, shared.restarted()).await;
     let mut prepared = Prepared {
         backoffs,
         configuration: cluster.configuration().clone(),
         refused: None,
         ready: Ok((Fixture::default(), None)),
     };
-    if let Err(error) = async {
-        setup::prepare(context, plan).await?;
-        if let Some(application) = cluster.application(plan.application()) {
-            context.application.get_or_init(|| application);
-        }
-        setup::put(context, plan).await
-    }
-    .await
-    {
+    if let Err(error) = put_setup(context, plan, provider, shared).await {
         prepared.ready = Err(error);
         return prepared;
     }
@@ -251,6 +260,32 @@ async fn prepare(context: &Context, plan: &mut Plan) -> Prepared {
     let fixture = cluster.fixture(&plan.workload).await;
     prepared.ready = fixture.map(|fixture| (fixture, snapshots)).map_err(ExperimentError::from);
     prepared
+}
+
+/// Undoes what a killed run has noted in an API that did not answer before, reads the plan's manifests unless the caller
+/// has, and puts the set-up in place.
+async fn put_setup(
+    context: &Context,
+    plan: &mut Plan,
+    provider: &dyn Provider,
+    shared: &SharedSetup,
+) -> Result<(), ExperimentError> {
+    let Context { cluster, undo_log, recorder, .. } = context;
+    let notes = cluster.request(&ApiAction::Notes).await.unwrap_or_default().notes;
+    let own = [undo_log.pending(), shared.entries()].concat();
+    for healed in heal_from_api(provider, &cluster.fingerprint().cluster, notes, &own).await {
+        recorder.note(format!("left by run {}: {healed}", healed.run));
+        healed.outcome?;
+    }
+    manifests::load(plan, Programs::Refused)
+        .await
+        .map_err(|error| ExperimentError::Setup(error.to_string()))?;
+    if let Some(application) = cluster.application(plan.application()) {
+        context.application.get_or_init(|| application);
+    }
+    plan.spread_workload(context.nodes(NodeRole::Worker).len());
+    shared.provide(context, plan).await?;
+    setup::put(context, &plan.id, &plan.setup[plan.shared_setup().len()..]).await
 }
 
 fn record_settings(context: &Context, configuration: &Configuration) {
@@ -376,7 +411,10 @@ async fn inject_and_recover(context: Context, plan: Plan) -> Result<(), Experime
                 break;
             }
         }
-        let _remote = context.remote.as_ref().map(|remote| remote.hand_over(&context));
+        let _remote = context
+            .remote
+            .as_ref()
+            .map(|remote| remote.hand_over(context.reached.clone(), context.recorder.clone()));
         recover(&context, &plan).await
     };
     task.spawn(running.in_current_span());

@@ -10,7 +10,7 @@ use futures::future::join_all;
 use recoup_clusters::ClusterError;
 use recoup_model::{
     action::{NodeAction, ProcessId, StaticPod},
-    actions::{Action, ApiAction},
+    actions::Action,
     await_process::ProcessChange,
     cluster::{configuration::Configuration, observation::LEASES, topology::NodeRole},
     faults::{ProxyModeChange, Target},
@@ -26,11 +26,9 @@ use crate::{
     await_process::Awaited,
     context::Context,
     error::ExperimentError,
-    perform::{insist, is_unanswered},
-    setup::in_setup,
     signals::unless_cancelled,
     steps::put_in_place,
-    undo_log::{Entry, SETUP},
+    undo_log::{Entry, SETUP, Scope},
 };
 
 /// A kubelet reads its manifests every 20 s, and an API server may drain for a minute before it exits.
@@ -49,7 +47,7 @@ pub(crate) fn extend_deadlines(context: &Context) -> JoinSet<()> {
         loop {
             sleep(EXTEND_PERIOD).await;
             let _held = context.flag_deadlines.lock().await;
-            let entries = context.undo_log.pending().into_iter().filter(|entry| entry.step == SETUP);
+            let entries = context.undo_log.pending_in(Scope::Experiment..).into_iter();
             join_all(entries.map(|entry| extend_deadline(&context, entry))).await;
         }
     });
@@ -91,7 +89,7 @@ pub(crate) async fn set(context: &Context, plan: &Plan) -> Result<Configuration,
     }
     if let Some(mode) = plan.kube_proxy_mode {
         context.recorder.progress(format!("{}: changing the mode of kube-proxy to {mode}", plan.id));
-        put_in_place(context, &ProxyModeChange(mode)).await.map_err(in_setup)?;
+        put_in_place(context, &ProxyModeChange(mode)).await.map_err(ExperimentError::in_setup)?;
         require_health(context).await?;
     }
     Ok(context.cluster.configuration_now().await?)
@@ -182,28 +180,18 @@ async fn check_quota(
 /// # Errors
 /// The first flags that could not be restored, after all others were. They stay in the undo log.
 pub(crate) async fn restore(context: &Context) -> Result<(), ExperimentError> {
-    // Before the undo log is read: an undo that is being registered is not in it yet.
-    context.in_flight.settle().await;
-    let mut entries = context.undo_log.pending();
-    entries.retain(|entry| entry.step == SETUP);
+    let mut entries = context.undo_log.pending_in(Scope::Experiment..);
+    entries.retain(|entry| matches!(entry.undo, Action::Node(_)));
     if entries.is_empty() {
         return Ok(());
     }
-    let has_flags = entries.iter().any(|entry| matches!(entry.undo, Action::Node(_)));
-    if has_flags && let Err(error) = require_health(context).await {
+    if let Err(error) = require_health(context).await {
         // The flags are restored all the same.
         context.recorder.note(error.to_string());
     }
     let batches: Vec<&[Entry]> = entries.chunk_by(|a, b| may_restore_together(&a.undo, &b.undo)).collect();
-    let (mut outcome, mut is_api_away) = (Ok(()), false);
+    let mut outcome = Ok(());
     for (left, batch) in (0..batches.len()).rev().zip(batches) {
-        if let [entry @ Entry { undo: Action::Api(undo), .. }] = batch {
-            if !is_api_away && let Err(error) = restore_object(context, entry, undo).await {
-                is_api_away = is_unanswered(&error);
-                outcome = outcome.and(Err(in_setup(error.into())));
-            }
-            continue;
-        }
         let restored = join_all(batch.iter().map(|entry| restore_on_node(context, entry, left == 0))).await;
         outcome = restored.into_iter().fold(outcome, Result::and);
     }
@@ -223,23 +211,6 @@ async fn restore_on_node(context: &Context, entry: &Entry, is_last: bool) -> Res
     drop(held);
     let recovering = recover(context, node, pod, &before);
     if is_last { unless_cancelled(&context.cancel, recovering).await? } else { recovering.await }
-}
-
-/// Undoes a change to an object. Pods that are restarted for that are waited for, unless the run is cancelled.
-async fn restore_object(context: &Context, entry: &Entry, undo: &ApiAction) -> Result<(), ClusterError> {
-    let undoing = context.in_flight.undo(&context.cluster, &context.undo_log, entry, None);
-    let changed = crate::setup::with_progress(context, || context.cluster.activity(), undoing).await?;
-    if let (ApiAction::Restore { object, change, .. }, true) = (undo, changed)
-        && !change.after["spec"]["template"].is_null()
-    {
-        let ready = ApiAction::AwaitReady { objects: vec![object.clone()], within: Span(RESTART_LIMIT) };
-        context
-            .cancel
-            .run_until_cancelled(insist(&*context.cluster, &ready, Duration::ZERO))
-            .await
-            .transpose()?;
-    }
-    Ok(())
 }
 
 /// Waits until the pod has restarted with its own flags, and the cluster is healthy.

@@ -13,7 +13,7 @@ use recoup_model::{
 use serde_json::Value;
 use tokio::time::sleep;
 
-use crate::{context::Context, perform::perform, sync::lock, undo_log::SETUP};
+use crate::{context::Context, perform::perform, sync::lock, undo_log::Scope};
 
 /// Time between two readings of a counter. A kubelet sends something within it.
 const COUNTING: Duration = Duration::from_secs(10);
@@ -37,7 +37,7 @@ pub async fn end_if_over(context: &Context, live: &LiveJudge) {
 
 /// True if a fault is still as it was injected. An outage may end all the same, as when pods move to another node.
 async fn has_fault(context: &Context) -> bool {
-    for entry in context.undo_log.pending().into_iter().filter(|entry| entry.step != SETUP) {
+    for entry in context.undo_log.pending_in(..=Scope::Step) {
         let (object, part, left) = match entry.undo {
             Action::Api(ApiAction::Restore { object, part, change, .. }) => (object, part, change.after),
             Action::Api(ApiAction::Recreate { object, .. }) => (object, Part::Whole, Value::Null),

@@ -1,19 +1,14 @@
 //! Undoes the faults of dead runs, as listed in their undo logs and on the clusters. What is on nodes
 //! is undone first, and without the Kubernetes API.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fmt,
-    path::Path,
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeSet, fmt, path::Path, sync::Arc, time::Duration};
 
 use recoup_clusters::{
-    ClusterError, ClusterLock, Discarded, Holder, Objects, Progress, Provider, ownership::Role,
+    ClusterError, ClusterLock, Discarded, Holder, Progress, Provider,
+    ownership::{NotedUndo, Role},
 };
 use recoup_model::{
-    actions::{ApiAction, ApiNote},
+    actions::{Action, ApiAction, ApiNote},
     cluster::topology::ProviderKind,
 };
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -133,7 +128,8 @@ pub async fn heal(runs: &Path, provider: &dyn Provider) -> Result<Report, Engine
         };
         let restored = restored::pending(&found.unhealed, provider, &cluster).await;
         let done =
-            heal_locked(&found.unhealed, provider, &cluster, held.as_deref(), false, &mut unchecked).await?;
+            heal_locked(&found.unhealed, provider, &cluster, held.as_deref(), false, &[], &mut unchecked)
+                .await?;
         // recoup's objects include the lock of a run that may be active, and the agents and notes that the next try needs.
         let needs_objects = (is_existing && held.is_none()) || done.iter().any(|one| one.outcome.is_err());
         healed.extend(done);
@@ -149,7 +145,8 @@ pub async fn heal(runs: &Path, provider: &dyn Provider) -> Result<Report, Engine
 }
 
 /// Like [`heal`] for one cluster, called by the run that holds its lock. An `adopted` cluster is never deleted, even if
-/// an earlier run planned to delete it. Returns a message for each undo and for each ignored undo log.
+/// an earlier run planned to delete it. Returns a message for each undo and for each ignored undo log. The notes
+/// of the `own` entries stay.
 ///
 /// # Errors
 /// If an undo fails, or an undo log that may list this cluster cannot be read. Do not use the cluster then.
@@ -159,6 +156,7 @@ pub async fn heal_cluster(
     cluster: &str,
     held: Option<&dyn ClusterLock>,
     adopted: bool,
+    own: &[Entry],
 ) -> Result<Vec<String>, EngineError> {
     let found = undo_log::find(runs)?;
     let mut sentences = Vec::new();
@@ -166,7 +164,8 @@ pub async fn heal_cluster(
         unreadable.check(provider.kind(), cluster)?;
         sentences.push(format!("ignored, because it lists nothing to undo on {cluster}: {}", unreadable.why));
     }
-    for healed in heal_locked(&found.unhealed, provider, cluster, held, adopted, &mut Vec::new()).await? {
+    for healed in heal_locked(&found.unhealed, provider, cluster, held, adopted, own, &mut Vec::new()).await?
+    {
         sentences.push(format!("left by run {}: {healed}", healed.run));
         healed.outcome?;
     }
@@ -180,6 +179,7 @@ async fn heal_locked(
     cluster: &str,
     held: Option<&dyn ClusterLock>,
     adopted: bool,
+    own: &[Entry],
     unchecked: &mut Vec<String>,
 ) -> Result<Vec<Healed>, EngineError> {
     let log = |message: String| tracing::info!("{message}");
@@ -208,7 +208,7 @@ async fn heal_locked(
     let noted = async {
         let api = provider.objects(cluster).await?;
         let listed = insist(&*api, &ApiAction::Notes, patience).await?;
-        Ok(undo_notes(&*api, cluster, listed.notes).await)
+        Ok(heal_from_api(provider, cluster, listed.notes, own).await)
     };
     match noted.await {
         Ok(undone) => healed.extend(undone),
@@ -294,93 +294,73 @@ fn unknown_run(cluster: &str, error: ClusterError) -> Healed {
     Healed { run, what, outcome: Err(error) }
 }
 
-/// Undoes what a cluster's nodes list, for runs whose undo log is gone or in another directory.
+/// An undo that is noted on a cluster, for runs whose undo log is gone or in another directory.
+struct Noted {
+    id: String,
+    /// Empty for a note in the API.
+    node: String,
+    /// With its step; none if this version cannot read it.
+    undo: Option<(u32, Action)>,
+}
+
+/// Undoes what a cluster's nodes list.
 async fn heal_from_nodes(provider: &dyn Provider, cluster: &str) -> Vec<Healed> {
-    let mut undos = match provider.noted_undos(cluster).await {
-        Ok(undos) => undos,
-        Err(ClusterError::NoSuchCluster(_)) => return Vec::new(),
-        Err(error) => return vec![unknown_run(cluster, error)],
+    let noted = |NotedUndo { node, id, note }| Noted {
+        id,
+        node,
+        undo: note.map(|note| (note.step, note.undo.into())),
     };
-    undos.sort_by_key(|undo| std::cmp::Reverse(undo.number()));
-    let (mut healed, mut entries, mut runs) = (Vec::new(), Vec::new(), BTreeMap::new());
-    for (id, undo) in (1..).zip(undos) {
-        let run = undo.run().to_owned();
-        let Some(note) = undo.note else {
-            let what = format!("undo {} on {} of {cluster}", undo.id, undo.node);
-            let missing = format!(
-                "the undo {} on {} was written by another version of recoup, which must carry it out",
-                undo.id, undo.node
-            );
+    match provider.noted_undos(cluster).await {
+        Ok(undos) => undo_noted(provider, cluster, undos.into_iter().map(noted).collect()).await,
+        Err(ClusterError::NoSuchCluster(_)) => Vec::new(),
+        Err(error) => vec![unknown_run(cluster, error)],
+    }
+}
+
+/// Undoes what is noted in a cluster's API, except the entries of the caller, who holds the cluster's lock.
+pub(crate) async fn heal_from_api(
+    provider: &dyn Provider,
+    cluster: &str,
+    mut notes: Vec<(String, Option<ApiNote>)>,
+    own: &[Entry],
+) -> Vec<Healed> {
+    notes.retain(|(id, _)| own.iter().all(|entry| entry.deadline.as_ref() != Some(id)));
+    let noted = notes.into_iter().map(|(id, note)| {
+        let undo = note.filter(|note| note.undo.is_undo()).map(|note| (note.step, note.undo.into()));
+        Noted { id, node: String::new(), undo }
+    });
+    undo_noted(provider, cluster, noted.collect()).await
+}
+
+async fn undo_noted(provider: &dyn Provider, cluster: &str, mut notes: Vec<Noted>) -> Vec<Healed> {
+    // The run, and the number of its entry.
+    let split = |id: &str| {
+        let (run, number) = id.rsplit_once('-').unwrap_or((id, ""));
+        (run.to_owned(), number.parse::<u64>().ok())
+    };
+    notes.sort_by_key(|note| std::cmp::Reverse(split(&note.id)));
+    let (mut healed, mut entries) = (Vec::new(), Vec::new());
+    for (id, Noted { id: name, node, undo }) in (1..).zip(notes) {
+        let Some((step, undo)) = undo else {
+            let place = if node.is_empty() { "in".to_owned() } else { format!("on {node} of") };
+            let what = format!("undo {name} {place} {cluster}");
+            let missing =
+                format!("the {what} was written by another version of recoup, which must carry it out");
             let remedy = "heal the cluster with that version".to_owned();
-            healed.push(Healed { run, what, outcome: Err(ClusterError::Missing { missing, remedy }) });
+            healed.push(Healed {
+                run: split(&name).0,
+                what,
+                outcome: Err(ClusterError::Missing { missing, remedy }),
+            });
             continue;
         };
-        runs.insert(id, run);
-        entries.push(Entry {
-            id,
-            provider: provider.kind(),
-            cluster: cluster.to_owned(),
-            node: undo.node,
-            step: note.step,
-            undo: note.undo.into(),
-            deadline: Some(undo.id),
-        });
+        let (provider, cluster) = (provider.kind(), cluster.to_owned());
+        entries.push(Entry { id, provider, cluster, node, step, undo, deadline: Some(name) });
     }
     // It is unknown when these runs died, so commands may still be in flight.
     for (entry, outcome) in undo_all(None, provider, entries, true).await {
-        let run = runs.remove(&entry.id).unwrap_or_default();
+        let (run, _) = split(entry.deadline.as_deref().unwrap_or_default());
         healed.push(Healed { run, what: entry.to_string(), outcome });
-    }
-    healed
-}
-
-/// Undoes what is noted in a cluster's API, if that answers. The caller holds the cluster's lock, and has nothing to undo.
-pub(crate) async fn heal_from_api(cluster: &dyn recoup_clusters::Cluster) -> Vec<Healed> {
-    let notes = cluster.request(&ApiAction::Notes).await.map(|listed| listed.notes).unwrap_or_default();
-    undo_notes(cluster, &cluster.fingerprint().cluster, notes).await
-}
-
-/// Carries out the undos of notes. Those of steps are over before the set-up goes, whose objects they may create again.
-async fn undo_notes(api: &dyn Objects, cluster: &str, notes: Vec<(String, Option<ApiNote>)>) -> Vec<Healed> {
-    let (setup, steps) = notes
-        .into_iter()
-        .partition(|(_, note)| note.as_ref().is_some_and(|note| note.step == undo_log::SETUP));
-    let mut healed = undo_twice(api, cluster, steps).await;
-    healed.extend(undo_twice(api, cluster, setup).await);
-    healed
-}
-
-/// Carries out the undos of notes, the latest first, and then all of them once more: a request of the dead run may have
-/// been under way. Only then are the notes removed.
-async fn undo_twice(
-    api: &dyn Objects,
-    cluster: &str,
-    mut notes: Vec<(String, Option<ApiNote>)>,
-) -> Vec<Healed> {
-    let split =
-        |id: &str| id.rsplit_once('-').map(|(run, number)| (run.to_owned(), number.parse::<u64>().ok()));
-    notes.sort_by_key(|(id, _)| std::cmp::Reverse(split(id)));
-    let (began, mut healed) = (Instant::now(), Vec::new());
-    for (id, note) in &notes {
-        let undo = note.as_ref().map(|note| &note.undo).filter(|undo| undo.is_undo());
-        let outcome = match undo {
-            Some(undo) => insist(api, undo, PATIENTLY).await.map(|report| report.changed),
-            None => Err(ClusterError::Missing {
-                missing: format!("the note {id} has no undo that this version of recoup knows"),
-                remedy: "heal the cluster with the version that wrote it".to_owned(),
-            }),
-        };
-        let what = format!("{} in {cluster}", undo.map_or_else(|| format!("undo {id}"), ApiAction::name));
-        healed.push(Healed { run: split(id).map(|(run, _)| run).unwrap_or_default(), what, outcome });
-    }
-    for ((id, note), Healed { outcome, .. }) in notes.iter().zip(&mut healed) {
-        let (Some(note), Ok(changed)) = (note, &outcome) else { continue };
-        sleep_until(began + IN_FLIGHT).await;
-        let again = async {
-            let again = insist(api, &note.undo, PATIENTLY).await?.changed;
-            insist(api, &ApiAction::ClearNote { id: id.clone() }, PATIENTLY).await.map(|_| *changed || again)
-        };
-        *outcome = again.await;
     }
     healed
 }

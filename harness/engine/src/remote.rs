@@ -1,23 +1,10 @@
 //! Lets a program act while an experiment's faults are in effect, and end them before their time.
 
-use std::time::Duration;
-
-use recoup_model::{plan::Plan, record::event::Event, result::ExperimentResult};
-use tokio::{
-    task::JoinSet,
-    time::{sleep, timeout},
-};
+use recoup_model::record::event::Event;
+use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use crate::{EngineError, Session, context::Context, signals::unless_cancelled};
-
-/// How long an experiment waits for the cluster to recover from what came before it.
-const RECOVERY_LIMIT: Duration = Duration::from_secs(150);
-const HEALTH_PERIOD: Duration = Duration::from_millis(500);
-
-tokio::task_local! {
-    static CURRENT: RemoteControl;
-}
+use crate::recorder::Recorder;
 
 /// Controls one try of an experiment from outside. Clones share it.
 #[derive(Clone, Default)]
@@ -31,40 +18,10 @@ pub struct RemoteControl {
     pub abort: CancellationToken,
 }
 
-impl Session {
-    /// As [`Session::run_or_skip`], under remote control. [`crate::Settings::tries`] must be 1: a second try would inject
-    /// faults that the caller does not know of.
-    ///
-    /// # Errors
-    /// As [`Session::experiment`]; [`EngineError::Interrupted`] if it was aborted.
-    pub async fn run_controlled(
-        &mut self,
-        plan: &Plan,
-        remote: RemoteControl,
-    ) -> Result<Result<ExperimentResult, String>, EngineError> {
-        // An aborted experiment has undone its faults, but has not waited for the recovery.
-        let cluster = self.cluster(&plan.profile).await?;
-        let recovering = async {
-            while !cluster.health().await.is_empty() {
-                sleep(HEALTH_PERIOD).await;
-            }
-        };
-        // If the cluster stays unhealthy, the experiment's own check says so.
-        unless_cancelled(&remote.abort, timeout(RECOVERY_LIMIT, recovering)).await?.ok();
-        CURRENT.scope(remote, self.run_or_skip(plan)).await
-    }
-}
-
 impl RemoteControl {
-    /// That of the experiment which this task runs, if it has one.
-    pub(crate) fn current() -> Option<RemoteControl> {
-        CURRENT.try_with(Clone::clone).ok()
-    }
-
     /// Call this when every step has begun. Requests to undo are followed until the result is dropped.
-    pub(crate) fn hand_over(&self, context: &Context) -> JoinSet<()> {
-        let (undo, reached, recorder) =
-            (self.undo.clone(), context.reached.clone(), context.recorder.clone());
+    pub(crate) fn hand_over(&self, reached: CancellationToken, recorder: Recorder) -> JoinSet<()> {
+        let undo = self.undo.clone();
         let mut task = JoinSet::new();
         let records = recorder.experiment();
         let falls_short = |event: &Event| {

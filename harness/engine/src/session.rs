@@ -41,12 +41,14 @@ use crate::{
     reader::read_results,
     reaper::Reaper,
     recorder::{Clock, Listener, Recorder},
+    remote::RemoteControl,
     requirements::{cluster_lacks, profile_lacks},
     set_up_failures::SetUpFailures,
+    shared::SharedSetup,
     signals::{PendingUndos, unless_cancelled},
     teardown::{Locks, Teardown},
     undo::undo_all,
-    undo_log::UndoLog,
+    undo_log::{Scope, UndoLog},
 };
 
 /// The default number of tries for an inconclusive experiment.
@@ -83,6 +85,8 @@ pub struct Settings {
     /// How to start the run's reaper, if any (see [`crate::reaper`]). Simulated runs never have one, because their
     /// clusters end with the process.
     pub reaper: Option<ReaperCommand>,
+    /// Lets an application stay installed from one session to the next. The caller heals the cluster after the last one.
+    pub shared: Option<SharedSetup>,
     /// Cancelled on Ctrl-C: the current experiment is aborted, and its faults are undone.
     pub cancel: CancellationToken,
 }
@@ -117,6 +121,9 @@ impl Settings {
 
 /// Time between two attempts to lock a cluster that is being created.
 const LOCK_PERIOD: Duration = Duration::from_millis(500);
+/// How long a controlled experiment waits for the cluster to recover from what came before it.
+const RECOVERY_LIMIT: Duration = Duration::from_secs(150);
+const HEALTH_PERIOD: Duration = Duration::from_millis(500);
 const LIST_LIMIT: Duration = Duration::from_secs(5);
 
 /// A run in progress.
@@ -137,6 +144,9 @@ pub struct Session {
     current: Option<String>,
     /// The experiment whose set-up stays in place, and the command that removes it.
     kept: Option<(String, Remedy)>,
+    /// Set while a program controls the experiment.
+    remote: Option<RemoteControl>,
+    shared: SharedSetup,
     overhead: JoinSet<()>,
     reaper: Option<Reaper>,
     in_flight: AbortOnDrop,
@@ -174,6 +184,8 @@ impl Session {
                 settings.reaper.as_ref().and_then(|command| start_reaper(command(&dir), &dir, &recorder));
         }
         Ok(Session {
+            shared: settings.shared.clone().unwrap_or_default(),
+            remote: None,
             settings,
             provider,
             dir,
@@ -210,6 +222,9 @@ impl Session {
     pub async fn cluster(&mut self, profile: &str) -> Result<Arc<dyn Cluster>, EngineError> {
         let profile = &*self.settings.profile(profile);
         self.set_up_failures_of(profile).check()?;
+        if self.current.as_deref() != Some(profile) {
+            self.remove_shared().await;
+        }
         self.notice_changed_nodes(profile).await;
         let known = self.clusters.get(profile).filter(|known| !known.reconnect);
         let (cluster, created) = match known.map(|known| Arc::clone(&known.handle)) {
@@ -340,7 +355,9 @@ impl Session {
         let name = &wanted.name;
         unless_cancelled(&cancel, self.lock(name)).await??;
         let mut lock = self.locks.get(name).cloned();
-        let healing = heal_cluster(&self.settings.runs, &*self.provider, name, lock.as_deref(), wanted.adopt);
+        let own = self.shared.entries();
+        let healing =
+            heal_cluster(&self.settings.runs, &*self.provider, name, lock.as_deref(), wanted.adopt, &own);
         for message in unless_cancelled(&cancel, healing).await?? {
             self.recorder.note(message);
         }
@@ -425,6 +442,31 @@ impl Session {
         Ok(Err(lacks))
     }
 
+    /// As [`Session::run_or_skip`], under remote control. [`crate::Settings::tries`] must be 1: a second try would inject
+    /// faults that the caller does not know of.
+    ///
+    /// # Errors
+    /// As [`Session::experiment`]; [`EngineError::Interrupted`] if it was aborted.
+    pub async fn run_controlled(
+        &mut self,
+        plan: &Plan,
+        remote: RemoteControl,
+    ) -> Result<Result<ExperimentResult, String>, EngineError> {
+        // An aborted experiment has undone its faults, but has not waited for the recovery.
+        let cluster = self.cluster(&plan.profile).await?;
+        let recovering = async {
+            while !cluster.health().await.is_empty() {
+                tokio::time::sleep(HEALTH_PERIOD).await;
+            }
+        };
+        // If the cluster stays unhealthy, the experiment's own check says so.
+        unless_cancelled(&remote.abort, tokio::time::timeout(RECOVERY_LIMIT, recovering)).await?.ok();
+        self.remote = Some(remote);
+        let ran = self.run_or_skip(plan).await;
+        self.remote = None;
+        ran
+    }
+
     /// Runs and judges one experiment. Retries it if recoup or its machine made it inconclusive, and while it is
     /// slower than its baseline and that is not confirmed. An error in the harness makes the result inconclusive.
     ///
@@ -464,17 +506,12 @@ impl Session {
         // The lock is lost if a node restarts or its connection breaks.
         let cancel = self.settings.cancel.clone();
         unless_cancelled(&cancel, self.lock(&cluster.fingerprint().cluster)).await??;
-        let lock = self.locks.get(&cluster.fingerprint().cluster).cloned();
-        let mut context = Context::new(
-            cluster,
-            lock,
-            self.recorder.clone(),
-            self.undo_log.clone(),
-            self.settings.cancel.clone(),
-            self.in_flight.0.clone(),
-            // A try that confirms a suspect makes its own choices.
-            trial_seed(self.settings.seed, &plan.id, plan.trial).wrapping_add(plan.suspects() as u64),
-        );
+        // A try that confirms a suspect makes its own choices.
+        let seed = trial_seed(self.settings.seed, &plan.id, plan.trial).wrapping_add(plan.suspects() as u64);
+        let mut context = self.context(cluster, seed);
+        if let Some(remote) = &self.remote {
+            (context.cancel, context.remote) = (remote.abort.clone(), Some(remote.clone()));
+        }
         context.is_game = plan.gameday.is_some();
         context.keeps_failed = self.settings.keep_failed;
         for step in &plan.steps {
@@ -482,7 +519,7 @@ impl Session {
                 context.recreated.push(delete.object.clone());
             }
         }
-        let result = experiment::run(&context, plan).await;
+        let result = experiment::run(&context, plan, &*self.provider, &self.shared).await;
         if context.has_kept.get().is_some() {
             self.kept = Some((plan.id.clone(), self.heal_command(context.cluster.fingerprint())));
         }
@@ -507,12 +544,37 @@ impl Session {
         result
     }
 
+    fn context(&self, cluster: Arc<dyn Cluster>, seed: u64) -> Context {
+        let lock = self.locks.get(&cluster.fingerprint().cluster).cloned();
+        let (recorder, undo_log) = (self.recorder.clone(), self.undo_log.clone());
+        Context::new(
+            cluster,
+            lock,
+            recorder,
+            undo_log,
+            self.settings.cancel.clone(),
+            self.in_flight.0.clone(),
+            seed,
+        )
+    }
+
+    /// Removes the shared set-up from the cluster that was used last.
+    async fn remove_shared(&self) {
+        let Some(known) = self.current.as_ref().and_then(|profile| self.clusters.get(profile)) else {
+            return;
+        };
+        if let Err(error) = self.shared.remove(&self.context(Arc::clone(&known.handle), 0)).await {
+            self.recorder.note(error.to_string());
+            self.undo_the_rest().await;
+        }
+    }
+
     /// Retries the undos that failed during the experiment, with a fresh connection to the nodes: a node may be gone,
     /// or Docker may have restarted.
     async fn undo_the_rest(&self) {
         let in_flight = &self.in_flight.0;
         in_flight.settle().await;
-        let mut pending = self.undo_log.pending();
+        let mut pending = self.undo_log.pending_in(..Scope::Session);
         // An undo must not overtake its change. Skipped entries are undone before the cluster is next used.
         pending.retain(|entry| !in_flight.is_changing(&entry.node, entry.step));
         let may_change = in_flight.may_change();
@@ -524,13 +586,13 @@ impl Session {
             };
             self.recorder.note(format!("{entry}: {how}"));
         }
-        if self.undo_log.pending().is_empty() {
+        if self.undo_log.pending_in(..Scope::Session).is_empty() {
             in_flight.forget_lost();
         }
     }
 
     fn check_undone(&self) -> Result<(), EngineError> {
-        match self.undo_log.pending().len() {
+        match self.undo_log.pending_in(..Scope::Session).len() {
             0 => Ok(()),
             left => Err(EngineError::Unhealed { left, dir: self.dir.clone() }),
         }
@@ -558,6 +620,9 @@ impl Session {
     ///
     /// The results are an error if the record cannot be written or read, or faults could not be undone.
     pub async fn finish(mut self) -> (Result<RunResult, EngineError>, Teardown) {
+        if self.settings.shared.is_none() || !self.shared.hand_over(&self.undo_log).await {
+            self.remove_shared().await;
+        }
         self.overhead.abort_all();
         let interrupted = self.settings.cancel.is_cancelled();
         self.recorder.record(Event::RunFinished { interrupted });

@@ -1,45 +1,40 @@
-//! An experiment's set-up: the user's images and objects. [`crate::flags::restore`] removes the objects afterwards.
+//! An experiment's set-up: the user's images and objects.
 
 use std::{pin::pin, time::Duration};
 
-use recoup_clusters::manifests::{self, Programs};
+use recoup_clusters::ClusterError;
 use recoup_model::{
     actions::{Action, ApiAction},
     faults::{Apply, KeepField},
     plan::Plan,
     suite::SetupStep,
+    time::Span,
 };
 use tokio::time::timeout;
 
 use crate::{
-    context::Context, error::ExperimentError, heal::heal_from_api, steps::put_in_place, undo_log::SETUP,
+    context::Context,
+    error::ExperimentError,
+    flags,
+    perform::insist,
+    steps::put_in_place,
+    undo::in_order,
+    undo_log::{Entry, Scope},
 };
 
+const ROLLOUT_LIMIT: Span = Span::seconds(150);
 /// The shortest time between two lines of progress.
 const PROGRESS_PERIOD: Duration = Duration::from_secs(3);
 
-/// Undoes what a killed run has noted in an API that did not answer before, and reads the plan's manifests unless the
-/// caller has.
-pub(crate) async fn prepare(context: &Context, plan: &mut Plan) -> Result<(), ExperimentError> {
-    let Context { cluster, undo_log, recorder, .. } = context;
-    if undo_log.pending().is_empty() {
-        for healed in heal_from_api(&**cluster).await {
-            recorder.note(format!("left by run {}: {healed}", healed.run));
-            healed.outcome?;
-        }
-    }
-    manifests::load(plan, Programs::Refused).await.map_err(|error| ExperimentError::Setup(error.to_string()))
-}
-
 /// Puts the set-up in place, step by step. It comes before everything that needs pods, which it may give their network.
-pub(crate) async fn put(context: &Context, plan: &Plan) -> Result<(), ExperimentError> {
-    for step in &plan.setup {
-        context.recorder.progress(format!("{}: set-up: {}", plan.id, step.describe()));
+pub(crate) async fn put(context: &Context, of: &str, steps: &[SetupStep]) -> Result<(), ExperimentError> {
+    for step in steps {
+        context.recorder.progress(format!("{of}: set-up: {}", step.describe()));
         let done = match step {
             SetupStep::LoadImage(image) => load_image(context, image).await,
             SetupStep::Apply(apply) => install(context, apply).await,
         };
-        done.map_err(in_setup)?;
+        done.map_err(ExperimentError::in_setup)?;
     }
     Ok(())
 }
@@ -47,18 +42,9 @@ pub(crate) async fn put(context: &Context, plan: &Plan) -> Result<(), Experiment
 /// Registers the undo for each field that a `reconcile` stream will change.
 pub(crate) async fn keep_fields(context: &Context, plan: &Plan) -> Result<(), ExperimentError> {
     for (object, field) in plan.changed_fields() {
-        put_in_place(context, &KeepField { object, field }).await.map_err(in_setup)?;
+        put_in_place(context, &KeepField { object, field }).await.map_err(ExperimentError::in_setup)?;
     }
     Ok(())
-}
-
-/// Says that an error is the set-up's.
-pub(crate) fn in_setup(error: ExperimentError) -> ExperimentError {
-    match error {
-        ExperimentError::Run(_) => error,
-        ExperimentError::NoTarget(why) => ExperimentError::Setup(why),
-        error => ExperimentError::Setup(error.to_string()),
-    }
 }
 
 /// Says every few seconds what the work is waiting for, if that has changed.
@@ -106,13 +92,42 @@ async fn load_image(context: &Context, image: &str) -> Result<(), ExperimentErro
     Ok(())
 }
 
+/// Undoes what has the scope of the experiment: changed flags, and then objects.
+///
+/// # Errors
+/// The first undo that failed, after all others were tried. It stays in the undo log.
+pub(crate) async fn remove(context: &Context) -> Result<(), ExperimentError> {
+    // Before the undo log is read: an undo that is being registered is not in it yet.
+    context.in_flight.settle().await;
+    let restored = flags::restore(context).await;
+    let entries = context.undo_log.pending_in(Scope::Experiment..Scope::Session);
+    let undone = in_order(entries, |entry, is_api_away| undo_change(context, entry, is_api_away)).await;
+    let removed = undone.into_iter().try_for_each(|(_, outcome)| outcome.map(drop));
+    restored.and(removed.map_err(|error| ExperimentError::from(error).in_setup()))
+}
+
+/// Undoes a change to an object. Pods that are restarted for that are waited for, unless the run is cancelled.
+async fn undo_change(context: &Context, entry: Entry, is_api_away: bool) -> Result<bool, ClusterError> {
+    let Context { cluster, undo_log, in_flight, cancel, .. } = context;
+    let (Action::Api(undo), false) = (&entry.undo, is_api_away) else { return Ok(false) };
+    let undoing = in_flight.undo(cluster, undo_log, &entry, None);
+    let changed = with_progress(context, || cluster.activity(), undoing).await?;
+    if let (ApiAction::Restore { object, change, .. }, true) = (undo, changed)
+        && !change.after["spec"]["template"].is_null()
+    {
+        let ready = ApiAction::AwaitReady { objects: vec![object.clone()], within: ROLLOUT_LIMIT };
+        cancel.run_until_cancelled(insist(&**cluster, &ready, Duration::ZERO)).await.transpose()?;
+    }
+    Ok(changed)
+}
+
 /// Takes the removal of the set-up out of the undo log. Its notes stay on the cluster, for `recoup heal` or the next run.
 pub(crate) async fn leave_in_place(context: &Context) {
     context.in_flight.settle().await;
-    for entry in context.undo_log.pending() {
+    for entry in context.undo_log.pending_in(Scope::Experiment..) {
         let is_removal =
             matches!(&entry.undo, Action::Api(undo) if !matches!(undo, ApiAction::Restore { .. }));
-        if entry.step == SETUP && is_removal {
+        if is_removal {
             context.has_kept.get_or_init(|| ());
             if let Err(error) = context.undo_log.write_within_limit(move |log| log.done(entry.id)).await {
                 context.recorder.note(format!("the set-up may not stay in place: {error}"));

@@ -1,4 +1,4 @@
-//! Undoes the faults of runs that are dead or have lost contact with a node, and may still have commands in flight.
+//! The order of undos, and their repetition for runs that are dead or have lost contact with a node.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -96,24 +96,39 @@ async fn undo_once(
     entries: &[Entry],
     is_final: impl Fn(bool) -> bool,
 ) -> BTreeMap<u64, Result<bool, ClusterError>> {
-    let mut lanes: BTreeMap<_, Vec<&Entry>> = BTreeMap::new();
-    for entry in entries {
-        lanes.entry((&entry.cluster, entry.lane())).or_default().push(entry);
+    let mut clusters = BTreeMap::new();
+    for Entry { cluster, .. } in entries {
+        clusters.insert(cluster, Access { provider, cluster, nodes: OnceCell::new(), api: OnceCell::new() });
     }
-    let is_final = &is_final;
-    let lanes = lanes.into_iter().map(|((cluster, _), entries)| async move {
-        let access = Access { provider, cluster, nodes: OnceCell::new(), api: OnceCell::new() };
-        let (mut outcomes, mut patience) = (Vec::new(), PATIENTLY);
+    let (clusters, is_final) = (&clusters, &is_final);
+    let undo = |entry: Entry, is_api_away| async move {
+        let patience = if is_api_away { Duration::ZERO } else { PATIENTLY };
+        match clusters[&entry.cluster].undo(&entry, patience, is_final).await {
+            // The fault is gone if its node is.
+            Err(ClusterError::NoSuchCluster(_) | ClusterError::NoSuchNode(_)) => Ok(false),
+            outcome => outcome,
+        }
+    };
+    in_order(entries.to_vec(), undo).await.into_iter().map(|(entry, outcome)| (entry.id, outcome)).collect()
+}
+
+/// Carries out undos, which are listed latest first: those of each node, of the API and of a driver one after the other,
+/// and these lanes at once. `undo` is told whether the API has left an earlier one unanswered.
+pub(crate) async fn in_order<F: Future<Output = Result<bool, ClusterError>>>(
+    entries: Vec<Entry>,
+    undo: impl Fn(Entry, bool) -> F,
+) -> Vec<(Entry, Result<bool, ClusterError>)> {
+    let mut lanes: BTreeMap<_, Vec<Entry>> = BTreeMap::new();
+    for entry in entries {
+        lanes.entry((entry.cluster.clone(), entry.lane())).or_default().push(entry);
+    }
+    let undo = &undo;
+    let lanes = lanes.into_values().map(|entries| async move {
+        let (mut outcomes, mut is_api_away) = (Vec::new(), false);
         for entry in entries {
-            let outcome = match access.undo(entry, patience, is_final).await {
-                // The fault is gone if its node is.
-                Err(ClusterError::NoSuchCluster(_) | ClusterError::NoSuchNode(_)) => Ok(false),
-                outcome => outcome,
-            };
-            if outcome.as_ref().is_err_and(is_unanswered) {
-                patience = Duration::ZERO;
-            }
-            outcomes.push((entry.id, outcome));
+            let outcome = undo(entry.clone(), is_api_away).await;
+            is_api_away |= outcome.as_ref().is_err_and(is_unanswered);
+            outcomes.push((entry, outcome));
         }
         outcomes
     });

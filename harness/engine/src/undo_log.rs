@@ -12,6 +12,7 @@ use std::{
     fmt,
     fs::{File, OpenOptions, TryLockError},
     io::{self, Read, Write},
+    ops::RangeBounds,
     os::unix::fs::{FileExt, OpenOptionsExt},
     path::{Path, PathBuf},
     sync::{Arc, Mutex},
@@ -34,6 +35,18 @@ pub const FILE: &str = "ledger.jsonl";
 
 /// The step number for changes that are made before the first step and restored after the last one.
 pub const SETUP: u32 = 0;
+
+/// For how long a change stays. Narrower scopes are undone first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Scope {
+    /// A fault.
+    Step,
+    /// A set-up, or changed flags.
+    Experiment,
+    /// A set-up that experiments share. It is older than all other changes, so after a run's death the order of the
+    /// entries is enough, and the file does not tell it from an experiment's.
+    Session,
+}
 
 /// One undo.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -203,6 +216,8 @@ impl Drop for UndoLogFile {
 pub(crate) struct State {
     last_id: u64,
     pending: BTreeMap<u64, Entry>,
+    /// The entries up to this id have the scope of the session.
+    last_shared: u64,
     clusters: BTreeMap<String, CreatedCluster>,
 }
 
@@ -382,6 +397,30 @@ impl UndoLog {
     /// The undos that are left, latest first.
     pub fn pending(&self) -> Vec<Entry> {
         lock(&self.state).pending()
+    }
+
+    /// Those of these scopes.
+    pub(crate) fn pending_in(&self, scopes: impl RangeBounds<Scope>) -> Vec<Entry> {
+        let state = lock(&self.state);
+        let scope = |entry: &Entry| match entry.step {
+            SETUP if entry.id <= state.last_shared => Scope::Session,
+            SETUP => Scope::Experiment,
+            _ => Scope::Step,
+        };
+        state.pending().into_iter().filter(|entry| scopes.contains(&scope(entry))).collect()
+    }
+
+    /// Gives the set-up so far the scope of the session, or that of the experiment again.
+    pub(crate) fn set_scope(&self, scope: Scope) {
+        let mut state = lock(&self.state);
+        state.last_shared = if scope == Scope::Session { state.last_id } else { 0 };
+    }
+
+    /// Takes over an undo of another run, with its note on the cluster.
+    pub(crate) fn adopt(&self, entry: Entry) -> Result<(), UndoLogError> {
+        let mut file = lock(&self.file);
+        let id = lock(&self.state).last_id + 1;
+        self.append(&mut file, Line::UndoPending(Box::new(Entry { id, ..entry })))
     }
 
     /// The clusters that the run has created and not settled yet.

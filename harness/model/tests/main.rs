@@ -1,5 +1,6 @@
 //! Tests of the model through its public interface.
 
+mod application_file;
 mod bad_suites;
 mod judgement;
 mod limits;

@@ -10,8 +10,8 @@ use recoup_model::{
     limits,
     probes::{ProbeSpecs, RateSpec},
     suite::{
-        Assertion, ContainerRestarts, Expected, ExperimentSpec, GameDay, Milestone, SetupStep, Since,
-        Variant, When, WorkloadSpec,
+        ApplicationSpec, Assertion, ContainerRestarts, Expected, ExperimentSpec, GameDay, Milestone,
+        SetupStep, Since, Variant, When, WorkloadSpec,
     },
 };
 use schemars::{JsonSchema, schema_for};
@@ -41,6 +41,12 @@ pub fn page() -> Result<String> {
         "Each of `setup` is one of these. `apply` has the fields of the step.",
         key,
         words::<SetupStep>()?,
+    );
+    part(
+        "Application",
+        "The fields of `spec` in a file of `kind: Application`.",
+        key,
+        fields::<ApplicationSpec>()?,
     );
     part("Game days", "The fields of a variant's `gameday`.", key, fields::<GameDay>()?);
     part("Workload", "The fields of `workload`.", key, fields::<WorkloadSpec>()?);

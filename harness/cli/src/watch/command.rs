@@ -318,7 +318,7 @@ impl Watch<'_> {
         for cluster in clusters {
             let healing = async {
                 let lock = heal::lock(provider, &cluster, &Holder::this_process(Role::Heal, runs)).await?;
-                heal::heal_cluster(runs, provider, &cluster, lock.as_deref(), self.settings.adopt).await
+                heal::heal_cluster(runs, provider, &cluster, lock.as_deref(), self.settings.adopt, &[]).await
             };
             match healing.await {
                 Ok(done) => done.iter().for_each(|line| say(line)),

@@ -43,6 +43,7 @@ pub async fn begin(
     number: u32,
     step: &Step,
 ) -> Result<Next, ExperimentError> {
+    let context = &context.for_step(&plan.steps[..number as usize]);
     match step {
         Step::Load(settings) => load::run(context, number, settings).await?,
         Step::Services(settings) => services::run(context, number, *settings).await?,

@@ -1,15 +1,17 @@
 //! Finds the nodes that have a role at the moment when a step begins.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use recoup_clusters::Attempt;
 use recoup_model::{
     actions::ApiAction,
     cluster::{
+        application::PodStatus,
         observation::{Observation, Observed, PodState, holder_node},
         topology::NodeRole,
     },
     faults::Target,
+    record::event::Event,
 };
 
 use crate::{
@@ -30,8 +32,8 @@ impl Context {
             Target::LeaseHolder(lease) => vec![self.lease_holder(lease).await?],
             Target::ControlPlane | Target::ControlPlanes => self.shuffled_nodes(NodeRole::ControlPlane),
             Target::Worker => self.shuffled_nodes(NodeRole::Worker),
-            Target::WorkloadNode => self.workload_nodes().await,
-            Target::WorkloadZone => self.workload_zone().await,
+            Target::WorkloadNode => self.workload_nodes().await?,
+            Target::WorkloadZone => self.workload_zone().await?,
             Target::Zone(zone) => {
                 let nodes = self.cluster.fingerprint().nodes.iter().filter(|node| node.has_zone_like(zone));
                 let mut nodes: Vec<String> = nodes.map(|node| node.name.clone()).collect();
@@ -111,10 +113,36 @@ impl Context {
         )))
     }
 
-    /// Workers with a ready pod of the workload.
-    async fn workload_nodes(&self) -> Vec<String> {
-        let Some(Observed::Pods(pods)) = self.ask(&Observation::Pods).await else { return Vec::new() };
-        self.nodes_of(pods.into_iter())
+    /// Workers with a ready pod of the workload, and of the application if that runs on workers.
+    async fn workload_nodes(&self) -> Result<Vec<String>, ExperimentError> {
+        let Some(Observed::Pods(pods)) = self.ask(&Observation::Pods).await else { return Ok(Vec::new()) };
+        let mut nodes = self.nodes_of(pods.into_iter());
+        let Some(parts) = self.aimed_at.get() else { return Ok(nodes) };
+        // The API may be down by now.
+        let pods = self.recorder.experiment().into_iter().rev().find_map(|record| match record.event {
+            Event::ApplicationSeen { state } => Some(state.pods),
+            _ => None,
+        });
+        let pods = pods
+            .into_iter()
+            .flatten()
+            .filter(|pod| parts.contains(&pod.of) && pod.status == PodStatus::Ready);
+        let workers = self.nodes(NodeRole::Worker);
+        let theirs: BTreeSet<String> =
+            pods.map(|pod| pod.node).filter(|node| workers.contains(node) || nodes.contains(node)).collect();
+        if theirs.is_empty() {
+            self.recorder
+                .note("no ready pod of the application was seen on a worker, so the fault may hit none");
+            return Ok(nodes);
+        }
+        nodes.retain(|node| theirs.contains(node));
+        if nodes.is_empty() {
+            let theirs = Vec::from_iter(theirs).join(", ");
+            return Err(ExperimentError::NoTarget(format!(
+                "recoup's workload runs on none of the application's nodes ({theirs}): use `nodeOf` in a suite of your own"
+            )));
+        }
+        Ok(nodes)
     }
 
     /// The nodes of those pods that are ready, in an order that the seed gives.
@@ -128,10 +156,16 @@ impl Context {
     }
 
     /// All nodes in the zone of one of the workload's nodes; none if that has no zone.
-    async fn workload_zone(&self) -> Vec<String> {
+    async fn workload_zone(&self) -> Result<Vec<String>, ExperimentError> {
         let nodes = &self.cluster.fingerprint().nodes;
         let find_zone = |name: &String| nodes.iter().find(|node| node.name == *name)?.zone.clone();
-        let Some(zone) = self.workload_nodes().await.iter().find_map(find_zone) else { return Vec::new() };
-        nodes.iter().filter(|node| node.zone.as_ref() == Some(&zone)).map(|node| node.name.clone()).collect()
+        let Some(zone) = self.workload_nodes().await?.iter().find_map(find_zone) else {
+            return Ok(Vec::new());
+        };
+        Ok(nodes
+            .iter()
+            .filter(|node| node.zone.as_ref() == Some(&zone))
+            .map(|node| node.name.clone())
+            .collect())
     }
 }

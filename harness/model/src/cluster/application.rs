@@ -114,6 +114,25 @@ impl ApplicationPod {
 }
 
 impl ApplicationState {
+    /// Names a part that has fewer ready pods than in the earlier state, and than it asks for.
+    pub fn less_than(&self, earlier: &ApplicationState) -> Option<String> {
+        earlier.parts.iter().find_map(|ApplicationPart { object, ready: before, .. }| {
+            let now = self.parts.iter().find(|part| part.object == *object)?;
+            let needed = now.wanted.unwrap_or(u32::MAX).min(*before);
+            (now.ready < needed).then(|| format!("{object} has {} of {needed} ready pods", now.ready))
+        })
+    }
+
+    /// The parts whose nodes are worth a fault: neither DaemonSets, which are everywhere, nor the `clients` that measure
+    /// the application, unless it has no other ready pods.
+    pub fn main_parts(&self, clients: &ApplicationState) -> BTreeSet<ObjectRef> {
+        let rank =
+            |part: &ObjectRef| (part.kind.starts_with("DaemonSet"), clients.pods_of(part).next().is_some());
+        let parts = self.pods.iter().filter(|pod| pod.status == PodStatus::Ready).map(|pod| &pod.of);
+        let best = parts.clone().map(rank).min();
+        parts.filter(|part| Some(rank(part)) == best).cloned().collect()
+    }
+
     /// The pods of a part.
     pub fn pods_of(&self, part: &ObjectRef) -> impl Iterator<Item = &ApplicationPod> {
         self.pods.iter().filter(move |pod| pod.of == *part)

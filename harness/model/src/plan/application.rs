@@ -11,7 +11,42 @@ use crate::{
     suite::SetupStep,
 };
 
+/// The largest cluster on which the workload gets a pod for each worker.
+const SPREAD_WORKERS: u32 = 20;
+
 impl Plan {
+    /// The start of its set-up, which the experiments of a session share.
+    pub fn shared_setup(&self) -> &[SetupStep] {
+        self.app.as_ref().and_then(|app| self.setup.get(..app.setup)).unwrap_or_default()
+    }
+
+    fn app_streams(&self) -> impl Iterator<Item = (&String, &StreamSpec)> {
+        self.declared
+            .iter()
+            .filter(|(name, _)| self.app.as_ref().is_some_and(|app| app.streams.contains(name)))
+    }
+
+    /// The part of [`Plan::application`] that comes from [`Plan::app`].
+    pub fn app_scope(&self) -> Scope {
+        let declared = self.app_streams().map(|(name, stream)| (name.clone(), stream.clone())).collect();
+        Plan { setup: self.shared_setup().to_vec(), declared, ..Plan::default() }.application()
+    }
+
+    /// The pods in which the streams of [`Plan::app`] run commands.
+    pub fn app_clients(&self) -> Scope {
+        let pods = self.app_streams().filter_map(|(_, stream)| Some(stream.exec.as_ref()?.pods.clone()));
+        Scope { pods: pods.collect(), ..Scope::default() }
+    }
+
+    /// Gives the workload a pod on each worker if a fault must hit both it and [`Plan::app`].
+    pub fn spread_workload(&mut self, workers: usize) {
+        let is_aimed = |step: &Step| matches!(step.on(), Some(Target::WorkloadNode | Target::WorkloadZone));
+        if self.app.is_some() && self.steps.iter().any(is_aimed) {
+            let wanted = u32::try_from(workers).unwrap_or(u32::MAX).min(SPREAD_WORKERS);
+            self.workload.replicas = self.workload.replicas.max(wanted);
+        }
+    }
+
     /// What its set-up applies, and what its streams and steps name. Its manifests must have been read.
     pub fn application(&self) -> Scope {
         let mut scope = Scope::default();

@@ -39,7 +39,7 @@ pub(super) fn check(read: &ExperimentFile, found: &mut Findings<'_>) {
 }
 
 /// Checks the value of the field `key`, which is at the path `at`.
-fn value(given: &Value, key: &str, at: &str, found: &mut Findings<'_>) {
+pub(super) fn value(given: &Value, key: &str, at: &str, found: &mut Findings<'_>) {
     let exceeded = match given {
         // The content of objects is the API server's to check.
         _ if CONTENTS.contains(&key) => None,

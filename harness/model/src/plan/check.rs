@@ -227,7 +227,13 @@ fn milestone(one: &Milestone, spec: &ExperimentSpec, variant: &Variant, at: &str
     }
 }
 
-fn assertion(one: &Assertion, spec: &ExperimentSpec, variant: &Variant, at: &str, found: &mut Findings<'_>) {
+pub(super) fn assertion(
+    one: &Assertion,
+    spec: &ExperimentSpec,
+    variant: &Variant,
+    at: &str,
+    found: &mut Findings<'_>,
+) {
     let at = format!("{at}.{}", variant_key(one));
     let lasts = variant.steps.iter().any(|step| counts(&variant.steps, step) && step.duration().is_some());
     let instant = format!("the variant {:?} has no fault with a duration (`for`)", variant.name);

@@ -46,7 +46,7 @@ pub fn load(file: &str, text: &str) -> Result<Vec<Plan>, SuiteError> {
 
 /// Makes the paths in a plan relative to the folder from which its file was named, and names Leases in place of their
 /// streams.
-fn resolved(mut plan: Plan, file: &str) -> Plan {
+pub(super) fn resolved(mut plan: Plan, file: &str) -> Plan {
     streams::resolve_paths(&mut plan.declared, file);
     if suite::is_kind_config(&plan.profile) {
         plan.profile = suite::beside(file, &plan.profile);
@@ -105,7 +105,7 @@ fn plans_of(read: &ExperimentFile, document: &Document<'_>) -> Result<Vec<Plan>,
 }
 
 /// Reads each part by itself, because the library stops at the first error.
-fn check_parts(document: &Document<'_>, problems: &mut Vec<Problem>) {
+pub(super) fn check_parts(document: &Document<'_>, problems: &mut Vec<Problem>) {
     fn list<T: serde::de::DeserializeOwned>(
         document: &Document<'_>,
         path: &str,

@@ -4,6 +4,7 @@ mod application;
 mod bounds;
 pub mod builtin;
 pub mod check;
+mod from_application;
 pub mod from_suite;
 pub mod load_schedule;
 pub mod majority;

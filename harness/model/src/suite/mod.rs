@@ -1,11 +1,13 @@
 //! Suite files, as users write them.
 
+mod application;
 mod assertion;
 mod expects;
 mod gameday;
 mod setup;
 pub mod yaml;
 
+pub use application::{ApplicationFile, ApplicationSpec};
 pub use assertion::{
     Assertion, ComesBack, Drained, Gap, Growth, HoldsUpTo, Mesh, MeshChange, MetricMoves, Milestone, Nothing,
     Pattern, Share, Side, Since, Slowdown, When, Window, Within,
@@ -68,11 +70,11 @@ pub struct ExperimentFile {
     pub spec: ExperimentSpec,
 }
 
-/// An experiment's name.
+/// The name of an experiment or an application.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Metadata {
-    /// `area/experiment`, as in the file's path.
+    /// `area/experiment`, as in the file's path; one word for an application.
     pub name: String,
     /// Labels, for other tools; recoup ignores them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -83,7 +85,7 @@ pub struct Metadata {
 }
 
 /// An experiment.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ExperimentSpec {
     /// The expected behaviour of the cluster, in one or two sentences.
@@ -207,7 +209,7 @@ pub enum Routing {
 pub type Flags = BTreeMap<StaticPod, BTreeMap<String, String>>;
 
 /// A variant of an experiment, usually another fault.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Variant {
     /// Its name: lower-case letters, digits and `-`.

@@ -4,6 +4,7 @@ pub mod baseline;
 pub mod compare;
 pub mod merge;
 pub mod repetition;
+pub mod seed;
 pub mod versions;
 
 pub use compare::simulated;

@@ -169,6 +169,7 @@ impl Document<'_> {
         let cure = match kind.as_str() {
             "Acceptance" => format!(": `{}` takes it", Remedy::Accept(self.file.into())),
             "Experiment" => format!(": `{}` takes it", Remedy::RunFile(self.file.into())),
+            "Application" => ": name it with --app, and name experiments beside it".to_owned(),
             _ => String::new(),
         };
         Err(self.problem("kind", format!("this is {article} {kind}, not an {expected}{cure}")))

@@ -1,0 +1,121 @@
+//! Reads the file of an application, and puts the application under experiments.
+
+use super::{
+    App, Plan, bounds, check,
+    from_suite::{check_parts, resolved},
+};
+use crate::{
+    faults::Effect,
+    streams::{self, is_declared},
+    suite::{
+        ApplicationFile, ApplicationSpec, Assertion, ExperimentSpec, Gap, SetupStep, Share, Slowdown,
+        Variant, variant_key,
+        yaml::{self, Findings, SuiteError},
+    },
+    time::Span,
+};
+
+impl ApplicationFile {
+    /// Reads a file, or finds all of its problems. Its paths become relative to the folder from which it was named.
+    pub fn load(file: &str, text: &str) -> Result<ApplicationFile, SuiteError> {
+        let mut document = yaml::only_document(file, text)?;
+        document.expect_kind("Application")?;
+        document.allow_bare_words(&["assertions"])?;
+        let mut read: ApplicationFile = document.read().map_err(|first| {
+            let mut problems = vec![first];
+            if document.cause().is_none() {
+                check_parts(&document, &mut problems);
+            }
+            SuiteError::check(problems.clone()).err().unwrap_or(SuiteError(problems))
+        })?;
+        let mut found = Findings::new(&document);
+        bounds::value(&serde_json::to_value(&read.spec).unwrap_or_default(), "spec", "spec", &mut found);
+        SuiteError::check(found.into_problems())?;
+        let mut found = Findings::new(&document);
+        found.check_header(&read.api_version, &read.kind, "Application");
+        check::name(&read.metadata.name, "metadata.name", &mut found);
+        check_spec(&read.spec, &mut found);
+        SuiteError::check(found.into_problems())?;
+        let parts =
+            resolved(Plan { setup: read.spec.setup, declared: read.spec.streams, ..Plan::default() }, file);
+        (read.spec.setup, read.spec.streams) = (parts.setup, parts.declared);
+        Ok(read)
+    }
+
+    /// Adds its set-up, streams and assertions to a plan.
+    ///
+    /// # Errors
+    /// A sentence, if both have a stream of the same name.
+    pub fn put_under(&self, plan: &mut Plan) -> Result<(), String> {
+        let ApplicationSpec { setup, streams, assertions } = self.spec.clone();
+        if let Some(name) = streams.keys().find(|name| plan.declared.contains_key(*name)) {
+            return Err(format!(
+                "spec.streams.{name}: {} has a stream of this name too: choose another",
+                plan.id
+            ));
+        }
+        let first = plan.assertions.len();
+        plan.app = Some(App {
+            name: self.metadata.name.clone(),
+            setup: setup.len(),
+            streams: streams.keys().cloned().collect(),
+            assertions: first..first + assertions.len(),
+        });
+        plan.setup.splice(..0, setup);
+        let loses_node = plan
+            .steps
+            .iter()
+            .any(|step| step.has(|effect| matches!(effect, Effect::NodeHangs | Effect::NodeStops)));
+        for mut assertion in assertions {
+            if let Assertion::Gap(gap) = &assertion {
+                plan.observe = plan.observe.max(Span(gap.max.0 + plan.stable.0));
+            }
+            // A client on the lost node is lost with it, which says nothing about the application.
+            if let Assertion::Gap(Gap { of, .. })
+            | Assertion::Succeeds(Share { of, .. })
+            | Assertion::Slowdown(Slowdown { of, .. }) = &mut assertion
+                && let Some((name, stream)) = streams.iter().find(|(name, _)| of.names_all_of(name))
+                && loses_node
+                && stream.is_from_workers()
+            {
+                of.0 = format!("{name}/@others");
+            }
+            plan.assertions.push(assertion);
+        }
+        let three_attempts = streams.values().filter_map(|stream| Some(Span(stream.period?.0 * 3)));
+        plan.baseline = three_attempts.fold(plan.baseline, Span::max);
+        plan.declared.extend(streams);
+        Ok(())
+    }
+}
+
+fn check_spec(spec: &ApplicationSpec, found: &mut Findings<'_>) {
+    let applies = spec.setup.iter().any(|step| matches!(step, SetupStep::Apply(_)));
+    let message = "has nothing that could fail: add `setup` with an `apply`, or `streams` with `assertions`";
+    found.refuse(!applies && spec.assertions.is_empty(), "spec", message);
+    check::setup(&spec.setup, "spec", found);
+    streams::check(&spec.streams, "spec.streams.", found);
+    for (name, stream) in &spec.streams {
+        let message = "is for an experiment's stream: an application has no steps";
+        found.refuse(stream.fails_at_first, format!("spec.streams.{name}.failsAtFirst"), message);
+    }
+    let experiment = ExperimentSpec { streams: spec.streams.clone(), ..ExperimentSpec::default() };
+    for (n, one) in spec.assertions.iter().enumerate() {
+        let at = format!("spec.assertions[{n}]");
+        let holds_always = matches!(
+            one,
+            Assertion::Gap(_)
+                | Assertion::Succeeds(_)
+                | Assertion::Slowdown(_)
+                | Assertion::SameHolder(_)
+                | Assertion::OldHolderStaysOut(_)
+        );
+        if holds_always && one.patterns().iter().all(|of| is_declared(&of.0) && !of.0.starts_with('*')) {
+            check::assertion(one, &experiment, &Variant::default(), &at, found);
+        } else {
+            let message = "belongs into an experiment: an application asserts `gap`, `succeeds`, `slowdown`, `sameHolder` \
+                           or `oldHolderStaysOut` of its own streams";
+            found.add(format!("{at}.{}", variant_key(one)), message);
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! Files of `kind: Application`, and what they make of experiments.
+
+use recoup_model::{plan::builtin::builtin, suite::ApplicationFile, time::Span};
+
+const STREAM: &str = "streams: {shop: {http: {service: shop/web}}}";
+
+fn load(spec: &str) -> Result<ApplicationFile, String> {
+    let text =
+        format!("apiVersion: recoup/v1\nkind: Application\nmetadata: {{name: shop}}\nspec: {{{spec}}}\n");
+    ApplicationFile::load("apps/shop.yaml", &text).map_err(|error| error.to_string())
+}
+
+#[test]
+fn mistakes_are_reported_with_their_place() {
+    for (spec, problem) in [
+        ("", "has nothing that could fail"),
+        ("assertions: [gap: {of: shpo, max: 1s}]", "no stream matches \"shpo\""),
+        ("assertions: [gap: {of: api/read/lb/*, max: 1s}]", "belongs into an experiment"),
+        ("assertions: [noLostWrites]", "belongs into an experiment"),
+        ("assertions: [fails: {of: shop}]", "belongs into an experiment"),
+        ("setup: [apply: {}]", "one of `files`"),
+        ("steps: []", "steps"),
+    ] {
+        let said = load(&format!("{STREAM}, {spec}")).unwrap_err();
+        assert!(said.contains("apps/shop.yaml:4:") && said.contains(problem), "{spec}: {said}");
+    }
+}
+
+#[test]
+fn it_fits_under_every_experiment_and_no_client_on_a_lost_node_judges_it() {
+    let app = load(&format!(
+        "{STREAM}, setup: [apply: {{files: [deploy]}}], assertions: [gap: {{of: shop, max: 20m}}]"
+    ))
+    .unwrap();
+    let mut without_target = Vec::new();
+    for mut plan in builtin().unwrap() {
+        app.put_under(&mut plan).unwrap();
+        assert_eq!(
+            Vec::from_iter(plan.shared_setup().iter().map(|one| one.describe())),
+            ["./apps/deploy applied"]
+        );
+        assert!(plan.observe > Span::seconds(1200), "an outage can outlast its limit");
+        let own = &plan.assertions[plan.app.clone().unwrap().assertions];
+        without_target.extend((own[0].patterns()[0].0 == "shop/@others").then(|| plan.id.clone()));
+        assert!(app.put_under(&mut plan).unwrap_err().contains("has a stream of this name too"));
+    }
+    assert!(without_target.iter().any(|id| id == "cni/node-restart"));
+    assert!(!without_target.iter().any(|id| id.starts_with("kube-proxy/")), "{without_target:?}");
+}
