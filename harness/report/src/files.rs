@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use recoup_model::result::RunResult;
+use recoup_model::{result::RunResult, trials::versions::Versions};
 
 /// The files that [`write_all`] writes, in order.
 pub const FILES: [&str; 4] = ["results.json", "junit.xml", "summary.md", "report.html"];
@@ -36,6 +36,17 @@ pub fn write_all(dir: &Path, run: &RunResult) -> Result<Vec<PathBuf>, ReportErro
     let texts = [crate::json(run)?, crate::junit(run)?, crate::summary(run), crate::html(run)];
     fs::create_dir_all(dir).map_err(|source| ReportError::File { path: dir.into(), source })?;
     FILES.iter().zip(texts).map(|(name, text)| replace_file(dir, name, &text)).collect()
+}
+
+/// Writes `versions.json`, `versions.md` and `versions.html` into a directory that exists.
+///
+/// # Errors
+/// If a file cannot be written.
+pub fn write_versions(dir: &Path, table: &Versions) -> Result<Vec<PathBuf>, ReportError> {
+    let json = serde_json::to_string_pretty(table)? + "\n";
+    let files =
+        [("versions.json", json), ("versions.md", crate::versions::markdown(table)), ("versions.html", crate::html::versions(table))];
+    files.iter().map(|(name, text)| replace_file(dir, name, text)).collect()
 }
 
 /// Writes a temporary file and renames it, so that nobody reads a partial file.

@@ -1,6 +1,4 @@
-//! The table of versions, as text, Markdown and JSON.
-
-use std::path::{Path, PathBuf};
+//! The table of versions, as text and Markdown.
 
 use recoup_model::{
     result::{Length, Verdicts},
@@ -8,9 +6,7 @@ use recoup_model::{
 };
 
 use crate::{
-    ReportError,
     figures::{SIMULATED, sentence},
-    html, replace_file,
     summary::{escape, head},
     terminal::{clean, wrap_at},
 };
@@ -19,17 +15,6 @@ use crate::{
 pub(crate) const LEGEND: &str = "A time is the median of the valid trials, with their range. ▲ is slower than the \
     version before it and ▼ is faster: every trial is beyond the limit that a baseline of the other would have. \
     With a question mark, there are fewer than five trials, and it may be chance.";
-
-/// Writes `versions.json`, `versions.md` and `versions.html` into a directory that exists.
-///
-/// # Errors
-/// If a file cannot be written.
-pub fn write_versions(dir: &Path, table: &Versions) -> Result<Vec<PathBuf>, ReportError> {
-    let json = serde_json::to_string_pretty(table)? + "\n";
-    let files =
-        [("versions.json", json), ("versions.md", markdown(table)), ("versions.html", html::versions(table))];
-    files.iter().map(|(name, text)| replace_file(dir, name, text)).collect()
-}
 
 /// What a reader must know before the times.
 pub(crate) fn cautions(table: &Versions) -> Vec<String> {
@@ -77,7 +62,7 @@ fn rows(table: &Versions) -> Vec<(bool, &str, Vec<String>)> {
     rows
 }
 
-fn markdown(table: &Versions) -> String {
+pub(crate) fn markdown(table: &Versions) -> String {
     let mut text = "## recoup: recovery times by version of Kubernetes\n\n".to_owned();
     text.extend(cautions(table).iter().map(|caution| format!("**{}**\n\n", escape(caution))));
     let versions: Vec<String> = table.versions.iter().map(|version| escape(version)).collect();

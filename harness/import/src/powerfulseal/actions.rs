@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{policy::Repeats, steps::wait};
+use super::repeats::Repeats;
 use crate::{
     draft::{Check, Fault, Item},
     faults::{Pods, node_named, on_node, one_namespace, with},
@@ -11,6 +11,10 @@ use crate::{
 };
 
 const NOTHING_FOUND: &str = "There, a match that finds nothing counts as success. Here, it is never a pass.";
+
+pub fn wait(settings: &Field<'_>) -> Read<Item> {
+    Ok(settings.at("seconds").seconds()?.unwrap_or_default().into())
+}
 
 /// How many of the matches the filters leave.
 #[derive(Clone, Copy, PartialEq)]

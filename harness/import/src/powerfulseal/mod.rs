@@ -2,6 +2,7 @@
 
 mod actions;
 mod policy;
+mod repeats;
 mod steps;
 
 pub use policy::{recognizes, translate};

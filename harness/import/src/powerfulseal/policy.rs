@@ -4,40 +4,11 @@ use std::{collections::BTreeSet, time::Duration};
 
 use serde_json::{Value, json};
 
-use super::steps;
+use super::{repeats::Repeats, steps};
 use crate::{
     draft::Draft,
     source::{Field, Read},
-    text::time,
 };
-
-/// The options of a watch that does what the policy's runner does.
-#[derive(Default)]
-pub struct Repeats {
-    /// How often each scenario runs; none for ever.
-    runs: Option<u32>,
-    /// The bounds of the pause after all scenarios have run.
-    pause: Option<[Duration; 2]>,
-    options: Vec<String>,
-    /// The options of a `dayTime` filter.
-    pub(super) times: Vec<String>,
-}
-
-impl Repeats {
-    pub fn arguments(self, scenarios: usize) -> Vec<String> {
-        let rounds = self
-            .runs
-            .iter()
-            .flat_map(|runs| ["--rounds".to_owned(), (*runs as usize * scenarios).max(1).to_string()]);
-        // A watch pauses after each scenario, so each gets its share.
-        let share = |pause: Duration| {
-            time(Duration::from_millis((pause.as_millis() / scenarios.max(1) as u128) as u64))
-        };
-        let interval =
-            self.pause.into_iter().flat_map(|pause| ["--interval".to_owned(), pause.map(share).join("..")]);
-        rounds.chain(interval).chain(self.options).chain(self.times).collect()
-    }
-}
 
 fn is_resource(root: &Field<'_>) -> bool {
     root.value["kind"] == "Scenario" && root.value["spec"]["steps"].is_array()

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use recoup_model::{cluster::objects::ObjectRef, faults::validate_manifest, suite::yaml::parse_manifests};
 
-use super::{actions, policy::Repeats};
+use super::{actions, repeats::Repeats};
 use crate::{
     draft::{Check, Draft, Fault, Item, Recovery},
     faults::{Pods, header, url, with},
@@ -16,7 +16,7 @@ pub fn add(draft: &mut Draft, step: &Field<'_>, repeats: &mut Repeats) {
     let key = step.only_entry().map_or("", |(key, _)| key);
     let settings = step.at(key);
     let translated = match key {
-        "wait" => wait(&settings).map(|wait| vec![wait]),
+        "wait" => actions::wait(&settings).map(|wait| vec![wait]),
         "probeHTTP" => probe(&settings).map(|check| vec![check]),
         "kubectl" => kubectl(&settings),
         "clone" => clone(&settings).map(|fault| vec![fault]),
@@ -30,10 +30,6 @@ pub fn add(draft: &mut Draft, step: &Field<'_>, repeats: &mut Repeats) {
     let only_checks = !actions.is_empty()
         && actions.iter().all(|action| action.entries().iter().all(|(key, _)| key.starts_with("check")));
     draft.add(step, key != "probeHTTP" && !only_checks, translated);
-}
-
-pub fn wait(settings: &Field<'_>) -> Read<Item> {
-    Ok(settings.at("seconds").seconds()?.unwrap_or_default().into())
 }
 
 fn probe(probe: &Field<'_>) -> Read<Item> {

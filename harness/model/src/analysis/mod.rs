@@ -8,6 +8,7 @@ pub(crate) mod milestone_time;
 pub(crate) mod node_stall;
 pub mod observer_stall;
 pub mod outage;
+mod series;
 pub(crate) mod state_rows;
 pub(crate) mod states;
 pub(crate) mod switched_off;

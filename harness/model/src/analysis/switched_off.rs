@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use super::timeline::{Series, Timeline, Trace};
+use super::series::Series;
 use crate::{
     cluster::observation::{Failure, FailureClass, Observation},
-    faults::Effect,
     record::event::Sample,
     suite::Pattern,
+    time::Offset,
 };
 
 /// After a node has started, its prober may run this long before it has routes to Services and pods.
@@ -21,21 +21,18 @@ fn sender(series: &Series) -> Option<(&str, &str)> {
     }
 }
 
-/// The steps that froze or switched off the node.
-fn steps<'t>(timeline: &'t Timeline, node: &'t str) -> impl Iterator<Item = &'t Trace> {
-    let stops = |effect: &Effect| matches!(effect, Effect::NodeHangs | Effect::NodeStops);
-    let hit = timeline.faults().filter_map(|(_, step, trace)| Some((step, trace?)));
-    let hit = hit.filter(move |(step, trace)| trace.targets.iter().any(|one| one == node) && step.has(stops));
-    hit.map(|(_, trace)| trace)
+/// A time in which a node was frozen or switched off.
+pub(crate) struct Stop<'t> {
+    pub(super) node: &'t str,
+    pub(super) started: Offset,
+    pub(super) undone: Option<Offset>,
 }
 
 /// The sample as a lost one, if its worker was off or had not yet got a first answer since.
-pub(super) fn as_lost(timeline: &Timeline, sample: &Sample) -> Option<Sample> {
-    let series = timeline.series.get(sample.stream as usize)?;
+pub(super) fn as_lost<'t>(series: &Series, stops: impl Iterator<Item = Stop<'t>>, sample: &Sample) -> Option<Sample> {
     let (_, node) = sender(series)?;
-    let is_off = steps(timeline, node).filter(|trace| sample.done >= trace.started).any(|trace| {
-        let undone = trace.undone.iter().filter(|(other, ..)| other == node).map(|(.., ended)| *ended).max();
-        undone.is_none_or(|undone| {
+    let is_off = stops.filter(|stop| stop.node == node && sample.done >= stop.started).any(|stop| {
+        stop.undone.is_none_or(|undone| {
             let is_starting = sample.failure.is_some()
                 && sample.sent <= undone.plus(STARTING)
                 && !series
@@ -52,22 +49,22 @@ pub(super) fn as_lost(timeline: &Timeline, sample: &Sample) -> Option<Sample> {
 }
 
 /// True if the stream's worker was off, and another worker sent the same requests throughout.
-fn is_replaced(timeline: &Timeline, series: &Series) -> bool {
-    let was_off = |node| steps(timeline, node).next().is_some();
+fn is_replaced(all: &[Series], stops: &[Stop<'_>], series: &Series) -> bool {
+    let was_off = |node: &str| stops.iter().any(|stop| stop.node == node);
     sender(series).is_some_and(|(name, node)| {
-        let mut others = timeline.series.iter().filter_map(sender);
+        let mut others = all.iter().filter_map(sender);
         was_off(node) && others.any(|(other, from)| other == name && !was_off(from))
     })
 }
 
 /// True if a pattern for all workers leaves out this stream. One that names its worker, as `@target` does, has it.
-pub(super) fn is_left_out(timeline: &Timeline, pattern: &Pattern, series: &Series) -> bool {
-    pattern.0.split_once('/').is_none_or(|(_, node)| node == "*") && is_replaced(timeline, series)
+pub(super) fn is_left_out(all: &[Series], stops: &[Stop<'_>], pattern: &Pattern, series: &Series) -> bool {
+    pattern.0.split_once('/').is_none_or(|(_, node)| node == "*") && is_replaced(all, stops, series)
 }
 
 /// A note on the streams that patterns for all workers leave out.
-pub(crate) fn describe(timeline: &Timeline) -> Option<String> {
-    let left_out = timeline.series.iter().filter(|series| is_replaced(timeline, series));
+pub(crate) fn describe(all: &[Series], stops: &[Stop<'_>]) -> Option<String> {
+    let left_out = all.iter().filter(|series| is_replaced(all, stops, series));
     let names: Vec<&str> = left_out.map(|series| series.stream.name.as_str()).collect();
     (!names.is_empty()).then(|| {
         format!("a fault stopped the worker of {}, so `*` stands for the other workers", names.join(", "))

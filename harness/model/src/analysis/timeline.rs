@@ -1,28 +1,27 @@
 //! The records of one experiment in order: a series of attempts per stream, and a trace per step.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
+pub use super::series::Series;
 use super::{
     application::History,
-    attempt::{Attempt, Outcome},
     leftovers,
     observer_stall::{Stalls, prober_node},
-    switched_off,
+    switched_off::{self, Stop},
 };
 use crate::{
     action::{NodeAction, ProcessId, ProcessState, ProxyWork},
     actions::Action,
     cluster::{
         membership::{Hashes, Membership},
-        observation::{ContainerState, Failure, FailureClass, Observation, Observed},
+        observation::{ContainerState, Failure, Observed},
         topology::{Fingerprint, Node, NodeRole},
     },
     faults::{Effect, Step, counts},
     maintenance::Task,
     plan::Plan,
-    probes::Stream,
     record::{
-        event::{ComponentWrite, Event, Phase, Record, RouteTime, Sample, SlowRequests, Stage, WatchEvent},
+        event::{ComponentWrite, Event, Phase, Record, RouteTime, SlowRequests, Stage, WatchEvent},
         load_slice::Slice,
         processors::Processors,
     },
@@ -34,73 +33,6 @@ use crate::{
 /// The answers of a series: when each was requested, when it arrived, and what it says.
 pub(crate) fn answers(series: &Series) -> impl DoubleEndedIterator<Item = (Offset, Offset, &Observed)> {
     series.attempts.iter().filter_map(|a| a.answer().map(|answer| (a.sent, a.done, answer)))
-}
-
-/// All attempts of one stream, in the order in which they were sent.
-#[derive(Clone, Debug)]
-pub struct Series {
-    /// The stream.
-    pub stream: Stream,
-    /// Its attempts.
-    pub attempts: Vec<Attempt>,
-    last: Option<Arc<Observed>>,
-}
-
-impl Series {
-    /// A stream without attempts.
-    pub fn new(stream: Stream) -> Series {
-        Series { stream, attempts: Vec::new(), last: None }
-    }
-
-    /// The attempts of several streams as one, which fails only while all of them do. It has the rate of the first.
-    pub(crate) fn merged(all: &[&Series]) -> Option<Series> {
-        let mut attempts: Vec<Attempt> = all.iter().flat_map(|series| series.attempts.clone()).collect();
-        attempts.sort_by_key(|attempt| attempt.sent);
-        Some(Series { attempts, ..Series::new(all.first()?.stream.clone()) })
-    }
-
-    /// When the last attempt was sent that had enough time for an answer before the end of observation.
-    pub(crate) fn last_awaited(&self, end: Offset) -> Offset {
-        end.minus(self.stream.rate.timeout.0)
-    }
-
-    /// Adds an attempt. Samples are recorded when they end, which is not the order in which they were sent.
-    pub fn push(&mut self, sample: &Sample, stalls: &mut Stalls) {
-        let outcome = match &sample.failure {
-            Some(Failure { class: FailureClass::Observer, .. }) => Outcome::Lost,
-            // A failed reading of metrics is missing data. Other probes show whether the component is down.
-            Some(_) if matches!(self.stream.observation, Observation::Metrics { .. }) => Outcome::Lost,
-            Some(failure) => Outcome::Bad(failure.class),
-            None => {
-                let answer = match (&sample.observed, &self.last) {
-                    (Some(answer), _) => Arc::new(answer.clone()),
-                    (None, Some(last)) => Arc::clone(last),
-                    (None, None) => Arc::new(Observed::Answered),
-                };
-                self.last = Some(Arc::clone(&answer));
-                let slow = self.stream.rate.slow.is_some_and(|slow| sample.done.since(sample.sent) > slow.0);
-                if slow { Outcome::Slow(answer) } else { Outcome::Good(answer) }
-            }
-        };
-        let Sample { due, sent, done, .. } = *sample;
-        let late = sent.plus(self.stream.rate.patience());
-        let operation = self.stream.observation.is_sequential();
-        let is_declared = matches!(self.stream.observation, Observation::Declared { .. });
-        let error =
-            sample.failure.as_ref().filter(|_| is_declared).map(|failure| failure.message.as_str().into());
-        let mut attempt =
-            Attempt { due, sent, done, late, stalled: Duration::ZERO, operation, outcome, error };
-        stalls.apply(&mut attempt, &self.stream.rate);
-        let at = self.attempts.iter().rposition(|other| other.sent <= attempt.sent).map_or(0, |n| n + 1);
-        self.attempts.insert(at, attempt);
-    }
-
-    /// Applies a stall to earlier attempts: it may be recorded after those that it delayed.
-    fn apply_again(&mut self, since: Offset, stalls: &mut Stalls) {
-        let longest = self.stream.rate.timeout.0 * 2;
-        let recent = self.attempts.iter_mut().rev().take_while(|one| one.sent.plus(longest) >= since);
-        recent.for_each(|attempt| stalls.apply(attempt, &self.stream.rate));
-    }
 }
 
 /// A moment with a lower bound.
@@ -265,7 +197,8 @@ impl Timeline {
         leftovers::push(&mut self.snapshots, &record.event);
         match &record.event {
             Event::Sample(sample) => {
-                let lost = switched_off::as_lost(self, sample);
+                let series = self.series.get(sample.stream as usize);
+let lost = series.and_then(|series| switched_off::as_lost(series, self.stops(), sample));
                 let sample = lost.as_ref().unwrap_or(sample);
                 let series = usize::try_from(sample.stream).ok().and_then(|n| self.series.get_mut(n));
                 series.into_iter().for_each(|series| series.push(sample, &mut self.stalls));
@@ -433,6 +366,18 @@ impl Timeline {
         numbered.filter(|(_, step)| step.is_fault()).map(|(n, step)| (n, step, self.steps.get(&n)))
     }
 
+    /// Each time that a fault froze a node or switched it off.
+    pub(crate) fn stops(&self) -> impl Iterator<Item = Stop<'_>> {
+        let stops = |effect: &Effect| matches!(effect, Effect::NodeHangs | Effect::NodeStops);
+        let traces = self.faults().filter_map(move |(_, step, trace)| trace.filter(|_| step.has(stops)));
+        traces.flat_map(|trace| {
+            trace.targets.iter().map(move |node| {
+                let undone = trace.undone.iter().filter(|(other, ..)| other == node);
+                Stop { node, started: trace.started, undone: undone.map(|(.., ended)| *ended).max() }
+            })
+        })
+    }
+
     /// The steps from which times are measured. Request load during another fault is only background.
     fn decisive(&self) -> impl Iterator<Item = (&Step, Option<&Trace>)> {
         let steps = &self.plan.steps;
@@ -464,7 +409,8 @@ impl Timeline {
         others.retain(|node| !hit.contains(node));
         let fitting =
             self.series.iter().filter(|series| pattern.fits(&series.stream.name, &targets, &others));
-        fitting.filter(|series| !switched_off::is_left_out(self, pattern, series)).collect()
+        let stops: Vec<Stop<'_>> = self.stops().collect();
+        fitting.filter(|series| !switched_off::is_left_out(&self.series, &stops, pattern, series)).collect()
     }
 
     /// Like [`Timeline::matching`], but requires at least one series.

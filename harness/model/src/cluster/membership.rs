@@ -8,6 +8,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
+pub use super::data_hash::DataHash;
 use super::{
     observation::Failure,
     topology::{Node, NodeRole},
@@ -64,18 +65,6 @@ pub struct Membership {
     /// Why it could not be read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<Failure>,
-}
-
-/// A member's hash of all keys and values between two revisions (`HashKV`).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct DataHash {
-    /// The revision up to which the history is compacted.
-    pub compacted: i64,
-    /// The last revision that is hashed.
-    pub revision: i64,
-    /// The hash.
-    pub hash: u32,
 }
 
 /// The hash of each member, or why it has not given one, by node.

@@ -2,6 +2,7 @@
 
 pub mod application;
 pub mod configuration;
+mod data_hash;
 pub mod membership;
 pub mod metrics;
 pub mod objects;

@@ -18,7 +18,6 @@ macro_rules! target_and_duration {
 }
 
 mod apply;
-mod chart;
 mod clone;
 mod container_down;
 mod cordon;

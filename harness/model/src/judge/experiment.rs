@@ -259,7 +259,7 @@ impl LiveJudge {
                 .chain(membership)
                 .chain(timeline.stalls.describe())
                 .chain(describe_resent(timeline))
-                .chain(switched_off::describe(timeline))
+                .chain(switched_off::describe(&timeline.series, &timeline.stops().collect::<Vec<_>>()))
                 .chain(readings::describe_silent(timeline))
                 .collect(),
         };

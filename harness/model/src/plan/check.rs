@@ -22,11 +22,7 @@ use crate::{
 
 const ZERO: &str = "must be longer than 0 s";
 
-pub(crate) fn name(name: &str, path: &str, found: &mut Findings<'_>) {
-    let allowed = name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-');
-    let bad = !allowed || name.is_empty() || name.starts_with('-') || name.ends_with('-');
-    found.refuse(bad, path, format!("{name:?}: use lower-case letters, digits and dashes"));
-}
+pub(crate) use crate::suite::names::name;
 
 /// Rates are above zero, and the baseline is long enough.
 pub(crate) fn probes(spec: &ExperimentSpec, found: &mut Findings<'_>) {

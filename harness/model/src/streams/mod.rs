@@ -192,7 +192,7 @@ pub(crate) fn check(streams: &Streams, at: &str, found: &mut Findings<'_>) {
     let mut changed = Vec::new();
     for (name, stream) in streams {
         let at = format!("{at}{name}");
-        crate::plan::check::name(name, &at, found);
+        crate::suite::names::name(name, &at, found);
         found.refuse(
             !is_declared(name),
             &at,
@@ -213,5 +213,5 @@ pub(crate) fn resolve_paths(streams: &mut Streams, file: &str) {
         let tls = http.as_mut().map(|http| &mut http.tls).or(grpc.as_mut().map(|grpc| &mut grpc.tls));
         tls?.as_mut()?.ca.as_mut()
     });
-    files.for_each(|path| *path = crate::suite::beside(file, path));
+    files.for_each(|path| *path = crate::suite::names::beside(file, path));
 }

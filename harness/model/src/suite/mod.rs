@@ -3,6 +3,7 @@
 mod assertion;
 mod expects;
 mod gameday;
+pub(crate) mod names;
 mod setup;
 pub mod yaml;
 
@@ -13,11 +14,11 @@ pub use assertion::{
 pub(crate) use expects::check;
 pub use expects::{CONTAINERS, ContainerRestarts, Expected};
 pub use gameday::GameDay;
+pub use names::beside;
 pub use setup::SetupStep;
 
 use std::{
     collections::BTreeMap,
-    path::{Path, PathBuf},
 };
 
 use schemars::JsonSchema;
@@ -38,12 +39,6 @@ pub const API_VERSION: &str = "recoup/v1";
 /// True if `profile` is the path of a kind configuration, and not the name of a built-in profile.
 pub fn is_kind_config(profile: &str) -> bool {
     profile.contains('/') || profile.ends_with(".yaml") || profile.ends_with(".yml")
-}
-
-/// A path in a suite, as seen from the folder from which the suite's `file` was named.
-pub fn beside(file: &str, path: &str) -> String {
-    let joined = Path::new(".").join(Path::new(file).parent().unwrap_or(Path::new(""))).join(path);
-    joined.components().collect::<PathBuf>().display().to_string()
 }
 
 /// The key in YAML of an enum's variant.

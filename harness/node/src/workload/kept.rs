@@ -85,7 +85,7 @@ mod tests {
     use std::net::TcpListener;
 
     use super::*;
-    use crate::workload::http::{read_head, serve};
+    use crate::workload::{http::read_head, server::serve};
 
     fn fetch_often(address: SocketAddr) -> Vec<Fetched> {
         (0..4).map(|_| fetch(address, "host", "/", Duration::from_secs(5))).collect()

@@ -10,6 +10,7 @@ mod dns;
 mod fetch;
 mod http;
 mod kept;
+mod server;
 mod tunnel;
 mod websocket;
 mod websocket_server;
@@ -77,7 +78,7 @@ pub fn on_node(port: u16) -> Result<SocketAddr> {
 fn listen(addresses: &[SocketAddr], handler: impl Fn(&str) -> Answer + Send + Sync + 'static) -> Result<()> {
     let listener =
         TcpListener::bind(addresses).map_err(|error| format!("listen on {addresses:?}: {error}"))?;
-    http::serve(&listener, MAX_CONNECTIONS, handler)
+    server::serve(&listener, MAX_CONNECTIONS, handler)
 }
 
 /// Answers `/`, and `/fetch/IP:PORT/MILLIS&token=T` with the result of a request to that address. The path has no
@@ -180,7 +181,7 @@ mod tests {
             let listener = TcpListener::bind("127.0.0.1:0").unwrap();
             let address = listener.local_addr().unwrap();
             thread::spawn(move || {
-                http::serve(&listener, 4, |target| answer_as_workload("me", &hash_token("t"), target))
+                server::serve(&listener, 4, |target| answer_as_workload("me", &hash_token("t"), target))
             });
             address
         };
@@ -244,7 +245,7 @@ mod tests {
         let start = |handler: fn(&str) -> Answer| {
             let listener = TcpListener::bind("127.0.0.1:0").unwrap();
             let address = listener.local_addr().unwrap();
-            thread::spawn(move || http::serve(&listener, 8, handler));
+            thread::spawn(move || server::serve(&listener, 8, handler));
             address
         };
         let prober = start(|target| answer_as_prober(&hash_token("t"), target));

@@ -56,7 +56,7 @@ mod tests {
     use std::{io::BufReader, net::TcpListener, thread};
 
     use super::*;
-    use crate::workload::{http::serve, websocket_server::answer_pings};
+    use crate::workload::{server::serve, websocket_server::answer_pings};
 
     fn pings(address: SocketAddr) -> Vec<String> {
         let ping = |_| ping(address, "host", "/", Duration::from_secs(5)).class;

@@ -7,7 +7,8 @@ use serde_yaml::{DuplicateKeyPolicy, Error};
 
 use super::{
     Problem, SuiteError,
-    scan::{Node, Place, Shape, Weight, indent_quoted, scan},
+    node::{Node, Place, Shape},
+    scan::{Weight, indent_quoted, scan},
     text, wording,
 };
 use crate::{limits, remedy::Remedy, similar::similar};

@@ -5,6 +5,7 @@
 mod document;
 mod findings;
 mod foreign;
+mod node;
 mod problem;
 mod scan;
 mod text;

@@ -4,40 +4,11 @@ use std::{collections::BTreeMap, ops::Range};
 
 use serde_yaml::granit_parser::{ErrorKind, Event, Options, Parser, ScalarStyle};
 
-use super::{text::straightened, wording};
+use super::{node::{Node, Place, Shape}, text::straightened, wording};
 use crate::{figure, limits};
-
-/// Line and column, from 1.
-pub(super) type Place = (usize, usize);
 
 /// Fields below a longer path get that path: every one of them holds a copy.
 const LONGEST_PATH: usize = 300;
-
-/// A value, with its key if it has one.
-pub(super) struct Node {
-    pub path: String,
-    /// The place of the entry: of its key, or of a list item's value.
-    pub at: Place,
-    /// The place of the value, and its bytes.
-    pub value_at: Place,
-    pub bytes: Range<usize>,
-    /// The place of the entry's end.
-    pub end: Place,
-    pub shape: Shape,
-}
-
-/// What a value is.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Shape {
-    /// Nothing, `~` or `null`.
-    Empty,
-    /// A word, a number or a text.
-    Single(String),
-    List,
-    Fields,
-    /// An alias, or a single value with a tag.
-    Other,
-}
 
 /// How much there is when aliases are written out.
 #[derive(Clone, Copy, Default)]

@@ -2,7 +2,7 @@
 
 use serde_yaml::Error;
 
-use super::scan::{Node, Shape};
+use super::node::{Node, Shape};
 use crate::{limits, similar::choices};
 
 /// For a list or a mapping in place of a field's name, which is how YAML reads `{{ .Values.x }}`.

@@ -6,7 +6,7 @@ use recoup_action::action::ActionReport;
 use serde_json::json;
 
 use super::{
-    member::Layout,
+    layout::Layout,
     work::{changed, insist},
 };
 use crate::{

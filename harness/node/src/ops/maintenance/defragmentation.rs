@@ -6,7 +6,7 @@ use recoup_action::{action::ActionReport, figure};
 use serde_json::json;
 
 use super::{
-    member::{Identity, Layout, ask},
+    layout::Layout, member::{Identity, ask},
     work::{changed, finally},
 };
 use crate::{

@@ -1,8 +1,7 @@
-//! The node's etcd member: where its data is, and who it is among the others.
+//! The node's etcd member: who it is among the others.
 
 use std::fs;
 
-use recoup_action::action::Process;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -10,31 +9,7 @@ use super::work::file;
 use crate::{
     etcd::{LOCAL, TIMEOUT, parse_number, send},
     node::{Node, Result, create_folder_of, to_json, with_path, write},
-    ops::{
-        static_pod::{held_manifest, manifest},
-        static_pod_flags::flag_value,
-    },
 };
-
-/// The member's folders. kubeadm mounts its data folder at the same path in its container.
-pub struct Layout {
-    /// Its data.
-    pub data: String,
-    /// A folder of recoup's beside that.
-    pub scratch: String,
-    /// The place of the data from before a procedure.
-    pub former: String,
-}
-
-impl Layout {
-    pub fn read(node: &Node) -> Result<Layout> {
-        let text = node.text(&manifest(Process::Etcd)).or_else(|| node.text(&held_manifest(Process::Etcd)));
-        let folder = text.as_deref().and_then(|text| flag_value(text, "data-dir"));
-        let folder = folder.ok_or("this node has no manifest of etcd with --data-dir")?;
-        let scratch = format!("{folder}/recoup");
-        Ok(Layout { data: format!("{folder}/member"), former: format!("{scratch}/former"), scratch })
-    }
-}
 
 /// Renames a file or folder of the node.
 pub fn rename(node: &Node, from: &str, to: &str) -> Result<()> {

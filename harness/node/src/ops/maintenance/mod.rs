@@ -4,6 +4,7 @@ mod api_server;
 mod corruption;
 mod defragmentation;
 mod keys;
+mod layout;
 mod member;
 mod replacement;
 mod restore;

@@ -6,7 +6,7 @@ use recoup_action::action::{ActionReport, Process};
 use serde_json::{Value, json};
 
 use super::{
-    member::{Identity, Layout, Listed, ask, list, rename},
+    layout::Layout, member::{Identity, Listed, ask, list, rename},
     work::{changed, finally, insist, remove_tree},
 };
 use crate::{

@@ -7,7 +7,7 @@ use recoup_node::SHARED;
 use serde_json::json;
 
 use super::{
-    member::{Identity, Layout, rename},
+    layout::Layout, member::{Identity, rename},
     work::{changed, remove_tree},
 };
 use crate::{

@@ -5,7 +5,7 @@ use std::{fs, io, os::unix::fs::DirBuilderExt as _, path::Path, time::Duration};
 use recoup_action::{action::ActionReport, maintenance::Condition};
 use recoup_node::{DOUBT, WORK};
 
-use super::member::Layout;
+use super::layout::Layout;
 use crate::node::{Node, Result, remove_file, with_path, write};
 
 /// The path of a procedure's file.

@@ -1,20 +1,16 @@
+//! The settings of an `apply`, and the creation of its objects.
+
 use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{
-    AT_ONCE, Declared, Effect, EvidenceCheck, Fault, Injection, Site, all, chart,
-    manifests::{
-        header, is_automatic, is_installed, is_namespaced_by, needs_back_end, rank, validate_manifest,
-    },
-    shown,
-};
 use crate::{
     actions::{Action, ApiAction, Awaited, Change, Found, Helm, MARK, Part, PatchKind, Release, merge_patch},
-    cluster::objects::{ObjectRef, is_name},
+    cluster::objects::ObjectRef,
     defaults::seconds,
+    faults::{AT_ONCE, Declared, EvidenceCheck, Injection, Site, manifests::{is_automatic, is_installed, is_namespaced_by, rank}, shown},
     time::Span,
 };
 
@@ -102,7 +98,7 @@ impl Apply {
     }
 
     /// The manifests beside the chart, in the order in which they are created.
-    fn own_manifests(&self) -> Vec<&Value> {
+    pub(super) fn own_manifests(&self) -> Vec<&Value> {
         let mut all: Vec<&Value> = self.loaded.iter().flatten().chain(&self.objects).collect();
         all.retain(|manifest| is_installed(manifest));
         all.sort_by_key(|manifest| rank(manifest));
@@ -193,7 +189,7 @@ pub(super) fn evidence(site: &Site<'_>, object: &ObjectRef, manifest: &Value) ->
 }
 
 /// The creation of an object with the step's mark, and its undo.
-pub(super) fn create(
+pub(crate) fn create(
     site: &Site<'_>,
     object: &ObjectRef,
     manifest: &Value,
@@ -216,95 +212,10 @@ pub(super) fn create(
 }
 
 /// Evidence that an object exists.
-pub(super) fn exists(site: &Site<'_>, object: &ObjectRef) -> EvidenceCheck {
+pub(crate) fn exists(site: &Site<'_>, object: &ObjectRef) -> EvidenceCheck {
     let read = ApiAction::Get { object: object.clone(), part: Part::Whole };
     EvidenceCheck::of_api(site.node, format!("{object} exists"), read, AT_ONCE, |seen| {
         shown(seen.found.now.is_some())
     })
 }
 
-impl Fault for Apply {
-    fn duration(&self) -> Option<Span> {
-        self.duration
-    }
-
-    fn set_up(&self) -> Span {
-        self.within
-    }
-
-    fn effects(&self) -> Vec<Effect> {
-        Effect::Objects.with(&self.effects)
-    }
-
-    fn needs_real(&self) -> Option<&'static str> {
-        Some(super::OBJECTS)
-    }
-
-    fn describe(&self, _nodes: &str) -> String {
-        let inline = self.objects.iter().map(|manifest| ObjectRef::of_manifest(manifest, None).to_string());
-        let chart = self.helm.iter().map(|helm| format!("the chart {}", helm.chart));
-        let sources: Vec<String> =
-            self.files.iter().chain(&self.kustomize).cloned().chain(chart).chain(inline).collect();
-        format!("{} applied{}", sources.join(", "), super::lasting(self.duration))
-    }
-
-    fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
-        let nothing = self.files.is_empty()
-            && self.objects.is_empty()
-            && self.kustomize.is_none()
-            && self.helm.is_none();
-        refuse(nothing, "", "one of `files`, `objects`, `kustomize` and `helm` is needed");
-        refuse(self.within.0.is_zero(), ".within", "must be longer than 0 s");
-        refuse(!is_name(self.namespace()), ".namespace", "is no namespace's name");
-        refuse(
-            self.helm.as_ref().is_some_and(|helm| !Release::is_name(&helm.release)),
-            ".helm.release",
-            "must have at most 53 lower-case letters, digits, `-` and `.`",
-        );
-        for (n, awaited) in self.until.iter().enumerate() {
-            let is_status = |text: &str| ["true", "false", "unknown"].contains(&&*text.to_lowercase());
-            refuse(
-                awaited.condition().is_some_and(|(kind, status)| kind.is_empty() || !is_status(status)),
-                &format!(".until[{n}].condition"),
-                "must be the type of a condition, as in `Available` or `Degraded=False`",
-            );
-        }
-        for (n, manifest) in self.objects.iter().enumerate() {
-            if let Err(why) = validate_manifest(manifest) {
-                refuse(true, &format!(".objects[{n}]"), &why);
-            }
-        }
-    }
-
-    fn phases(&self) -> u32 {
-        if self.helm.is_some() { chart::PHASES } else { 1 }
-    }
-
-    fn reads(&self, site: &Site<'_>) -> Vec<ApiAction> {
-        let find = |manifest: &Value| ApiAction::Find {
-            // What the first phase has created is not compared again.
-            manifest: if site.phase == 0 || needs_back_end(manifest) {
-                manifest.clone()
-            } else {
-                header(manifest)
-            },
-            namespace: self.namespace().to_owned(),
-        };
-        let render = chart::Chart::of(self).map(|chart| chart.read(site));
-        self.own_manifests().into_iter().map(find).chain(render).collect()
-    }
-
-    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
-        let found = site.found.iter().map(|report| &report.found);
-        let own: Vec<Wanted<'_>> = self.own_manifests().into_iter().zip(found).collect();
-        let mut injection = match chart::Chart::of(self) {
-            Some(chart) => chart.injection(site, &own)?,
-            None => self.application(site, &own)?,
-        };
-        if !self.until.is_empty() && site.phase + 1 == self.phases() {
-            let awaited = self.until.clone();
-            injection.actions.extend(all([ApiAction::AwaitConditions { awaited, within: self.within }]));
-        }
-        Ok(injection)
-    }
-}

@@ -4,14 +4,11 @@
 
 use serde_json::Value;
 
-use super::{
-    Apply, Injection, Site, all,
-    apply::{Wanted, evidence},
-    manifests::{hook_events, is_installed, needs_back_end},
-};
+use super::objects::{Apply, Wanted, evidence};
 use crate::{
     actions::{ApiAction, ChartPart, Helm, MARK, Release, Rendered},
     cluster::objects::ObjectRef,
+    faults::{Injection, Site, all, manifests::{hook_events, is_installed, needs_back_end}},
 };
 
 /// One for each [`ChartPart`].

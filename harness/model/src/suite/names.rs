@@ -1,0 +1,18 @@
+//! Names and paths in the files that users write.
+
+use std::path::{Path, PathBuf};
+
+use super::yaml::Findings;
+
+pub(crate) fn name(name: &str, path: &str, found: &mut Findings<'_>) {
+    let allowed = name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-');
+    let bad = !allowed || name.is_empty() || name.starts_with('-') || name.ends_with('-');
+    found.refuse(bad, path, format!("{name:?}: use lower-case letters, digits and dashes"));
+}
+
+/// A path in a suite, as seen from the folder from which the suite's `file` was named.
+pub fn beside(file: &str, path: &str) -> String {
+    let joined = Path::new(".").join(Path::new(file).parent().unwrap_or(Path::new(""))).join(path);
+    joined.components().collect::<PathBuf>().display().to_string()
+}
+
