@@ -166,11 +166,6 @@ fn stays_with_one_server(experiment: &ExperimentResult, stream: &StreamResult, w
         && others.any(|other| outages_since(other, fault).all(is_short))
 }
 
-/// True if every request of this outage was answered, but late.
-fn is_slow(outage: &Outage) -> bool {
-    matches!(&*outage.reasons, [(reason, _)] if reason == "slow")
-}
-
 /// The longest outage since the fault that users of the cluster noticed, as a clause. Failed requests come before slow
 /// ones, which are named too if they lasted much longer.
 fn user_outage(experiment: &ExperimentResult, views: &[(&str, &str)]) -> Option<String> {
@@ -182,7 +177,7 @@ fn user_outage(experiment: &ExperimentResult, views: &[(&str, &str)]) -> Option<
             let outages =
                 streams.flat_map(|stream| outages_since(stream, fault).map(move |outage| (stream, outage)));
             let (stream, worst) = outages
-                .filter(|(_, outage)| is_slow(outage) == slow)
+                .filter(|(_, outage)| outage.is_slow() == slow)
                 .max_by_key(|(_, outage)| length(outage))?;
             Some((length(worst), describe_outage(experiment, stream, worst, what)))
         })
@@ -201,7 +196,7 @@ const CALM: Duration = Duration::from_secs(5);
 /// The worst time in which the stream failed again and again, as in `50 % of 20 s`, if its `worst` outage understates that.
 fn on_and_off(experiment: &ExperimentResult, stream: &StreamResult, worst: &Outage) -> Option<String> {
     let ended = experiment.ended;
-    let alike = outages_since(stream, fault_time(experiment)).filter(|one| is_slow(one) == is_slow(worst));
+    let alike = outages_since(stream, fault_time(experiment)).filter(|one| one.is_slow() == worst.is_slow());
     let all: Vec<&Outage> = alike.collect();
     let down = |run: &[&Outage]| run.iter().map(|one| one.length(ended)).sum::<Duration>();
     let runs = all.chunk_by(|one, next| next.start().since(one.end().unwrap_or(ended)) < CALM);
@@ -220,7 +215,7 @@ fn describe_outage(
     worst: &Outage,
     what: &str,
 ) -> String {
-    let (mut what, counted) = match is_slow(worst) {
+    let (mut what, counted) = match worst.is_slow() {
         true => (what.replacen("no ", "slow ", 1).replace("failed", "were slow"), "were slow"),
         false => (what.to_owned(), "failed"),
     };
@@ -235,7 +230,7 @@ fn describe_outage(
         return format!("{what} for {share}, at most {length} at a time{ended}{error}");
     }
     let outages = outages_since(stream, fault_time(experiment));
-    let number: u64 = outages.filter(|one| is_slow(one) || !is_slow(worst)).map(|outage| outage.failed).sum();
+    let number: u64 = outages.filter(|one| one.is_slow() || !worst.is_slow()).map(|outage| outage.failed).sum();
     let all = if number > 2 * worst.failed { format!(" ({number} {counted} in all)") } else { String::new() };
     format!("{what} for {length}{ended}{all}{error}")
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{
     attempt::{Attempt, Outcome},
-    outage::{outages, resolution},
+    outage::{outages, outages_since, resolution},
     states,
     timeline::{BoundedTime, MilestoneOutcome, Series, Timeline},
 };
@@ -69,17 +69,10 @@ fn first_step(since: Since) -> u32 {
     }
 }
 
-/// The outages that lasted into the time after the fault.
-fn since_fault(series: &Series, fault: BoundedTime) -> Vec<Outage> {
-    let mut all = outages(&series.attempts);
-    all.retain(|outage| outage.lasts_until(fault.low));
-    all
-}
-
 /// The outages that a milestone is about. One that began only after the undo is not counted from the fault, and one
 /// that was over by then is not counted from the undo.
 fn relevant_outages(timeline: &Timeline, series: &Series, since: Since, fault: BoundedTime) -> Vec<Outage> {
-    let mut all = since_fault(series, fault);
+    let mut all = outages_since(&series.attempts, fault.low);
     // A killed process restarts by itself: there is no undo whose effects could be separated.
     let undo = timeline.undo().filter(|_| timeline.faults().all(|(_, step, _)| step.duration().is_some()));
     if let Some(undo) = undo {
@@ -101,7 +94,7 @@ fn fails(
     let failures = matching.iter().filter_map(|series| {
         let failed = series.attempts.iter().filter(|attempt| attempt.bad()).map(Attempt::known_at);
         let at = failed.filter(|at| *at >= fault.low).min()?;
-        let outage = since_fault(series, fault).into_iter().next()?;
+        let outage = outages_since(&series.attempts, fault.low).into_iter().next()?;
         Some(BoundedTime { low: outage.start_low.max(fault.low), at })
     });
     let first = failures.min_by_key(|failure| failure.at);

@@ -8,6 +8,7 @@ pub(crate) mod milestone_time;
 pub(crate) mod node_stall;
 pub mod observer_stall;
 pub mod outage;
+pub mod outage_detector;
 mod series;
 pub(crate) mod state_rows;
 pub(crate) mod states;

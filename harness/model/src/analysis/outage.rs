@@ -31,6 +31,16 @@ pub fn outages(attempts: &[Attempt]) -> Vec<Outage> {
     outages_until(attempts, |_| false)
 }
 
+/// The [`outages`] that had not ended before a moment, such as the start of a fault.
+pub(crate) fn outages_since(attempts: &[Attempt], moment: Offset) -> Vec<Outage> {
+    outages(attempts).into_iter().filter(|outage| outage.lasts_until(moment)).collect()
+}
+
+/// The length of the longest of [`outages_since`]; one that has not ended lasts until `end`.
+pub(crate) fn longest_since(attempts: &[Attempt], moment: Offset, end: Offset) -> Duration {
+    outages_since(attempts, moment).iter().map(|outage| outage.length(end)).max().unwrap_or_default()
+}
+
 /// Like [`outages`], but an attempt for which `ends` is true is the last of its outage.
 fn outages_until(attempts: &[Attempt], ends: fn(&Attempt) -> bool) -> Vec<Outage> {
     let counted: Vec<&Attempt> = attempts.iter().filter(|attempt| attempt.outcome != Outcome::Lost).collect();
@@ -128,7 +138,7 @@ fn outage(before: &[&Attempt], bad: &[&Attempt], after: &[&Attempt], usual: Dura
     for attempt in bad {
         let reason = match &attempt.outcome {
             Outcome::Bad(class) => class.to_string(),
-            _ => "slow".to_owned(),
+            _ => Outage::SLOW.to_owned(),
         };
         *counts.entry(reason).or_default() += 1;
     }

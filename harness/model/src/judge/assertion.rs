@@ -204,7 +204,7 @@ fn check_outage(
     let count = if outage.failed == 1 { "1 attempt" } else { &format!("{} attempts", outage.failed) };
     let sent = if before { " sent before the fault" } else { "" };
     let stalled = stalled.map(|stalled| format!("; {stalled}")).unwrap_or_default();
-    let is_slow = reasons == ["slow"];
+    let is_slow = outage.is_slow();
     let what = match timeline.plan.outage_of(observation) {
         _ if settings.together => format!("all of {} failed at once for", settings.of.0),
         Some(_) if is_slow && !observation.is_sequential() => {

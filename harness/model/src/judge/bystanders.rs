@@ -12,7 +12,7 @@ use crate::{
     action::Process,
     analysis::{
         metrics::readings,
-        outage::outages,
+        outage::longest_since,
         states::{lease_holders, leases, member_node, member_nodes, members, node_lists, pod_lists},
         timeline::{BoundedTime, Series, Timeline, Trace, answers},
     },
@@ -290,7 +290,6 @@ fn restarts(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
 /// The longest time in which an API server, or all of them, accepted no write.
 fn longest_without_writes(timeline: &Timeline, fault: BoundedTime) -> Duration {
     let writes = |series: &&Series| matches!(series.stream.observation, Observation::ApiWrite { .. });
-    let all = timeline.series.iter().filter(writes).flat_map(|series| outages(&series.attempts));
-    let since = all.filter(|outage| outage.lasts_until(fault.low));
-    since.map(|outage| outage.length(timeline.ended())).max().unwrap_or_default()
+    let all = timeline.series.iter().filter(writes);
+    all.map(|series| longest_since(&series.attempts, fault.low, timeline.ended())).max().unwrap_or_default()
 }

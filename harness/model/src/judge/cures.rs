@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::{
     action::Process,
-    analysis::{outage::outages, timeline::Timeline},
+    analysis::{outage::longest_since, timeline::Timeline},
     cluster::{
         observation::{Endpoint, Observation},
         safeguard::Safeguard,
@@ -24,8 +24,7 @@ fn write_outages(timeline: &Timeline) -> Vec<(&String, Duration)> {
         let Observation::ApiWrite { via: Endpoint::Node(node), .. } = &series.stream.observation else {
             return None;
         };
-        let since = outages(&series.attempts).into_iter().filter(|outage| outage.lasts_until(fault.low));
-        Some((node, since.map(|outage| outage.length(timeline.ended())).max().unwrap_or_default()))
+        Some((node, longest_since(&series.attempts, fault.low, timeline.ended())))
     });
     each.collect()
 }

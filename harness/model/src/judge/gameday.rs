@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{LiveJudge, precondition::decisive};
 use crate::{
     analysis::{
-        outage::outages,
+        outage::outages_since,
         timeline::{Series, Timeline},
     },
     result::{AssertionResult, Debrief, ExperimentResult, Outage, Remark, RemarkKind, Verdict},
@@ -29,10 +29,7 @@ pub enum Users {
 
 /// Each of the users' streams with its outages since the fault.
 fn users(timeline: &Timeline, fault: Offset) -> Vec<(&Series, Vec<Outage>)> {
-    let since = |series: &Series| {
-        outages(&series.attempts).into_iter().filter(|one| one.lasts_until(fault)).collect()
-    };
-    decisive(timeline).into_iter().map(|series| (series, since(series))).collect()
+    decisive(timeline).into_iter().map(|series| (series, outages_since(&series.attempts, fault))).collect()
 }
 
 impl LiveJudge {

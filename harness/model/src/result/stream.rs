@@ -80,6 +80,14 @@ pub struct Outage {
 }
 
 impl Outage {
+    /// The key of late answers among its `reasons`.
+    pub(crate) const SLOW: &str = "slow";
+
+    /// True if every request was answered, but late.
+    pub fn is_slow(&self) -> bool {
+        matches!(&*self.reasons, [(reason, _)] if reason == Outage::SLOW)
+    }
+
     /// The estimated start.
     pub fn start(&self) -> Offset {
         self.likely_start.unwrap_or(self.from)
