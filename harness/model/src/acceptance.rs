@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     defaults::number,
     limits,
-    result::{ExperimentResult, Verdict},
+    result::{ExperimentResult, Kind, Verdict},
     suite::{
         Metadata,
         yaml::{self, Findings, SuiteError},
@@ -137,8 +137,7 @@ pub fn selects(wanted: &str, id: &str) -> bool {
     id.strip_prefix(wanted.trim_end_matches('/')).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
-/// The prefix of the skip reason for an experiment that could have run.
-pub const LEFT_OUT: &str = "stopped by --fail-fast";
+pub use crate::result::former_reasons::LEFT_OUT;
 
 /// The answer to a question.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -184,10 +183,10 @@ impl AcceptanceSpec {
             };
             let results: Vec<&ExperimentResult> = results.iter().filter(selected).collect();
             let any = |verdict| results.iter().any(|result| result.verdict == verdict);
-            let mut reasons = results.iter().flat_map(|result| &result.reasons);
+            let mut reasons = results.iter().flat_map(|result| result.typed_reasons());
             let answer = if any(Verdict::Fail) {
                 Answer::No
-            } else if any(Verdict::Inconclusive) || reasons.any(|reason| reason.starts_with(LEFT_OUT)) {
+            } else if any(Verdict::Inconclusive) || reasons.any(|reason| reason.kind() == Kind::LeftOut) {
                 Answer::Unclear
             } else if any(Verdict::Pass) {
                 Answer::Yes

@@ -135,7 +135,7 @@ impl<'a> Blocks<'a> {
             let failed = experiment.verdict == Verdict::Fail;
             let reasons = figures::further_reasons(experiment).into_iter();
             let reasons = reasons.filter(|reason| !figures::is_summarized_milestone(experiment, reason));
-            let reasons = reasons.map(|reason| format!("- {reason}"));
+            let reasons = reasons.map(|reason| format!("- {}", reason.text));
             // The reason of a regression has the times of its tries.
             let confirming = !figures::regressions(experiment).is_empty();
             let texts = std::iter::once(summary).chain(reasons).chain(earlier.filter(|_| !confirming));

@@ -7,7 +7,7 @@ use recoup_model::{
     figure,
     remedy::Remedy,
     result::{
-        BASELINE, BYSTANDER, Cure, ExperimentResult, FaultWindow, Measure, MilestoneResult, Outage,
+        Kind, Reason, Topic, BYSTANDER, Cure, ExperimentResult, FaultWindow, Measure, MilestoneResult, Outage,
         RunResult, StreamResult, Verdict, Verdicts,
     },
     streams::is_declared,
@@ -309,13 +309,16 @@ pub(crate) fn declared_outages(experiment: &ExperimentResult) -> Vec<String> {
 
 pub(crate) use recoup_model::{figure::duration, trials::simulated};
 
+/// A reason as it reads best by itself. The name of a `gap` is a pattern, and its detail a sentence.
+pub(crate) fn words(reason: &Reason) -> &str {
+    if reason.kind() == Kind::Gap { reason.detail() } else { &reason.text }
+}
+
 /// Summarizes an experiment in one sentence.
 pub fn summarize(experiment: &ExperimentResult) -> String {
     let reason = experiment.reasons.first().map_or("no reason was recorded", String::as_str);
     if matches!(experiment.verdict, Verdict::Skipped | Verdict::Inconclusive) {
-        // The name of a `gap` is a pattern, and its detail a sentence.
-        let detail = reason.strip_prefix("gap ").and_then(|rest| rest.split_once(": "));
-        return sentence(detail.map_or(reason, |(_, detail)| detail));
+        return sentence(experiment.typed_reasons().first().map_or(reason, words));
     }
     if let Some(debrief) = &experiment.debrief {
         return sentence(&crate::debrief::summary(experiment.verdict, debrief));
@@ -337,14 +340,13 @@ pub fn summarize(experiment: &ExperimentResult) -> String {
         parts.push(reason.to_owned());
     }
     parts.extend(experiment.loads.iter().filter_map(|load| Some(load.capacity.as_ref()?.words.clone())));
-    let grown = experiment.assertions.iter().filter(|one| one.name == "growth" && !failed(one.verdict));
+    let grown = experiment.assertions.iter().filter(|one| one.kind() == Kind::Growth && !failed(one.verdict));
     parts.extend(grown.map(|one| one.detail.clone()));
     if parts.is_empty() && experiment.milestones.is_empty() {
         // Skip the assertions that the outages below would repeat.
-        let is_repeated =
-            |name: &str| name.starts_with("gap ") || name.strip_prefix("succeeds ").is_some_and(is_declared);
+        let is_repeated = |Topic { kind, subject }| kind == Kind::Gap || (kind == Kind::Succeeds && is_declared(&subject));
         let mut passed = experiment.assertions.iter().filter(|one| one.verdict == Verdict::Pass);
-        let assertion = passed.find(|one| !is_repeated(&one.name));
+        let assertion = passed.find(|one| !is_repeated(one.topic()));
         parts.extend(assertion.map(|one| one.detail.clone()));
     }
     let [api, workload] = user_outages(experiment);
@@ -360,7 +362,7 @@ pub fn summarize(experiment: &ExperimentResult) -> String {
     let own = own.unwrap_or(parts.len());
     parts.splice(own..own, declared_outages(experiment).into_iter().filter(is_new));
     parts.extend(workload);
-    let mut compared = experiment.assertions.iter().filter(|one| one.name.starts_with(BASELINE));
+    let mut compared = experiment.assertions.iter().filter(|one| one.kind() == Kind::Baseline);
     if experiment.verdict == Verdict::Pass && compared.next().is_some() {
         parts.insert(0, "no slower than the baseline".to_owned());
     }
@@ -371,31 +373,32 @@ pub fn summarize(experiment: &ExperimentResult) -> String {
 }
 
 /// The reasons that say more than the experiment's [`summarize`]d sentence.
-pub(crate) fn further_reasons(experiment: &ExperimentResult) -> Vec<&String> {
+pub(crate) fn further_reasons(experiment: &ExperimentResult) -> Vec<Reason> {
+    let reasons = experiment.typed_reasons().into_iter();
     if experiment.verdict != Verdict::Fail {
-        return experiment.reasons.iter().skip(1).collect();
+        return reasons.skip(1).collect();
     }
     let summary = summarize(experiment).to_lowercase();
     let has = |text: &str| !text.is_empty() && summary.contains(&text.to_lowercase());
     let said = experiment.assertions.iter().chain(&experiment.invariants).filter(|one| has(&one.detail));
     let said: Vec<String> = said.map(|one| format!("{}: {}", one.name, one.detail)).collect();
-    experiment.reasons.iter().filter(|reason| !has(reason) && !said.contains(reason)).collect()
+    reasons.filter(|reason| !has(&reason.text) && !said.contains(&reason.text)).collect()
 }
 
 /// True if the reason is only the time and the budget of a milestone that the summary has, which lacks just its bounds.
-pub(crate) fn is_summarized_milestone(experiment: &ExperimentResult, reason: &str) -> bool {
+pub(crate) fn is_summarized_milestone(experiment: &ExperimentResult, reason: &Reason) -> bool {
     let mut missed =
         key_milestones(experiment).into_iter().filter(|one| one.verdict == Verdict::Fail).take(2);
     experiment.verdict == Verdict::Fail
         && experiment.debrief.is_none()
-        && reason.matches("; ").count() < 2
-        && missed.any(|one| reason.starts_with(&format!("{}: ", one.milestone.name)))
+        && reason.text.matches("; ").count() < 2
+        && missed.any(|one| one.topic() == reason.ground.topic)
 }
 
 /// The milestones that failed by a baseline file.
-pub(crate) fn regressions(experiment: &ExperimentResult) -> Vec<&str> {
+pub(crate) fn regressions(experiment: &ExperimentResult) -> Vec<String> {
     let failed = experiment.assertions.iter().filter(|one| one.verdict == Verdict::Fail);
-    failed.filter_map(|one| one.name.strip_prefix(BASELINE)?.strip_prefix(' ')).collect()
+    failed.filter(|one| one.kind() == Kind::Baseline).map(|one| one.topic().subject).collect()
 }
 
 /// The earlier, inconclusive tries, one line each.
@@ -447,17 +450,18 @@ pub(crate) fn violations(experiment: &ExperimentResult) -> Vec<String> {
     if experiment.never_began() {
         return Vec::new();
     }
-    let named = |name: &str| experiment.reasons.iter().any(|reason| reason.starts_with(name));
+    let reasons = experiment.typed_reasons();
+    let named = |topic: &Topic| reasons.iter().any(|reason| reason.ground.topic == *topic);
     let known = |detail: &str| !detail.is_empty() && experiment.reasons.iter().any(|r| r.contains(detail));
     // A milestone without a budget matters only in an inconclusive experiment.
     let matters =
         |one: &&MilestoneResult| budget(one).is_some() || experiment.verdict == Verdict::Inconclusive;
     let milestones = experiment.milestones.iter().filter(matters);
-    let milestones = milestones.map(|one| (one.milestone.name.as_str(), one.verdict, one.detail.as_str()));
+    let milestones = milestones.map(|one| (one.topic(), one.verdict, one.detail.as_str()));
     // An invariant that could not be checked is no violation.
     let invariants = experiment.invariants.iter().filter(|one| one.verdict != Verdict::Skipped);
     let others = experiment.assertions.iter().chain(invariants).filter(|one| !known(&one.detail));
-    let others = others.map(|one| (one.name.as_str(), one.verdict, one.detail.as_str()));
+    let others = others.map(|one| (one.topic(), one.verdict, one.detail.as_str()));
     let violations =
         milestones.chain(others).filter(|(name, verdict, _)| *verdict != Verdict::Pass && !named(name));
     violations.map(|(name, verdict, detail)| format!("{} {name}: {detail}", sign(verdict))).collect()

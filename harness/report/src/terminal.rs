@@ -57,7 +57,7 @@ fn block(experiment: &ExperimentResult, trial: &str) -> String {
     }
     let observed = [distributions::slowdown(experiment), metrics::summary(experiment)];
     observed.iter().flatten().for_each(|text| line(text));
-    figures::further_reasons(experiment).iter().for_each(|reason| line(&format!("- {reason}")));
+    figures::further_reasons(experiment).iter().for_each(|reason| line(&format!("- {}", reason.text)));
     figures::violations(experiment).iter().for_each(|text| line(text));
     let others = figures::bystanders(experiment).chain(figures::earlier_tries(experiment));
     others.for_each(|text| line(&format!("- {text}")));

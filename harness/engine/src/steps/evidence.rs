@@ -117,6 +117,9 @@ impl StepContext {
     ) -> Result<(), ClusterError> {
         if self.step != SETUP {
             self.record_evidence(&sign.node, &sign.check, shown, seen);
+            if sign.is_outcome && !shown {
+                self.context.recorder.record(Event::OutcomeMissed { step: self.step, check: sign.check.clone() });
+            }
         } else if !shown {
             let last = if seen.is_empty() { "it is not so".to_owned() } else { seen };
             return Err(ClusterError::TimedOut { waited, what: format!("this: {}", sign.check), last });

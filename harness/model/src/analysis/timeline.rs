@@ -87,6 +87,8 @@ pub(crate) struct Trace {
     pub(crate) injected: Vec<Injection>,
     /// The node, the check, whether it succeeded, and what was seen.
     pub(crate) evidence: Vec<(String, String, bool, String)>,
+    /// The failed checks among them that are about how the cluster has come through a procedure.
+    pub(crate) missed_outcomes: Vec<String>,
     /// Processes that restarted: the node, and between which moments.
     pub(crate) returns: Vec<(String, BoundedTime)>,
     /// Undos: the node, and the moments just before and just after.
@@ -307,6 +309,7 @@ let lost = series.and_then(|series| switched_off::as_lost(series, self.stops(), 
             Event::Evidence { step, node, check, effective, seen } => {
                 self.trace(*step).evidence.push((node.clone(), check.clone(), *effective, seen.clone()));
             }
+            Event::OutcomeMissed { step, check } => self.trace(*step).missed_outcomes.push(check.clone()),
             Event::ProcessBack { step, node, missing, seen, .. } => {
                 self.trace(*step).returns.push((node.clone(), BoundedTime { low: *missing, at: *seen }));
             }

@@ -165,6 +165,8 @@ pub struct EvidenceCheck {
     pub compare: Compare,
     /// Whether the reading shows the condition, given the earlier one. Both results may have details.
     pub shows: Arc<Shows>,
+    /// It checks how the cluster has come through a phase of a procedure, not whether recoup did its part.
+    pub is_outcome: bool,
 }
 
 /// See [`EvidenceCheck::shows`].
@@ -212,8 +214,14 @@ impl EvidenceCheck {
             read: read.into(),
             within,
             compare: Compare::Nothing,
+            is_outcome: false,
             shows: Arc::new(move |_, now| shown(shows(&now.report))),
         }
+    }
+
+    /// The same check as one of how the cluster has come through.
+    pub(super) fn outcome(self) -> EvidenceCheck {
+        EvidenceCheck { is_outcome: true, ..self }
     }
 
     /// A check that the node itself makes.

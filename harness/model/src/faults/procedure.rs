@@ -84,5 +84,5 @@ pub(super) fn share(site: &Site<'_>) -> ProcedurePhase {
 
 /// Evidence that the node's API server is ready.
 pub(super) fn api_ready(node: &str) -> EvidenceCheck {
-    EvidenceCheck::of_task(node, API_READY, Task::CheckApi, BACK_LIMIT)
+    EvidenceCheck::of_task(node, API_READY, Task::CheckApi, BACK_LIMIT).outcome()
 }

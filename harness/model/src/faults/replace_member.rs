@@ -93,7 +93,7 @@ impl Fault for ReplaceMember {
                 ProcedurePhase::of_task(site.hit, &Task::AddLearner),
                 ProcedurePhase::on(Task::Promote.name(), site.hit, |node| {
                     let checks =
-                        vec![EvidenceCheck::of_task(node, REPLACED, Task::CheckReplaced, BACK_LIMIT)];
+                        vec![EvidenceCheck::of_task(node, REPLACED, Task::CheckReplaced, BACK_LIMIT).outcome()];
                     Injection { checks, ..doing([Task::Promote]) }
                 }),
             ],

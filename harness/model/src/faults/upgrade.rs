@@ -51,8 +51,8 @@ fn stage_checks(node: &String, is_control_plane: bool, kubelet: bool) -> Procedu
     let objects = vec![ObjectRef::namespaced("recoup", "deployment", "workload")];
     let workload = ApiAction::AwaitReady { objects, within: Span::seconds(10) };
     let checks = [
-        EvidenceCheck::of_task(node, check, Task::CheckVersions { kubelet }, BACK_LIMIT),
-        EvidenceCheck::of_api(node, WORKLOAD_READY, workload, BACK_LIMIT, |_| Ok(String::new())),
+        EvidenceCheck::of_task(node, check, Task::CheckVersions { kubelet }, BACK_LIMIT).outcome(),
+        EvidenceCheck::of_api(node, WORKLOAD_READY, workload, BACK_LIMIT, |_| Ok(String::new())).outcome(),
     ];
     let checks: Vec<_> = is_control_plane.then(|| api_ready(node)).into_iter().chain(checks).collect();
     ProcedurePhase::on("checking API, versions and workload", [node], |_| Injection {
@@ -62,7 +62,7 @@ fn stage_checks(node: &String, is_control_plane: bool, kubelet: bool) -> Procedu
 }
 
 fn kubeadm(node: &str, first: bool) -> Injection {
-    let ended = EvidenceCheck::of_task(node, UPGRADED, Task::CheckKubeadm, KUBEADM_LIMIT);
+    let ended = EvidenceCheck::of_task(node, UPGRADED, Task::CheckKubeadm, KUBEADM_LIMIT).outcome();
     Injection { undo: all([Task::StopKubeadm]), checks: vec![ended], ..doing([Task::StartKubeadm { first }]) }
 }
 

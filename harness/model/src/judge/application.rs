@@ -13,7 +13,7 @@ use crate::{
         objects::ObjectRef,
     },
     figure::count,
-    result::{ApplicationResult, PodResult, Verdict},
+    result::{ApplicationResult, Kind, PodResult, Verdict},
     time::{Offset, Span},
 };
 
@@ -42,7 +42,7 @@ pub(super) fn application(timeline: &Timeline, contention: Option<&Contention>) 
     let mut seen = history.states.iter().filter_map(|(at, state)| Some((*at, state.as_ref()?)));
     let harmed = seen.find(|(at, state)| *at >= timeline.started() && !history.shortfalls(state).is_empty());
     Some(ApplicationResult {
-        whole: whole.named("application".to_owned()),
+        whole: whole.named(Kind::Application.of("")),
         harmed: harmed.map(|(at, _)| at),
         pods,
     })

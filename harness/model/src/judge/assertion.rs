@@ -20,8 +20,8 @@ use crate::{
         timeline::{BoundedTime, Series, Timeline},
     },
     cluster::observation::{Conn, Endpoint, Observation, Observed, Route},
-    result::{AssertionResult, Cause, Measure, Outage, Verdict},
-    suite::{Assertion, Drained, Gap, Share, Slowdown, variant_key},
+    result::{AssertionResult, Cause, Kind, Topic, Measure, Outage, Verdict},
+    suite::{Assertion, Gap, Share},
     time::{Offset, Span},
 };
 
@@ -61,22 +61,30 @@ pub(crate) fn check(
         Assertion::NoRetries(_) => no_retries(timeline),
     });
     let outcome = judged.unwrap_or_else(AssertionOutcome::unknown);
-    contention::excuse(outcome, assertion, contention).named(name(assertion))
+    contention::excuse(outcome, assertion, contention).named(topic(assertion))
 }
 
-fn name(assertion: &Assertion) -> String {
-    let subject = match assertion {
-        Assertion::Gap(Gap { of, .. })
-        | Assertion::Fails(Share { of, .. })
-        | Assertion::Succeeds(Share { of, .. })
-        | Assertion::Slowdown(Slowdown { of, .. })
-        | Assertion::Drained(Drained { of, .. })
-        | Assertion::Balance(of) => of.0.clone(),
-        Assertion::OldHolderStaysOut(lease) | Assertion::SameHolder(lease) => lease.clone(),
-        Assertion::MetricMoves(settings) => format!("{}: {}", settings.component.process(), settings.metric),
-        other => return variant_key(other),
-    };
-    format!("{} {subject}", variant_key(assertion))
+fn topic(assertion: &Assertion) -> Topic {
+    match assertion {
+Assertion::Gap(settings) => Kind::Gap.of(&settings.of.0),
+Assertion::Fails(settings) => Kind::Fails.of(&settings.of.0),
+Assertion::Succeeds(settings) => Kind::Succeeds.of(&settings.of.0),
+Assertion::Slowdown(settings) => Kind::Slowdown.of(&settings.of.0),
+Assertion::Drained(settings) => Kind::Drained.of(&settings.of.0),
+Assertion::Balance(streams) => Kind::Balance.of(&streams.0),
+Assertion::OldHolderStaysOut(lease) => Kind::OldHolderStaysOut.of(lease),
+Assertion::SameHolder(lease) => Kind::SameHolder.of(lease),
+Assertion::MetricMoves(settings) => Kind::MetricMoves.of(format!("{}: {}", settings.component.process(), settings.metric)),
+Assertion::SameLeader(_) => Kind::SameLeader.of(""),
+Assertion::NoLostWrites(_) => Kind::NoLostWrites.of(""),
+Assertion::OldProcessGone(_) => Kind::OldProcessGone.of(""),
+Assertion::NoReplacementDuringFault(_) => Kind::NoReplacementDuringFault.of(""),
+Assertion::HoldsUpTo(_) => Kind::HoldsUpTo.of(""),
+Assertion::ComesBack(_) => Kind::ComesBack.of(""),
+Assertion::Mesh(_) => Kind::Mesh.of(""),
+Assertion::Growth(_) => Kind::Growth.of(""),
+Assertion::NoRetries(_) => Kind::NoRetries.of(""),
+}
 }
 
 /// The worst outage since the fault decides. It need not be the longest: one that has not ended is worse than a longer one

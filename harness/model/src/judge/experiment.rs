@@ -3,15 +3,17 @@
 use super::{
     assertion,
     bystanders::bystanders,
-    contention::{Contention, excuse_milestone, machine_use},
+    contention::{excuse_milestone, machine_use},
     cures::cures,
+    decision::decide,
+    parties,
     evidence::{gather, hit::Evidence},
     growth::service_growth,
     invariants::{leadership, members, reads, watch, writes},
     load::load_results,
     milestone::judge_milestone,
     outcome::{AssertionOutcome, Judged},
-    precondition::{decisive, membership, missing, nodes_changed, unsteady},
+    precondition::{decisive, membership, missing, unsteady},
 };
 use crate::{
     analysis::{
@@ -32,12 +34,11 @@ use crate::{
     plan::{Plan, regression::Layout},
     record::event::{Event, Record},
     result::{
-        AssertionResult, Bystander, Cause, ExperimentResult, FaultWindow, LoadResult, MachineUse,
+        AssertionResult, Kind, Topic, ExperimentResult, FaultWindow, LoadResult,
         StreamResult, Verdict, WindowSpan,
     },
     suite::{Assertion, Milestone, Since, When, Window},
     time::{Offset, Span},
-    trials::repetition::UNCLEAR,
 };
 
 /// Judges an experiment from its records. The same records always give the same result.
@@ -91,7 +92,7 @@ impl LiveJudge {
     /// Why no fault may be injected yet: the baseline so far shows no steady state, or has too few samples. Empty if it is
     /// good. The target nodes are not known yet, so `@target` matches nothing.
     pub fn disturbances(&self) -> Vec<String> {
-        unsteady(&self.timeline)
+        unsteady(&self.timeline).into_iter().map(|reason| reason.text).collect()
     }
 
     /// True if all faults are undone, all milestones have happened or cannot happen, no stream still fails, the
@@ -205,12 +206,10 @@ impl LiveJudge {
                 id: plan.id.clone(),
                 trial: plan.trial,
                 hypothesis: plan.hypothesis.clone(),
-                verdict: Verdict::Skipped,
-                reasons: vec![reason.clone()],
                 simulated: self.simulated,
                 started: timeline.started(),
                 ended: timeline.ended(),
-                ..ExperimentResult::default()
+                ..ExperimentResult::because(Kind::Unmet.of("").reason(Verdict::Skipped, None, reason))
             };
         }
         let (machine, contention) = machine_use(timeline);
@@ -231,7 +230,9 @@ impl LiveJudge {
             earlier: plan.earlier.clone(),
             hypothesis: plan.hypothesis.clone(),
             verdict: Verdict::Pass,
-            reasons: missing(timeline, &evidence),
+            verdicts: None,
+reasons: Vec::new(),
+grounds: Vec::new(),
             findings: Vec::new(),
             simulated: self.simulated,
             started: timeline.started(),
@@ -263,16 +264,16 @@ impl LiveJudge {
                 .chain(readings::describe_silent(timeline))
                 .collect(),
         };
-        decide(&mut result, timeline, contention);
+        decide(&mut result, timeline, missing(timeline, &evidence), contention);
         plan.gameday.iter().for_each(|scenario| super::gameday::conclude(&mut result, timeline, scenario));
         let unmeasured = unmeasured(&result, timeline).filter(|_| result.verdict == Verdict::Pass);
         for reason in self.shortfall.iter().cloned().chain(unmeasured) {
-            result.verdict = result.verdict.max(Verdict::Inconclusive);
-            result.reasons.push(reason);
+result.add(Kind::Unmeasured.of("").spoiled(reason));
         }
         if let Some(check) = &plan.regression {
-            super::regression::compare(&mut result, check, self.layout, contention);
+            super::regression::compare(&mut result, check, self.layout, contention, parties::cluster(plan));
         }
+result.verdicts = parties::verdicts(&result, plan);
         result
     }
 }
@@ -292,109 +293,13 @@ fn recovered(series: &Series, now: Offset, stable: Span) -> bool {
 
 /// All invariants. One that could not be checked is skipped.
 fn invariants(timeline: &Timeline) -> Vec<AssertionResult> {
-    let mut all: Vec<(String, Judged)> = vec![(writes::NAME.to_owned(), writes::invariant(timeline))];
+    let mut all: Vec<(Topic, Judged)> = vec![(Kind::AcknowledgedWrites.of(""), writes::invariant(timeline))];
     all.extend(watch::invariants(timeline));
     all.extend(leadership::invariants(timeline));
     all.extend(members::invariant(timeline));
     all.extend(reads::invariant(timeline));
     let skipped = |why: String| AssertionOutcome::new(Verdict::Skipped, format!("not checked: {why}"));
     all.into_iter().map(|(name, judged)| judged.unwrap_or_else(skipped).named(name)).collect()
-}
-
-/// Derives the verdict, its reasons and the findings from the results of all conditions. If a precondition is missing, only
-/// a broken invariant or a failed procedure decides, but the other findings are still reported.
-fn decide(result: &mut ExperimentResult, timeline: &Timeline, contention: Option<&Contention>) {
-    let unhealthy = timeline.after.as_ref().filter(|problems| !problems.is_empty());
-    let unhealthy =
-        unhealthy.map(|problems| format!("the cluster was not healthy afterwards: {}", problems.join("; ")));
-    if !result.reasons.is_empty() {
-        result.verdict = Verdict::Inconclusive;
-        if timeline.fault().is_none()
-            && let Some(machine) = result.machine.filter(MachineUse::was_contended)
-        {
-            result.reasons.push(format!("the machine had no free CPU time: {machine}"));
-        }
-        let failed = result.invariants.iter().filter(|one| one.verdict == Verdict::Fail);
-        let (broken, invariants): (Vec<_>, Vec<_>) = failed.partition(|one| is_certain(one, timeline));
-        let mut broken: Vec<String> = broken.into_iter().map(AssertionResult::reason).collect();
-        let is_starved = contention.is_some_and(|contention| contention.lasting);
-        if let Some(failure) = super::steps::failed_procedure(timeline).filter(|_| !is_starved) {
-            // What is missing follows from it.
-            result.reasons.clear();
-            broken.push(failure);
-        }
-        let application =
-            result.application.iter().map(|one| &one.whole).filter(|one| one.verdict == Verdict::Fail);
-        let invariants = invariants.into_iter().chain(application);
-        let bystanders = result.bystanders.iter().filter(|one| one.verdict == Verdict::Fail);
-        let findings = invariants.map(AssertionResult::reason).chain(bystanders.map(Bystander::reason));
-        let findings = findings.chain(real_outages(result, timeline));
-        result.findings = findings.chain(unhealthy).map(|finding| format!("besides, {finding}")).collect();
-        if !broken.is_empty() {
-            fail_by_invariants(result, timeline, &broken);
-        }
-        result.reasons.extend(result.findings.iter().skip(broken.len()).cloned());
-        return;
-    }
-    let health = unhealthy.map(|reason| match contention.filter(|contention| contention.lasting) {
-        Some(contention) => (Verdict::Inconclusive, format!("{reason}; {}", contention.description)),
-        None if timeline.undo().is_none() => (Verdict::Inconclusive, reason),
-        None => (Verdict::Fail, reason),
-    });
-    // An assertion of the suite about acknowledged writes takes the place of the invariant.
-    let stated = timeline.plan.assertions.iter().any(|one| matches!(one, Assertion::NoLostWrites(_)));
-    let repeated = result.invariants.iter().find(|one| stated && one.name == writes::NAME);
-    let repeated = repeated.map(AssertionResult::reason);
-    let conditions = result.conditions().filter(|(.., reason)| repeated.as_ref() != Some(reason));
-    let conditions =
-        conditions.chain(health.map(|(verdict, reason)| (verdict, Some(Cause::Finding), reason)));
-    let against: Vec<_> =
-        conditions.filter(|(one, ..)| matches!(one, Verdict::Fail | Verdict::Inconclusive)).collect();
-    for (verdict, cause, reason) in against {
-        result.verdict = result.verdict.max(verdict);
-        if cause != Some(Cause::Spoiled) {
-            result.findings.push(reason.clone());
-        }
-        result.reasons.push(reason);
-    }
-    // If none of its own conditions could be tested, the experiment shows nothing.
-    let milestones = result.milestones.iter().filter(|one| one.milestone.decides());
-    let own = milestones.map(|one| (one.verdict, one.reason()));
-    let asserted = result.assertions.iter().take(timeline.plan.assertions.len());
-    let own = own.chain(asserted.map(|one| (one.verdict, one.reason())));
-    let own: Vec<(Verdict, String)> = own.collect();
-    let untested = !own.is_empty() && own.iter().all(|(verdict, _)| *verdict == Verdict::Skipped);
-    if untested && result.verdict == Verdict::Pass {
-        result.verdict = Verdict::Skipped;
-        result.reasons = own.into_iter().map(|(_, reason)| reason).collect();
-    }
-}
-
-/// False if recoup's own error may explain a failed invariant. A lease holder may write for a while after its thaw, and
-/// the time of that is unknown if a freeze ended by itself or its undo is not recorded.
-fn is_certain(invariant: &AssertionResult, timeline: &Timeline) -> bool {
-    let mut frozen =
-        timeline.faults().filter(|(_, step, _)| step.has(Effect::freezes)).filter_map(|(.., trace)| trace);
-    !invariant.name.starts_with("leadership ")
-        || frozen.all(|trace| {
-            let is_undone = |node: &String| trace.undone.iter().any(|(other, ..)| other == node);
-            trace.evidence.iter().all(|(_, _, held, _)| *held) && trace.targets.iter().all(is_undone)
-        })
-}
-
-/// Fails an experiment that lacks a precondition by its broken invariants. Its other conditions remain undecided.
-fn fail_by_invariants(result: &mut ExperimentResult, timeline: &Timeline, broken: &[String]) {
-    result.verdict = Verdict::Fail;
-    let unclear = result.reasons.iter().map(|reason| format!("{UNCLEAR}{reason}"));
-    result.reasons = broken.iter().cloned().chain(unclear).collect();
-    result.findings.splice(..0, broken.iter().cloned());
-    let is_invariant = |n: usize| matches!(timeline.plan.assertions.get(n), Some(Assertion::NoLostWrites(_)));
-    let assertions = result.assertions.iter_mut().enumerate().filter(|(n, _)| !is_invariant(*n));
-    let verdicts = assertions.map(|(_, one)| &mut one.verdict);
-    let verdicts = verdicts.chain(result.milestones.iter_mut().map(|one| &mut one.verdict));
-    for verdict in verdicts.chain(result.bystanders.iter_mut().map(|one| &mut one.verdict)) {
-        *verdict = Verdict::Inconclusive.min(*verdict);
-    }
 }
 
 /// What an observation has not measured at all. It has no baseline whose attempts would be counted.
@@ -407,20 +312,6 @@ fn unmeasured(result: &ExperimentResult, timeline: &Timeline) -> Option<String> 
     let silent: Vec<&str> =
         silent.filter(|name| result.decisive.contains(name)).map(String::as_str).collect();
     (!silent.is_empty()).then(|| format!("no request of {} has a result", silent.join(", ")))
-}
-
-/// The `gap` assertions that failed after a steady state. Such an outage was the cluster's, whatever else was spoiled: a
-/// retry must not hide it. If nodes joined or left, that may have caused it.
-fn real_outages(result: &ExperimentResult, timeline: &Timeline) -> Vec<String> {
-    let mut others = unsteady(timeline);
-    nodes_changed(timeline, &mut others);
-    if timeline.aborted.is_some() || timeline.fault().is_none() || !others.is_empty() {
-        return Vec::new();
-    }
-    let checked = result.assertions.iter().zip(&timeline.plan.assertions);
-    let failed = checked
-        .filter(|(one, assertion)| one.verdict == Verdict::Fail && matches!(assertion, Assertion::Gap(_)));
-    failed.map(|(one, _)| one.reason()).collect()
 }
 
 fn describe_resent(timeline: &Timeline) -> Option<String> {

@@ -8,7 +8,7 @@ use crate::{
         outage::outages_since,
         timeline::{Series, Timeline},
     },
-    result::{AssertionResult, Debrief, ExperimentResult, Outage, Remark, RemarkKind, Verdict},
+    result::{AssertionResult, Debrief, ExperimentResult, Kind, Outage, Reason, Remark, RemarkKind, Verdict},
     suite::GameDay,
     time::{Offset, Span},
 };
@@ -94,7 +94,7 @@ pub(super) fn conclude(result: &mut ExperimentResult, timeline: &Timeline, scena
         return;
     }
     let broken = result.invariants.iter().filter(|one| one.verdict == Verdict::Fail);
-    let mut reasons: Vec<String> = broken.map(AssertionResult::reason).collect();
+    let mut reasons: Vec<Reason> = broken.map(AssertionResult::reason).collect();
     let is_felt = all.iter().any(|(_, outages)| !outages.is_empty());
     if is_felt && repaired.is_none() {
         let until = if said(RemarkKind::Stopped).next().is_some() {
@@ -102,13 +102,10 @@ pub(super) fn conclude(result: &mut ExperimentResult, timeline: &Timeline, scena
         } else {
             "the time was up"
         };
-        reasons.push(format!("the cluster was not mended when {until}"));
+        reasons.push(Kind::Repair.of("").failed(format!("the cluster was not mended when {until}")));
     }
-    result.findings.clone_from(&reasons);
-    result.verdict = if reasons.is_empty() { Verdict::Pass } else { Verdict::Fail };
     if !is_felt {
-        result.verdict = result.verdict.max(Verdict::Inconclusive);
-        reasons.push("the users' streams had no outage, so there was nothing to mend".to_owned());
+        reasons.push(Kind::Unmeasured.of("").spoiled("the users' streams had no outage, so there was nothing to mend"));
     }
-    result.reasons = reasons;
+    result.conclude(reasons);
 }

@@ -34,10 +34,10 @@ impl AssertionOutcome {
         AssertionOutcome { cause: Cause::Spoiled, ..AssertionOutcome::new(Verdict::Inconclusive, why) }
     }
 
-    pub(crate) fn named(self, name: String) -> AssertionResult {
+    pub(crate) fn named(self, name: impl ToString) -> AssertionResult {
         let AssertionOutcome { verdict, detail, measure, cause, .. } = self;
         let cause = matches!(verdict, Verdict::Fail | Verdict::Inconclusive).then_some(cause);
-        AssertionResult { name, verdict, cause, detail, measure }
+        AssertionResult { name: name.to_string(), verdict, cause, detail, measure }
     }
 }
 

@@ -19,21 +19,24 @@ use crate::{
     faults::Effect,
     plan::majority,
     record::event::Phase,
+    result::{Kind, Reason},
     suite::{Assertion, Pattern, When},
     time::Offset,
 };
 
-/// Everything that prevents a verdict, each in a sentence.
-pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<String> {
+/// Everything that prevents a verdict.
+pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<Reason> {
     // If the experiment was aborted or never started, other reasons are only consequences.
-    let leftovers =
-        || find_leftovers(&timeline.snapshots, timeline.after.as_ref().is_some_and(Vec::is_empty));
+    let leftovers = || {
+        let found = find_leftovers(&timeline.snapshots, timeline.after.as_ref().is_some_and(Vec::is_empty));
+        found.into_iter().map(|text| Kind::Leftover.of("").spoiled(text))
+    };
     if let Some(reason) = &timeline.aborted {
-        let reason = format!("recoup stopped the experiment: {reason}");
+        let reason = Kind::Aborted.of("").spoiled(format!("recoup stopped the experiment: {reason}"));
         return std::iter::once(reason).chain(leftovers()).collect();
     }
     if let Some(problems) = timeline.before.as_ref().filter(|problems| !problems.is_empty()) {
-        return vec![format!("the cluster was not healthy before: {}", problems.join("; "))];
+        return vec![Kind::Unsteady.of("").spoiled(format!("the cluster was not healthy before: {}", problems.join("; ")))];
     }
     if timeline.observation().is_some() {
         // `recoup observe` has no steps, so the whole observation is its baseline.
@@ -41,33 +44,33 @@ pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<String>
             return too_many_lost(timeline).collect();
         }
         // This occurs only in older records.
-        let reason = "nothing was measured, because the cluster was never in a steady state".to_owned();
+        let reason = Kind::Unsteady.of("").spoiled("nothing was measured, because the cluster was never in a steady state");
         return std::iter::once(reason).chain(unsteady(timeline)).collect();
     }
     if let Some((members, true)) = membership(timeline) {
-        return vec![format!(
+        return vec![Kind::Membership.of("").spoiled(format!(
             "no fault was injected, because the experiment depends on a majority of etcd's members, and the \
              member list does not match the control planes: {members}"
-        )];
+        ))];
     }
     if timeline.steps.is_empty() && !timeline.plan.steps.is_empty() {
         let reasons = unsteady(timeline);
         if !reasons.is_empty() {
-            let reason = "no fault was injected, because the cluster was never in a steady state".to_owned();
+            let reason = Kind::Unsteady.of("").spoiled("no fault was injected, because the cluster was never in a steady state");
             return std::iter::once(reason).chain(reasons).chain(leftovers()).collect();
         }
     }
     let mut reasons = Vec::new();
     if timeline.before.is_none() {
-        reasons.push("the cluster's health before is not recorded".into());
+        reasons.push(Kind::Unrecorded.of("").spoiled("the cluster's health before is not recorded"));
     }
     if timeline.after.is_none() {
-        reasons.push("the cluster's health afterwards is not recorded".into());
+        reasons.push(Kind::Unrecorded.of("").spoiled("the cluster's health afterwards is not recorded"));
     }
     effect(timeline, &mut reasons);
     for Evidence { step, check, seen, .. } in evidence.iter().filter(|evidence| !evidence.held) {
         let key = timeline.plan.steps.get(*step as usize - 1).map_or("", |step| step.key());
-        reasons.push(format!("step {step} ({key}): the record does not show that {check}: {seen}"));
+        reasons.push(Kind::NoEffect.of(key).spoiled(format!("step {step} ({key}): the record does not show that {check}: {seen}")));
     }
     reasons.extend(leftovers());
     leadership(timeline, &mut reasons);
@@ -81,7 +84,7 @@ pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<String>
 }
 
 /// The decisive streams in which recoup itself lost more than a tenth of the attempts.
-fn too_many_lost(timeline: &Timeline) -> impl Iterator<Item = String> {
+fn too_many_lost(timeline: &Timeline) -> impl Iterator<Item = Reason> {
     decisive(timeline).into_iter().filter(|series| !is_only_awaited(timeline, series)).filter_map(|series| {
         // Ignore attempts of an earlier baseline, and those of a prober that the experiment froze or killed.
         let absent = [prober_frozen(timeline, series), pods_killed(timeline, series)].concat();
@@ -92,7 +95,7 @@ fn too_many_lost(timeline: &Timeline) -> impl Iterator<Item = String> {
         let counted: Vec<&Attempt> = counted.collect();
         let (all, lost) = (counted.len(), counted.iter().filter(|one| one.outcome == Outcome::Lost).count());
         let name = &series.stream.name;
-        (lost * 10 > all).then(|| format!("{name}: recoup lost {lost} of {all} attempts"))
+        (lost * 10 > all).then(|| Kind::LostAttempts.of(name).spoiled(format!("{name}: recoup lost {lost} of {all} attempts")))
     })
 }
 
@@ -157,7 +160,7 @@ fn pods_killed(timeline: &Timeline, series: &Series) -> Vec<(Offset, Offset)> {
 }
 
 /// Why the baseline so far shows no steady state.
-pub(crate) fn unsteady(timeline: &Timeline) -> Vec<String> {
+pub(crate) fn unsteady(timeline: &Timeline) -> Vec<Reason> {
     let mut reasons = Vec::new();
     for series in decisive(timeline) {
         baseline(timeline, series, &mut reasons);
@@ -167,7 +170,7 @@ pub(crate) fn unsteady(timeline: &Timeline) -> Vec<String> {
 }
 
 /// Changes of leadership in the baseline: later ones could not be attributed to the fault.
-fn leadership(timeline: &Timeline, reasons: &mut Vec<String>) {
+fn leadership(timeline: &Timeline, reasons: &mut Vec<Reason>) {
     let (from, to) = (timeline.started(), timeline.baseline_end());
     let inside = |sent: Offset, done: Offset| sent >= from && done < to;
     let decisive = decisive(timeline);
@@ -178,7 +181,7 @@ fn leadership(timeline: &Timeline, reasons: &mut Vec<String>) {
         let holders: BTreeSet<&str> = holders.map(|(.., holder)| holder).collect();
         if holders.len() > 1 {
             let all = holders.into_iter().collect::<Vec<_>>().join(", ");
-            reasons.push(format!("the lease {name} changed its holder within the baseline: {all}"));
+            reasons.push(Kind::Unsteady.of(&series.stream.name).spoiled(format!("the lease {name} changed its holder within the baseline: {all}")));
         }
     }
     let (mut leaders, mut without) = (BTreeSet::new(), BTreeSet::new());
@@ -192,17 +195,17 @@ fn leadership(timeline: &Timeline, reasons: &mut Vec<String>) {
         }
     }
     if leaders.len() > 1 {
-        reasons.push("the raft leader changed within the baseline".into());
+        reasons.push(Kind::Unsteady.of("").spoiled("the raft leader changed within the baseline"));
     }
     if !without.is_empty() {
         let members = without.into_iter().collect::<Vec<_>>().join(", ");
-        reasons.push(format!("{members} knew no raft leader within the baseline"));
+        reasons.push(Kind::Unsteady.of("").spoiled(format!("{members} knew no raft leader within the baseline")));
     }
 }
 
 /// Nodes that joined, left or were cordoned during the experiment. An operation of the cluster's vendor may replace nodes,
 /// but not leave fewer, and a cloud removes one that is switched off. Kubernetes itself cordons no node: somebody drains it.
-pub(crate) fn nodes_changed(timeline: &Timeline, reasons: &mut Vec<String>) {
+pub(crate) fn nodes_changed(timeline: &Timeline, reasons: &mut Vec<Reason>) {
     let lists = node_lists(timeline);
     let (Some(&(.., first)), Some(&(.., last))) = (lists.first(), lists.last()) else { return };
     if timeline.has_operation() && last.len() >= first.len() {
@@ -220,12 +223,12 @@ pub(crate) fn nodes_changed(timeline: &Timeline, reasons: &mut Vec<String>) {
         let cordoned = cordoned.filter(|node| !targets.contains(&node.name));
         found.extend(joined.chain(left).chain(cordoned.map(|node| (&*node.name, "was cordoned"))));
     }
-    reasons.extend(found.into_iter().map(|(node, how)| format!("node {node} {how} during the experiment")));
+    reasons.extend(found.into_iter().map(|(node, how)| Kind::NodeChanged.of(node).spoiled(format!("node {node} {how} during the experiment"))));
 }
 
 /// A node whose kube-proxy does not follow Services has no stream through the Service. For a pattern with `*` the other nodes
 /// are sufficient, and a note names this one; a pattern that is about this node cannot be judged.
-fn unrouted(timeline: &Timeline, reasons: &mut Vec<String>) {
+fn unrouted(timeline: &Timeline, reasons: &mut Vec<Reason>) {
     let is_there = |name: &str| timeline.series.iter().any(|series| series.stream.name == name);
     let targets = timeline.targets();
     for node in &timeline.nodes {
@@ -237,35 +240,35 @@ fn unrouted(timeline: &Timeline, reasons: &mut Vec<String>) {
             |pattern: &&Pattern| !pattern.0.ends_with("/*") && pattern.fits(&name, &targets, &timeline.nodes);
         if let Some(pattern) = decisive_patterns(timeline).iter().find(needs) {
             let pattern = &pattern.0;
-            reasons.push(format!(
+            reasons.push(Kind::Unsteady.of(&name).spoiled(format!(
                 "{node} did not route to the Service before the fault, and {pattern} needs it"
-            ));
+            )));
         }
     }
 }
 
 /// Every fault needs evidence from each of its target nodes.
-fn effect(timeline: &Timeline, reasons: &mut Vec<String>) {
+fn effect(timeline: &Timeline, reasons: &mut Vec<Reason>) {
     for (n, step, trace) in timeline.faults() {
         let key = step.key();
         let Some(trace) = trace.filter(|trace| !trace.injected.is_empty()) else {
-            reasons.push(format!("step {n} ({key}) was not carried out"));
+            reasons.push(Kind::NoEffect.of(key).spoiled(format!("step {n} ({key}) was not carried out")));
             continue;
         };
         for (node, check, effective, seen) in &trace.evidence {
             if !effective {
                 let on = if node.is_empty() { String::new() } else { format!(" on {node}") };
-                reasons.push(format!("step {n} ({key}) had no effect{on}; expected: {check}; found: {seen}"));
+                reasons.push(Kind::NoEffect.of(key).spoiled(format!("step {n} ({key}) had no effect{on}; expected: {check}; found: {seen}")));
             }
         }
         let shown = |node: &&String| trace.evidence.iter().any(|(other, ..)| other == *node);
         let unshown = trace.targets.iter().filter(|node| !shown(node));
         reasons.extend(
             unshown
-                .map(|node| format!("step {n} ({key}): there is no evidence that it took effect on {node}")),
+                .map(|node| Kind::NoEffect.of(key).spoiled(format!("step {n} ({key}): there is no evidence that it took effect on {node}"))),
         );
         if trace.evidence.is_empty() && trace.targets.is_empty() {
-            reasons.push(format!("step {n} ({key}): there is no evidence that it took effect"));
+            reasons.push(Kind::NoEffect.of(key).spoiled(format!("step {n} ({key}): there is no evidence that it took effect")));
         }
     }
 }
@@ -284,7 +287,7 @@ fn may_lose_nothing(timeline: &Timeline, series: &Series) -> bool {
 /// The minimum number of attempts in a baseline, however short it is.
 const FEWEST: u128 = 10;
 
-fn baseline(timeline: &Timeline, series: &Series, reasons: &mut Vec<String>) {
+fn baseline(timeline: &Timeline, series: &Series, reasons: &mut Vec<Reason>) {
     let (from, to) = (timeline.started(), timeline.baseline_end());
     let inside: Vec<_> =
         series.attempts.iter().filter(|a| a.sent >= from && a.sent < to && a.known_at() < to).collect();
@@ -299,22 +302,23 @@ fn baseline(timeline: &Timeline, series: &Series, reasons: &mut Vec<String>) {
         (expected * 8 / 10).max(FEWEST.min(expected.saturating_sub(2)))
     };
     let name = &series.stream.name;
+    let mut unsteady = |text: String| reasons.push(Kind::Unsteady.of(name).spoiled(text));
     if timeline.plan.fails_at_first(&series.stream.observation) {
         // Otherwise its first answer would not be the step's doing.
         if counted > bad {
-            reasons.push(format!(
+            unsteady(format!(
                 "{name}: it was answered before the first step, although it has `failsAtFirst`"
             ));
         }
     } else if (counted as u128) < wanted.max(1) {
-        reasons.push(format!("{name}: {counted} attempts before the fault, at least {wanted} are needed"));
+        unsteady(format!("{name}: {counted} attempts before the fault, at least {wanted} are needed"));
     } else if failed > 0 && may_lose_nothing(timeline, series) {
-        reasons.push(format!(
+        unsteady(format!(
             "{name}: {failed} of {counted} attempts failed before the fault, although none may fail afterwards"
         ));
     } else if bad >= 2 && bad * 50 > counted {
-        reasons.push(format!("{name}: {bad} of {counted} attempts failed before the fault"));
+        unsteady(format!("{name}: {bad} of {counted} attempts failed before the fault"));
     } else if bad == counted {
-        reasons.push(format!("{name}: no attempt succeeded before the fault"));
+        unsteady(format!("{name}: no attempt succeeded before the fault"));
     }
 }

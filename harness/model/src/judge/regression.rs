@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{contention::Contention, outcome::AssertionOutcome};
 use crate::{
     plan::regression::{CONFIRMING_TRIES, Layout, Limit, RegressionCheck, Suspect},
-    result::{BASELINE, Cause, ExperimentResult, Measure, MilestoneResult, Verdict},
+    result::{Kind, Party, Topic, ExperimentResult, Measure, MilestoneResult, Verdict},
     stats::median,
     time::Span,
 };
@@ -13,20 +13,21 @@ use crate::{
 /// A machine whose writes take this much longer before the fault is a slower one. A limit allows for less.
 const SLOWER_MACHINE: f64 = 1.5;
 
-/// Adds the comparison to the result of an experiment that has passed. Any other verdict stands by itself.
+/// Adds the comparison to the result of an experiment whose cluster has passed. Any other verdict stands by itself.
 pub(super) fn compare(
     result: &mut ExperimentResult,
     check: &RegressionCheck,
     cluster: Layout,
     contention: Option<&Contention>,
+    party: Option<Party>,
 ) {
-    if result.verdict != Verdict::Pass {
+    if result.verdict_on(Party::Cluster) != Verdict::Pass {
         return;
     }
     let wanted = check.limits.cluster;
     if cluster != wanted {
         let why = format!("not comparable: the baseline is for {wanted}, and this is {cluster}");
-        return add(result, BASELINE.to_owned(), AssertionOutcome::new(Verdict::Inconclusive, why));
+        return add(result, Kind::Baseline.of(""), AssertionOutcome::new(Verdict::Inconclusive, why), party);
     }
     let write = result.write_time();
     let (mut outcomes, mut suspects) = (Vec::new(), BTreeMap::new());
@@ -41,22 +42,20 @@ pub(super) fn compare(
             }
         };
         outcomes
-            .push((format!("{BASELINE} {name}"), AssertionOutcome { measure: Some(one.measure), ..outcome }));
+            .push((Kind::Baseline.of(name), AssertionOutcome { measure: Some(one.measure), ..outcome }));
     }
     // A try that says nothing about one milestone is repeated as a whole.
     let is_open = |one: &AssertionOutcome| matches!(one.verdict, Verdict::Inconclusive | Verdict::Fail);
     let only_suspects = outcomes.iter().filter(|(_, one)| is_open(one)).count() == suspects.len();
     result.suspect =
         (only_suspects && !suspects.is_empty()).then_some(Suspect { milestones: suspects, write });
-    outcomes.into_iter().for_each(|(name, outcome)| add(result, name, outcome));
+    outcomes.into_iter().for_each(|(topic, outcome)| add(result, topic, outcome, party));
 }
 
-fn add(result: &mut ExperimentResult, name: String, outcome: AssertionOutcome) {
-    let condition = outcome.named(name);
-    if let Some(cause) = condition.cause {
-        result.verdict = result.verdict.max(condition.verdict);
-        result.reasons.push(condition.reason());
-        result.findings.extend((cause == Cause::Finding).then(|| condition.reason()));
+fn add(result: &mut ExperimentResult, topic: Topic, outcome: AssertionOutcome, party: Option<Party>) {
+    let condition = outcome.named(topic);
+    if condition.cause.is_some() {
+        result.add(condition.reason().against(party));
     }
     result.assertions.push(condition);
 }
@@ -191,7 +190,7 @@ mod tests {
                 streams: vec![stream],
                 ..ExperimentResult::default()
             };
-            compare(&mut result, &check, cluster, None);
+            compare(&mut result, &check, cluster, None, None);
             let suspect = result.suspect.clone();
             all.push(result);
             let Some(suspect) = suspect else { break };

@@ -6,13 +6,10 @@ use super::LiveJudge;
 use crate::{
     cluster::topology::Fingerprint,
     record::event::{Event, FORMAT, Phase, Record},
-    result::{ExperimentResult, Overhead, RunResult, Verdict},
+    result::{ExperimentResult, Kind, Overhead, RunResult, former_reasons},
     time::Offset,
     trials::repetition::repetitions,
 };
-
-/// How the reason begins with which recoup 0.1 skipped the rest of a run that had lost its cluster.
-const WITHOUT_CLUSTER: [&str; 2] = ["there is no usable cluster for ", "the cluster for "];
 
 /// The most trials of one experiment that are listed as not run. A run that repeats until Ctrl-C has thousands.
 const LISTED_TRIALS: u32 = 100;
@@ -134,16 +131,13 @@ impl ResultCollector {
             }
             Event::ExperimentSkipped { id, hypothesis, reason } => {
                 run.experiments.extend(self.live.take().map(cut));
-                let without_cluster = WITHOUT_CLUSTER.iter().any(|begin| reason.starts_with(begin));
                 run.experiments.push(ExperimentResult {
                     id: id.clone(),
                     trial: next(&run.experiments, id),
                     hypothesis: hypothesis.clone(),
-                    verdict: if without_cluster { Verdict::Inconclusive } else { Verdict::Skipped },
-                    reasons: vec![reason.clone()],
                     started: record.at,
                     ended: record.at,
-                    ..ExperimentResult::default()
+..ExperimentResult::because(former_reasons::of_skipped(reason))
                 });
             }
             Event::Diagnosed { diagnostics } => {
@@ -245,11 +239,9 @@ fn not_run(planned: &[String], ran: &[ExperimentResult], why: &str, at: Offset) 
         Some(ExperimentResult {
             id: id.clone(),
             trial: trials.current,
-            verdict: Verdict::Inconclusive,
-            reasons: vec![format!("not run{others}: {why}")],
             started: at,
             ended: at,
-            ..ExperimentResult::default()
+            ..ExperimentResult::because(Kind::NotRun.of("").spoiled(format!("not run{others}: {why}")))
         })
     });
     missing.collect()

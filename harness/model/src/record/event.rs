@@ -248,6 +248,8 @@ pub enum Event {
     Processors(Processors),
     /// recoup itself was not scheduled: it was to run at `from` and ran at `to`. Responses in between were read late.
     Stalled { from: Offset, to: Offset },
+    /// The cluster has not come through a phase of a procedure, by the evidence of this check.
+    OutcomeMissed { step: u32, check: String },
     /// Something that was said or found during a game day.
     Remarked { kind: RemarkKind, text: String },
     /// Information for readers of the record.

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::AssertionResult;
+use super::{AssertionResult, Verdict};
 use crate::time::{Offset, Span};
 
 /// How the name of a pod's [`super::StateRow`] begins.
@@ -20,6 +20,18 @@ pub struct ApplicationResult {
     pub harmed: Option<Offset>,
     /// Its pods, also those that came or went.
     pub pods: Vec<PodResult>,
+}
+
+/// A verdict each for the cluster and for the application that was put under an experiment.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct AppVerdicts {
+    /// The application's name.
+    pub app: String,
+    /// By everything that is not the application's.
+    pub cluster: Verdict,
+    /// By its assertions, its streams and its pods. Skipped if nothing of it could be checked.
+    pub application: Verdict,
 }
 
 /// A pod of the application.

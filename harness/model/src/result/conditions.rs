@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Cause, Measure, Verdict};
+use super::{Cause, Kind, Measure, Reason, Topic, Verdict};
 use crate::{
     plan::predict::Prediction,
     suite::{Milestone, Side, Within},
@@ -33,8 +33,13 @@ pub struct MilestoneResult {
 }
 
 impl MilestoneResult {
-    pub(crate) fn reason(&self) -> String {
-        format!("{}: {}", self.milestone.name, self.detail)
+    /// What it is about.
+    pub fn topic(&self) -> Topic {
+        Kind::Milestone.of(&self.milestone.name)
+    }
+
+    pub(crate) fn reason(&self) -> Reason {
+        self.topic().reason(self.verdict, self.cause, format!("{}: {}", self.milestone.name, self.detail))
     }
 
     /// The budget: the one that was set, or the end of the predicted interval.
@@ -65,13 +70,20 @@ pub struct AssertionResult {
 }
 
 impl AssertionResult {
-    pub(crate) fn reason(&self) -> String {
-        format!("{}: {}", self.name, self.detail)
+    /// What it is about. Its name is the written form of this.
+    pub fn topic(&self) -> Topic {
+        Topic::named(&self.name)
+    }
+
+    /// Its kind.
+    pub fn kind(&self) -> Kind {
+        self.topic().kind
+    }
+
+    pub(crate) fn reason(&self) -> Reason {
+        self.topic().reason(self.verdict, self.cause, format!("{}: {}", self.name, self.detail))
     }
 }
-
-/// How the names of the assertions begin that compare an experiment with a baseline file.
-pub const BASELINE: &str = "baseline";
 
 /// The prefix of reasons that are about bystanders.
 pub const BYSTANDER: &str = "bystander";
@@ -117,7 +129,13 @@ pub struct Bystander {
 }
 
 impl Bystander {
-    pub(crate) fn reason(&self) -> String {
-        format!("{BYSTANDER}: {}", self.detail)
+    pub(crate) fn reason(&self) -> Reason {
+        let kind = match self.change {
+            Change::NodeNotReady => Kind::NodeNotReady,
+            Change::LeaseMoves => Kind::LeaseMoves,
+            Change::LeaderMoves => Kind::LeaderMoves,
+            Change::ContainerRestarts => Kind::ContainerRestarts,
+        };
+        kind.of(&self.who).reason(self.verdict, self.cause, format!("{BYSTANDER}: {}", self.detail))
     }
 }

@@ -1,10 +1,12 @@
 //! The result of one experiment.
 
+use std::collections::BTreeSet;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    ApplicationResult, AssertionResult, Bystander, Cause, Debrief, Diagnostics, LoadResult, MachineUse,
+    AppVerdicts, Ground, Kind, Party, Reason, Topic, former_reasons, ApplicationResult, AssertionResult, Bystander, Cause, Debrief, Diagnostics, LoadResult, MachineUse,
     MetricMove, MilestoneResult, ServiceGrowth, StreamResult, Verdict, WindowSpan,
 };
 use crate::{
@@ -88,8 +90,14 @@ pub struct ExperimentResult {
     pub hypothesis: String,
     /// The verdict.
     pub verdict: Verdict,
+    /// A verdict each for the cluster and the application, if it ran with `--app`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verdicts: Option<AppVerdicts>,
     /// The reasons for the verdict, unless it passed.
     pub reasons: Vec<String>,
+    /// The kind and the subject of each of the `reasons`, in their order. Older results have none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub grounds: Vec<Ground>,
     /// The reasons that are about the cluster itself. An inconclusive experiment with any of them is not retried.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub findings: Vec<String>,
@@ -179,37 +187,72 @@ impl ExperimentResult {
         median(writing.filter_map(|stream| stream.p50))
     }
 
-    /// Every condition that decides: its verdict, its cause, and its result as a reason.
-    pub(crate) fn conditions(&self) -> impl Iterator<Item = (Verdict, Option<Cause>, String)> {
+    /// Its reasons with their kinds and subjects, also if an older version has written it.
+    pub fn typed_reasons(&self) -> Vec<Reason> {
+        if self.grounds.len() == self.reasons.len() {
+            let pairs = self.grounds.iter().cloned().zip(self.reasons.iter().cloned());
+            return pairs.map(|(ground, text)| Reason { ground, text }).collect();
+        }
+        let conditions: Vec<Reason> = self.conditions().collect();
+        let read = |text: &String| former_reasons::read(text, self.verdict, self.findings.contains(text), &conditions);
+        self.reasons.iter().map(read).collect()
+    }
+
+    /// What has failed. Two experiments that have one of these in common have failed in the same way.
+    pub fn failures(&self) -> BTreeSet<Topic> {
+        let grounds = self.typed_reasons().into_iter().map(|reason| reason.ground);
+        grounds.filter(|one| one.verdict == Verdict::Fail).map(|one| one.topic).collect()
+    }
+
+    /// Replaces the reasons. The verdict and the findings follow from them.
+    pub(crate) fn conclude(&mut self, reasons: impl IntoIterator<Item = Reason>) {
+        (self.reasons, self.grounds, self.findings) = Default::default();
+        self.verdict = Verdict::Pass;
+        reasons.into_iter().for_each(|reason| self.add(reason));
+    }
+
+    /// Adds a reason, which may make the verdict worse.
+    pub(crate) fn add(&mut self, Reason { ground, text }: Reason) {
+        self.verdict = self.verdict.max(ground.verdict);
+        self.findings.extend((ground.cause == Some(Cause::Finding)).then(|| text.clone()));
+        self.reasons.push(text);
+        self.grounds.push(ground);
+    }
+
+    /// The result of an experiment that did not run.
+    pub(crate) fn because(reason: Reason) -> ExperimentResult {
+        let mut result = ExperimentResult::default();
+        result.conclude([reason]);
+        result
+    }
+
+    /// The worst verdict of the reasons that concern a party.
+    pub(crate) fn verdict_on(&self, party: Party) -> Verdict {
+        let verdicts = self.grounds.iter().map(|one| match one.topic.kind {
+            _ if one.concerns(party) => one.verdict,
+            // The rest of the procedure was left out, so the application has not been through it.
+            Kind::Procedure => Verdict::Inconclusive,
+            _ => Verdict::Pass,
+        });
+        verdicts.max().unwrap_or(Verdict::Pass)
+    }
+
+    /// The result of every condition that decides, also of those that held.
+    fn conditions(&self) -> impl Iterator<Item = Reason> {
         let milestones = self.milestones.iter().filter(|one| one.milestone.decides());
-        let milestones = milestones.map(|one| (one.verdict, one.cause, one.reason()));
         let application = self.application.iter().map(|one| &one.whole);
         let checked = self.assertions.iter().chain(&self.invariants).chain(application);
-        let checked = checked.map(|one| (one.verdict, one.cause, one.reason()));
-        let bystanders = self.bystanders.iter();
-        let bystanders = bystanders.map(|one| (one.verdict, one.cause, one.reason()));
-        milestones.chain(checked).chain(bystanders)
+        let all = milestones.map(MilestoneResult::reason).chain(checked.map(AssertionResult::reason));
+        all.chain(self.bystanders.iter().map(Bystander::reason))
     }
 
     /// All findings, even if the experiment was spoiled: a retry must not hide them.
     pub fn seen(&self) -> Vec<String> {
-        let stands = |verdict: Verdict, cause: Option<Cause>| match verdict {
-            Verdict::Fail => true,
-            Verdict::Inconclusive => cause == Some(Cause::Finding),
-            Verdict::Pass | Verdict::Skipped => false,
-        };
-        let mut all: Vec<String> = self
-            .conditions()
-            .filter(|(verdict, cause, _)| stands(*verdict, *cause))
-            .map(|one| one.2)
-            .collect();
-        // The findings repeat some of these reasons, but also cover the cluster's health.
-        let known = all.len();
-        for finding in &self.findings {
-            if !all[..known].iter().any(|reason| finding.contains(reason)) {
-                all.push(finding.clone());
-            }
-        }
-        all
+        let stands = |one: &Reason| one.ground.verdict == Verdict::Fail || one.ground.cause == Some(Cause::Finding);
+        let conditions: Vec<Reason> = self.conditions().filter(stands).collect();
+        // The reasons repeat some of these, but also cover the cluster's health.
+        let mut others = self.typed_reasons();
+        others.retain(|one| stands(one) && conditions.iter().all(|known| known.ground.topic != one.ground.topic));
+        conditions.into_iter().chain(others).map(|one| one.text).collect()
     }
 }

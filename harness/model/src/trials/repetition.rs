@@ -3,7 +3,7 @@
 use crate::{
     random::mixed,
     result::{
-        AssertionResult, Distribution, Drift, ExperimentResult, Length, MachineUse, Measure, Method,
+        AssertionResult, Distribution, Drift, ExperimentResult, Kind, Topic, Length, MachineUse, Measure, Method,
         MilestoneResult, OtherInstance, Percentile, Repetition, Verdict, Verdicts,
     },
     stats::{Value, percentile::interleaved, trend},
@@ -11,9 +11,6 @@ use crate::{
 
 /// Drift is flagged if its p-value is below this.
 const DRIFT: f64 = 0.01;
-
-/// How the reasons of a failed experiment begin that would have made it inconclusive, had no invariant been broken.
-pub(crate) const UNCLEAR: &str = "everything else is inconclusive: ";
 
 /// The results of one milestone with the numbers of their trials.
 pub(crate) type MilestoneTrials<'a> = Vec<(u32, &'a MilestoneResult)>;
@@ -55,17 +52,17 @@ pub fn trial_seed(seed: u64, id: &str, trial: u32) -> u64 {
 /// if only conditions were in doubt, such as a time too close to its budget. They are not if the experiment itself was
 /// in doubt, or if other processes used the machine, which may have delayed the cluster.
 pub fn counts(experiment: &ExperimentResult) -> bool {
+    let reasons = experiment.typed_reasons();
     match experiment.verdict {
         Verdict::Pass => true,
-        Verdict::Fail => !experiment.reasons.iter().any(|reason| reason.starts_with(UNCLEAR)),
+        Verdict::Fail => !reasons.iter().any(|reason| reason.kind().is_doubt()),
         Verdict::Skipped => false,
         Verdict::Inconclusive => {
             let checked = experiment.assertions.iter().chain(&experiment.invariants);
-            let milestones = experiment.milestones.iter().map(MilestoneResult::reason);
-            let conditions: Vec<String> = milestones.chain(checked.map(AssertionResult::reason)).collect();
+            let topics: Vec<Topic> = checked.map(AssertionResult::topic).collect();
             !experiment.machine.as_ref().is_some_and(MachineUse::was_contended)
-                && !experiment.reasons.is_empty()
-                && experiment.reasons.iter().all(|reason| conditions.contains(reason))
+                && !reasons.is_empty()
+                && reasons.iter().all(|one| one.kind() == Kind::Milestone || topics.contains(&one.ground.topic))
         }
     }
 }
@@ -139,7 +136,7 @@ fn repetition(id: &str, trials: &[&ExperimentResult]) -> Repetition {
 fn outages(trials: &[&ExperimentResult]) -> Vec<Distribution> {
     let valid = of_one_cluster(trials).into_iter().filter(|trial| counts(trial));
     let results = valid.flat_map(|trial| trial.assertions.iter().map(move |one| (trial.trial, one)));
-    let gaps = results.filter(|(_, one)| one.name.starts_with("gap "));
+    let gaps = results.filter(|(_, one)| one.kind() == Kind::Gap);
     let measures = gaps.filter_map(|(trial, one)| Some((one.name.as_str(), (trial, one.measure?))));
     let all = group(measures).into_iter().map(|(name, measures)| spread(name, &measures));
     all.filter(|one| one.not_seen < one.n).collect()

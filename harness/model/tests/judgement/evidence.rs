@@ -251,18 +251,20 @@ fn an_unrouted_node_is_left_out_unless_it_is_needed() {
 
 #[test]
 fn an_upgrade_that_breaks_fails_and_one_that_cannot_begin_is_inconclusive() {
-    let missing = |check: &str| {
+    let missing = |check: &str, is_outcome: bool| {
+        let missed = Event::OutcomeMissed { step: 1, check: check.into() };
         let (node, check, seen) = ("cp1".into(), check.into(), "exit status 1".into());
         let upgrade = Scenario::new(
             "upgrade: {graceful: false}",
             "  assertions: [gap: {of: api/write/lb/reused, max: 5s}]",
             "cp1",
         );
+        let upgrade = if is_outcome { upgrade.and(20.0, missed) } else { upgrade };
         upgrade.and(20.0, Event::Evidence { step: 1, node, check, effective: false, seen }).judged()
     };
-    let failed = missing("kubeadm has upgraded the node");
+    let failed = missing("kubeadm has upgraded the node", true);
     let reason =
         "step 1 (upgrade) failed on cp1; expected: kubeadm has upgraded the node; found: exit status 1";
     assert_eq!((failed.verdict, failed.reasons), (Verdict::Fail, vec![reason.to_owned()]));
-    assert_eq!(missing("kubeadm can upgrade to it").verdict, Verdict::Inconclusive);
+    assert_eq!(missing("kubeadm can upgrade to it", false).verdict, Verdict::Inconclusive);
 }

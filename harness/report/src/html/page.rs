@@ -259,7 +259,7 @@ fn section(number: usize, experiment: &ExperimentResult, trial: &str, names: &Na
             p.answer { (names.shorten(&figures::summarize(experiment))) }
             p.hypothesis { span.quiet { "Hypothesis: " } (figures::sentence(&experiment.hypothesis)) }
             @if !reasons.is_empty() {
-                ul.reasons { @for reason in reasons { li { (reason) } } }
+                ul.reasons { @for reason in reasons { li { (reason.text) } } }
             }
             @for line in figures::earlier_tries(experiment) { p.note { (figures::sentence(&line)) } }
             @if experiment.verdict != Verdict::Skipped {

@@ -19,7 +19,7 @@ use crate::{
     faults::Effect,
     judge::outcome::{Judged, fail, pass},
     record::event::ComponentWrite,
-    result::Verdict,
+    result::{Kind, Topic, Verdict},
     time::{Offset, Span},
 };
 
@@ -41,8 +41,8 @@ const SHOWS: Duration = Duration::from_secs(3);
 const QUEUED: Duration = Duration::from_secs(5);
 
 /// One result for each Lease, or a single one if there are no logs.
-pub(crate) fn invariants(timeline: &Timeline) -> Vec<(String, Judged)> {
-    let missing = |why: String| vec![("leadership".to_owned(), Err(why))];
+pub(crate) fn invariants(timeline: &Timeline) -> Vec<(Topic, Judged)> {
+    let missing = |why: String| vec![(Kind::Leadership.of(""), Err(why))];
     let Some((writes, failure)) = &timeline.acted else {
         return missing("there is no audit log of the API servers that recoup can read".into());
     };
@@ -56,7 +56,7 @@ pub(crate) fn invariants(timeline: &Timeline) -> Vec<(String, Judged)> {
             }
             (judged, _) => judged,
         };
-        (format!("leadership {lease}"), judged)
+        (Kind::Leadership.of(*lease), judged)
     });
     each.collect()
 }

@@ -10,8 +10,8 @@ use crate::{
 };
 
 /// The result; none if no member was asked.
-pub(crate) fn invariant(timeline: &Timeline) -> Option<(String, Judged)> {
-    timeline.hashes.as_ref().map(|hashes| ("members agree".to_owned(), check(hashes)))
+pub(crate) fn invariant(timeline: &Timeline) -> Option<(Topic, Judged)> {
+    timeline.hashes.as_ref().map(|hashes| (Kind::MembersAgree.of(""), check(hashes)))
 }
 
 fn check(hashes: &Hashes) -> Judged {
@@ -50,7 +50,7 @@ mod tests {
     use super::*;
     use crate::{
         cluster::observation::{Failure, FailureClass},
-        result::Verdict,
+        result::{Kind, Topic, Verdict},
     };
 
     /// The verdict on members with these compacted revisions and hashes; none stands for one that does not answer.

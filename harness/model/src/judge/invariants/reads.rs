@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use super::writes::declared_losses;
 use crate::{
+    result::{Kind, Topic},
     analysis::timeline::{Timeline, answers},
     cluster::observation::{Endpoint, Observation, Observed, SLOTS},
     judge::outcome::{Judged, fail, pass},
@@ -14,10 +15,10 @@ use crate::{
 };
 
 /// The result; none if no stream reads writes back.
-pub(crate) fn invariant(timeline: &Timeline) -> Option<(String, Judged)> {
+pub(crate) fn invariant(timeline: &Timeline) -> Option<(Topic, Judged)> {
     let mut observations = timeline.series.iter().map(|series| &series.stream.observation);
     let has_reads = observations.any(|one| matches!(one, Observation::ApiReadBack { .. }));
-    has_reads.then(|| ("linearizable reads".to_owned(), check(timeline)))
+    has_reads.then(|| (Kind::LinearizableReads.of(""), check(timeline)))
 }
 
 /// The acknowledged writes that must not be lost, by endpoint and slot: when, and their numbers.

@@ -10,6 +10,7 @@ use std::{
 };
 
 use crate::{
+    result::{Kind, Topic},
     analysis::timeline::{Timeline, answers},
     cluster::observation::{Failure, Observation, Observed},
     judge::outcome::{AssertionOutcome, Judged, fail, inconclusive, pass},
@@ -21,13 +22,13 @@ use crate::{
 const NAMED: usize = 5;
 
 /// One result for each watcher, or a single one if there was none.
-pub(crate) fn invariants(timeline: &Timeline) -> Vec<(String, Judged)> {
+pub(crate) fn invariants(timeline: &Timeline) -> Vec<(Topic, Judged)> {
     if timeline.watched.is_empty() {
-        return vec![("watch".to_owned(), Err("no watcher was opened".into()))];
+        return vec![(Kind::Watch.of(""), Err("no watcher was opened".into()))];
     }
     if !super::writes::declared_losses(timeline).is_empty() {
         return vec![(
-            "watch".to_owned(),
+            Kind::Watch.of(""),
             Err("a step declares lost writes, whose revisions are used again".into()),
         )];
     }
@@ -35,7 +36,7 @@ pub(crate) fn invariants(timeline: &Timeline) -> Vec<(String, Judged)> {
     let each = timeline.watched.iter().map(|(through, news)| {
         let mut watcher = Watcher::default();
         news.iter().for_each(|(at, news)| watcher.receive(*at, news));
-        (format!("watch {through}"), watcher.judge(&written))
+        (Kind::Watch.of(through), watcher.judge(&written))
     });
     each.collect()
 }

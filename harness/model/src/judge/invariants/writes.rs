@@ -18,7 +18,6 @@ use crate::{
     time::Offset,
 };
 
-pub(crate) const NAME: &str = "acknowledged writes";
 
 /// The check as an invariant, which is skipped if no write was read back.
 pub(crate) fn invariant(timeline: &Timeline) -> Judged {
