@@ -8,6 +8,7 @@ use recoup_model::{
 
 use crate::{
     figures::{self, INCOMPLETE},
+    parties,
     repetition::{self, Group},
     terminal::{INDENT, clean, compared, figures_of_trials, wrap_at},
 };
@@ -48,6 +49,7 @@ pub fn brief(run: &RunResult) -> String {
         out += &wrap_at(&repetition::note(&run.repetitions), "", WIDTH);
     }
     out += &compared(run, false);
+    out.extend(parties::lines(run, WIDTH).iter().map(|line| clean(line) + "\n"));
     for cluster in &run.clusters {
         let (name, origin, version) = (&cluster.cluster, cluster.origin(), &cluster.kubernetes);
         out += &wrap_at(&format!("{name} ({origin}): Kubernetes {version}; {}", cluster.size()), "", WIDTH);

@@ -16,6 +16,7 @@ mod junit;
 mod load;
 mod metrics;
 mod observation;
+mod parties;
 mod percentile;
 mod predicted;
 mod printable;

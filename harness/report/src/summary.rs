@@ -8,7 +8,7 @@ use recoup_model::{
 use crate::{
     distributions,
     figures::{self, INCOMPLETE, SIMULATED},
-    load, metrics, predicted,
+    load, metrics, parties, predicted,
     repetition::{self, Group},
     tradeoff::{self, tradeoffs},
 };
@@ -168,8 +168,18 @@ fn foot(run: &RunResult) -> String {
 
 /// A table with a row for each experiment.
 fn table(run: &RunResult, groups: &[Group]) -> String {
+    if parties::has_app(run) {
+        return section(&head(&parties::COLUMNS), groups.iter().map(row_of_parties), "");
+    }
     let head = head(&["verdict", "experiment", "what happened", "time used of the time allowed"]);
     section(&head, groups.iter().map(|group| row(run, group)), "")
+}
+
+/// The row of an experiment that has an application under it.
+fn row_of_parties(group: &Group) -> String {
+    let verdicts = parties::verdicts(group).map(|verdict| format!("{} {verdict}", figures::sign(verdict)));
+    let (id, mark) = (escape(&group.worst.id), figures::mark(group.worst.simulated));
+    format!("| {id}{mark} | {} | {} |\n", verdicts.join(" | "), escape(&parties::reason(group)))
 }
 
 /// The row of an experiment. Of several trials, the worst one is described.

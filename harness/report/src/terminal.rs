@@ -5,7 +5,7 @@ use recoup_model::result::{ExperimentResult, LoadResult, LoadStage, Repetition, 
 use crate::{
     distributions,
     figures::{self, INCOMPLETE, SIMULATED, mark},
-    load, metrics, predicted,
+    load, metrics, parties, predicted,
     repetition::{self, Group},
     tradeoff::{self, tradeoffs},
 };
@@ -33,6 +33,7 @@ pub fn terminal(run: &RunResult) -> String {
         out += &format!("{}\n", wrap(&repetition::note(&run.repetitions), ""));
     }
     out += &compared(run, true);
+    out.extend(parties::lines(run, WIDTH).iter().map(|line| clean(line) + "\n"));
     out.extend(run.clusters.iter().map(|cluster| wrap(&figures::describe_cluster(cluster), "")));
     out.extend(figures::overhead(run).map(|overhead| wrap(&figures::sentence(&overhead), "")));
     if run.incomplete {

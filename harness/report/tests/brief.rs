@@ -1,7 +1,7 @@
 //! The short text at the end of a run.
 
-use recoup_model::result::{AssertionResult, ExperimentResult, Outage, StreamResult, Verdict};
-use recoup_report::{brief, summarize, summary, terminal};
+use recoup_model::result::{AppVerdicts, AssertionResult, ExperimentResult, Outage, StreamResult, Verdict};
+use recoup_report::{brief, html, summarize, summary, terminal};
 
 use crate::{fixtures, runs};
 
@@ -151,4 +151,23 @@ fn a_failure_says_its_cause_once() {
     for text in [brief(&run), terminal(&run)] {
         assert_eq!(["404", "another reason"].map(|part| text.matches(part).count()), [1, 1], "{text}");
     }
+}
+
+#[test]
+fn cluster_and_application_have_a_verdict_each_in_one_table() {
+    let mut one = fixtures::bare("a/b", "h", Verdict::Fail, 0.0, 10.0);
+    one.reasons = vec!["gap shop: it was down".into()];
+    let mut other = fixtures::bare("a/c", "h", Verdict::Skipped, 10.0, 10.0);
+    other.reasons = vec!["no worker".into()];
+    let mut run = fixtures::run(vec![one, other]);
+    let tables = |run: &_| [brief, terminal, summary, html].map(|report| report(run).matches("first reason").count());
+    assert_eq!(tables(&run), [0; 4]);
+    run.experiments[0].verdicts = Some(AppVerdicts { app: "shop".into(), cluster: Verdict::Pass, application: Verdict::Fail });
+    assert_eq!(tables(&run), [1; 4]);
+    let table = "experiment  cluster  application  first reason\n\
+                 a/b         PASS     FAIL         it was down\n\
+                 a/c         SKIPPED  SKIPPED      no worker\n";
+    assert!(brief(&run).contains(table), "{}", brief(&run));
+    assert!(summary(&run).contains("| a/b | ✓ PASS | ✗ FAIL | it was down |"), "{}", summary(&run));
+    assert!(html(&run).contains("The application did not behave as expected."));
 }

@@ -18,6 +18,7 @@ mod mesh;
 mod metrics;
 mod not_run;
 mod operations;
+mod parties;
 mod regressions;
 mod run;
 mod slowdown;

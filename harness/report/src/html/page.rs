@@ -25,6 +25,7 @@ use crate::{
     acceptance::answers_html,
     debrief::{debrief_html, headline},
     figures::{self, INCOMPLETE, SIMULATED},
+    parties,
     repetition::{self, Group},
 };
 
@@ -93,7 +94,11 @@ fn head(run: &RunResult, names: &Names) -> Markup {
     let of_experiments =
         if experiments < total { format!(" trials of {experiments}") } else { String::new() };
     let noun = if experiments == 1 { "experiment" } else { "experiments" };
+    let has_app = parties::has_app(run);
+    let has_failed = |party: usize| Group::all(run).iter().any(|group| parties::verdicts(group)[party] == Verdict::Fail);
     let summary = match run.verdict() {
+        Verdict::Fail if has_app && !has_failed(0) => "the application did not behave as expected",
+        Verdict::Fail if has_failed(1) => "the cluster and the application did not behave as expected",
         Verdict::Pass => "the cluster behaved as expected",
         Verdict::Fail => "the cluster did not behave as expected",
         Verdict::Inconclusive => "some experiments were inconclusive",
@@ -107,7 +112,8 @@ fn head(run: &RunResult, names: &Names) -> Markup {
             p.counts { (total) (of_experiments) " " (noun) ": " (figures::counts(run)) "." }
             @if run.incomplete { p.warning { (INCOMPLETE) } }
         }
-        @if total > 1 { (matrix(run, names)) (about(run)) }
+        @if total > 1 || has_app { (matrix(run, names)) }
+        @if total > 1 { (about(run)) }
     }
 }
 
@@ -198,7 +204,23 @@ fn matrix(run: &RunResult, names: &Names) -> Markup {
             }
             (filter(&groups))
         }
-        (table("matrix", &["verdict", "experiment", "what happened", "time used of the time allowed"], &rows))
+        @if parties::has_app(run) {
+            (table("matrix", &parties::COLUMNS, &rows_of_parties(&groups, names)))
+        } @else {
+            (table("matrix", &["verdict", "experiment", "what happened", "time used of the time allowed"], &rows))
+        }
+    }
+}
+
+fn rows_of_parties(groups: &[Group], names: &Names) -> Markup {
+    html! {
+        @for group in groups {
+            tr {
+                td.short { (link(group)) }
+                @for verdict in parties::verdicts(group) { td.short { (chip(verdict)) } }
+                td { (names.shorten(&parties::reason(group))) }
+            }
+        }
     }
 }
 
