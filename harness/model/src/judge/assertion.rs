@@ -61,6 +61,12 @@ pub(crate) fn check(
         Assertion::NoRetries(_) => no_retries(timeline),
     });
     let outcome = judged.unwrap_or_else(AssertionOutcome::unknown);
+    // Attempts that failed while the machine was free may be too many by themselves.
+    let contention = contention.filter(|contention| {
+        let Assertion::Succeeds(settings) = assertion else { return true };
+        let is_excused = |one: &Attempt| one.good() || contention.touches(one.sent, one.known_at());
+        share(timeline, settings, is_excused, "").is_ok_and(|at_best| at_best.verdict == Verdict::Pass)
+    });
     contention::excuse(outcome, assertion, contention).named(topic(assertion))
 }
 
@@ -264,7 +270,7 @@ fn unseen_longer(matching: &[&Series], max: Span, fault: BoundedTime, end: Offse
 }
 
 /// The share of attempts that count. The stream with the smallest share decides.
-fn share(timeline: &Timeline, settings: &Share, counts: fn(&Attempt) -> bool, word: &str) -> Judged {
+fn share(timeline: &Timeline, settings: &Share, counts: impl Fn(&Attempt) -> bool, word: &str) -> Judged {
     let matching = timeline.require(&settings.of)?;
     let (undo, when) = match timeline.has_lasting_fault() {
         true => (timeline.first_undo()?, "while the fault lasted"),
@@ -303,9 +309,8 @@ fn same_leader(timeline: &Timeline, fault: BoundedTime) -> Judged {
     let since: Vec<_> = since.collect();
     if let Some((at, other, term)) = since.iter().find(|(_, leader, _)| *leader != before) {
         let after = Span(at.since(fault.at));
-        return fail(format!(
-            "members followed another leader ({other}, term {term}) {after} after the fault"
-        ));
+        let detail = format!("members followed another leader ({other}, term {term}) {after} after the fault");
+        return fail(detail).map(|outcome| outcome.about(fault.low, *at));
     }
     if since.len() < MIN_ATTEMPTS {
         return Err(format!("only {} answers of members after the fault", since.len()));
@@ -332,7 +337,8 @@ fn same_holder(timeline: &Timeline, lease: &str, fault: BoundedTime) -> Judged {
     if let Some((_, done, other)) = since.iter().find(|(.., holder)| *holder != before) {
         let other = if other.is_empty() { "nobody" } else { other };
         let after = Span(done.since(fault.at));
-        return fail(format!("{before} lost the lease: {other} held it {after} after the fault"));
+        let detail = format!("{before} lost the lease: {other} held it {after} after the fault");
+        return fail(detail).map(|outcome| outcome.about(fault.low, *done));
     }
     if since.len() < MIN_ATTEMPTS {
         return Err(format!("the lease was read only {} times after the fault", since.len()));

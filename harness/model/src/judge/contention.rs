@@ -73,6 +73,10 @@ pub(crate) struct Contention {
 /// duration.
 const LEAD: Duration = Duration::from_secs(60);
 
+/// For how long requests may still fail after contention: a Lease that expired in it is taken over, and a load balancer
+/// takes its servers back.
+const AFTERMATH: Duration = Duration::from_secs(15);
+
 /// The contention since the fault, or throughout an observation, if there was any.
 fn contention(
     used: Option<&MachineUse>,
@@ -123,6 +127,11 @@ impl Contention {
         self.during(moment.minus(LEAD), moment) * 2 >= LEAD
     }
 
+    /// True if it or its [`AFTERMATH`] overlaps that time.
+    pub(super) fn touches(&self, from: Offset, to: Offset) -> bool {
+        !self.during(from.minus(AFTERMATH), to).is_zero()
+    }
+
     /// How long it lasted between two moments. Readings that overlap the time count in full, because it is unknown in which
     /// part of them the contention was.
     fn during(&self, from: Offset, to: Offset) -> Duration {
@@ -130,13 +139,15 @@ impl Contention {
         inside.map(|(began, ended)| ended.since(*began)).sum()
     }
 
-    /// True if a measurement might have stayed within its limit without contention.
+    /// True if a measurement might have stayed within its limit without contention. What never came is explained
+    /// only by contention for at least half of the wait.
     pub(super) fn explains(&self, measure: Measure, limit: Span, (from, to): (Offset, Offset)) -> bool {
         let time = self.during(from, to);
         match measure {
             _ if time.is_zero() => false,
             Measure::Measured { low, .. } => low.0.saturating_sub(time) <= limit.0,
-            Measure::Censored { more_than } => more_than.0.saturating_sub(time) <= limit.0,
+            // Observation ends soon after the limit, so any short contention would make up the difference.
+            Measure::Censored { more_than } => time * 2 >= more_than.0 && more_than.0.saturating_sub(time) <= limit.0,
             Measure::NotSeen { .. } | Measure::Unknown => false,
         }
     }
@@ -183,7 +194,7 @@ pub(crate) fn excuse(
         Assertion::ComesBack(back) => explained(back.within),
         // Whether nodes reach each other at all does not depend on the machine.
         Assertion::Mesh(mesh) => mesh.expect != MeshChange::OnlyZones,
-        // Even a short delay can make these fail.
+        // Even a short delay can make these fail, if it comes at the time that they are about.
         Assertion::Succeeds(_)
         | Assertion::SameLeader(_)
         | Assertion::SameHolder(_)
@@ -191,7 +202,7 @@ pub(crate) fn excuse(
         | Assertion::Slowdown(_)
         | Assertion::HoldsUpTo(_)
         | Assertion::Drained(_)
-        | Assertion::Growth(_) => true,
+        | Assertion::Growth(_) => contention.touches(lasted.0, lasted.1),
         Assertion::Fails(_)
         | Assertion::NoLostWrites(_)
         | Assertion::OldHolderStaysOut(_)

@@ -34,6 +34,11 @@ impl AssertionOutcome {
         AssertionOutcome { cause: Cause::Spoiled, ..AssertionOutcome::new(Verdict::Inconclusive, why) }
     }
 
+    /// The same result, caused by something between these moments.
+    pub(crate) fn about(self, from: Offset, to: Offset) -> AssertionOutcome {
+        AssertionOutcome { lasted: Some((from, to)), ..self }
+    }
+
     pub(crate) fn named(self, name: impl ToString) -> AssertionResult {
         let AssertionOutcome { verdict, detail, measure, cause, .. } = self;
         let cause = matches!(verdict, Verdict::Fail | Verdict::Inconclusive).then_some(cause);

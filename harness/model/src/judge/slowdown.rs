@@ -45,7 +45,7 @@ pub(crate) fn slowdown(timeline: &Timeline, settings: &Slowdown) -> Judged {
             }
         }
     }
-    Ok(worst.ok_or("no percentile was asked for")?.0)
+    Ok(worst.ok_or("no percentile was asked for")?.0.about(later.from, later.to))
 }
 
 fn name(window: Window) -> &'static str {

@@ -11,7 +11,7 @@ use recoup_model::{
         event::{Event, Record},
         processors::Processors,
     },
-    result::{ExperimentResult, Measure, Verdict},
+    result::{ExperimentResult, Kind, Measure, Verdict},
 };
 
 /// Writes through cp2 are stable again within that time.
@@ -358,4 +358,54 @@ fn a_service_has_not_recovered_while_every_other_request_fails() {
         result.milestones.iter().map(|one| one.verdict).max()
     };
     assert_eq!([FAULT + 40.0, 200.0].map(judged), [Verdict::Pass, Verdict::Fail].map(Some));
+}
+
+/// The verdicts if the machine is busy for a fifth of the time since the fault, and if it is busy throughout.
+fn briefly_and_always_busy(scenario: impl Fn() -> Scenario) -> [Verdict; 2] {
+    [FAULT + 10.0, 100.0].map(|until| {
+        let more = used(|second| if (FAULT..until).contains(&second) { 650 } else { 0 });
+        Scenario { more, ..scenario() }.judged().verdict
+    })
+}
+
+/// After an unsafe restore of etcd, no worker ever started a pod again, and the machine was blamed.
+#[test]
+fn brief_contention_does_not_excuse_a_recovery_that_never_came() {
+    for lines in [writes_within("45s"), asserted("gap: {of: api/write/cp2/reused, max: 45s}")] {
+        let verdicts = briefly_and_always_busy(|| kill(&lines).down("api/write/cp2", FAULT, 1000.0));
+        assert_eq!(verdicts, [Verdict::Fail, Verdict::Inconclusive], "{lines}");
+    }
+}
+
+/// Ten seconds of steal time excused two minutes in which three of four requests failed.
+#[test]
+fn contention_excuses_only_the_requests_that_failed_in_it_or_soon_after() {
+    let lines = asserted("succeeds: {of: api/write/cp2/reused}");
+    let down = |lasts: f64| briefly_and_always_busy(|| kill(&lines).down("api/write/cp2", FAULT, FAULT + lasts));
+    assert_eq!(down(40.0), [Verdict::Fail, Verdict::Inconclusive]);
+    assert_eq!(down(20.0), [Verdict::Inconclusive; 2]);
+}
+
+#[test]
+fn contention_does_not_excuse_an_earlier_loss_of_a_lease() {
+    let verdicts = [FAULT, FAULT + 20.0].map(|from| {
+        let scenario = kill(&asserted("sameHolder: kube-scheduler"));
+        let scenario = scenario.leads(|t| if t < FAULT + 8.0 { "cp2_a" } else { "cp3_b" });
+        Scenario { more: used(|second| if second < from { 0 } else { 650 }), ..scenario }.judged().verdict
+    });
+    assert_eq!(verdicts, [Verdict::Inconclusive, Verdict::Fail]);
+}
+
+#[test]
+fn a_busy_machine_is_a_reason_for_an_unsteady_baseline_and_not_for_a_refused_step() {
+    let blames_machine = |scenario: Scenario| {
+        let mut records = scenario.records();
+        records.extend(used(|_| 650));
+        records.retain(|one| one.at < at(FAULT - 1.0));
+        scenario.judge(records).typed_reasons().iter().any(|one| one.kind() == Kind::BusyMachine)
+    };
+    let scenario = || kill(&writes_within("5s"));
+    assert!(blames_machine(scenario().down("api/write/cp2", 1.0, 5.0)));
+    let refused = Event::ExperimentAborted { id: "a/b".into(), reason: "step 1 was refused".into() };
+    assert!(!blames_machine(scenario().and(8.0, refused)));
 }
