@@ -7,8 +7,8 @@ use recoup_model::{
     figure,
     remedy::Remedy,
     result::{
-        Kind, Reason, Topic, BYSTANDER, Cure, ExperimentResult, FaultWindow, Measure, MilestoneResult, Outage,
-        RunResult, StreamResult, Verdict, Verdicts,
+        BYSTANDER, Cure, ExperimentResult, FaultWindow, Kind, Measure, MilestoneResult, Outage, Reason,
+        RunResult, StreamResult, Topic, Verdict, Verdicts,
     },
     streams::is_declared,
     suite::{Since, When, Within},
@@ -230,7 +230,8 @@ fn describe_outage(
         return format!("{what} for {share}, at most {length} at a time{ended}{error}");
     }
     let outages = outages_since(stream, fault_time(experiment));
-    let number: u64 = outages.filter(|one| one.is_slow() || !worst.is_slow()).map(|outage| outage.failed).sum();
+    let number: u64 =
+        outages.filter(|one| one.is_slow() || !worst.is_slow()).map(|outage| outage.failed).sum();
     let all = if number > 2 * worst.failed { format!(" ({number} {counted} in all)") } else { String::new() };
     format!("{what} for {length}{ended}{all}{error}")
 }
@@ -344,7 +345,8 @@ pub fn summarize(experiment: &ExperimentResult) -> String {
     parts.extend(grown.map(|one| one.detail.clone()));
     if parts.is_empty() && experiment.milestones.is_empty() {
         // Skip the assertions that the outages below would repeat.
-        let is_repeated = |Topic { kind, subject }| kind == Kind::Gap || (kind == Kind::Succeeds && is_declared(&subject));
+        let is_repeated =
+            |Topic { kind, subject }| kind == Kind::Gap || (kind == Kind::Succeeds && is_declared(&subject));
         let mut passed = experiment.assertions.iter().filter(|one| one.verdict == Verdict::Pass);
         let assertion = passed.find(|one| !is_repeated(one.topic()));
         parts.extend(assertion.map(|one| one.detail.clone()));

@@ -44,8 +44,11 @@ pub fn write_all(dir: &Path, run: &RunResult) -> Result<Vec<PathBuf>, ReportErro
 /// If a file cannot be written.
 pub fn write_versions(dir: &Path, table: &Versions) -> Result<Vec<PathBuf>, ReportError> {
     let json = serde_json::to_string_pretty(table)? + "\n";
-    let files =
-        [("versions.json", json), ("versions.md", crate::versions::markdown(table)), ("versions.html", crate::html::versions(table))];
+    let files = [
+        ("versions.json", json),
+        ("versions.md", crate::versions::markdown(table)),
+        ("versions.html", crate::html::versions(table)),
+    ];
     files.iter().map(|(name, text)| replace_file(dir, name, text)).collect()
 }
 

@@ -47,7 +47,9 @@ pub(crate) fn lines(run: &RunResult, width: usize) -> Vec<String> {
         let [cluster, application] = verdicts(group).map(|verdict| verdict.to_string());
         [group.worst.id.clone(), cluster, application, reason(group)]
     }));
-    let [first, second, third] = [0, 1, 2].map(|column| rows.iter().map(|row| row[column].chars().count() + 2).max().unwrap_or_default().min(width));
+    let [first, second, third] = [0, 1, 2].map(|column| {
+        rows.iter().map(|row| row[column].chars().count() + 2).max().unwrap_or_default().min(width)
+    });
     let room = width.saturating_sub(first + second + third).max(SHORTEST_REASON);
     let line = |[id, cluster, application, mut reason]: [String; 4]| {
         if reason.chars().count() > room {

@@ -160,9 +160,11 @@ fn cluster_and_application_have_a_verdict_each_in_one_table() {
     let mut other = fixtures::bare("a/c", "h", Verdict::Skipped, 10.0, 10.0);
     other.reasons = vec!["no worker".into()];
     let mut run = fixtures::run(vec![one, other]);
-    let tables = |run: &_| [brief, terminal, summary, html].map(|report| report(run).matches("first reason").count());
+    let tables =
+        |run: &_| [brief, terminal, summary, html].map(|report| report(run).matches("first reason").count());
     assert_eq!(tables(&run), [0; 4]);
-    run.experiments[0].verdicts = Some(AppVerdicts { app: "shop".into(), cluster: Verdict::Pass, application: Verdict::Fail });
+    run.experiments[0].verdicts =
+        Some(AppVerdicts { app: "shop".into(), cluster: Verdict::Pass, application: Verdict::Fail });
     assert_eq!(tables(&run), [1; 4]);
     let table = "experiment  cluster  application  first reason\n\
                  a/b         PASS     FAIL         it was down\n\

@@ -118,7 +118,9 @@ impl StepContext {
         if self.step != SETUP {
             self.record_evidence(&sign.node, &sign.check, shown, seen);
             if sign.is_outcome && !shown {
-                self.context.recorder.record(Event::OutcomeMissed { step: self.step, check: sign.check.clone() });
+                self.context
+                    .recorder
+                    .record(Event::OutcomeMissed { step: self.step, check: sign.check.clone() });
             }
         } else if !shown {
             let last = if seen.is_empty() { "it is not so".to_owned() } else { seen };

@@ -31,4 +31,3 @@ impl Repeats {
         rounds.chain(interval).chain(self.options).chain(self.times).collect()
     }
 }
-

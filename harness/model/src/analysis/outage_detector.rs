@@ -67,7 +67,8 @@ impl OutageDetector {
             }
             (None, open) => {
                 self.last_answered = self.last_answered.max(Some(sample.sent));
-                open.take_if(|open| sample.done.since(*open.back.get_or_insert(sample.done)) >= self.calm).map(Edge::Ended)
+                open.take_if(|open| sample.done.since(*open.back.get_or_insert(sample.done)) >= self.calm)
+                    .map(Edge::Ended)
             }
         }
     }
@@ -82,7 +83,8 @@ mod tests {
     fn a_brief_recovery_ends_no_outage_and_an_overtaken_or_lost_attempt_begins_none() {
         let mut detector = OutageDetector::new(Duration::from_micros(20));
         let (bad, lost) = (Some(FailureClass::Timeout), Some(FailureClass::Observer));
-        let samples = [(10, bad), (20, None), (30, bad), (40, None), (35, bad), (60, None), (55, bad), (70, lost)];
+        let samples =
+            [(10, bad), (20, None), (30, bad), (40, None), (35, bad), (60, None), (55, bad), (70, lost)];
         let edges = samples.into_iter().filter_map(|(at, class)| {
             let (at, failure) = (Offset(at), class.map(|class| Failure::new(class, "no")));
             detector.push(&Sample { stream: 0, due: at, sent: at, done: at, observed: None, failure })

@@ -2,8 +2,16 @@
 
 use std::{sync::Arc, time::Duration};
 
-use super::{attempt::{Attempt, Outcome}, observer_stall::Stalls};
-use crate::{cluster::observation::{Failure, FailureClass, Observation, Observed}, probes::Stream, record::event::Sample, time::Offset};
+use super::{
+    attempt::{Attempt, Outcome},
+    observer_stall::Stalls,
+};
+use crate::{
+    cluster::observation::{Failure, FailureClass, Observation, Observed},
+    probes::Stream,
+    record::event::Sample,
+    time::Offset,
+};
 
 /// All attempts of one stream, in the order in which they were sent.
 #[derive(Clone, Debug)]
@@ -71,4 +79,3 @@ impl Series {
         recent.for_each(|attempt| stalls.apply(attempt, &self.stream.rate));
     }
 }
-

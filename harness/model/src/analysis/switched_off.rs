@@ -29,7 +29,11 @@ pub(crate) struct Stop<'t> {
 }
 
 /// The sample as a lost one, if its worker was off or had not yet got a first answer since.
-pub(super) fn as_lost<'t>(series: &Series, stops: impl Iterator<Item = Stop<'t>>, sample: &Sample) -> Option<Sample> {
+pub(super) fn as_lost<'t>(
+    series: &Series,
+    stops: impl Iterator<Item = Stop<'t>>,
+    sample: &Sample,
+) -> Option<Sample> {
     let (_, node) = sender(series)?;
     let is_off = stops.filter(|stop| stop.node == node && sample.done >= stop.started).any(|stop| {
         stop.undone.is_none_or(|undone| {

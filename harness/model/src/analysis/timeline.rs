@@ -200,7 +200,7 @@ impl Timeline {
         match &record.event {
             Event::Sample(sample) => {
                 let series = self.series.get(sample.stream as usize);
-let lost = series.and_then(|series| switched_off::as_lost(series, self.stops(), sample));
+                let lost = series.and_then(|series| switched_off::as_lost(series, self.stops(), sample));
                 let sample = lost.as_ref().unwrap_or(sample);
                 let series = usize::try_from(sample.stream).ok().and_then(|n| self.series.get_mut(n));
                 series.into_iter().for_each(|series| series.push(sample, &mut self.stalls));

@@ -13,4 +13,3 @@ pub struct DataHash {
     /// The hash.
     pub hash: u32,
 }
-

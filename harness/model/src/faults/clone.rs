@@ -114,6 +114,7 @@ impl CloneStep {
             check: format!("handshakes with {pod} take at least {delay}"),
             read: NodeAction::RoundTrips { to: address.to_string(), times: 2 }.into(),
             within: AT_ONCE.min(self.duration.0 / 2).max(Duration::from_secs(1)),
+            is_outcome: false,
             compare: Compare::Nothing,
             shows: Arc::new(shows),
         }

@@ -119,6 +119,7 @@ impl Fault for DropFault {
             check: "the rules dropped packets".into(),
             read: NodeAction::DropCount { tag: tag.clone() }.into(),
             within: TRAFFIC_LIMIT.min(self.duration.0),
+            is_outcome: false,
             compare: Compare::Since,
             // The counter must grow, which shows that nobody has removed the rules.
             shows: Arc::new(|earlier, now| {

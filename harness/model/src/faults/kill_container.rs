@@ -43,6 +43,7 @@ impl Fault for KillContainer {
             // SIGCONT does not affect a running process, so it only reads which processes there are.
             read: signal(Signal::Cont).into(),
             within: AT_ONCE,
+            is_outcome: false,
             compare: Compare::Before,
             shows: Arc::new(move |before, now| {
                 let (before, now) = (before.map(ids).unwrap_or_default(), ids(now));

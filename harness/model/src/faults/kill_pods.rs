@@ -138,6 +138,7 @@ fn send(signal: Signal, pod: &Pod) -> (String, Injection) {
         check: format!("the processes of {name} {}", if is_stop { "are frozen" } else { "have ended" }),
         read: NodeAction::InspectContainers { containers: containers.clone() }.into(),
         within: if signal == Signal::Term { TERM_LIMIT } else { AT_ONCE },
+        is_outcome: false,
         compare: Compare::Before,
         shows: Arc::new(shows),
     };

@@ -91,6 +91,7 @@ impl Fault for LimitFault {
             check: format!("the limit slows {process}"),
             read: NodeAction::LimitCount { process }.into(),
             within: BITES_LIMIT.min(self.duration.0.mul_f64(0.6)),
+            is_outcome: false,
             compare: Compare::Since,
             shows: Arc::new(move |earlier, now| match earlier {
                 Some(earlier) => slowed(&limit, earlier, now),

@@ -92,8 +92,9 @@ impl Fault for ReplaceMember {
                 ProcedurePhase::of_task(site.hit, &Task::RemoveMember),
                 ProcedurePhase::of_task(site.hit, &Task::AddLearner),
                 ProcedurePhase::on(Task::Promote.name(), site.hit, |node| {
-                    let checks =
-                        vec![EvidenceCheck::of_task(node, REPLACED, Task::CheckReplaced, BACK_LIMIT).outcome()];
+                    let checks = vec![
+                        EvidenceCheck::of_task(node, REPLACED, Task::CheckReplaced, BACK_LIMIT).outcome(),
+                    ];
                     Injection { checks, ..doing([Task::Promote]) }
                 }),
             ],

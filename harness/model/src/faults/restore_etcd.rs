@@ -95,7 +95,9 @@ impl Fault for RestoreEtcd {
             let pods = [StaticPod::Etcd, StaticPod::KubeApiserver];
             Injection {
                 actions: all(pods.map(|pod| NodeAction::StaticPodRestore { pod })),
-                checks: vec![EvidenceCheck::of_task(node, RESTORED, Task::CheckRestored, BACK_LIMIT).outcome()],
+                checks: vec![
+                    EvidenceCheck::of_task(node, RESTORED, Task::CheckRestored, BACK_LIMIT).outcome(),
+                ],
                 ..Injection::default()
             }
         };

@@ -154,6 +154,7 @@ fn handshakes_late(path: &Path, rule: &SlowRule, within: Duration) -> EvidenceCh
         check: format!("handshakes of {} with {} are late", path.from, path.to),
         read: path.handshakes(rule, HANDSHAKES_TAKE).into(),
         within,
+        is_outcome: false,
         compare: Compare::Before,
         shows: Arc::new(move |before, now| {
             let (before, now) = medians(before, now)?;
@@ -201,6 +202,7 @@ fn counter(node: &str, rule: &SlowRule, handshakes: bool, half: Duration) -> Opt
         check: check.into(),
         read: NodeAction::SlowCount { tag: rule.tag.clone() }.into(),
         within: TRAFFIC_LIMIT.min(half),
+        is_outcome: false,
         compare: Compare::Since,
         shows: Arc::new(move |earlier, now| {
             let before = earlier.map_or(0, |earlier| count(&counted, &earlier.report).0);

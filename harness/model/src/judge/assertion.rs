@@ -20,7 +20,7 @@ use crate::{
         timeline::{BoundedTime, Series, Timeline},
     },
     cluster::observation::{Conn, Endpoint, Observation, Observed, Route},
-    result::{AssertionResult, Cause, Kind, Topic, Measure, Outage, Verdict},
+    result::{AssertionResult, Cause, Kind, Measure, Outage, Topic, Verdict},
     suite::{Assertion, Gap, Share},
     time::{Offset, Span},
 };
@@ -72,25 +72,27 @@ pub(crate) fn check(
 
 fn topic(assertion: &Assertion) -> Topic {
     match assertion {
-Assertion::Gap(settings) => Kind::Gap.of(&settings.of.0),
-Assertion::Fails(settings) => Kind::Fails.of(&settings.of.0),
-Assertion::Succeeds(settings) => Kind::Succeeds.of(&settings.of.0),
-Assertion::Slowdown(settings) => Kind::Slowdown.of(&settings.of.0),
-Assertion::Drained(settings) => Kind::Drained.of(&settings.of.0),
-Assertion::Balance(streams) => Kind::Balance.of(&streams.0),
-Assertion::OldHolderStaysOut(lease) => Kind::OldHolderStaysOut.of(lease),
-Assertion::SameHolder(lease) => Kind::SameHolder.of(lease),
-Assertion::MetricMoves(settings) => Kind::MetricMoves.of(format!("{}: {}", settings.component.process(), settings.metric)),
-Assertion::SameLeader(_) => Kind::SameLeader.of(""),
-Assertion::NoLostWrites(_) => Kind::NoLostWrites.of(""),
-Assertion::OldProcessGone(_) => Kind::OldProcessGone.of(""),
-Assertion::NoReplacementDuringFault(_) => Kind::NoReplacementDuringFault.of(""),
-Assertion::HoldsUpTo(_) => Kind::HoldsUpTo.of(""),
-Assertion::ComesBack(_) => Kind::ComesBack.of(""),
-Assertion::Mesh(_) => Kind::Mesh.of(""),
-Assertion::Growth(_) => Kind::Growth.of(""),
-Assertion::NoRetries(_) => Kind::NoRetries.of(""),
-}
+        Assertion::Gap(settings) => Kind::Gap.of(&settings.of.0),
+        Assertion::Fails(settings) => Kind::Fails.of(&settings.of.0),
+        Assertion::Succeeds(settings) => Kind::Succeeds.of(&settings.of.0),
+        Assertion::Slowdown(settings) => Kind::Slowdown.of(&settings.of.0),
+        Assertion::Drained(settings) => Kind::Drained.of(&settings.of.0),
+        Assertion::Balance(streams) => Kind::Balance.of(&streams.0),
+        Assertion::OldHolderStaysOut(lease) => Kind::OldHolderStaysOut.of(lease),
+        Assertion::SameHolder(lease) => Kind::SameHolder.of(lease),
+        Assertion::MetricMoves(settings) => {
+            Kind::MetricMoves.of(format!("{}: {}", settings.component.process(), settings.metric))
+        }
+        Assertion::SameLeader(_) => Kind::SameLeader.of(""),
+        Assertion::NoLostWrites(_) => Kind::NoLostWrites.of(""),
+        Assertion::OldProcessGone(_) => Kind::OldProcessGone.of(""),
+        Assertion::NoReplacementDuringFault(_) => Kind::NoReplacementDuringFault.of(""),
+        Assertion::HoldsUpTo(_) => Kind::HoldsUpTo.of(""),
+        Assertion::ComesBack(_) => Kind::ComesBack.of(""),
+        Assertion::Mesh(_) => Kind::Mesh.of(""),
+        Assertion::Growth(_) => Kind::Growth.of(""),
+        Assertion::NoRetries(_) => Kind::NoRetries.of(""),
+    }
 }
 
 /// The worst outage since the fault decides. It need not be the longest: one that has not ended is worse than a longer one
@@ -309,7 +311,8 @@ fn same_leader(timeline: &Timeline, fault: BoundedTime) -> Judged {
     let since: Vec<_> = since.collect();
     if let Some((at, other, term)) = since.iter().find(|(_, leader, _)| *leader != before) {
         let after = Span(at.since(fault.at));
-        let detail = format!("members followed another leader ({other}, term {term}) {after} after the fault");
+        let detail =
+            format!("members followed another leader ({other}, term {term}) {after} after the fault");
         return fail(detail).map(|outcome| outcome.about(fault.low, *at));
     }
     if since.len() < MIN_ATTEMPTS {

@@ -147,7 +147,9 @@ impl Contention {
             _ if time.is_zero() => false,
             Measure::Measured { low, .. } => low.0.saturating_sub(time) <= limit.0,
             // Observation ends soon after the limit, so any short contention would make up the difference.
-            Measure::Censored { more_than } => time * 2 >= more_than.0 && more_than.0.saturating_sub(time) <= limit.0,
+            Measure::Censored { more_than } => {
+                time * 2 >= more_than.0 && more_than.0.saturating_sub(time) <= limit.0
+            }
             Measure::NotSeen { .. } | Measure::Unknown => false,
         }
     }

@@ -1,6 +1,10 @@
 //! From the results of an experiment's conditions, and the doubts about the experiment itself, to its reasons.
 
-use super::{contention::Contention, parties, precondition::{nodes_changed, unsteady}};
+use super::{
+    contention::Contention,
+    parties,
+    precondition::{nodes_changed, unsteady},
+};
 use crate::{
     analysis::timeline::Timeline,
     faults::Effect,
@@ -22,10 +26,12 @@ impl Conditions {
     fn of(result: &ExperimentResult, plan: &Plan) -> Conditions {
         let of_cluster = |reason: Reason| reason.against(parties::cluster(plan));
         let milestones = result.milestones.iter().filter(|one| one.milestone.decides());
-        let milestones = milestones.map(|one| one.reason().against(parties::of_milestone(plan, &one.milestone)));
+        let milestones =
+            milestones.map(|one| one.reason().against(parties::of_milestone(plan, &one.milestone)));
         let assertions = result.assertions.iter().enumerate();
         let mut assertions = assertions.map(|(n, one)| one.reason().against(parties::of_assertion(plan, n)));
-        let whole = result.application.iter().map(|one| one.whole.reason().against(parties::application(plan)));
+        let whole =
+            result.application.iter().map(|one| one.whole.reason().against(parties::application(plan)));
         Conditions {
             own: milestones.chain(assertions.by_ref().take(plan.assertions.len())).collect(),
             steps: assertions.collect(),
@@ -40,7 +46,12 @@ fn has_failed(reason: &&Reason) -> bool {
 }
 
 /// Gives the result its reasons, and so its verdict. `doubts` are the missing preconditions.
-pub(super) fn decide(result: &mut ExperimentResult, timeline: &Timeline, mut doubts: Vec<Reason>, contention: Option<&Contention>) {
+pub(super) fn decide(
+    result: &mut ExperimentResult,
+    timeline: &Timeline,
+    mut doubts: Vec<Reason>,
+    contention: Option<&Contention>,
+) {
     let plan = &timeline.plan;
     let conditions = Conditions::of(result, plan);
     let starved = contention.filter(|contention| contention.lasting);
@@ -53,7 +64,8 @@ pub(super) fn decide(result: &mut ExperimentResult, timeline: &Timeline, mut dou
     let is_application = |one: &Reason| one.ground.party == Some(Party::Application);
     let only_application = doubts.iter().all(is_application);
     if only_application {
-        let of_cluster = without_doubt(&conditions, timeline, starved).into_iter().filter(|one| !is_application(one));
+        let of_cluster =
+            without_doubt(&conditions, timeline, starved).into_iter().filter(|one| !is_application(one));
         let findings = findings(&conditions, timeline).filter(is_application).map(besides);
         result.conclude(of_cluster.chain(doubts).chain(findings));
     } else {
@@ -62,7 +74,9 @@ pub(super) fn decide(result: &mut ExperimentResult, timeline: &Timeline, mut dou
             && doubts.iter().any(|one| matches!(one.kind(), Kind::Unsteady | Kind::LostAttempts))
             && let Some(machine) = result.machine.filter(MachineUse::was_contended)
         {
-            doubts.push(Kind::BusyMachine.of("").spoiled(format!("the machine had no free CPU time: {machine}")));
+            doubts.push(
+                Kind::BusyMachine.of("").spoiled(format!("the machine had no free CPU time: {machine}")),
+            );
         }
         result.conclude(in_doubt(&conditions, timeline, doubts, starved));
     }
@@ -75,10 +89,12 @@ pub(super) fn decide(result: &mut ExperimentResult, timeline: &Timeline, mut dou
 fn without_doubt(conditions: &Conditions, timeline: &Timeline, starved: Option<&Contention>) -> Vec<Reason> {
     let Conditions { own, steps, invariants, others } = conditions;
     // An assertion of the suite about acknowledged writes takes the place of the invariant.
-    let stated = own.iter().any(|one| one.kind() == Kind::NoLostWrites && one.ground.concerns(Party::Cluster));
+    let stated =
+        own.iter().any(|one| one.kind() == Kind::NoLostWrites && one.ground.concerns(Party::Cluster));
     let invariants = invariants.iter().filter(|one| !stated || one.kind() != Kind::AcknowledgedWrites);
     let all = own.iter().chain(steps).chain(invariants).chain(others);
-    let mut reasons: Vec<Reason> = all.filter(|one| one.ground.verdict >= Verdict::Inconclusive).cloned().collect();
+    let mut reasons: Vec<Reason> =
+        all.filter(|one| one.ground.verdict >= Verdict::Inconclusive).cloned().collect();
     if let Some(mut health) = unhealthy(timeline) {
         if starved.is_some() || timeline.undo().is_none() {
             health.ground.verdict = Verdict::Inconclusive;
@@ -96,7 +112,12 @@ fn without_doubt(conditions: &Conditions, timeline: &Timeline, starved: Option<&
 }
 
 /// Only a broken invariant or a failed procedure decides, but the other findings are still reported.
-fn in_doubt(conditions: &Conditions, timeline: &Timeline, mut doubts: Vec<Reason>, starved: Option<&Contention>) -> Vec<Reason> {
+fn in_doubt(
+    conditions: &Conditions,
+    timeline: &Timeline,
+    mut doubts: Vec<Reason>,
+    starved: Option<&Contention>,
+) -> Vec<Reason> {
     let failed = conditions.invariants.iter().filter(has_failed).cloned();
     let (mut broken, uncertain): (Vec<_>, Vec<_>) =
         failed.partition(|one| one.kind() != Kind::Leadership || are_thaws_known(timeline));
@@ -137,12 +158,14 @@ fn unhealthy(timeline: &Timeline) -> Option<Reason> {
 
 /// The procedure that recoup carried out and the cluster did not come through, with what was found.
 fn failed_procedure(timeline: &Timeline) -> Option<Reason> {
-    let (number, step, trace, (node, check, _, seen)) = timeline.faults().find_map(|(number, step, trace)| {
-        Some((number, step, trace?, trace?.evidence.iter().find(|(_, _, held, _)| !held)?))
-    })?;
+    let (number, step, trace, (node, check, _, seen)) =
+        timeline.faults().find_map(|(number, step, trace)| {
+            Some((number, step, trace?, trace?.evidence.iter().find(|(_, _, held, _)| !held)?))
+        })?;
     let is_procedure = timeline.aborted.is_none() && step.fault().rebuilds().is_some();
     (is_procedure && trace.missed_outcomes.contains(check)).then(|| {
-        let text = format!("step {number} ({}) failed on {node}; expected: {check}; found: {seen}", step.key());
+        let text =
+            format!("step {number} ({}) failed on {node}; expected: {check}; found: {seen}", step.key());
         Kind::Procedure.of(step.key()).failed(text).against(parties::cluster(&timeline.plan))
     })
 }
@@ -159,11 +182,17 @@ fn are_thaws_known(timeline: &Timeline) -> bool {
 
 /// In an experiment that fails despite a doubt, the conditions that are in doubt must not read as failures.
 fn leave_undecided(result: &mut ExperimentResult, plan: &Plan, is_in_doubt: impl Fn(Option<Party>) -> bool) {
-    let assertions = result.assertions.iter_mut().enumerate().filter(|(_, one)| one.kind() != Kind::NoLostWrites);
+    let assertions =
+        result.assertions.iter_mut().enumerate().filter(|(_, one)| one.kind() != Kind::NoLostWrites);
     let assertions = assertions.map(|(n, one)| (parties::of_assertion(plan, n), &mut one.verdict));
-    let milestones = result.milestones.iter_mut().map(|one| (parties::of_milestone(plan, &one.milestone), &mut one.verdict));
+    let milestones = result
+        .milestones
+        .iter_mut()
+        .map(|one| (parties::of_milestone(plan, &one.milestone), &mut one.verdict));
     let bystanders = result.bystanders.iter_mut().map(|one| (parties::cluster(plan), &mut one.verdict));
-    for (_, verdict) in assertions.chain(milestones).chain(bystanders).filter(|(party, _)| is_in_doubt(*party)) {
+    for (_, verdict) in
+        assertions.chain(milestones).chain(bystanders).filter(|(party, _)| is_in_doubt(*party))
+    {
         *verdict = Verdict::Inconclusive.min(*verdict);
     }
 }

@@ -6,13 +6,13 @@ use super::{
     contention::{excuse_milestone, machine_use},
     cures::cures,
     decision::decide,
-    parties,
     evidence::{gather, hit::Evidence},
     growth::service_growth,
     invariants::{leadership, members, reads, watch, writes},
     load::load_results,
     milestone::judge_milestone,
     outcome::{AssertionOutcome, Judged},
+    parties,
     precondition::{decisive, membership, missing, unsteady},
 };
 use crate::{
@@ -34,8 +34,8 @@ use crate::{
     plan::{Plan, regression::Layout},
     record::event::{Event, Record},
     result::{
-        AssertionResult, Kind, Topic, ExperimentResult, FaultWindow, LoadResult,
-        StreamResult, Verdict, WindowSpan,
+        AssertionResult, ExperimentResult, FaultWindow, Kind, LoadResult, StreamResult, Topic, Verdict,
+        WindowSpan,
     },
     suite::{Assertion, Milestone, Since, When, Window},
     time::{Offset, Span},
@@ -231,8 +231,8 @@ impl LiveJudge {
             hypothesis: plan.hypothesis.clone(),
             verdict: Verdict::Pass,
             verdicts: None,
-reasons: Vec::new(),
-grounds: Vec::new(),
+            reasons: Vec::new(),
+            grounds: Vec::new(),
             findings: Vec::new(),
             simulated: self.simulated,
             started: timeline.started(),
@@ -268,12 +268,12 @@ grounds: Vec::new(),
         plan.gameday.iter().for_each(|scenario| super::gameday::conclude(&mut result, timeline, scenario));
         let unmeasured = unmeasured(&result, timeline).filter(|_| result.verdict == Verdict::Pass);
         for reason in self.shortfall.iter().cloned().chain(unmeasured) {
-result.add(Kind::Unmeasured.of("").spoiled(reason));
+            result.add(Kind::Unmeasured.of("").spoiled(reason));
         }
         if let Some(check) = &plan.regression {
             super::regression::compare(&mut result, check, self.layout, contention, parties::cluster(plan));
         }
-result.verdicts = parties::verdicts(&result, plan);
+        result.verdicts = parties::verdicts(&result, plan);
         result
     }
 }

@@ -105,7 +105,9 @@ pub(super) fn conclude(result: &mut ExperimentResult, timeline: &Timeline, scena
         reasons.push(Kind::Repair.of("").failed(format!("the cluster was not mended when {until}")));
     }
     if !is_felt {
-        reasons.push(Kind::Unmeasured.of("").spoiled("the users' streams had no outage, so there was nothing to mend"));
+        reasons.push(
+            Kind::Unmeasured.of("").spoiled("the users' streams had no outage, so there was nothing to mend"),
+        );
     }
     result.conclude(reasons);
 }

@@ -1,6 +1,10 @@
 //! Whether a condition is the cluster's or the application's. In a plan without `app`, nothing has a party.
 
-use crate::{plan::{App, Plan}, result::{AppVerdicts, ExperimentResult, Kind, Party, Topic, Verdict}, suite::Milestone};
+use crate::{
+    plan::{App, Plan},
+    result::{AppVerdicts, ExperimentResult, Kind, Party, Topic, Verdict},
+    suite::Milestone,
+};
 
 fn party(plan: &Plan, is_application: impl FnOnce(&App) -> bool) -> Option<Party> {
     plan.app.as_ref().map(|app| if is_application(app) { Party::Application } else { Party::Cluster })

@@ -36,7 +36,11 @@ pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<Reason>
         return std::iter::once(reason).chain(leftovers()).collect();
     }
     if let Some(problems) = timeline.before.as_ref().filter(|problems| !problems.is_empty()) {
-        return vec![Kind::Unsteady.of("").spoiled(format!("the cluster was not healthy before: {}", problems.join("; ")))];
+        return vec![
+            Kind::Unsteady
+                .of("")
+                .spoiled(format!("the cluster was not healthy before: {}", problems.join("; "))),
+        ];
     }
     if timeline.observation().is_some() {
         // `recoup observe` has no steps, so the whole observation is its baseline.
@@ -44,7 +48,9 @@ pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<Reason>
             return too_many_lost(timeline).collect();
         }
         // This occurs only in older records.
-        let reason = Kind::Unsteady.of("").spoiled("nothing was measured, because the cluster was never in a steady state");
+        let reason = Kind::Unsteady
+            .of("")
+            .spoiled("nothing was measured, because the cluster was never in a steady state");
         return std::iter::once(reason).chain(unsteady(timeline)).collect();
     }
     if let Some((members, true)) = membership(timeline) {
@@ -56,7 +62,9 @@ pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<Reason>
     if timeline.steps.is_empty() && !timeline.plan.steps.is_empty() {
         let reasons = unsteady(timeline);
         if !reasons.is_empty() {
-            let reason = Kind::Unsteady.of("").spoiled("no fault was injected, because the cluster was never in a steady state");
+            let reason = Kind::Unsteady
+                .of("")
+                .spoiled("no fault was injected, because the cluster was never in a steady state");
             return std::iter::once(reason).chain(reasons).chain(leftovers()).collect();
         }
     }
@@ -70,7 +78,11 @@ pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<Reason>
     effect(timeline, &mut reasons);
     for Evidence { step, check, seen, .. } in evidence.iter().filter(|evidence| !evidence.held) {
         let key = timeline.plan.steps.get(*step as usize - 1).map_or("", |step| step.key());
-        reasons.push(Kind::NoEffect.of(key).spoiled(format!("step {step} ({key}): the record does not show that {check}: {seen}")));
+        reasons.push(
+            Kind::NoEffect
+                .of(key)
+                .spoiled(format!("step {step} ({key}): the record does not show that {check}: {seen}")),
+        );
     }
     reasons.extend(leftovers());
     leadership(timeline, &mut reasons);
@@ -95,7 +107,9 @@ fn too_many_lost(timeline: &Timeline) -> impl Iterator<Item = Reason> {
         let counted: Vec<&Attempt> = counted.collect();
         let (all, lost) = (counted.len(), counted.iter().filter(|one| one.outcome == Outcome::Lost).count());
         let name = &series.stream.name;
-        (lost * 10 > all).then(|| Kind::LostAttempts.of(name).spoiled(format!("{name}: recoup lost {lost} of {all} attempts")))
+        (lost * 10 > all).then(|| {
+            Kind::LostAttempts.of(name).spoiled(format!("{name}: recoup lost {lost} of {all} attempts"))
+        })
     })
 }
 
@@ -181,7 +195,11 @@ fn leadership(timeline: &Timeline, reasons: &mut Vec<Reason>) {
         let holders: BTreeSet<&str> = holders.map(|(.., holder)| holder).collect();
         if holders.len() > 1 {
             let all = holders.into_iter().collect::<Vec<_>>().join(", ");
-            reasons.push(Kind::Unsteady.of(&series.stream.name).spoiled(format!("the lease {name} changed its holder within the baseline: {all}")));
+            reasons.push(
+                Kind::Unsteady
+                    .of(&series.stream.name)
+                    .spoiled(format!("the lease {name} changed its holder within the baseline: {all}")),
+            );
         }
     }
     let (mut leaders, mut without) = (BTreeSet::new(), BTreeSet::new());
@@ -199,7 +217,9 @@ fn leadership(timeline: &Timeline, reasons: &mut Vec<Reason>) {
     }
     if !without.is_empty() {
         let members = without.into_iter().collect::<Vec<_>>().join(", ");
-        reasons.push(Kind::Unsteady.of("").spoiled(format!("{members} knew no raft leader within the baseline")));
+        reasons.push(
+            Kind::Unsteady.of("").spoiled(format!("{members} knew no raft leader within the baseline")),
+        );
     }
 }
 
@@ -223,7 +243,9 @@ pub(crate) fn nodes_changed(timeline: &Timeline, reasons: &mut Vec<Reason>) {
         let cordoned = cordoned.filter(|node| !targets.contains(&node.name));
         found.extend(joined.chain(left).chain(cordoned.map(|node| (&*node.name, "was cordoned"))));
     }
-    reasons.extend(found.into_iter().map(|(node, how)| Kind::NodeChanged.of(node).spoiled(format!("node {node} {how} during the experiment"))));
+    reasons.extend(found.into_iter().map(|(node, how)| {
+        Kind::NodeChanged.of(node).spoiled(format!("node {node} {how} during the experiment"))
+    }));
 }
 
 /// A node whose kube-proxy does not follow Services has no stream through the Service. For a pattern with `*` the other nodes
@@ -258,17 +280,24 @@ fn effect(timeline: &Timeline, reasons: &mut Vec<Reason>) {
         for (node, check, effective, seen) in &trace.evidence {
             if !effective {
                 let on = if node.is_empty() { String::new() } else { format!(" on {node}") };
-                reasons.push(Kind::NoEffect.of(key).spoiled(format!("step {n} ({key}) had no effect{on}; expected: {check}; found: {seen}")));
+                reasons.push(Kind::NoEffect.of(key).spoiled(format!(
+                    "step {n} ({key}) had no effect{on}; expected: {check}; found: {seen}"
+                )));
             }
         }
         let shown = |node: &&String| trace.evidence.iter().any(|(other, ..)| other == *node);
         let unshown = trace.targets.iter().filter(|node| !shown(node));
-        reasons.extend(
-            unshown
-                .map(|node| Kind::NoEffect.of(key).spoiled(format!("step {n} ({key}): there is no evidence that it took effect on {node}"))),
-        );
+        reasons.extend(unshown.map(|node| {
+            Kind::NoEffect
+                .of(key)
+                .spoiled(format!("step {n} ({key}): there is no evidence that it took effect on {node}"))
+        }));
         if trace.evidence.is_empty() && trace.targets.is_empty() {
-            reasons.push(Kind::NoEffect.of(key).spoiled(format!("step {n} ({key}): there is no evidence that it took effect")));
+            reasons.push(
+                Kind::NoEffect
+                    .of(key)
+                    .spoiled(format!("step {n} ({key}): there is no evidence that it took effect")),
+            );
         }
     }
 }

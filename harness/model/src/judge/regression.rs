@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{contention::Contention, outcome::AssertionOutcome};
 use crate::{
     plan::regression::{CONFIRMING_TRIES, Layout, Limit, RegressionCheck, Suspect},
-    result::{Kind, Party, Topic, ExperimentResult, Measure, MilestoneResult, Verdict},
+    result::{ExperimentResult, Kind, Measure, MilestoneResult, Party, Topic, Verdict},
     stats::median,
     time::Span,
 };
@@ -41,8 +41,7 @@ pub(super) fn compare(
                 AssertionOutcome::unknown(why)
             }
         };
-        outcomes
-            .push((Kind::Baseline.of(name), AssertionOutcome { measure: Some(one.measure), ..outcome }));
+        outcomes.push((Kind::Baseline.of(name), AssertionOutcome { measure: Some(one.measure), ..outcome }));
     }
     // A try that says nothing about one milestone is repeated as a whole.
     let is_open = |one: &AssertionOutcome| matches!(one.verdict, Verdict::Inconclusive | Verdict::Fail);

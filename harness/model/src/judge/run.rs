@@ -137,7 +137,7 @@ impl ResultCollector {
                     hypothesis: hypothesis.clone(),
                     started: record.at,
                     ended: record.at,
-..ExperimentResult::because(former_reasons::of_skipped(reason))
+                    ..ExperimentResult::because(former_reasons::of_skipped(reason))
                 });
             }
             Event::Diagnosed { diagnostics } => {

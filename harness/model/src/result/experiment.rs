@@ -6,8 +6,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AppVerdicts, Ground, Kind, Party, Reason, Topic, former_reasons, ApplicationResult, AssertionResult, Bystander, Cause, Debrief, Diagnostics, LoadResult, MachineUse,
-    MetricMove, MilestoneResult, ServiceGrowth, StreamResult, Verdict, WindowSpan,
+    AppVerdicts, ApplicationResult, AssertionResult, Bystander, Cause, Debrief, Diagnostics, Ground, Kind,
+    LoadResult, MachineUse, MetricMove, MilestoneResult, Party, Reason, ServiceGrowth, StreamResult, Topic,
+    Verdict, WindowSpan, former_reasons,
 };
 use crate::{
     defaults::number,
@@ -194,7 +195,9 @@ impl ExperimentResult {
             return pairs.map(|(ground, text)| Reason { ground, text }).collect();
         }
         let conditions: Vec<Reason> = self.conditions().collect();
-        let read = |text: &String| former_reasons::read(text, self.verdict, self.findings.contains(text), &conditions);
+        let read = |text: &String| {
+            former_reasons::read(text, self.verdict, self.findings.contains(text), &conditions)
+        };
         self.reasons.iter().map(read).collect()
     }
 
@@ -248,11 +251,14 @@ impl ExperimentResult {
 
     /// All findings, even if the experiment was spoiled: a retry must not hide them.
     pub fn seen(&self) -> Vec<String> {
-        let stands = |one: &Reason| one.ground.verdict == Verdict::Fail || one.ground.cause == Some(Cause::Finding);
+        let stands =
+            |one: &Reason| one.ground.verdict == Verdict::Fail || one.ground.cause == Some(Cause::Finding);
         let conditions: Vec<Reason> = self.conditions().filter(stands).collect();
         // The reasons repeat some of these, but also cover the cluster's health.
         let mut others = self.typed_reasons();
-        others.retain(|one| stands(one) && conditions.iter().all(|known| known.ground.topic != one.ground.topic));
+        others.retain(|one| {
+            stands(one) && conditions.iter().all(|known| known.ground.topic != one.ground.topic)
+        });
         conditions.into_iter().chain(others).map(|one| one.text).collect()
     }
 }

@@ -1,7 +1,10 @@
 //! The kinds of reasons that are stored as words only: in results up to format 10, and in the event of a skipped
 //! experiment. Nothing else derives a kind from the words of a reason.
 
-use super::{reason::{Kind, Reason, Topic}, verdict::{Cause, Verdict}};
+use super::{
+    reason::{Kind, Reason, Topic},
+    verdict::{Cause, Verdict},
+};
 
 /// How the reason of an experiment begins that `--fail-fast` has left out.
 pub const LEFT_OUT: &str = "stopped by --fail-fast";
@@ -33,7 +36,8 @@ pub(super) fn read(text: &str, verdict: Verdict, is_finding: bool, conditions: &
     let name = own.split_once(": ").map_or("", |(name, _)| name);
     // In an inconclusive result, such a name may be that of a stream.
     let is_missed = |one: &&Reason| verdict == Verdict::Fail && one.ground.topic == Kind::Milestone.of(name);
-    let condition = conditions.iter().find(|one| one.text == own).or_else(|| conditions.iter().find(is_missed));
+    let condition =
+        conditions.iter().find(|one| one.text == own).or_else(|| conditions.iter().find(is_missed));
     let topic = match (condition, Topic::named(name)) {
         (Some(condition), _) => condition.ground.topic.clone(),
         (None, gap @ Topic { kind: Kind::Gap, .. }) => gap,

@@ -94,7 +94,18 @@ impl Kind {
     /// True if such a reason puts the experiment itself in doubt, and with it all that was measured.
     pub fn is_doubt(self) -> bool {
         use Kind::*;
-        matches!(self, Aborted | Membership | Unsteady | NoEffect | Leftover | NodeChanged | LostAttempts | BusyMachine | Unrecorded)
+        matches!(
+            self,
+            Aborted
+                | Membership
+                | Unsteady
+                | NoEffect
+                | Leftover
+                | NodeChanged
+                | LostAttempts
+                | BusyMachine
+                | Unrecorded
+        )
     }
 
     /// This kind with a subject, which may be empty.

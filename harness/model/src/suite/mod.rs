@@ -17,9 +17,7 @@ pub use gameday::GameDay;
 pub use names::beside;
 pub use setup::SetupStep;
 
-use std::{
-    collections::BTreeMap,
-};
+use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

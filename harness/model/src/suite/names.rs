@@ -15,4 +15,3 @@ pub fn beside(file: &str, path: &str) -> String {
     let joined = Path::new(".").join(Path::new(file).parent().unwrap_or(Path::new(""))).join(path);
     joined.components().collect::<PathBuf>().display().to_string()
 }
-

@@ -3,8 +3,8 @@
 use crate::{
     random::mixed,
     result::{
-        AssertionResult, Distribution, Drift, ExperimentResult, Kind, Topic, Length, MachineUse, Measure, Method,
-        MilestoneResult, OtherInstance, Percentile, Repetition, Verdict, Verdicts,
+        AssertionResult, Distribution, Drift, ExperimentResult, Kind, Length, MachineUse, Measure, Method,
+        MilestoneResult, OtherInstance, Percentile, Repetition, Topic, Verdict, Verdicts,
     },
     stats::{Value, percentile::interleaved, trend},
 };
@@ -62,7 +62,9 @@ pub fn counts(experiment: &ExperimentResult) -> bool {
             let topics: Vec<Topic> = checked.map(AssertionResult::topic).collect();
             !experiment.machine.as_ref().is_some_and(MachineUse::was_contended)
                 && !reasons.is_empty()
-                && reasons.iter().all(|one| one.kind() == Kind::Milestone || topics.contains(&one.ground.topic))
+                && reasons
+                    .iter()
+                    .all(|one| one.kind() == Kind::Milestone || topics.contains(&one.ground.topic))
         }
     }
 }

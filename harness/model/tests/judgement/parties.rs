@@ -4,7 +4,10 @@ use recoup_model::{
     cluster::observation::FailureClass,
     plan::App,
     record::event::Event,
-    result::{ExperimentResult, Kind, Verdict::{self, Fail, Inconclusive, Pass, Skipped}},
+    result::{
+        ExperimentResult, Kind,
+        Verdict::{self, Fail, Inconclusive, Pass, Skipped},
+    },
     streams::streams,
 };
 

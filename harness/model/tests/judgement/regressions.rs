@@ -381,7 +381,8 @@ fn brief_contention_does_not_excuse_a_recovery_that_never_came() {
 #[test]
 fn contention_excuses_only_the_requests_that_failed_in_it_or_soon_after() {
     let lines = asserted("succeeds: {of: api/write/cp2/reused}");
-    let down = |lasts: f64| briefly_and_always_busy(|| kill(&lines).down("api/write/cp2", FAULT, FAULT + lasts));
+    let down =
+        |lasts: f64| briefly_and_always_busy(|| kill(&lines).down("api/write/cp2", FAULT, FAULT + lasts));
     assert_eq!(down(40.0), [Verdict::Fail, Verdict::Inconclusive]);
     assert_eq!(down(20.0), [Verdict::Inconclusive; 2]);
 }

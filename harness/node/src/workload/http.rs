@@ -1,6 +1,9 @@
 //! Messages of HTTP/1.1.
 
-use std::{io::{self, BufRead, ErrorKind, Read as _, Write as _}, net::TcpStream};
+use std::{
+    io::{self, BufRead, ErrorKind, Read as _, Write as _},
+    net::TcpStream,
+};
 
 use serde_json::json;
 
@@ -59,4 +62,3 @@ pub fn write_answer(mut stream: &TcpStream, (status, body): &Answer, keep_alive:
     );
     stream.write_all(answer.as_bytes())
 }
-

@@ -8,7 +8,12 @@ use std::{
     time::Duration,
 };
 
-use super::{destination, http::{Answer, STACK, header, message, read_head, write_answer}, tunnel::relay, websocket_server::answer_pings};
+use super::{
+    destination,
+    http::{Answer, STACK, header, message, read_head, write_answer},
+    tunnel::relay,
+    websocket_server::answer_pings,
+};
 
 /// An idle connection is closed after this time, which is longer than clients keep one.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(120);

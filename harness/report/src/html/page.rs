@@ -95,7 +95,8 @@ fn head(run: &RunResult, names: &Names) -> Markup {
         if experiments < total { format!(" trials of {experiments}") } else { String::new() };
     let noun = if experiments == 1 { "experiment" } else { "experiments" };
     let has_app = parties::has_app(run);
-    let has_failed = |party: usize| Group::all(run).iter().any(|group| parties::verdicts(group)[party] == Verdict::Fail);
+    let has_failed =
+        |party: usize| Group::all(run).iter().any(|group| parties::verdicts(group)[party] == Verdict::Fail);
     let summary = match run.verdict() {
         Verdict::Fail if has_app && !has_failed(0) => "the application did not behave as expected",
         Verdict::Fail if has_failed(1) => "the cluster and the application did not behave as expected",

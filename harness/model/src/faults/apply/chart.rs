@@ -8,7 +8,10 @@ use super::objects::{Apply, Wanted, evidence};
 use crate::{
     actions::{ApiAction, ChartPart, Helm, MARK, Release, Rendered},
     cluster::objects::ObjectRef,
-    faults::{Injection, Site, all, manifests::{hook_events, is_installed, needs_back_end}},
+    faults::{
+        Injection, Site, all,
+        manifests::{hook_events, is_installed, needs_back_end},
+    },
 };
 
 /// One for each [`ChartPart`].

@@ -6,8 +6,15 @@ use objects::Wanted;
 pub(super) use objects::{create, exists};
 use serde_json::Value;
 
-use super::{Effect, Fault, Injection, Site, all, manifests::{header, needs_back_end, validate_manifest}};
-use crate::{actions::{ApiAction, Release}, cluster::objects::{ObjectRef, is_name}, time::Span};
+use super::{
+    Effect, Fault, Injection, Site, all,
+    manifests::{header, needs_back_end, validate_manifest},
+};
+use crate::{
+    actions::{ApiAction, Release},
+    cluster::objects::{ObjectRef, is_name},
+    time::Span,
+};
 
 impl Fault for Apply {
     fn duration(&self) -> Option<Span> {

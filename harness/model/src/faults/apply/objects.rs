@@ -10,7 +10,11 @@ use crate::{
     actions::{Action, ApiAction, Awaited, Change, Found, Helm, MARK, Part, PatchKind, Release, merge_patch},
     cluster::objects::ObjectRef,
     defaults::seconds,
-    faults::{AT_ONCE, Declared, EvidenceCheck, Injection, Site, manifests::{is_automatic, is_installed, is_namespaced_by, rank}, shown},
+    faults::{
+        AT_ONCE, Declared, EvidenceCheck, Injection, Site,
+        manifests::{is_automatic, is_installed, is_namespaced_by, rank},
+        shown,
+    },
     time::Span,
 };
 
@@ -218,4 +222,3 @@ pub(crate) fn exists(site: &Site<'_>, object: &ObjectRef) -> EvidenceCheck {
         shown(seen.found.now.is_some())
     })
 }
-

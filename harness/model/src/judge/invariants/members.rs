@@ -7,6 +7,7 @@ use crate::{
     analysis::timeline::Timeline,
     cluster::membership::{DataHash, Hashes},
     judge::outcome::{Judged, fail, pass},
+    result::{Kind, Topic},
 };
 
 /// The result; none if no member was asked.
@@ -50,7 +51,7 @@ mod tests {
     use super::*;
     use crate::{
         cluster::observation::{Failure, FailureClass},
-        result::{Kind, Topic, Verdict},
+        result::Verdict,
     };
 
     /// The verdict on members with these compacted revisions and hashes; none stands for one that does not answer.

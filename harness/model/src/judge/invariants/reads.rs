@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 
 use super::writes::declared_losses;
 use crate::{
-    result::{Kind, Topic},
     analysis::timeline::{Timeline, answers},
     cluster::observation::{Endpoint, Observation, Observed, SLOTS},
     judge::outcome::{Judged, fail, pass},
+    result::{Kind, Topic},
     time::Offset,
 };
 

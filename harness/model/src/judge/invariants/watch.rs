@@ -10,11 +10,11 @@ use std::{
 };
 
 use crate::{
-    result::{Kind, Topic},
     analysis::timeline::{Timeline, answers},
     cluster::observation::{Failure, Observation, Observed},
     judge::outcome::{AssertionOutcome, Judged, fail, inconclusive, pass},
     record::event::WatchEvent,
+    result::{Kind, Topic},
     time::Offset,
 };
 

@@ -18,7 +18,6 @@ use crate::{
     time::Offset,
 };
 
-
 /// The check as an invariant, which is skipped if no write was read back.
 pub(crate) fn invariant(timeline: &Timeline) -> Judged {
     if timeline.read_backs.is_empty() { Err("nothing was read back".into()) } else { check(timeline) }

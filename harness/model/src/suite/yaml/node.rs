@@ -30,4 +30,3 @@ pub(super) enum Shape {
     /// An alias, or a single value with a tag.
     Other,
 }
-

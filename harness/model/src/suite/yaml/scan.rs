@@ -4,7 +4,11 @@ use std::{collections::BTreeMap, ops::Range};
 
 use serde_yaml::granit_parser::{ErrorKind, Event, Options, Parser, ScalarStyle};
 
-use super::{node::{Node, Place, Shape}, text::straightened, wording};
+use super::{
+    node::{Node, Place, Shape},
+    text::straightened,
+    wording,
+};
 use crate::{figure, limits};
 
 /// Fields below a longer path get that path: every one of them holds a copy.

@@ -6,7 +6,8 @@ use recoup_action::{action::ActionReport, figure};
 use serde_json::json;
 
 use super::{
-    layout::Layout, member::{Identity, ask},
+    layout::Layout,
+    member::{Identity, ask},
     work::{changed, finally},
 };
 use crate::{

@@ -2,7 +2,8 @@
 
 use recoup_action::action::Process;
 
-use crate::{node::{Node, Result},
+use crate::{
+    node::{Node, Result},
     ops::{
         static_pod::{held_manifest, manifest},
         static_pod_flags::flag_value,
@@ -28,4 +29,3 @@ impl Layout {
         Ok(Layout { data: format!("{folder}/member"), former: format!("{scratch}/former"), scratch })
     }
 }
-

@@ -6,7 +6,8 @@ use recoup_action::action::{ActionReport, Process};
 use serde_json::{Value, json};
 
 use super::{
-    layout::Layout, member::{Identity, Listed, ask, list, rename},
+    layout::Layout,
+    member::{Identity, Listed, ask, list, rename},
     work::{changed, finally, insist, remove_tree},
 };
 use crate::{

@@ -7,7 +7,8 @@ use recoup_node::SHARED;
 use serde_json::json;
 
 use super::{
-    layout::Layout, member::{Identity, rename},
+    layout::Layout,
+    member::{Identity, rename},
     work::{changed, remove_tree},
 };
 use crate::{
