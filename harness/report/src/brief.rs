@@ -8,6 +8,7 @@ use recoup_model::{
 
 use crate::{
     figures::{self, INCOMPLETE},
+    parties,
     repetition::{self, Group},
     terminal::{INDENT, clean, compared, figures_of_trials, wrap_at},
 };
@@ -48,6 +49,7 @@ pub fn brief(run: &RunResult) -> String {
         out += &wrap_at(&repetition::note(&run.repetitions), "", WIDTH);
     }
     out += &compared(run, false);
+    out.extend(parties::lines(run, WIDTH).iter().map(|line| clean(line) + "\n"));
     for cluster in &run.clusters {
         let (name, origin, version) = (&cluster.cluster, cluster.origin(), &cluster.kubernetes);
         out += &wrap_at(&format!("{name} ({origin}): Kubernetes {version}; {}", cluster.size()), "", WIDTH);
@@ -135,7 +137,7 @@ impl<'a> Blocks<'a> {
             let failed = experiment.verdict == Verdict::Fail;
             let reasons = figures::further_reasons(experiment).into_iter();
             let reasons = reasons.filter(|reason| !figures::is_summarized_milestone(experiment, reason));
-            let reasons = reasons.map(|reason| format!("- {reason}"));
+            let reasons = reasons.map(|reason| format!("- {}", reason.text));
             // The reason of a regression has the times of its tries.
             let confirming = !figures::regressions(experiment).is_empty();
             let texts = std::iter::once(summary).chain(reasons).chain(earlier.filter(|_| !confirming));

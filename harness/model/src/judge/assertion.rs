@@ -20,8 +20,8 @@ use crate::{
         timeline::{BoundedTime, Series, Timeline},
     },
     cluster::observation::{Conn, Endpoint, Observation, Observed, Route},
-    result::{AssertionResult, Cause, Measure, Outage, Verdict},
-    suite::{Assertion, Drained, Gap, Share, Slowdown, variant_key},
+    result::{AssertionResult, Cause, Kind, Measure, Outage, Topic, Verdict},
+    suite::{Assertion, Gap, Share},
     time::{Offset, Span},
 };
 
@@ -61,22 +61,38 @@ pub(crate) fn check(
         Assertion::NoRetries(_) => no_retries(timeline),
     });
     let outcome = judged.unwrap_or_else(AssertionOutcome::unknown);
-    contention::excuse(outcome, assertion, contention).named(name(assertion))
+    // Attempts that failed while the machine was free may be too many by themselves.
+    let contention = contention.filter(|contention| {
+        let Assertion::Succeeds(settings) = assertion else { return true };
+        let is_excused = |one: &Attempt| one.good() || contention.touches(one.sent, one.known_at());
+        share(timeline, settings, is_excused, "").is_ok_and(|at_best| at_best.verdict == Verdict::Pass)
+    });
+    contention::excuse(outcome, assertion, contention).named(topic(assertion))
 }
 
-fn name(assertion: &Assertion) -> String {
-    let subject = match assertion {
-        Assertion::Gap(Gap { of, .. })
-        | Assertion::Fails(Share { of, .. })
-        | Assertion::Succeeds(Share { of, .. })
-        | Assertion::Slowdown(Slowdown { of, .. })
-        | Assertion::Drained(Drained { of, .. })
-        | Assertion::Balance(of) => of.0.clone(),
-        Assertion::OldHolderStaysOut(lease) | Assertion::SameHolder(lease) => lease.clone(),
-        Assertion::MetricMoves(settings) => format!("{}: {}", settings.component.process(), settings.metric),
-        other => return variant_key(other),
-    };
-    format!("{} {subject}", variant_key(assertion))
+fn topic(assertion: &Assertion) -> Topic {
+    match assertion {
+        Assertion::Gap(settings) => Kind::Gap.of(&settings.of.0),
+        Assertion::Fails(settings) => Kind::Fails.of(&settings.of.0),
+        Assertion::Succeeds(settings) => Kind::Succeeds.of(&settings.of.0),
+        Assertion::Slowdown(settings) => Kind::Slowdown.of(&settings.of.0),
+        Assertion::Drained(settings) => Kind::Drained.of(&settings.of.0),
+        Assertion::Balance(streams) => Kind::Balance.of(&streams.0),
+        Assertion::OldHolderStaysOut(lease) => Kind::OldHolderStaysOut.of(lease),
+        Assertion::SameHolder(lease) => Kind::SameHolder.of(lease),
+        Assertion::MetricMoves(settings) => {
+            Kind::MetricMoves.of(format!("{}: {}", settings.component.process(), settings.metric))
+        }
+        Assertion::SameLeader(_) => Kind::SameLeader.of(""),
+        Assertion::NoLostWrites(_) => Kind::NoLostWrites.of(""),
+        Assertion::OldProcessGone(_) => Kind::OldProcessGone.of(""),
+        Assertion::NoReplacementDuringFault(_) => Kind::NoReplacementDuringFault.of(""),
+        Assertion::HoldsUpTo(_) => Kind::HoldsUpTo.of(""),
+        Assertion::ComesBack(_) => Kind::ComesBack.of(""),
+        Assertion::Mesh(_) => Kind::Mesh.of(""),
+        Assertion::Growth(_) => Kind::Growth.of(""),
+        Assertion::NoRetries(_) => Kind::NoRetries.of(""),
+    }
 }
 
 /// The worst outage since the fault decides. It need not be the longest: one that has not ended is worse than a longer one
@@ -204,7 +220,7 @@ fn check_outage(
     let count = if outage.failed == 1 { "1 attempt" } else { &format!("{} attempts", outage.failed) };
     let sent = if before { " sent before the fault" } else { "" };
     let stalled = stalled.map(|stalled| format!("; {stalled}")).unwrap_or_default();
-    let is_slow = reasons == ["slow"];
+    let is_slow = outage.is_slow();
     let what = match timeline.plan.outage_of(observation) {
         _ if settings.together => format!("all of {} failed at once for", settings.of.0),
         Some(_) if is_slow && !observation.is_sequential() => {
@@ -256,7 +272,7 @@ fn unseen_longer(matching: &[&Series], max: Span, fault: BoundedTime, end: Offse
 }
 
 /// The share of attempts that count. The stream with the smallest share decides.
-fn share(timeline: &Timeline, settings: &Share, counts: fn(&Attempt) -> bool, word: &str) -> Judged {
+fn share(timeline: &Timeline, settings: &Share, counts: impl Fn(&Attempt) -> bool, word: &str) -> Judged {
     let matching = timeline.require(&settings.of)?;
     let (undo, when) = match timeline.has_lasting_fault() {
         true => (timeline.first_undo()?, "while the fault lasted"),
@@ -295,9 +311,9 @@ fn same_leader(timeline: &Timeline, fault: BoundedTime) -> Judged {
     let since: Vec<_> = since.collect();
     if let Some((at, other, term)) = since.iter().find(|(_, leader, _)| *leader != before) {
         let after = Span(at.since(fault.at));
-        return fail(format!(
-            "members followed another leader ({other}, term {term}) {after} after the fault"
-        ));
+        let detail =
+            format!("members followed another leader ({other}, term {term}) {after} after the fault");
+        return fail(detail).map(|outcome| outcome.about(fault.low, *at));
     }
     if since.len() < MIN_ATTEMPTS {
         return Err(format!("only {} answers of members after the fault", since.len()));
@@ -324,7 +340,8 @@ fn same_holder(timeline: &Timeline, lease: &str, fault: BoundedTime) -> Judged {
     if let Some((_, done, other)) = since.iter().find(|(.., holder)| *holder != before) {
         let other = if other.is_empty() { "nobody" } else { other };
         let after = Span(done.since(fault.at));
-        return fail(format!("{before} lost the lease: {other} held it {after} after the fault"));
+        let detail = format!("{before} lost the lease: {other} held it {after} after the fault");
+        return fail(detail).map(|outcome| outcome.about(fault.low, *done));
     }
     if since.len() < MIN_ATTEMPTS {
         return Err(format!("the lease was read only {} times after the fault", since.len()));

@@ -7,11 +7,12 @@ use crate::{
     analysis::timeline::Timeline,
     cluster::membership::{DataHash, Hashes},
     judge::outcome::{Judged, fail, pass},
+    result::{Kind, Topic},
 };
 
 /// The result; none if no member was asked.
-pub(crate) fn invariant(timeline: &Timeline) -> Option<(String, Judged)> {
-    timeline.hashes.as_ref().map(|hashes| ("members agree".to_owned(), check(hashes)))
+pub(crate) fn invariant(timeline: &Timeline) -> Option<(Topic, Judged)> {
+    timeline.hashes.as_ref().map(|hashes| (Kind::MembersAgree.of(""), check(hashes)))
 }
 
 fn check(hashes: &Hashes) -> Judged {
