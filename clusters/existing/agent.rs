@@ -24,7 +24,7 @@ use crate::{
     kubernetes::{
         client::{
             api::{REQUEST_TIMEOUT, Server},
-            failure::{status, while_doing},
+            failure::{ while_doing},
             http::{Http1Client, parse},
             tls::trust,
         },
@@ -205,7 +205,7 @@ async fn read_key(lb: &Server) -> Result<Option<String>, ClusterError> {
             let key = secret.data.and_then(|mut data| data.remove("key"));
             Ok(key.and_then(|key| String::from_utf8(key.0).ok()))
         }
-        Err(failure) if status(&failure) == Some(404) => Ok(None),
+        Err(failure) if failure.status == Some(404) => Ok(None),
         Err(failure) => Err(while_doing("look for agents that a killed run left")(failure)),
     }
 }

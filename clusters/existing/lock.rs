@@ -27,7 +27,7 @@ use crate::{
     kubernetes::{
         client::{
             api::{REQUEST_TIMEOUT, Server},
-            failure::{status, while_doing},
+            failure::{ while_doing},
             http::{Call, MERGE, parse},
         },
         objects::namespace,
@@ -68,7 +68,7 @@ pub async fn take(
     loop {
         match create(&lb, &identity).await {
             Ok(()) => break,
-            Err(failure) if status(&failure) == Some(409) => {}
+            Err(failure) if failure.status == Some(409) => {}
             Err(failure) => {
                 // Without the lock, no run reaches the clean-up that removes the namespace.
                 if new_namespace {
@@ -79,7 +79,7 @@ pub async fn take(
         }
         let lease = match lb.read::<Lease>(format!("{}/recoup", path()), REQUEST_TIMEOUT).await {
             Ok(lease) => lease,
-            Err(failure) if status(&failure) == Some(404) => continue,
+            Err(failure) if failure.status == Some(404) => continue,
             Err(failure) => return Err(failed()(failure)),
         };
         let renewed = |lease: &Lease| lease.spec.as_ref()?.renew_time.clone();
@@ -94,7 +94,7 @@ pub async fn take(
             let options = json!({ "apiVersion": "v1", "kind": "DeleteOptions", "preconditions": seen });
             let call = Call { method: Method::DELETE, ..Call::post(format!("{}/recoup", path()), &options) };
             match lb.call(Conn::Reused, call, REQUEST_TIMEOUT).await {
-                Err(failure) if !matches!(status(&failure), Some(404 | 409)) => {
+                Err(failure) if !matches!(failure.status, Some(404 | 409)) => {
                     return Err(failed()(failure));
                 }
                 _ => {}
@@ -149,7 +149,7 @@ async fn renew(lb: &Server, identity: &str) -> bool {
         Ok(lease) => lease.spec.and_then(|spec| spec.holder_identity).as_deref() == Some(identity),
         Err(failure) => {
             tracing::debug!(%failure, "the cluster's Lease was not renewed");
-            status(&failure) != Some(404)
+            failure.status != Some(404)
         }
     }
 }

@@ -39,10 +39,7 @@ impl Objects for SimCluster {
                 return Ok(ApiReport { notes, ..ApiReport::default() });
             }
             other => {
-                return Err(Failure::new(
-                    FailureClass::Rejected,
-                    format!("400 {} is not simulated", other.name()),
-                ));
+                return Err(Failure::answered(400, format!("{} is not simulated", other.name())));
             }
         };
         Ok(ApiReport::of_change(changed))

@@ -201,7 +201,7 @@ pub async fn node_leases_are_renewed(cluster: &dyn Cluster) {
 /// The audit log attributes the scheduler's and controller-manager's writes to their Lease holders.
 pub async fn audited_writes_name_the_lease_holder(cluster: &dyn Cluster) {
     if !cluster.capabilities().contains(&Capability::AuditLog) {
-        let Failure { class, message } = cluster.component_writes(EVENT_TIMEOUT).await.unwrap_err();
+        let Failure { class, message, .. } = cluster.component_writes(EVENT_TIMEOUT).await.unwrap_err();
         assert_eq!(class, FailureClass::Observer, "{message}");
         eprintln!("not checked: {message}");
         return;

@@ -15,7 +15,7 @@ use recoup_model::cluster::{
 use serde_json::{Value, json};
 
 use crate::kubernetes::{
-    client::{api::REQUEST_TIMEOUT, failure::status},
+    client::{api::REQUEST_TIMEOUT, },
     objects::{
         actions::unless_missing,
         api::ObjectApi,
@@ -32,7 +32,7 @@ const MOST_OWNERS: usize = 16;
 /// The empty answer in place of a failure for lack of a right.
 pub fn unless_forbidden<T: Default>(answer: Result<T, Failure>) -> Result<T, Failure> {
     match answer {
-        Err(failure) if status(&failure) == Some(403) => Ok(T::default()),
+        Err(failure) if failure.status == Some(403) => Ok(T::default()),
         answer => answer,
     }
 }

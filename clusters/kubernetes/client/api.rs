@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
 use super::{
-    failure::{observer, status, timed_out},
+    failure::{observer,  timed_out},
     h2_connection::H2Connection,
     http::{AGENT, Call, Http1Client, parse, parse_base, read, successful},
     resend::once_more,
@@ -160,7 +160,7 @@ impl Server {
     /// Deletes an object, unless it is gone already.
     pub async fn delete(&self, path: impl Into<String>, limit: Duration) -> Result<(), Failure> {
         match self.call(Conn::Reused, Call::delete(path), limit).await {
-            Err(failure) if status(&failure) != Some(404) => Err(failure),
+            Err(failure) if failure.status != Some(404) => Err(failure),
             _ => Ok(()),
         }
     }

@@ -5,10 +5,7 @@
 
 use std::{error::Error, io, time::Duration};
 
-use recoup_model::{
-    cluster::observation::{Failure, FailureClass},
-    time::Span,
-};
+use recoup_model::{cluster::observation::{Failure, FailureClass, FailureCause}, time::Span};
 
 use super::resend::proof_of_no_effect;
 use crate::ClusterError;
@@ -27,13 +24,10 @@ pub fn from_chain(error: &(dyn Error + 'static)) -> Failure {
     let cause = chain.last().map(ToString::to_string).unwrap_or_default();
     // rustls adds a link to its documentation.
     let cause = cause.split(": https://docs.rs/").next().unwrap_or_default().to_owned();
-    let proof = chain.iter().find_map(|link| proof_of_no_effect(*link)).map(str::to_owned);
-    let about =
-        proof.or_else(|| chain.len().checked_sub(2).and_then(|at| chain.get(at)).map(ToString::to_string));
-    match about {
-        Some(about) if !about.contains(&cause) => Failure::new(class, format!("{about}: {cause}")),
-        _ => Failure::new(class, cause),
-    }
+    let (proof, words) = chain.iter().find_map(|link| proof_of_no_effect(*link)).unzip();
+let about = words.map(str::to_owned).or_else(|| chain.iter().nth_back(1).map(ToString::to_string));
+let message = match about { Some(about) if !about.contains(&cause) => format!("{about}: {cause}"), _ => cause };
+Failure { cause: proof, ..Failure::new(class, message) }
 }
 
 /// Linux error numbers for exhausted local resources: open files (of the process, of the system), memory, addresses,
@@ -85,12 +79,6 @@ fn of_io(kind: io::ErrorKind) -> Option<FailureClass> {
 
 /// The failure of an API request that was answered with another status than 2xx.
 pub fn from_status(status: u16, body: &[u8]) -> Failure {
-    let class = match status {
-        429 => FailureClass::Throttled,
-        500..=599 => FailureClass::Unavailable,
-        400..=499 => FailureClass::Rejected,
-        _ => FailureClass::Malformed,
-    };
     // Kubernetes answers with a Status object, a proxy with a page of text.
     let text = serde_json::from_slice::<serde_json::Value>(body)
         .ok()
@@ -98,21 +86,30 @@ pub fn from_status(status: u16, body: &[u8]) -> Failure {
         .unwrap_or_else(|| String::from_utf8_lossy(body).trim().to_owned());
     // Go's servers begin their text with the status.
     let text = text.strip_prefix(&format!("{status} ")).unwrap_or(&text);
-    Failure::new(class, format!("{status} {text}"))
+    from_answer(status, text).shortened()
 }
 
-/// The HTTP status of a failure, if it was an answer; [`from_status`] puts it first.
-pub fn status(failure: &Failure) -> Option<u16> {
-    failure.message.split(' ').next()?.parse().ok()
+/// The failure of an answer with this text, which is kept whole. The API server gives these causes no reason of their
+/// own, so its words are read here, and nowhere else.
+pub fn from_answer(status: u16, text: &str) -> Failure {
+    let not_ready = ["being terminated", "error looking up service account", "status unknown for quota"];
+    let cause = match status {
+        403 if not_ready.iter().any(|words| text.contains(words)) => Some(FailureCause::NamespaceNotReady),
+        403 if text.contains("RBAC: ") && text.contains("not found") => Some(FailureCause::UnknownRole),
+        404 if text.ends_with("\" not found") => Some(FailureCause::NoSuchObject),
+        409 if text.contains("UID") => Some(FailureCause::Replaced),
+        500 if text.contains("more than one PodDisruptionBudget") => Some(FailureCause::DisruptionBudget),
+        _ => None,
+    };
+    Failure { cause, ..Failure::answered(status, text) }
 }
 
 /// Whether a retry is pointless: a rejection by validation, authorisation or admission. False if the object or its
 /// namespace is not known yet or is being removed, on a conflict, and if the server throttles the client.
 pub fn is_final(failure: &Failure) -> bool {
-    let passes = ["being terminated", "error looking up service account"];
     failure.class == FailureClass::Rejected
-        && !matches!(status(failure), None | Some(404 | 408 | 409 | 425))
-        && !passes.iter().any(|words| failure.message.contains(words))
+        && !matches!(failure.status, None | Some(404 | 408 | 409 | 425))
+        && !failure.is(FailureCause::NamespaceNotReady)
 }
 
 /// The failure of a gRPC call.
@@ -146,6 +143,9 @@ pub fn observer(message: impl std::fmt::Display) -> Failure {
     Failure::new(FailureClass::Observer, message)
 }
 
+/// The failure of a stream whose settings do not fit the cluster or this machine. Its message is kept whole.
+pub fn unfit(message: impl std::fmt::Display) -> Failure { Failure::whole(FailureClass::Rejected, message) }
+
 /// For `map_err`: turns the failure of a preparation step, which is not a probe sample, into an error.
 pub fn while_doing(doing: impl Into<String>) -> impl FnOnce(Failure) -> ClusterError {
     let doing = doing.into();
@@ -175,6 +175,16 @@ mod tests {
     }
 
     #[test]
+fn status_and_cause_do_not_depend_on_the_message() {
+    assert!(!is_final(&unfit("403 pods are too many")));
+    let long = format!("pods {:?} not found", "a".repeat(250));
+    let failure = from_status(404, long.as_bytes());
+    assert_eq!((failure.status, failure.cause, failure.message.len()), (Some(404), Some(FailureCause::NoSuchObject), 200));
+    assert_eq!(serde_json::from_value::<Failure>(serde_json::json!(failure)).unwrap(), failure);
+    assert_eq!(from_status(404, b"404 page not found").cause, None);
+}
+
+#[test]
     fn a_refusal_is_final_and_a_transient_failure_is_not() {
         let of = |status, message: &str| is_final(&from_status(status, message.as_bytes()));
         assert!(of(403, r#"pods "x" is forbidden: violates PodSecurity "baseline:latest": host namespaces"#));

@@ -8,14 +8,11 @@ use hyper::{
     header::{ACCEPT, CONTENT_TYPE, HeaderName},
 };
 use kube::{client::Body, core::discovery::v2::ACCEPT_AGGREGATED_DISCOVERY_V2};
-use recoup_model::{
-    cluster::observation::{Conn, Failure, FailureClass},
-    judge::BLOCKED,
-};
+use recoup_model::cluster::observation::{Conn, Failure, FailureClass, FailureCause};
 
 use super::{
     api::Requests,
-    failure::{from_status, observer},
+    failure::{from_answer, observer},
     http::{APPLY, Call, JSON, MERGE, METADATA_LIST, METADATA_ONLY},
     retry_after::{Patience, told_to_wait},
 };
@@ -79,15 +76,9 @@ pub fn from_kube(error: kube::Error) -> Failure {
     match error {
         kube::Error::Api(status) => {
             let mut causes = status.details.iter().flat_map(|details| &details.causes);
-            let message = match causes.find(|cause| cause.reason == "DisruptionBudget") {
-                Some(budget) => format!("{} {BLOCKED}: {}", status.code, budget.message),
-                // The API server gives this answer neither a reason nor a cause.
-                None if status.message.contains("more than one PodDisruptionBudget") => {
-                    format!("{} {BLOCKED}: {}", status.code, status.message)
-                }
-                None => format!("{} {}", status.code, status.message),
-            };
-            Failure { message, ..from_status(status.code, b"") }
+            match causes.find(|cause| cause.reason == "DisruptionBudget") {
+Some(budget) => Failure { cause: Some(FailureCause::DisruptionBudget), ..Failure::answered(status.code, &budget.message) },
+None => from_answer(status.code, &status.message), }
         }
         kube::Error::Service(error) => error
             .downcast::<Failure>()

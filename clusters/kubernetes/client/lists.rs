@@ -139,7 +139,7 @@ mod tests {
     async fn a_part_of_a_list_is_never_taken_for_the_whole() {
         let api = large(Some(1000)).await;
         let failure = server(&api.uri()).list::<Value>("/pods", REQUEST_TIMEOUT).await.unwrap_err();
-        assert!(failure.message.starts_with("410"), "{failure}");
+        assert_eq!(failure.status, Some(410), "{failure}");
     }
 
     #[tokio::test]

@@ -7,12 +7,9 @@
 use std::{cell::Cell, error::Error};
 
 use h2::Reason;
-use recoup_model::cluster::observation::Failure;
+use recoup_model::cluster::observation::{Failure, FailureCause::{self, Unprocessed, Unsent}};
 
-/// Begins the message of a failure if the server has said that it did not process the request.
-const UNPROCESSED: &str = "not processed by the server";
-/// Begins the message of a failure if the request was never written, because its connection was closing.
-const UNSENT: &str = "not sent";
+
 
 tokio::task_local! {
     static RESENT: Cell<bool>;
@@ -23,19 +20,19 @@ pub async fn noting_resends<T>(attempt: impl Future<Output = T>) -> (T, bool) {
     RESENT.scope(Cell::new(false), async { (attempt.await, RESENT.with(Cell::get)) }).await
 }
 
-/// The beginning of a failure's message, if this error proves that the request had no effect.
-pub fn proof_of_no_effect(error: &(dyn Error + 'static)) -> Option<&'static str> {
+/// The cause of a failure and its words, if this error proves that the request had no effect.
+pub fn proof_of_no_effect(error: &(dyn Error + 'static)) -> Option<(FailureCause, &'static str)> {
     if let Some(error) = error.downcast_ref::<h2::Error>().filter(|error| error.is_remote()) {
         // A GOAWAY fails only the streams after the last one that the server has accepted.
         let is_discarded = error.is_go_away() && error.reason() == Some(Reason::NO_ERROR);
-        return (is_discarded || error.reason() == Some(Reason::REFUSED_STREAM)).then_some(UNPROCESSED);
+        return (is_discarded || error.reason() == Some(Reason::REFUSED_STREAM)).then_some((Unprocessed, "not processed by the server"));
     }
-    error.downcast_ref::<hyper::Error>().filter(|error| error.is_canceled()).map(|_| UNSENT)
+    error.downcast_ref::<hyper::Error>().filter(|error| error.is_canceled()).map(|_| (Unsent, "not sent"))
 }
 
 /// Whether the request of this failure had no effect.
 pub fn had_no_effect(failure: &Failure) -> bool {
-    [UNPROCESSED, UNSENT].iter().any(|begin| failure.message.starts_with(begin))
+    matches!(failure.cause, Some(Unprocessed | Unsent))
 }
 
 /// Sends a request, and once more if the server has not processed it. A pool notices that a connection is closing only
@@ -44,8 +41,8 @@ pub async fn once_more<T, F: Future<Output = Result<T, Failure>>>(
     send: impl Fn() -> F,
 ) -> Result<T, Failure> {
     let mut sent = send().await;
-    for proof in [UNSENT, UNPROCESSED, UNSENT] {
-        if sent.as_ref().is_err_and(|failure| failure.message.starts_with(proof)) {
+    for proof in [Unsent, Unprocessed, Unsent] {
+        if sent.as_ref().is_err_and(|failure| failure.is(proof)) {
             // Outside of a probe, nobody counts.
             RESENT.try_with(|resent| resent.set(true)).ok();
             sent = send().await;

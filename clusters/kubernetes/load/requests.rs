@@ -26,7 +26,7 @@ use crate::{
     kubernetes::{
         client::{
             api::{Api, REQUEST_TIMEOUT},
-            failure::{status, while_doing},
+            failure::{ while_doing},
             h2_connection::H2Connection,
             http::{Call, JSON, MERGE, parse_base, read, successful},
             resend::once_more,
@@ -190,7 +190,7 @@ impl LoadTarget for ApiLoad {
         };
         match connection.exchange_and_discard(self.as_user(call)).await {
             // The server did its work: there is no object of that name.
-            Err(failure) if request.verb == LoadVerb::Delete && status(&failure) == Some(404) => Ok(()),
+            Err(failure) if request.verb == LoadVerb::Delete && failure.status == Some(404) => Ok(()),
             Ok(()) if request.verb == LoadVerb::Create => {
                 self.created().push_back(number);
                 Ok(())

@@ -22,7 +22,7 @@ use super::{
 use crate::{
     Objects,
     kubernetes::{
-        client::{api::REQUEST_TIMEOUT, failure::status},
+        client::{api::REQUEST_TIMEOUT, },
         load::removal,
     },
 };
@@ -112,7 +112,7 @@ impl Objects for ObjectApi {
 /// None in place of a failure with the status 404.
 pub fn unless_missing<T>(answer: Result<T, Failure>) -> Result<Option<T>, Failure> {
     match answer {
-        Err(failure) if status(&failure) == Some(404) => Ok(None),
+        Err(failure) if failure.status == Some(404) => Ok(None),
         answer => answer.map(Some),
     }
 }

@@ -11,10 +11,7 @@ use kube::{
     api::{DynamicObject, ListParams},
     core::Selector,
 };
-use recoup_model::cluster::{
-    objects::{ObjectRef, PodSelector},
-    observation::{Failure, FailureClass},
-};
+use recoup_model::cluster::{objects::{ObjectRef, PodSelector}, observation::{Failure, FailureClass, FailureCause}};
 use tokio::{sync::OnceCell, time::timeout};
 
 use super::{
@@ -43,13 +40,13 @@ pub struct ObjectApi {
 
 /// A failure with an HTTP status and a message of any length, for what recoup itself finds wrong.
 pub fn refusal(status: u16, why: impl std::fmt::Display) -> Failure {
-    Failure { class: FailureClass::Rejected, message: format!("{status} {why}") }
+    Failure { class: FailureClass::Rejected, ..Failure::answered(status, why) }
 }
 
 /// True if the API has answered, and would answer the same again.
 pub fn is_refusal(failure: &Failure) -> bool {
     // A new API server knows no roles for a moment.
-    failure.class == FailureClass::Rejected && !failure.message.contains("RBAC: ")
+    failure.class == FailureClass::Rejected && !failure.is(FailureCause::UnknownRole)
 }
 
 pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -129,16 +126,13 @@ impl ObjectApi {
         let resources = self.discover(limit).await?;
         resources.find(kind, version).cloned().ok_or_else(|| {
             if resources.is_stale(kind) {
-                return Failure::new(
-                    FailureClass::Unavailable,
-                    format!("503 the API of {kind} is unavailable"),
-                );
+                return Failure::answered(503, format!("the API of {kind} is unavailable"));
             }
             let version = version.map(|version| format!(" in version {version}")).unwrap_or_default();
             let why = format!(
-                "404 the cluster has no kind {kind}{version}; `kubectl api-resources` lists its kinds"
+                "the cluster has no kind {kind}{version}; `kubectl api-resources` lists its kinds"
             );
-            Failure::new(FailureClass::Rejected, why)
+            refusal(404, why)
         })
     }
 
@@ -154,8 +148,8 @@ impl ObjectApi {
     ) -> Result<Api<DynamicObject>, Failure> {
         let Resource { api, namespaced, .. } = self.resource(&object.kind, version, limit).await?;
         let wrong = |form: &str| {
-            let why = format!("400 {object}: write {form}{}/{}", object.kind, object.name);
-            Err(Failure::new(FailureClass::Rejected, why))
+            let why = format!("{object}: write {form}{}/{}", object.kind, object.name);
+            Err(refusal(400, why))
         };
         match (&object.namespace, namespaced) {
             (Some(namespace), true) => Ok(Api::namespaced_with(self.client(), namespace, &api)),

@@ -21,7 +21,7 @@ use super::{
 };
 use crate::kubernetes::client::{
     api::REQUEST_TIMEOUT,
-    failure::{is_final, observer, status},
+    failure::{is_final, observer, },
     http::MERGE,
 };
 
@@ -59,7 +59,7 @@ impl ObjectApi {
         let began = Instant::now();
         loop {
             let Err(failure) = self.post(object, manifest).await else { return Ok(true) };
-            let limit = match status(&failure) {
+            let limit = match failure.status {
                 // An earlier request, whose answer was lost, may have created it.
                 Some(409) => {
                     let api = self.of(object, version(manifest), REQUEST_TIMEOUT).await?;
@@ -79,10 +79,8 @@ impl ObjectApi {
                         (None, _) => KNOWN_LIMIT.min(within),
                     }
                 }
-                Some(403) if failure.message.contains("status unknown for quota") => within,
                 Some(404) => KNOWN_LIMIT.min(within),
-                // A new namespace gets its default ServiceAccount a moment later.
-                _ if is_final(&failure) && !failure.message.contains("serviceaccount") => Duration::ZERO,
+                _ if is_final(&failure) => Duration::ZERO,
                 _ => within,
             };
             if began.elapsed() >= limit {
@@ -126,7 +124,7 @@ impl ObjectApi {
             PatchKind::Json => send("application/json-patch+json").await,
             PatchKind::Strategic => match send("application/strategic-merge-patch+json").await {
                 // Custom resources know no strategies.
-                Err(failure) if status(&failure) == Some(415) => send(MERGE).await,
+                Err(failure) if failure.status == Some(415) => send(MERGE).await,
                 answer => answer,
             },
         }
@@ -173,7 +171,7 @@ impl ObjectApi {
             let mut patch = merge_patch(&now, &change.revert(&now));
             patch["metadata"]["resourceVersion"] = now["metadata"]["resourceVersion"].clone();
             match self.patch(object, part, &patch, PatchKind::Merge, false).await {
-                Err(failure) if status(&failure) == Some(409) && conflicts < CONFLICTS => conflicts += 1,
+                Err(failure) if failure.status == Some(409) && conflicts < CONFLICTS => conflicts += 1,
                 answer => return answer.map(|_| true),
             }
         }
@@ -196,7 +194,7 @@ impl ObjectApi {
         };
         let request = Request::new(api.resource_url()).delete(&object.name, &settings).map_err(observer)?;
         match self.within(WRITE_TIMEOUT, self.client().request_text(request)).await {
-            Err(failure) if matches!(status(&failure), Some(404 | 409)) => Ok(false),
+            Err(failure) if matches!(failure.status, Some(404 | 409)) => Ok(false),
             answer => answer.map(|_| true),
         }
     }
@@ -254,7 +252,7 @@ impl ObjectApi {
                 Err(failure) => failure,
                 done => return done,
             };
-            match status(&failure) {
+            match failure.status {
                 // The next read shows whether somebody else was quicker.
                 Some(409) if conflicts < CONFLICTS => conflicts += 1,
                 // It was recoup's own, and its namespace or CRD is removed already.

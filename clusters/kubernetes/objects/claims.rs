@@ -10,7 +10,7 @@ use super::{
     actions::{created, is_marked},
     api::{ObjectApi, refusal},
 };
-use crate::kubernetes::client::{api::REQUEST_TIMEOUT, failure::status};
+use crate::kubernetes::client::{api::REQUEST_TIMEOUT, };
 
 const CLAIM: &str = "PersistentVolumeClaim";
 
@@ -28,7 +28,7 @@ impl ObjectApi {
         let name = text(&set["metadata"]["name"]);
         let api = Api::<PersistentVolumeClaim>::namespaced(self.client(), namespace);
         let claims = match self.within(REQUEST_TIMEOUT, api.list(&ListParams::default())).await {
-            Err(failure) if status(&failure) == Some(403) => {
+            Err(failure) if failure.status == Some(403) => {
                 tracing::error!(
                     "the claims of the StatefulSet {namespace}/{name} are left alone: {}",
                     failure.message
@@ -87,7 +87,7 @@ impl ObjectApi {
             let is_foreign = !volume.is_empty()
                 && !volume.ends_with(uid)
                 && match self.read(&ObjectRef::global("PersistentVolume", volume)).await {
-                    Err(failure) if status(&failure) == Some(403) => true,
+                    Err(failure) if failure.status == Some(403) => true,
                     found => found?.is_some_and(|found| !is_marked(&found) && !is_new(&found)),
                 };
             if is_foreign {

@@ -16,7 +16,7 @@ use crate::{
     kubernetes::{
         client::{
             api::{REQUEST_TIMEOUT, Server},
-            failure::status,
+            
             http::Call,
         },
         workload::manifests::{
@@ -59,7 +59,7 @@ async fn find(lb: &Server, name: &str) -> Result<Found, Failure> {
             Some(by) if by == MANAGED_BY.1 => Found::Recoups,
             _ => Found::SomebodyElses,
         }),
-        Err(failure) if status(&failure) == Some(404) => Ok(Found::Nothing),
+        Err(failure) if failure.status == Some(404) => Ok(Found::Nothing),
         Err(failure) => Err(failure),
     }
 }
@@ -102,7 +102,7 @@ async fn finalize(lb: &Server, mut namespace: Namespace, why: &str) -> Result<()
         Ok(_) => tracing::warn!(
             "recoup has finalized its empty namespace {name}, which Kubernetes would keep: {why}"
         ),
-        Err(failure) if status(&failure) == Some(403) => {
+        Err(failure) if failure.status == Some(403) => {
             return Err(Failure {
                 message: format!("{}; without that, it stays: {why}", failure.message),
                 ..failure
@@ -149,7 +149,7 @@ async fn remove_pods_owners(lb: &Server) -> Result<(), Failure> {
     for path in daemons.into_iter().chain(deployments).chain([agent_key_path()]) {
         match lb.delete(path, REQUEST_TIMEOUT).await {
             // Who may not delete it could not create it either.
-            Err(failure) if status(&failure) != Some(403) => return Err(failure),
+            Err(failure) if failure.status != Some(403) => return Err(failure),
             _ => {}
         }
     }

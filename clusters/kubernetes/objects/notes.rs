@@ -22,7 +22,7 @@ use super::{
 use crate::kubernetes::{
     client::{
         api::REQUEST_TIMEOUT,
-        failure::{observer, status},
+        failure::{observer, },
     },
     workload::manifests::{MANAGED_BY, NAMESPACE},
 };
@@ -55,7 +55,7 @@ impl ObjectApi {
                     let wanted =
                         serde_json::from_value(namespace::manifest(NAMESPACE).object).map_err(observer)?;
                     match self.within(WRITE_TIMEOUT, all.create(&PostParams::default(), &wanted)).await {
-                        Err(failure) if status(&failure) != Some(409) => return Err(failure),
+                        Err(failure) if failure.status != Some(409) => return Err(failure),
                         _ => return Ok(()),
                     }
                 }
@@ -76,7 +76,7 @@ impl ObjectApi {
             ..Secret::default()
         };
         match self.within(WRITE_TIMEOUT, self.secrets().create(&PostParams::default(), &secret)).await {
-            Err(failure) if status(&failure) == Some(409) => Ok(false),
+            Err(failure) if failure.status == Some(409) => Ok(false),
             answer => answer.map(|_| true),
         }
     }
@@ -86,7 +86,7 @@ impl ObjectApi {
             self.within(WRITE_TIMEOUT, self.secrets().delete(&name(id), &DeleteParams::default())).await;
         match unless_missing(deleted) {
             // Who may not delete it could not create it either.
-            Err(failure) if status(&failure) == Some(403) => Ok(false),
+            Err(failure) if failure.status == Some(403) => Ok(false),
             answer => answer.map(|found| found.is_some()),
         }
     }
@@ -96,7 +96,7 @@ impl ObjectApi {
         let listed =
             self.within(REQUEST_TIMEOUT, self.secrets().list(&ListParams::default().labels(LABEL))).await;
         let secrets = match listed {
-            Err(failure) if matches!(status(&failure), Some(403 | 404)) => Vec::new(),
+            Err(failure) if matches!(failure.status, Some(403 | 404)) => Vec::new(),
             listed => listed?.items,
         };
         if !secrets.is_empty() {

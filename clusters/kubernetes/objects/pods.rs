@@ -8,12 +8,7 @@ use kube::{
     Api,
     api::{DeleteParams, ListParams, PostParams, Preconditions},
 };
-use recoup_model::{
-    actions::Pod,
-    cluster::{objects::PodSelector, observation::Failure},
-    judge::BLOCKED,
-    time::Span,
-};
+use recoup_model::{actions::Pod, cluster::{objects::PodSelector, observation::{Failure, FailureCause::{DisruptionBudget, Replaced}}}, time::Span};
 use serde_json::{Value, json};
 
 use super::{
@@ -21,7 +16,7 @@ use super::{
     states::{containers, has_ended, pod_state},
 };
 use crate::kubernetes::{
-    client::{api::REQUEST_TIMEOUT, failure::status},
+    client::{api::REQUEST_TIMEOUT, },
     workload::manifests::{NAMESPACE, WORKLOAD},
 };
 
@@ -66,8 +61,8 @@ fn read(pod: &ApiPod) -> Pod {
 /// Succeeds also if the pod is gone, or another one has its name.
 fn unless_gone<T>(answer: Result<T, Failure>) -> Result<(), Failure> {
     match answer {
-        Err(failure) if status(&failure) == Some(404) => Ok(()),
-        Err(failure) if status(&failure) == Some(409) && failure.message.contains("UID") => Ok(()),
+        Err(failure) if failure.status == Some(404) => Ok(()),
+        Err(failure) if failure.is(Replaced) => Ok(()),
         answer => answer.map(drop),
     }
 }
@@ -120,15 +115,14 @@ impl ObjectApi {
             });
             let evicting = api.create_subresource::<Value, Value>("eviction", name, &settings, &eviction);
             unless_gone(self.within(REQUEST_TIMEOUT, evicting).await).map_err(|failure| {
-                let blocked = format!(
-                    "{BLOCKED} the eviction of {}/{name}",
-                    pod.namespace.as_deref().unwrap_or(NAMESPACE)
-                );
-                Failure { message: failure.message.replacen(BLOCKED, &blocked, 1), ..failure }
+                let Some(status) = failure.status.filter(|_| failure.is(DisruptionBudget)) else { return failure };
+let (namespace, why) = (pod.namespace.as_deref().unwrap_or(NAMESPACE), failure.text());
+let text = format!("a PodDisruptionBudget blocks the eviction of {namespace}/{name}: {why}");
+Failure { cause: failure.cause, ..Failure::answered(status, text) }
             })
         });
         let failures = join_all(evictions).await.into_iter().filter_map(Result::err);
-        failures.max_by_key(|failure| failure.message.contains(BLOCKED)).map_or(Ok(true), Err)
+        failures.max_by_key(|failure| failure.is(DisruptionBudget)).map_or(Ok(true), Err)
     }
 }
 
@@ -152,7 +146,7 @@ mod tests {
             [("This pod has more than one PodDisruptionBudget", true), ("etcd is down", false)]
         {
             let status = serde_json::from_value(json!({ "code": 500, "message": message })).unwrap();
-            assert_eq!(from_kube(kube::Error::Api(status)).message.contains(BLOCKED), is_blocked);
+            assert_eq!(from_kube(kube::Error::Api(status)).is(DisruptionBudget), is_blocked);
         }
     }
 }

@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     ClusterError,
-    kubernetes::client::failure::{is_final, status},
+    kubernetes::client::failure::{is_final, },
 };
 
 /// Between two checks.
@@ -53,7 +53,7 @@ impl Waiting {
     /// # Errors
     /// The API server's message, early, if it keeps rejecting the request; else the last failure at the deadline.
     pub async fn pause_after(&mut self, failure: Failure, doing: &str) -> Result<(), ClusterError> {
-        let is_error = status(&failure) == Some(500);
+        let is_error = failure.status == Some(500);
         let limit = self.period * if is_error { ERROR_LIMIT } else { REFUSAL_LIMIT };
         if !is_error && !is_final(&failure) {
             self.refused_since = None;

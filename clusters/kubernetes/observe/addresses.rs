@@ -24,17 +24,10 @@ use recoup_model::{
 };
 
 use super::{
-    declared::unfit,
+    
     last_known::{LOOK_LIMIT, LastKnown},
 };
-use crate::kubernetes::{
-    client::{
-        api::{Api, REQUEST_TIMEOUT, Server},
-        failure::{observer, status},
-    },
-    objects::{api::ObjectApi, states::pod_state},
-    workload::manifests::pods_in,
-};
+use crate::kubernetes::{client::{api::{Api, REQUEST_TIMEOUT, Server}, failure::{observer, unfit}}, objects::{api::ObjectApi, states::pod_state}, workload::manifests::pods_in};
 
 /// The cluster IP of a Service, unless it is headless.
 fn cluster_ip(service: &Service) -> Option<IpAddr> {
@@ -152,7 +145,7 @@ impl Addresses {
     async fn open(source: Source, port: Option<Port>, may_be_missing: bool) -> Result<Addresses, Failure> {
         let source = Arc::new(source);
         let first = match look(Arc::clone(&source), port.clone(), REQUEST_TIMEOUT).await {
-            Err(failure) if may_be_missing && status(&failure) == Some(404) => Found::default(),
+            Err(failure) if may_be_missing && failure.status == Some(404) => Found::default(),
             found => found?,
         };
         Ok(Addresses { source, port, known: LastKnown::new(first) })

@@ -10,7 +10,7 @@ use crate::{
     Attempt,
     kubernetes::client::{
         api::Api,
-        failure::{status, timed_out},
+        failure::{ timed_out},
         http::{Call, parse},
     },
 };
@@ -39,7 +39,7 @@ impl<'a> Wait<'a> {
     /// Pauses before another try; fails if there is no time for one.
     async fn pause(&self, last: &str) -> Result<(), Failure> {
         if self.left() <= PERIOD {
-            let Failure { class, message } = timed_out(self.attempt.timeout);
+            let Failure { class, message, .. } = timed_out(self.attempt.timeout);
             return Err(Failure::new(class, format!("{message}: {last}")));
         }
         sleep(PERIOD).await;
@@ -57,7 +57,7 @@ impl<'a> Wait<'a> {
             let answer = self.api.lb.call(Conn::Reused, call.clone(), limit).await;
             match answer.and_then(|answer| parse(&answer)) {
                 Ok(answer) => return Ok(Some(answer)),
-                Err(failure) if done.is_some() && status(&failure) == done => return Ok(None),
+                Err(failure) if done.is_some() && failure.status == done => return Ok(None),
                 Err(failure) => self.pause(&failure.to_string()).await?,
             }
         }

@@ -29,7 +29,7 @@ use crate::{
     kubernetes::{
         client::{
             api::REQUEST_TIMEOUT,
-            failure::{status, while_doing},
+            failure::{ while_doing},
             http::Call,
         },
         objects::{
@@ -285,7 +285,7 @@ impl KubernetesCluster {
         // There are no probers if the cluster forbids pods in the nodes' network.
         let probers = async {
             match lb.read::<DaemonSet>(apps("daemonsets", PROBER), REQUEST_TIMEOUT).await {
-                Err(failure) if status(&failure) == Some(404) => Ok(None),
+                Err(failure) if failure.status == Some(404) => Ok(None),
                 probers => probers.map(Some),
             }
         };

@@ -8,7 +8,7 @@ use crate::{
     kubernetes::{
         client::{
             api::{REQUEST_TIMEOUT, Server},
-            failure::{status, while_doing},
+            failure::{ while_doing},
         },
         objects::states::name,
     },
@@ -61,9 +61,9 @@ pub async fn find(
 ) -> Result<(Option<IngressController>, Vec<String>), ClusterError> {
     let classes = match lb.list::<IngressClass>(CLASSES, REQUEST_TIMEOUT).await {
         Ok(classes) => classes,
-        Err(failure) if status(&failure) == Some(404) => Vec::new(),
+        Err(failure) if failure.status == Some(404) => Vec::new(),
         // Whether a named class exists is not known then.
-        Err(failure) if status(&failure) == Some(403) && wanted.is_none() => Vec::new(),
+        Err(failure) if failure.status == Some(403) && wanted.is_none() => Vec::new(),
         Err(failure) => return Err(while_doing("list the IngressClasses")(failure)),
     };
     let (of_clouds, classes): (Vec<IngressClass>, Vec<IngressClass>) =

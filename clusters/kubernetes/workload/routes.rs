@@ -21,7 +21,7 @@ use crate::{
     kubernetes::{
         client::{
             api::{REQUEST_TIMEOUT, Server},
-            failure::{status, while_doing},
+            failure::{ while_doing},
         },
         objects::{
             states::{deleting, idle, name},
@@ -59,7 +59,7 @@ struct Finding {
 /// Whether kube-proxy runs: as a DaemonSet, as kubeadm installs it, or as static pods, as in GKE.
 pub async fn has_kube_proxy(lb: &Server) -> Result<bool, ClusterError> {
     match runs_kube_proxy(lb).await {
-        Err(failure) if matches!(status(&failure), Some(403 | 404)) => Ok(false),
+        Err(failure) if matches!(failure.status, Some(403 | 404)) => Ok(false),
         found => found.map_err(while_doing("look for kube-proxy")),
     }
 }

@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn samples_are_read_as_they_were_written_in_any_order() {
-        let failure = Failure { class: FailureClass::Timeout, message: "no answer".into() };
+        let failure = Failure::new(FailureClass::Timeout, "no answer");
         let sample = |due, done, observed, failure| Record {
             at: Offset(done + 3),
             event: Event::Sample(Sample {

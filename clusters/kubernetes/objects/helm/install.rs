@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use super::command::{chart_arguments, failed, has_name, manifests};
 use crate::{
     kubernetes::{
-        client::{api::REQUEST_TIMEOUT, failure::status},
+        client::{api::REQUEST_TIMEOUT, },
         objects::api::ObjectApi,
     },
     manifests::RENDER_LIMIT,
@@ -124,7 +124,7 @@ impl ObjectApi {
                 Err(failure)
                     if part == ChartPart::Prerequisites
                         && manifest["kind"] == "Namespace"
-                        && status(&failure) == Some(403) =>
+                        && failure.status == Some(403) =>
                 {
                     continue;
                 }

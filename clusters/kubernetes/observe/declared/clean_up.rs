@@ -9,20 +9,8 @@ use recoup_model::{
 };
 use serde_json::{Value, json};
 
-use super::{DeclaredStream, stream::unfit};
-use crate::{
-    Attempt,
-    kubernetes::{
-        client::{
-            api::Api,
-            failure::status,
-            http::{APPLY, Call},
-        },
-        observe::wait::Wait,
-        state::KubernetesCluster,
-        workload::manifests::{MANAGED_BY, core},
-    },
-};
+use super::{DeclaredStream, };
+use crate::{Attempt, kubernetes::{client::{api::Api, http::{APPLY, Call}, failure::unfit}, observe::wait::Wait, state::KubernetesCluster, workload::manifests::{MANAGED_BY, core}}};
 
 const NAMESPACES: &str = "/api/v1/namespaces";
 const NAMESPACE: &str = "recoup-deleted";
@@ -43,7 +31,7 @@ impl Deletions {
 
     async fn is_gone(&self, path: &str, limit: Duration) -> Result<(), Failure> {
         match self.api.lb.read::<Value>(path, limit).await {
-            Err(failure) if status(&failure) == Some(404) => Ok(()),
+            Err(failure) if failure.status == Some(404) => Ok(()),
             found => {
                 let found = found?;
                 let mut conditions = found["status"]["conditions"].as_array().into_iter().flatten();
@@ -62,7 +50,7 @@ impl Deletions {
             Ok(found) if found["metadata"]["labels"][MANAGED_BY.0] != MANAGED_BY.1 => {
                 return Err(unfit(format!("recoup did not create the namespace {NAMESPACE}")));
             }
-            Err(failure) if status(&failure) == Some(404) => return Ok(path),
+            Err(failure) if failure.status == Some(404) => return Ok(path),
             found => drop(found?),
         }
         wait.repeat(|limit| self.api.lb.delete(&path, limit)).await.map(|()| path)

@@ -32,20 +32,9 @@ use tokio::time::{Instant, timeout_at};
 use super::{
     DeclaredStream, grpc,
     route::{Network, Route},
-    unfit,
+    
 };
-use crate::{
-    Attempt,
-    kubernetes::{
-        client::{
-            application::{AppConnection, connect},
-            failure::{from_status, from_transport, timed_out},
-            http::{AGENT, authority},
-            tls::{trust, trust_anybody, trust_this_machine},
-        },
-        observe::node_prober::NodeProber,
-    },
-};
+use crate::{Attempt, kubernetes::{client::{application::{AppConnection, connect}, failure::{from_status, from_transport, timed_out, unfit}, http::{AGENT, authority}, tls::{trust, trust_anybody, trust_this_machine}}, observe::node_prober::NodeProber}};
 
 /// This much of a body is kept, in bytes.
 const BODY: usize = 1 << 20;
@@ -279,14 +268,15 @@ impl HttpStream {
             let reason = head.status.canonical_reason().unwrap_or_default();
             let failure = from_status(status, if is_quoted { &body } else { reason.as_bytes() });
             return Err(if status < 400 {
-                unfit(format!("{}, which is not in expect.status", failure.message))
+                Failure { status: Some(status), ..unfit(format!("{}, which is not in expect.status", failure.message)) }
             } else {
                 failure
             });
         }
         match expect.body.as_ref().filter(|wanted| !String::from_utf8_lossy(&body).contains(*wanted)) {
             Some(wanted) => {
-                Err(Failure::new(FailureClass::Rejected, format!("{status}, but its body lacks {wanted:?}")))
+                let message = format!("{status}, but its body lacks {wanted:?}");
+Err(Failure { status: Some(status), ..Failure::new(FailureClass::Rejected, message) })
             }
             None => Ok(()),
         }

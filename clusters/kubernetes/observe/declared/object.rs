@@ -3,24 +3,11 @@
 use std::{net::IpAddr, sync::Arc};
 
 use async_trait::async_trait;
-use recoup_model::{
-    cluster::observation::{Failure, FailureClass, Observed},
-    streams::ObjectState,
-};
+use recoup_model::{cluster::observation::{Failure, FailureClass, Observed, FailureCause}, streams::ObjectState};
 use serde_json::Value;
 
-use super::{DeclaredStream, unfit};
-use crate::{
-    Attempt,
-    kubernetes::{
-        client::{
-            api::{Api, REQUEST_TIMEOUT},
-            failure::{observer, status},
-        },
-        objects::api::ObjectApi,
-        observe::addresses::Reader,
-    },
-};
+use super::{DeclaredStream, };
+use crate::{Attempt, kubernetes::{client::{api::{Api, REQUEST_TIMEOUT}, failure::{observer, unfit}}, objects::api::ObjectApi, observe::addresses::Reader}};
 
 pub(super) struct Readings {
     settings: ObjectState,
@@ -39,7 +26,7 @@ impl Readings {
         let collection = ObjectApi::new(&api.lb).of(&settings.of, None, REQUEST_TIMEOUT).await?;
         let path = format!("{}/{}", collection.resource_url(), settings.of.name);
         let first = match api.lb.read::<Value>(&path, REQUEST_TIMEOUT).await {
-            Err(failure) if may_be_missing && status(&failure) == Some(404) => None,
+            Err(failure) if may_be_missing && failure.status == Some(404) => None,
             found => settings.value(&found?).cloned(),
         };
         if settings.changed.is_some() && first.is_none() {
@@ -56,11 +43,10 @@ impl Readings {
 impl DeclaredStream for Readings {
     /// An API that does not answer says nothing about the object.
     async fn attempt(&self, _: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {
-        // A server that does not serve the kind yet answers 404 too, without the object's name.
-        let name = format!("{:?}", self.settings.of.name);
+        // A server that does not serve the kind yet answers 404 too.
         let violation = match self.reader.read(&self.path, attempt.timeout).await {
             Ok(object) => self.settings.violation(&object, self.first.as_ref()),
-            Err(failure) if status(&failure) == Some(404) && failure.message.contains(&name) => {
+            Err(failure) if failure.is(FailureCause::NoSuchObject) => {
                 Some("the object does not exist".to_owned())
             }
             Err(failure) => return Err(observer(format!("the API does not show it: {}", failure.message))),

@@ -13,20 +13,8 @@ use recoup_model::{
 };
 use serde_json::{Value, json};
 
-use super::{DeclaredStream, stream::unfit};
-use crate::{
-    Attempt,
-    kubernetes::{
-        client::{
-            api::Api,
-            failure::{observer, status},
-            http::{Call, parse},
-        },
-        observe::{node_prober::NodeProber, wait::Wait},
-        state::{KubernetesCluster, parse_address},
-        workload::manifests::{self, core},
-    },
-};
+use super::{DeclaredStream, };
+use crate::{Attempt, kubernetes::{client::{api::Api, failure::{observer, unfit}, http::{Call, parse}}, observe::{node_prober::NodeProber, wait::Wait}, state::{KubernetesCluster, parse_address}, workload::manifests::{self, core}}};
 
 /// A request to a Service without a route hangs, so each is short.
 const REQUEST_LIMIT: Duration = Duration::from_millis(300);
@@ -66,7 +54,7 @@ impl NewObjects {
     ) -> Result<(), Failure> {
         let (path, mark) = (format!("{collection}/{name}"), json!(number.to_string()));
         let found = match self.api.lb.read::<Value>(path.clone(), limit).await {
-            Err(failure) if status(&failure) == Some(404) => {
+            Err(failure) if failure.status == Some(404) => {
                 let mut object = self.template.clone();
                 object["metadata"]["name"] = json!(name);
                 object["metadata"]["annotations"][ATTEMPT] = mark.clone();

@@ -9,19 +9,8 @@ use recoup_model::{
 };
 use serde_json::{Value, json};
 
-use super::{DeclaredStream, stream::unfit};
-use crate::{
-    Attempt,
-    kubernetes::{
-        client::{
-            api::{Api, REQUEST_TIMEOUT},
-            http::Call,
-        },
-        objects::api::ObjectApi,
-        observe::wait::Wait,
-        state::KubernetesCluster,
-    },
-};
+use super::{DeclaredStream, };
+use crate::{Attempt, kubernetes::{client::{api::{Api, REQUEST_TIMEOUT}, http::Call, failure::unfit}, objects::api::ObjectApi, observe::wait::Wait, state::KubernetesCluster}};
 
 /// For how long the API may be unavailable when the field is restored.
 const RESTORE_LIMIT: Duration = Duration::from_secs(15);

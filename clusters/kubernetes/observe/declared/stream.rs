@@ -73,10 +73,7 @@ impl DeclaredStreams {
     }
 }
 
-/// The failure of a stream whose settings do not fit the cluster or this machine. Its message is kept whole.
-pub(crate) fn unfit(message: impl Display) -> Failure {
-    Failure { class: FailureClass::Rejected, message: message.to_string() }
-}
+
 
 /// Checks what streams take from this machine: variables of the environment, and files.
 ///

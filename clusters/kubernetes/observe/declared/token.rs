@@ -4,7 +4,7 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use recoup_model::{
-    cluster::observation::{Conn, Failure, FailureClass, Observed},
+    cluster::observation::{Conn, Failure,  Observed},
     streams::{Namespaced, Token},
 };
 use serde_json::{Value, json};
@@ -101,16 +101,14 @@ impl DeclaredStream for Reviews {
         if status["authenticated"] == true {
             return Ok(Observed::Answered);
         }
-        Err(Failure::new(
-            FailureClass::Rejected,
-            format!("401 {}", status["error"].as_str().unwrap_or("Unauthorized")),
-        ))
+        Err(Failure::answered(401, status["error"].as_str().unwrap_or("Unauthorized")).shortened())
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use wiremock::{Mock, MockServer, ResponseTemplate, matchers::method};
+    use recoup_model::cluster::observation::FailureClass;
+use wiremock::{Mock, MockServer, ResponseTemplate, matchers::method};
 
     use super::*;
     use crate::kubernetes::example::cluster;

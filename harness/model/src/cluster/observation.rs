@@ -378,21 +378,98 @@ impl fmt::Display for FailureClass {
     }
 }
 
-/// A failed observation.
+/// What is known about a failure beyond its class and status.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum FailureCause {
+    /// The request was never written, because its connection was closing.
+    Unsent,
+    /// The server has said that it did not process the request.
+    Unprocessed,
+    /// A PodDisruptionBudget does not allow the eviction.
+    DisruptionBudget,
+    /// The API server does not know a role of the user, as in its first moments.
+    UnknownRole,
+    /// The namespace is being removed, or its ServiceAccount or the status of its quota is still missing.
+    NamespaceNotReady,
+    /// The API server serves the kind, and has no object of that name.
+    NoSuchObject,
+    /// The object of that name has another UID.
+    Replaced,
+}
+
+/// A failed observation or request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 #[error("{class}: {message}")]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(from = "StoredFailure")]
 pub struct Failure {
     /// Its kind.
     pub class: FailureClass,
-    /// The message, at most 200 characters.
+    /// For people; nothing is decided by it.
     pub message: String,
+    /// The HTTP status, if it is an answer. Records have it from format 11 on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub status: Option<u16>,
+    /// Its cause, if that is one which recoup acts on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cause: Option<FailureCause>,
 }
 
 impl Failure {
     /// A failure with its message cut to 200 characters.
     pub fn new(class: FailureClass, message: impl fmt::Display) -> Failure {
-        Failure { class, message: message.to_string().chars().take(200).collect() }
+        Failure::whole(class, message).shortened()
+    }
+
+    /// A failure with a message of any length.
+    pub fn whole(class: FailureClass, message: impl fmt::Display) -> Failure {
+        Failure { class, message: message.to_string(), status: None, cause: None }
+    }
+
+    /// An answer with another status than 2xx, and a text of any length.
+    pub fn answered(status: u16, text: impl fmt::Display) -> Failure {
+        let class = match status {
+            429 => FailureClass::Throttled,
+            500..=599 => FailureClass::Unavailable,
+            400..=499 => FailureClass::Rejected,
+            _ => FailureClass::Malformed,
+        };
+        Failure { class, message: format!("{status} {text}"), status: Some(status), cause: None }
+    }
+
+    /// The same with its message cut to 200 characters, as samples have it.
+    pub fn shortened(self) -> Failure {
+        Failure { message: self.message.chars().take(200).collect(), ..self }
+    }
+
+    /// Its message without the status in front.
+    pub fn text(&self) -> &str {
+        self.status.and_then(|status| self.message.strip_prefix(&format!("{status} "))).unwrap_or(&self.message)
+    }
+
+    /// Whether it has this cause.
+    pub fn is(&self, cause: FailureCause) -> bool {
+        self.cause == Some(cause)
+    }
+}
+
+/// A failure in a record of any format.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct StoredFailure {
+    class: FailureClass,
+    message: String,
+    status: Option<u16>,
+    cause: Option<FailureCause>,
+}
+
+impl From<StoredFailure> for Failure {
+    /// Before format 11, only its words marked a blocked eviction, on which the verdict of a drain depends.
+    fn from(StoredFailure { class, message, mut status, mut cause }: StoredFailure) -> Failure {
+        if status.is_none() && let Some((code, _)) = message.split_once(" a PodDisruptionBudget blocks") {
+            (status, cause) = (code.parse().ok(), Some(FailureCause::DisruptionBudget));
+        }
+        Failure { class, message, status, cause }
     }
 }
 

@@ -1,14 +1,9 @@
 //! Conditions that steps bring with them: a drain is not blocked, pods end, and a wait ends in time.
 
 use super::outcome::AssertionOutcome;
-use crate::{
-    analysis::timeline::{MilestoneOutcome, Timeline, Trace},
-    faults::{Drain, ProcedurePhase, Step},
-    result::{AssertionResult, Verdict},
-};
+use crate::{analysis::timeline::{MilestoneOutcome, Timeline, Trace}, faults::{Drain, ProcedurePhase, Step}, result::{AssertionResult, Verdict}, cluster::observation::FailureCause};
 
-/// How the failure of an eviction begins after its status, if a budget has refused it.
-pub const BLOCKED: &str = "a PodDisruptionBudget blocks";
+
 
 /// One result for each `drain` that has asked for evictions, and one for a `waitFor` that has expired.
 pub(super) fn conditions(timeline: &Timeline) -> Vec<AssertionResult> {
@@ -57,9 +52,7 @@ fn drained(drain: &Drain, trace: &Trace) -> AssertionOutcome {
     let refusals = trace.deletions.values().filter_map(|answers| answers.last()?.refused.as_ref());
     let (mut blocked, mut others) = (Vec::new(), Vec::new());
     for refusal in refusals {
-        match refusal.message.find(BLOCKED) {
-            Some(at) => blocked.push(&refusal.message[at..]),
-            None => others.push(refusal.to_string()),
+        match refusal.is(FailureCause::DisruptionBudget) { true => blocked.push(refusal.text()), false => others.push(refusal.to_string()),
         }
     }
     let after = format!("after {}", drain.limit());
