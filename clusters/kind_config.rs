@@ -11,14 +11,14 @@ use std::{
 };
 
 use recoup_model::{
-    cluster::topology::NodeRole,
+    
     limits,
     suite::yaml::{self, Problem, SuiteError},
 };
 use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
 use serde_json::Value;
 
-use crate::{ProfileNode, agent::hash, kubernetes::objects::states::ZONE};
+use crate::{ agent::hash, kubernetes::objects::states::ZONE};
 
 /// The repository of kind's own node images.
 const NODE_IMAGES: &str = "kindest/node";
@@ -316,18 +316,14 @@ impl KindConfig {
 }
 
 impl Node {
-    /// Its role and zone. The zone is in `labels`, or in the kubelet's flag `node-labels`.
-    pub fn to_profile(&self) -> ProfileNode {
+    /// Its zone, which is in `labels`, or in the kubelet's flag `node-labels`.
+    pub fn zone(&self) -> Option<String> {
         let patched = self.patches().find_map(|patch| {
             let content = patch.content();
             let (_, zone) = content.split_once(&format!("{ZONE}="))?;
             zone.split([',', '"']).next().map(str::to_owned)
         });
-        let role = match self.role {
-            Role::ControlPlane => NodeRole::ControlPlane,
-            Role::Worker => NodeRole::Worker,
-        };
-        ProfileNode { role, zone: patched.or_else(|| self.labels.get(ZONE).cloned()) }
+        patched.or_else(|| self.labels.get(ZONE).cloned())
     }
 
     fn patches(&self) -> impl Iterator<Item = &Patch> {
@@ -346,7 +342,9 @@ impl KindConfig {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use recoup_model::cluster::topology::NodeRole;
+
+use super::*;
 
     fn read(fields: &str) -> KindConfig {
         KindConfig::example(fields).unwrap_or_else(|error| panic!("{error}"))
@@ -378,7 +376,7 @@ mod tests {
     nodeRegistration: {kubeletExtraArgs: {node-labels: 'topology.kubernetes.io/zone=b,x=y'}}
 - role: control-plane",
         );
-        let nodes: Vec<_> = config.nodes.iter().map(Node::to_profile).collect();
+        let nodes = crate::Profile::of_kind_config("", config.clone()).nodes;
         let nodes: Vec<_> = nodes.iter().map(|node| (node.role, node.zone.as_deref())).collect();
         let worker = NodeRole::Worker;
         assert_eq!(nodes, [(NodeRole::ControlPlane, None), (worker, Some("a")), (worker, Some("b"))]);

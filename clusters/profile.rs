@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     ClusterError,
-    kind_config::{KindConfig, Node},
+    kind_config::{KindConfig, Node, Role},
 };
 
 /// Why a profile cannot be loaded.
@@ -100,7 +100,8 @@ impl Profile {
     }
 
     pub(crate) fn of_kind_config(path: &str, config: KindConfig) -> Profile {
-        let nodes = config.nodes.iter().map(Node::to_profile).collect();
+        let role = |node: &Node| if node.role == Role::Worker { NodeRole::Worker } else { NodeRole::ControlPlane };
+let nodes = config.nodes.iter().map(|node| ProfileNode { role: role(node), zone: node.zone() }).collect();
         Profile {
             name: path.to_owned(),
             nodes,

@@ -20,21 +20,11 @@ use rustls::ClientConfig;
 use serde_json::Value;
 use tokio::sync::Mutex;
 
-use super::{
-    client::{
-        api::{Api, REQUEST_TIMEOUT},
-        failure::observer,
-    },
-    etcd::Member,
-    host::Hosts,
-    objects::states::parse_minor,
-    observe::{metrics::Meters, node_prober::NodeProber, state::ObserverState},
-    workload::{
+use super::{client::{api::{Api, REQUEST_TIMEOUT, Server}, failure::observer}, etcd::Member, host::Hosts, objects::states::parse_minor, observe::{metrics::Meters, node_prober::NodeProber, state::ObserverState}, workload::{
         ingress_class::IngressController,
         left_out::LeftOut,
         manifests::{Image, NAMESPACE, PORT},
-    },
-};
+    }};
 use crate::ClusterError;
 
 /// The workload as the last fixture left it.
@@ -133,7 +123,19 @@ impl KubernetesCluster {
         member.ok_or_else(|| observer(format!("{name} has no etcd member")))
     }
 
-    /// The workload, once a fixture is in place.
+    /// The API server that the attempt of this number asks about a state. Experiments break single servers, so they ask
+    /// all in turn; a guest may reach only its kubeconfig's address for long.
+    pub(super) fn reader(&self, number: u64) -> &Server {
+        if self.observer.guest_of.is_some() { &self.api.lb } else { self.api.in_turn(number) }
+    }
+
+    /// The address of the prober that sends a node's requests.
+    pub(super) fn prober_of(&self, node: &str) -> Result<IpAddr, Failure> {
+        let substitute = self.observer.substitutes.as_ref().and_then(|all| all.of(node));
+        substitute.map_or_else(|| self.node(node).map(|node| node.address), Ok)
+    }
+
+/// The workload, once a fixture is in place.
     pub fn placed(&self) -> Option<Arc<DeployedWorkload>> {
         self.placed.read().unwrap_or_else(PoisonError::into_inner).clone()
     }

@@ -8,7 +8,7 @@ use kube::{
     Api,
     api::{DeleteParams, ListParams, PostParams, Preconditions},
 };
-use recoup_model::{actions::Pod, cluster::{objects::PodSelector, observation::{Failure, FailureCause::{DisruptionBudget, Replaced}}}, time::Span};
+use recoup_model::{actions::Pod, cluster::{objects::PodSelector, observation::{Failure, FailureCause::{DisruptionBudget, Replaced}}}, time::Span, judge::BLOCKED};
 use serde_json::{Value, json};
 
 use super::{
@@ -117,7 +117,7 @@ impl ObjectApi {
             unless_gone(self.within(REQUEST_TIMEOUT, evicting).await).map_err(|failure| {
                 let Some(status) = failure.status.filter(|_| failure.is(DisruptionBudget)) else { return failure };
 let (namespace, why) = (pod.namespace.as_deref().unwrap_or(NAMESPACE), failure.text());
-let text = format!("a PodDisruptionBudget blocks the eviction of {namespace}/{name}: {why}");
+let text = format!("{BLOCKED} the eviction of {namespace}/{name}: {why}");
 Failure { cause: failure.cause, ..Failure::answered(status, text) }
             })
         });

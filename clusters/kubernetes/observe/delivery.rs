@@ -1,31 +1,28 @@
 //! Writes that count once a long-lived watch, like a controller's, has delivered them.
 
 use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
+    
+    sync::{Arc,  PoisonError},
     time::Duration,
 };
 
 use recoup_model::{
-    cluster::observation::{Conn, Endpoint, Failure, FailureClass, Observation, Observed},
+    cluster::observation::{Conn, Endpoint, Failure,  Observation, Observed},
     record::event::WatchEvent,
 };
 use tokio::{
     sync::watch,
-    task::AbortHandle,
-    time::{Instant, sleep, timeout},
+    
+    time::{Instant, sleep, },
 };
 
-use super::{
-    watch::watch_collection,
-    writes::{guest_call, guest_collection, send},
-};
+use super::{watch::watch_collection, writes::{guest_call, guest_collection, send}, kept_watch::{KeptWatch, State}};
 use crate::{
     Attempt,
     kubernetes::{
         client::{
             api::{REQUEST_TIMEOUT, Server},
-            failure::{observer, timed_out},
+            failure::{observer, },
         },
         state::KubernetesCluster,
     },
@@ -33,12 +30,6 @@ use crate::{
 
 /// Between the end of a watch and the next one.
 const PAUSE: Duration = Duration::from_millis(200);
-
-/// The last revision that the watch has shown, or why there is no watch.
-type State = Result<u64, Failure>;
-
-/// One watch per server, opened on first use.
-pub(super) type KeptWatches = Mutex<BTreeMap<Endpoint, Arc<KeptWatch>>>;
 
 impl KubernetesCluster {
     /// Writes the attempt's number, and waits until the watch through the same server delivers the change.
@@ -54,7 +45,7 @@ impl KubernetesCluster {
         let watch = {
             let mut watches = self.observer.watches.lock().unwrap_or_else(PoisonError::into_inner);
             let start =
-                || Arc::new(KeptWatch::start(server, format!("{}%3D{stream}", guest_collection(namespace))));
+                || Arc::new(keep_watch(server, format!("{}%3D{stream}", guest_collection(namespace))));
             Arc::clone(watches.entry(via.clone()).or_insert_with(start))
         };
         let (Attempt { number, timeout }, began) = (attempt, Instant::now());
@@ -64,45 +55,8 @@ impl KubernetesCluster {
     }
 }
 
-/// Watches a collection until it is dropped.
-pub(super) struct KeptWatch {
-    state: watch::Receiver<State>,
-    task: AbortHandle,
-}
-
-impl KeptWatch {
-    /// Follows the selected objects on a connection of its own. `path` ends with a selector.
-    fn start(server: &Server, path: String) -> KeptWatch {
-        let (state, receiver) =
-            watch::channel(Err(Failure::new(FailureClass::Timeout, "the watch has not begun")));
-        let task = tokio::spawn(follow(server.clone(), path, state)).abort_handle();
-        KeptWatch { state: receiver, task }
-    }
-
-    /// Waits until the watch shows this revision or a later one.
-    ///
-    /// # Errors
-    /// If the server refuses the watch, or the time is over.
-    async fn shows(&self, revision: u64, limit: Duration) -> Result<(), Failure> {
-        let mut state = self.state.clone();
-        let refused = |failure: &Failure| failure.class == FailureClass::Rejected;
-        let decided = state.wait_for(|state| match state {
-            Ok(seen) => *seen >= revision,
-            Err(failure) => refused(failure),
-        });
-        if let Ok(Ok(decided)) = timeout(limit, decided).await {
-            return decided.clone().map(drop);
-        }
-        let last = self.state.borrow().clone();
-        last.and(Err(timed_out(limit)))
-    }
-}
-
-impl Drop for KeptWatch {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
-}
+/// Follows the selected objects on a connection of its own. `path` ends with a selector.
+fn keep_watch(server: &Server, path: String) -> KeptWatch { KeptWatch::spawn(|state| follow(server.clone(), path, state)) }
 
 /// Opens the watch again whenever it ends.
 async fn follow(server: Server, path: String, state: watch::Sender<State>) {
@@ -125,6 +79,7 @@ async fn follow(server: Server, path: String, state: watch::Sender<State>) {
 #[cfg(test)]
 mod tests {
     use k8s_openapi::serde_json::json;
+    use recoup_model::cluster::observation::FailureClass;
     use wiremock::{Mock, MockServer, ResponseTemplate, matchers::path};
 
     use super::*;
@@ -144,7 +99,7 @@ mod tests {
         let server = server(&mock.uri());
         let watch = |namespace| {
             let path = format!("/api/v1/namespaces/{namespace}/configmaps?labelSelector=k");
-            KeptWatch::start(&server, path)
+            keep_watch(&server, path)
         };
         let (ours, limit) = (watch("ours"), Duration::from_secs(10));
         assert_eq!(ours.shows(7, limit).await, Ok(()));

@@ -1,11 +1,6 @@
 //! What streams keep between their attempts.
 
-use std::net::IpAddr;
-
-use recoup_model::cluster::observation::Failure;
-
-use super::{declared::DeclaredStreams, delivery::KeptWatches, substitutes::Substitutes};
-use crate::kubernetes::{client::api::Server, state::KubernetesCluster};
+use super::{declared::stream::DeclaredStreams, kept_watch::KeptWatches, substitutes::Substitutes};
 
 /// The state of a cluster's streams.
 #[derive(Default)]
@@ -21,16 +16,4 @@ pub struct ObserverState {
     pub(super) watches: KeptWatches,
 }
 
-impl KubernetesCluster {
-    /// The API server that the attempt of this number asks about a state. Experiments break single servers, so they ask
-    /// all in turn; a guest may reach only its kubeconfig's address for long.
-    pub(super) fn reader(&self, number: u64) -> &Server {
-        if self.observer.guest_of.is_some() { &self.api.lb } else { self.api.in_turn(number) }
-    }
 
-    /// The address of the prober that sends a node's requests.
-    pub(super) fn prober_of(&self, node: &str) -> Result<IpAddr, Failure> {
-        let substitute = self.observer.substitutes.as_ref().and_then(|all| all.of(node));
-        substitute.map_or_else(|| self.node(node).map(|node| node.address), Ok)
-    }
-}

@@ -9,8 +9,8 @@ use recoup_model::{
 };
 use serde_json::{Value, json};
 
-use super::{DeclaredStream, };
-use crate::{Attempt, kubernetes::{client::{api::Api, http::{APPLY, Call}, failure::unfit}, observe::wait::Wait, state::KubernetesCluster, workload::manifests::{MANAGED_BY, core}}};
+use super::{stream::DeclaredStream, };
+use crate::{Attempt, kubernetes::{client::{api::Api, http::{APPLY, Call}, failure::unfit}, observe::wait::Wait,  workload::manifests::{MANAGED_BY, core}}};
 
 const NAMESPACES: &str = "/api/v1/namespaces";
 const NAMESPACE: &str = "recoup-deleted";
@@ -25,8 +25,8 @@ fn manifest(kind: &str, name: &str) -> Value {
 }
 
 impl Deletions {
-    pub fn open(what: CleanUp, cluster: &KubernetesCluster) -> Deletions {
-        Deletions { what, api: Arc::clone(&cluster.api) }
+    pub fn open(what: CleanUp, api: &Arc<Api>) -> Deletions {
+        Deletions { what, api: Arc::clone(api) }
     }
 
     async fn is_gone(&self, path: &str, limit: Duration) -> Result<(), Failure> {

@@ -8,13 +8,13 @@ use recoup_model::{
     streams::Dns,
 };
 
-use super::DeclaredStream;
+use super::{stream::DeclaredStream, route::Network};
 use crate::{
     Attempt,
     kubernetes::{
         client::failure::observer,
         observe::{addresses::name_server, node_prober::NodeProber},
-        state::KubernetesCluster,
+        
     },
 };
 
@@ -25,9 +25,9 @@ pub(super) struct Lookups {
 }
 
 impl Lookups {
-    pub async fn open(settings: &Dns, cluster: &KubernetesCluster) -> Result<Lookups, Failure> {
-        let server = name_server(&cluster.api.lb).await?;
-        Ok(Lookups { probers: cluster.prober.clone(), server, name: settings.0.clone() })
+    pub async fn open(settings: &Dns, network: Network<'_>) -> Result<Lookups, Failure> {
+        let server = name_server(&network.api.lb).await?;
+        Ok(Lookups { probers: network.probers.clone(), server, name: settings.0.clone() })
     }
 }
 

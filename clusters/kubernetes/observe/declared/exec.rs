@@ -21,7 +21,7 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use super::{DeclaredStream, };
+use super::{stream::DeclaredStream, };
 use crate::{Attempt, kubernetes::{client::{api::{Api, REQUEST_TIMEOUT}, failure::{observer, timed_out, unfit}, remote_command}, host::Hosts, objects::states::pod_state, observe::{
             addresses::{PodList, Reader},
             last_known::{LOOK_LIMIT, LastKnown},

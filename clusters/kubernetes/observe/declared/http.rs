@@ -30,7 +30,7 @@ use rustls::{
 use tokio::time::{Instant, timeout_at};
 
 use super::{
-    DeclaredStream, grpc,
+    stream::DeclaredStream, grpc,
     route::{Network, Route},
     
 };

@@ -8,13 +8,13 @@ use recoup_model::{
     streams::{Lease, Namespaced},
 };
 
-use super::DeclaredStream;
+use super::stream::DeclaredStream;
 use crate::{
     Attempt,
     kubernetes::{
         client::api::{Api, REQUEST_TIMEOUT},
         observe::leases::read_holder,
-        state::KubernetesCluster,
+        
     },
 };
 
@@ -25,14 +25,14 @@ pub(super) struct Holder {
 
 impl Holder {
     /// Fails while nobody holds the Lease: a new controller creates or takes it only after its pod is ready.
-    pub async fn open(settings: &Lease, cluster: &KubernetesCluster) -> Result<Holder, Failure> {
+    pub async fn open(settings: &Lease, api: &Arc<Api>) -> Result<Holder, Failure> {
         let Namespaced { namespace, name } = &settings.0;
         let path = format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases/{name}");
-        match read_holder(&cluster.api.lb, &path, REQUEST_TIMEOUT).await? {
+        match read_holder(&api.lb, &path, REQUEST_TIMEOUT).await? {
             (holder, _) if holder.is_empty() => {
                 Err(Failure::new(FailureClass::Unavailable, "nobody holds it"))
             }
-            _ => Ok(Holder { api: Arc::clone(&cluster.api), path }),
+            _ => Ok(Holder { api: Arc::clone(api), path }),
         }
     }
 }

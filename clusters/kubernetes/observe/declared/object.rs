@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use recoup_model::{cluster::observation::{Failure, FailureClass, Observed, FailureCause}, streams::ObjectState};
 use serde_json::Value;
 
-use super::{DeclaredStream, };
+use super::{stream::DeclaredStream, };
 use crate::{Attempt, kubernetes::{client::{api::{Api, REQUEST_TIMEOUT}, failure::{observer, unfit}}, objects::api::ObjectApi, observe::addresses::Reader}};
 
 pub(super) struct Readings {

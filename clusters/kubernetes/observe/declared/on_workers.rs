@@ -13,8 +13,8 @@ use recoup_model::{
 };
 use serde_json::{Value, json};
 
-use super::{DeclaredStream, };
-use crate::{Attempt, kubernetes::{client::{api::Api, failure::{observer, unfit}, http::{Call, parse}}, observe::{node_prober::NodeProber, wait::Wait}, state::{KubernetesCluster, parse_address}, workload::manifests::{self, core}}};
+use super::{stream::DeclaredStream, route::Network};
+use crate::{Attempt, kubernetes::{client::{api::Api, failure::{observer, }, http::{Call, parse}}, observe::{node_prober::NodeProber, wait::Wait}, state::{ parse_address}, workload::manifests::{self, core}}};
 
 /// A request to a Service without a route hangs, so each is short.
 const REQUEST_LIMIT: Duration = Duration::from_millis(300);
@@ -32,14 +32,14 @@ pub(super) struct NewObjects {
 }
 
 impl NewObjects {
-    pub fn open(what: OnWorkers, cluster: &KubernetesCluster) -> Result<NewObjects, Failure> {
-        cluster.placed().ok_or_else(|| unfit("it needs recoup's workload"))?;
+    /// `pod` is the manifest of the pods that it creates.
+pub fn open(what: OnWorkers, pod: Value, network: Network<'_>) -> NewObjects {
         let template = match what {
             OnWorkers::Service => manifests::service("", Routing::Even).object,
-            OnWorkers::Pod => cluster.schedule_pod(),
+            OnWorkers::Pod => pod,
         };
-        let (api, nodes) = (Arc::clone(&cluster.api), cluster.fingerprint.nodes.clone());
-        Ok(NewObjects { what, api, probers: cluster.prober.clone(), nodes, template })
+        let Network { api, nodes, probers } = network;
+NewObjects { what, api: Arc::clone(api), probers: probers.clone(), nodes: nodes.to_vec(), template }
     }
 
     /// One look at the object, which is created if it does not exist: a restore of etcd may have taken it away, or

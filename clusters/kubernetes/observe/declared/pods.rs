@@ -1,6 +1,6 @@
 //! Counts ready pods.
 
-use std::net::IpAddr;
+use std::{net::IpAddr, sync::Arc};
 
 use async_trait::async_trait;
 use recoup_model::{
@@ -8,11 +8,8 @@ use recoup_model::{
     streams::ReadyPods,
 };
 
-use super::DeclaredStream;
-use crate::{
-    Attempt,
-    kubernetes::{client::failure::observer, observe::addresses::PodList, state::KubernetesCluster},
-};
+use super::stream::DeclaredStream;
+use crate::{Attempt, kubernetes::{client::{failure::observer, api::Api}, observe::addresses::PodList}};
 
 pub(super) struct Count {
     pods: PodList,
@@ -20,8 +17,8 @@ pub(super) struct Count {
 }
 
 impl Count {
-    pub async fn open(settings: &ReadyPods, cluster: &KubernetesCluster) -> Result<Count, Failure> {
-        Ok(Count { pods: PodList::open(&settings.of(), &cluster.api).await?, at_least: settings.at_least })
+    pub async fn open(settings: &ReadyPods, api: &Arc<Api>) -> Result<Count, Failure> {
+        Ok(Count { pods: PodList::open(&settings.of(), api).await?, at_least: settings.at_least })
     }
 }
 

@@ -9,8 +9,8 @@ use recoup_model::{
 };
 use serde_json::{Value, json};
 
-use super::{DeclaredStream, };
-use crate::{Attempt, kubernetes::{client::{api::{Api, REQUEST_TIMEOUT}, http::Call, failure::unfit}, objects::api::ObjectApi, observe::wait::Wait, state::KubernetesCluster}};
+use super::{stream::DeclaredStream, };
+use crate::{Attempt, kubernetes::{client::{api::{Api, REQUEST_TIMEOUT}, http::Call, failure::unfit}, objects::api::ObjectApi, observe::wait::Wait, }};
 
 /// For how long the API may be unavailable when the field is restored.
 const RESTORE_LIMIT: Duration = Duration::from_secs(15);
@@ -33,8 +33,8 @@ fn usual_values(original: &Value) -> Option<Vec<Value>> {
 }
 
 impl RoundTrip {
-    pub async fn open(settings: &Reconcile, cluster: &KubernetesCluster) -> Result<RoundTrip, Failure> {
-        let (lb, Reconcile { object, change, values, .. }) = (&cluster.api.lb, settings);
+    pub async fn open(settings: &Reconcile, api: &Arc<Api>) -> Result<RoundTrip, Failure> {
+        let (lb, Reconcile { object, change, values, .. }) = (&api.lb, settings);
         let collection = ObjectApi::new(lb).of(object, None, REQUEST_TIMEOUT).await?;
         let path = format!("{}/{}", collection.resource_url(), object.name);
         let found: Value = lb.read(&path, REQUEST_TIMEOUT).await?;
@@ -47,7 +47,7 @@ impl RoundTrip {
             ))
         })?;
         let stream =
-            RoundTrip { api: Arc::clone(&cluster.api), settings: settings.clone(), path, original, values };
+            RoundTrip { api: Arc::clone(api), settings: settings.clone(), path, original, values };
         // Attempts wait for the API whatever it says, so a refusal must show here.
         for value in &stream.values {
             let mut call = stream.set(value);

@@ -17,7 +17,7 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use super::{DeclaredStream, route::Route};
+use super::{stream::DeclaredStream, route::Route};
 use crate::{
     Attempt,
     kubernetes::client::failure::{from_transport, timed_out},

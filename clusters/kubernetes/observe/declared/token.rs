@@ -10,7 +10,7 @@ use recoup_model::{
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::DeclaredStream;
+use super::stream::DeclaredStream;
 use crate::{
     Attempt,
     kubernetes::{
@@ -19,7 +19,7 @@ use crate::{
             failure::{is_final, observer},
             http::{Call, parse},
         },
-        state::KubernetesCluster,
+        
     },
 };
 
@@ -54,8 +54,8 @@ pub(super) struct Reviews {
 }
 
 impl Reviews {
-    pub async fn open(settings: &Token, cluster: &KubernetesCluster) -> Result<Reviews, Failure> {
-        let stream = Reviews { api: Arc::clone(&cluster.api), account: settings.of.clone(), kept: None };
+    pub async fn open(settings: &Token, api: &Arc<Api>) -> Result<Reviews, Failure> {
+        let stream = Reviews { api: Arc::clone(api), account: settings.of.clone(), kept: None };
         let kept = if settings.renew {
             None
         } else {

@@ -8,7 +8,7 @@ use recoup_model::{
     streams::Write,
 };
 
-use super::DeclaredStream;
+use super::stream::DeclaredStream;
 use crate::{
     Attempt,
     kubernetes::{
@@ -17,7 +17,7 @@ use crate::{
             http::{Call, MERGE, METADATA_ONLY},
         },
         objects::api::ObjectApi,
-        state::KubernetesCluster,
+        
     },
 };
 
@@ -27,11 +27,11 @@ pub(super) struct DryRun {
 }
 
 impl DryRun {
-    pub async fn open(Write(object): &Write, cluster: &KubernetesCluster) -> Result<DryRun, Failure> {
-        let collection = ObjectApi::new(&cluster.api.lb).of(object, None, REQUEST_TIMEOUT).await?;
+    pub async fn open(Write(object): &Write, api: &Arc<Api>) -> Result<DryRun, Failure> {
+        let collection = ObjectApi::new(&api.lb).of(object, None, REQUEST_TIMEOUT).await?;
         let path = format!("{}/{}?dryRun=All", collection.resource_url(), object.name);
         let call = Call::patch(path, MERGE, r#"{"metadata":{"annotations":{"recoup.dev/dry-run":"true"}}}"#);
-        Ok(DryRun { api: Arc::clone(&cluster.api), call: call.accept(METADATA_ONLY) })
+        Ok(DryRun { api: Arc::clone(api), call: call.accept(METADATA_ONLY) })
     }
 }
 

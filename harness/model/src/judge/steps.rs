@@ -5,6 +5,9 @@ use crate::{analysis::timeline::{MilestoneOutcome, Timeline, Trace}, faults::{Dr
 
 
 
+/// The words for an eviction that a budget has refused.
+pub const BLOCKED: &str = "a PodDisruptionBudget blocks";
+
 /// One result for each `drain` that has asked for evictions, and one for a `waitFor` that has expired.
 pub(super) fn conditions(timeline: &Timeline) -> Vec<AssertionResult> {
     let mut all = Vec::new();

@@ -1,0 +1,55 @@
+//! A watch that stays open between the attempts of a stream.
+
+use std::{collections::BTreeMap, sync::{Arc, Mutex}, time::Duration};
+
+use recoup_model::cluster::observation::{Endpoint, Failure, FailureClass};
+use tokio::{sync::watch, task::AbortHandle, time::timeout};
+
+use crate::kubernetes::client::failure::timed_out;
+
+/// The last revision that the watch has shown, or why there is no watch.
+pub(super) type State = Result<u64, Failure>;
+
+/// One watch per server, opened on first use.
+pub(super) type KeptWatches = Mutex<BTreeMap<Endpoint, Arc<KeptWatch>>>;
+
+/// Watches a collection until it is dropped.
+pub(super) struct KeptWatch {
+    state: watch::Receiver<State>,
+    task: AbortHandle,
+}
+
+impl KeptWatch {
+    /// Starts the task that keeps its state current.
+pub fn spawn<F: Future<Output = ()> + Send + 'static>(follow: impl FnOnce(watch::Sender<State>) -> F) -> KeptWatch {
+        let (state, receiver) =
+            watch::channel(Err(Failure::new(FailureClass::Timeout, "the watch has not begun")));
+        let task = tokio::spawn(follow(state)).abort_handle();
+        KeptWatch { state: receiver, task }
+    }
+
+    /// Waits until the watch shows this revision or a later one.
+    ///
+    /// # Errors
+    /// If the server refuses the watch, or the time is over.
+    pub async fn shows(&self, revision: u64, limit: Duration) -> Result<(), Failure> {
+        let mut state = self.state.clone();
+        let refused = |failure: &Failure| failure.class == FailureClass::Rejected;
+        let decided = state.wait_for(|state| match state {
+            Ok(seen) => *seen >= revision,
+            Err(failure) => refused(failure),
+        });
+        if let Ok(Ok(decided)) = timeout(limit, decided).await {
+            return decided.clone().map(drop);
+        }
+        let last = self.state.borrow().clone();
+        last.and(Err(timed_out(limit)))
+    }
+}
+
+impl Drop for KeptWatch {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
