@@ -11,6 +11,7 @@ pub mod kind_config;
 pub mod kubernetes;
 pub mod manifests;
 pub mod ownership;
+mod poll;
 pub mod profile;
 pub mod provider;
 pub mod select;
@@ -23,6 +24,7 @@ pub use cluster::{
 };
 pub use kubernetes::noting_resends;
 pub use ownership::{ClusterLock, Holder, Note, NotedUndo};
+pub use poll::Poll;
 pub use profile::{LeaderElection, PROFILES, Profile, ProfileError, ProfileNode};
 pub use provider::{
     ClusterCreation, ClusterRequest, Discarded, ListedCluster, Nodes, Objects, Progress, Provider,

@@ -97,7 +97,9 @@ pub struct ClusterRequest {
     pub adopt: bool,
     /// The IngressClass whose controller is tested; by default the only or the default one.
     pub ingress_class: Option<String>,
-    /// Seed of a simulated cluster's randomness.
+    /// The name of the steps' patches in `managedFields`, where recoup's own would give a game day's fault away.
+pub field_manager: Option<&'static str>,
+/// Seed of a simulated cluster's randomness.
     pub seed: u64,
     /// How the cluster is created if it does not exist.
     pub creation: ClusterCreation,
@@ -117,7 +119,7 @@ impl ClusterRequest {
             image: None,
             version: None,
             adopt: false,
-            ingress_class: None,
+            ingress_class: None, field_manager: None,
             seed: 0,
             creation: ClusterCreation::default(),
         }

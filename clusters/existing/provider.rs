@@ -213,7 +213,6 @@ impl ExistingProvider {
             configuration,
             members,
             image: self.image.clone().map(|name| Image { name, pulled: true }),
-            objects: ObjectApi::new(&api.lb).with_kubeconfig(self.kubeconfig.clone()).into(),
             ..KubernetesCluster::by_api(api, fingerprint, left_out)?
         })
     }
@@ -256,6 +255,8 @@ impl Provider for ExistingProvider {
         progress: Progress<'_>,
     ) -> Result<(Arc<dyn Cluster>, bool), ClusterError> {
         let mut cluster = self.connect(progress).await?;
+let objects = ObjectApi::new(&cluster.api.lb).with_kubeconfig(self.kubeconfig.clone());
+cluster.objects = objects.patching_as(wanted.field_manager).into();
         check_alarms(&cluster.members).await?;
         let (ingress, unused) =
             ingress_class::find(&cluster.api.lb, wanted.ingress_class.as_deref(), None).await?;

@@ -140,7 +140,7 @@ impl Provider for KindProvider {
         let class = wanted.ingress_class.as_deref();
         let mut cluster = connect::connect(docker, &wanted.name, profile, &image, &version, class).await?;
         cluster.objects =
-            ObjectApi::new(&cluster.api.lb).with_kubeconfig(Administrator(wanted.name.clone())).into();
+            ObjectApi::new(&cluster.api.lb).with_kubeconfig(Administrator(wanted.name.clone())).patching_as(wanted.field_manager).into();
         check_alarms(&cluster.members).await?;
         cluster.left_out.describe().into_iter().for_each(progress);
         if !cluster.own {

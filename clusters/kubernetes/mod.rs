@@ -21,7 +21,7 @@ pub use client::{
     resend::noting_resends,
     target::{HttpLoad, HttpTarget},
 };
-pub use objects::{api::is_refusal, changes::patch_as_kubectl};
+pub use objects::api::is_refusal;
 pub use observe::{
     declared::{DeclaredStream, HttpStream, check_local_inputs},
     node_prober::NodeProber,

@@ -3,14 +3,15 @@
 use std::ops::Range;
 
 use recoup_model::{
-    actions::{MARK, Pod},
+    actions::{ Pod},
     cluster::{application::Scope, objects::ObjectRef, observation::Failure},
     faults::Hazard,
 };
 use serde_json::Value;
+use jiff::Timestamp;
 
-use super::owners::{Reader, STATEFUL_SET, is_custom, is_of_release, items, reference, unless_forbidden};
-use crate::kubernetes::workload::manifests::NAMESPACE;
+use super::owners::{Reader, STATEFUL_SET, is_custom, items, reference, unless_forbidden, is_of_release};
+use crate::kubernetes::{workload::manifests::NAMESPACE, objects::actions::{created, is_marked}};
 
 const CLAIM: &str = "PersistentVolumeClaim";
 const ALLOW: &str = "if that data may be lost, add `mayDestroyData: true` to the step";
@@ -34,9 +35,7 @@ struct Guard<'a> {
     scope: &'a Scope,
 }
 
-fn created(object: &Value) -> &str {
-    object["metadata"]["creationTimestamp"].as_str().unwrap_or_default()
-}
+
 
 /// `a, b, c and 2 more`; none for no names.
 fn some_of(names: &[String]) -> Option<String> {
@@ -64,17 +63,17 @@ fn deletes_when_scaled(set: &Value) -> bool {
 }
 
 impl Guard<'_> {
-    fn is_marked(&self, object: &Value) -> bool {
-        object["metadata"]["labels"][MARK].is_string() || is_of_release(object, self.scope)
+    fn is_own(&self, object: &Value) -> bool {
+        is_marked(object) || is_of_release(object, self.scope)
     }
 
     /// When recoup created the object, its owner or its namespace; none if it did not.
-    async fn own_since(&mut self, object: &ObjectRef) -> Result<Option<String>, Failure> {
+    async fn own_since(&mut self, object: &ObjectRef) -> Result<Option<Timestamp>, Failure> {
         let mut lineage = self.reader.lineage_of(object).await?;
         if let Some(namespace) = &object.namespace {
             lineage.extend(self.reader.lineage_of(&ObjectRef::global("Namespace", namespace)).await?);
         }
-        Ok(lineage.iter().filter(|one| self.is_marked(one)).map(created).min().map(str::to_owned))
+        Ok(lineage.iter().filter(|one| self.is_own(one)).filter_map(created).min())
     }
 
     /// The names of those of an object's dependents that are not recoup's. What recoup created may have adopted a claim.
@@ -88,7 +87,7 @@ impl Guard<'_> {
         }
         let since = self.own_since(object).await?;
         dependents
-            .retain(|one| !self.is_marked(one) && since.as_deref().is_none_or(|since| created(one) < since));
+            .retain(|one| !self.is_own(one) && (since.is_none() || created(one) < since));
         Ok(some_of(&dependents.iter().map(|one| reference(one).to_string()).collect::<Vec<_>>()))
     }
 

@@ -13,14 +13,8 @@ use recoup_model::{
 };
 use serde_json::Value;
 
-use super::owners::{
-    Reader, WORKLOADS, is_custom, is_of_release, items, part_of, reference, settings_of, unless_forbidden,
-};
-use crate::kubernetes::{
-    client::api::REQUEST_TIMEOUT,
-    objects::{actions::unless_missing, states::name},
-    workload::manifests::NAMESPACE,
-};
+use super::owners::{Reader, WORKLOADS, is_custom, items, part_of, reference, settings_of, unless_forbidden, is_of_release};
+use crate::kubernetes::{client::api::REQUEST_TIMEOUT, objects::{actions::unless_missing, states::name, status::condition}, workload::manifests::NAMESPACE};
 
 /// The parts of an application.
 #[derive(Debug, Default)]
@@ -31,10 +25,7 @@ pub struct Members {
     pub with_condition: BTreeSet<ObjectRef>,
 }
 
-/// The `Ready` condition of an object.
-pub fn ready_condition(object: &Value) -> Option<&Value> {
-    items(&object["status"]["conditions"]).find(|one| one["type"] == "Ready")
-}
+
 
 impl Members {
     /// The parts that the scope names, those behind its Services, those that use its ConfigMaps and Secrets, those that
@@ -64,7 +55,7 @@ impl Members {
                 }
                 kind if is_custom(kind) => {
                     let found = unless_forbidden(reader.get(&object).await)?.unwrap_or_default();
-                    members.with_condition.extend(ready_condition(&found).map(|_| object.clone()));
+                    members.with_condition.extend(condition(&found, "Ready").map(|_| object.clone()));
                     custom.insert(object);
                 }
                 _ => {}

@@ -7,11 +7,7 @@ use kube::{
     Api,
     api::{DynamicObject, ListParams},
 };
-use recoup_model::cluster::{
-    application::Scope,
-    objects::{ObjectRef, PodSelector},
-    observation::Failure,
-};
+use recoup_model::{cluster::{objects::{ObjectRef, PodSelector}, observation::Failure, application::Scope}, actions::Release};
 use serde_json::{Value, json};
 
 use crate::kubernetes::{
@@ -54,14 +50,11 @@ pub fn is_custom(kind: &str) -> bool {
     })
 }
 
+
+
 /// True if Helm has installed the object as one of the scope's releases.
 pub fn is_of_release(object: &Value, scope: &Scope) -> bool {
-    let noted = &object["metadata"]["annotations"];
-    let mut all = scope.releases.iter();
-    all.any(|(namespace, name)| {
-        noted["meta.helm.sh/release-namespace"] == **namespace && noted["meta.helm.sh/release-name"] == **name
-    })
-}
+scope.releases.iter().cloned().any(|(namespace, name)| Release { namespace, name }.owns(object)) }
 
 fn owner(api_version: &str, kind: &str, name: &str, namespace: Option<&str>) -> ObjectRef {
     ObjectRef::of_manifest(
@@ -135,9 +128,8 @@ impl Reader<'_> {
         if let Some(known) = self.known.get(&object) {
             return Ok(known.clone());
         }
-        let collection = self.api.of(&object, None, REQUEST_TIMEOUT).await?;
-        let found = unless_missing(self.api.within(REQUEST_TIMEOUT, collection.get(&object.name)).await)?;
-        Ok(self.known.entry(object).or_insert(found.map(|found| json!(found))).clone())
+        let found = self.api.read(&object).await?;
+Ok(self.known.entry(object).or_insert(found).clone())
     }
 
     /// The objects of a kind, in one namespace or in all.

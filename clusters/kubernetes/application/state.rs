@@ -11,12 +11,12 @@ use recoup_model::cluster::{
 use serde_json::Value;
 
 use super::{
-    members::{Members, ready_condition},
+    members::{Members, },
     owners::{Reader, STATEFUL_SET, WORKLOADS, part_of, unless_forbidden},
 };
-use crate::kubernetes::objects::states::{
+use crate::kubernetes::objects::{states::{
     containers, deleting, has_ended, label, name, node_of, pod_state, unschedulable,
-};
+}, status::condition};
 
 const GONE: &str = "it does not exist";
 
@@ -62,7 +62,7 @@ pub async fn read(
         state.parts.push(part);
     }
     for object in &members.with_condition {
-        let problem = match reader.get(object).await?.as_ref().map(ready_condition) {
+        let problem = match reader.get(object).await?.as_ref().map(|now| condition(now, "Ready")) {
             None => Some(GONE.to_owned()),
             Some(Some(ready)) if ready["status"] == "True" => None,
             Some(ready) => {

@@ -24,7 +24,7 @@ struct List<T> {
 struct Position {
     /// Empty on the last page. It is base64url, which a query takes as it is.
     #[serde(default, rename = "continue")]
-    next: String,
+    next: Option<String>,
 }
 
 impl Server {
@@ -63,18 +63,21 @@ impl Server {
         limit: Duration,
     ) -> Result<Vec<T>, Failure> {
         let first = format!("{path}{}limit={PAGE}", if path.contains('?') { '&' } else { '?' });
-        let (mut all, mut path) = (Vec::new(), first.clone());
-        loop {
-            let answer = self.call(Conn::Reused, Call::get(path).accept(accept), limit).await?;
-            let List { metadata, items } = parse::<List<T>>(&answer)?;
-            all.extend(items);
-            if metadata.next.is_empty() {
-                return Ok(all);
-            }
-            path = format!("{first}&continue={}", metadata.next);
-        }
-    }
-}
+        all_pages(|token| {
+let path = token.map_or_else(|| first.clone(), |token| format!("{first}&continue={token}"));
+async move {
+let page: List<T> = parse(&self.call(Conn::Reused, Call::get(path).accept(accept), limit).await?)?;
+Ok((page.items, page.metadata.next)) } }).await
+} }
+
+/// Joins the pages of a list. `read` gets a page's `continue` token, and returns its items and the next token.
+pub async fn all_pages<T, F: Future<Output = Result<(Vec<T>, Option<String>), Failure>>>(read: impl Fn(Option<String>) -> F) -> Result<Vec<T>, Failure> {
+let (mut all, mut token) = (Vec::new(), None);
+loop {
+let (items, next) = read(token).await?;
+all.extend(items);
+token = next.filter(|token| !token.is_empty());
+if token.is_none() { return Ok(all); } } }
 
 #[cfg(test)]
 mod tests {

@@ -10,16 +10,15 @@ use kube::{
 };
 use recoup_model::cluster::observation::{Failure, FailureClass};
 use recoup_node::{LOAD_LABEL, LOAD_NAMESPACE};
-use tokio::time::{Instant, sleep};
 
-use crate::kubernetes::{
+use crate::{kubernetes::{
     client::{api::REQUEST_TIMEOUT, failure::observer},
     objects::{
         api::ObjectApi,
         states::{deleting, label},
     },
     workload::manifests::MANAGED_BY,
-};
+}, Poll};
 
 /// Time limit of a request to API servers that a load has just overwhelmed.
 const LIMIT: Duration = Duration::from_secs(60);
@@ -50,14 +49,14 @@ pub async fn remove(api: &ObjectApi) -> Result<bool, Failure> {
     if is_active {
         api.within(LIMIT, namespaces.delete(LOAD_NAMESPACE, &all)).await?;
     }
-    let deadline = Instant::now() + limit;
+    let poll = Poll::new(Duration::from_millis(period), limit);
     loop {
         let found = api.within(REQUEST_TIMEOUT, namespaces.get_opt(LOAD_NAMESPACE)).await;
         let stays =
             found.map_or_else(|failure| failure.class == FailureClass::Timeout, |found| found.is_some());
-        if !stays || Instant::now() >= deadline {
+        if !stays || !poll.again().await {
             return Ok(is_active);
         }
-        sleep(Duration::from_millis(period)).await;
+        
     }
 }

@@ -13,19 +13,15 @@ use recoup_model::{
     cluster::{objects::ObjectRef, observation::Failure},
 };
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
 
 use super::{
     api::{ObjectApi, lock, refusal},
     waiting::PERIOD,
 };
-use crate::{
-    Objects,
-    kubernetes::{
+use crate::{Objects, kubernetes::{
         client::{api::REQUEST_TIMEOUT, },
         load::removal,
-    },
-};
+    }, Poll};
 
 /// Time limit of a request that changes something. An admission webhook has 10 s by default.
 pub const WRITE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -138,7 +134,7 @@ pub fn created(object: &Value) -> Option<Timestamp> {
 
 impl ObjectApi {
     /// Reads an object; none if it or its kind does not exist.
-    pub(super) async fn read(&self, object: &ObjectRef) -> Result<Option<Value>, Failure> {
+    pub async fn read(&self, object: &ObjectRef) -> Result<Option<Value>, Failure> {
         let Some(api) = unless_missing(self.of(object, None, REQUEST_TIMEOUT).await)? else {
             return Ok(None);
         };
@@ -181,18 +177,11 @@ impl ObjectApi {
         api: &Api<DynamicObject>,
         object: &ObjectRef,
     ) -> Result<Option<Value>, Failure> {
-        let deadline = Instant::now() + GONE_LIMIT;
-        loop {
-            match self.get(api, object, Part::Whole).await? {
-                Some(now) if is_deleted(&now) && Instant::now() >= deadline => {
-                    return Err(refusal(423, format!("{object} is deleted, but {}", what_keeps(&now))));
-                }
-                Some(now) if is_deleted(&now) => {
-                    self.report(format!("waiting until {object} is gone"));
-                    sleep(PERIOD).await;
-                }
-                settled => return Ok(settled),
-            }
+        let poll = Poll::new(PERIOD, GONE_LIMIT);
+loop {
+let now = match self.get(api, object, Part::Whole).await? { Some(now) if is_deleted(&now) => now, settled => return Ok(settled) };
+self.report(format!("waiting until {object} is gone"));
+if !poll.again().await { return Err(refusal(423, format!("{object} is deleted, but {}", what_keeps(&now)))); }
         }
     }
 

@@ -8,7 +8,7 @@ use std::{
 use k8s_openapi::api::{apps::v1::Deployment, coordination::v1::Lease, core::v1::Pod};
 use kube::{
     Api, Client,
-    api::{DynamicObject, ListParams},
+    api::{DynamicObject, ListParams, ObjectMeta},
     core::Selector,
 };
 use recoup_model::cluster::{objects::{ObjectRef, PodSelector}, observation::{Failure, FailureClass, FailureCause}};
@@ -22,7 +22,7 @@ use crate::kubernetes::client::{
     api::{Requests, Server},
     failure::timed_out,
     kube::{client, from_kube},
-    lists::PAGE,
+    lists::{PAGE, all_pages},
 };
 
 /// A client for objects of any kind, with a connection of its own.
@@ -34,7 +34,9 @@ pub struct ObjectApi {
     /// How Helm reaches the cluster, and the answer once it was needed.
     pub(super) source: Option<Box<dyn KubeconfigSource>>,
     pub(super) kubeconfig: OnceCell<Kubeconfig>,
-    /// See [`crate::Objects::activity`].
+    /// See [`crate::ClusterRequest::field_manager`].
+pub(super) field_manager: Option<&'static str>,
+/// See [`crate::Objects::activity`].
     pub(super) activity: Mutex<Option<String>>,
 }
 
@@ -65,7 +67,7 @@ impl ObjectApi {
             server,
             client: Mutex::default(),
             resources: Mutex::default(),
-            source: None,
+            source: None, field_manager: None,
             kubeconfig: OnceCell::new(),
             activity: Mutex::default(),
         }
@@ -76,7 +78,10 @@ impl ObjectApi {
         ObjectApi { source: Some(Box::new(source)), ..self }
     }
 
-    /// Notes what it is doing or waiting for.
+    /// Gives its patches another name in `managedFields` than recoup's.
+pub fn patching_as(self, field_manager: Option<&'static str>) -> ObjectApi { ObjectApi { field_manager, ..self } }
+
+/// Notes what it is doing or waiting for.
     pub(super) fn report(&self, activity: String) {
         *lock(&self.activity) = Some(activity);
     }
@@ -178,16 +183,20 @@ impl ObjectApi {
         selected: ListParams,
         limit: Duration,
     ) -> Result<Vec<T>, Failure> {
-        let (mut selected, mut all) = (selected.limit(PAGE), Vec::new());
-        loop {
-            let page = self.within(limit, collection.list(&selected)).await?;
-            all.extend(page.items);
-            selected.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
-            if selected.continue_token.is_none() {
-                return Ok(all);
-            }
-        }
-    }
+        let selected = &selected.limit(PAGE);
+all_pages(|continue_token| async move {
+let page = self.within(limit, collection.list(&ListParams { continue_token, ..selected.clone() })).await?;
+Ok((page.items, page.metadata.continue_)) }).await
+}
+
+/// The same, of which the server sends only the `metadata`.
+pub async fn list_metadata<T: Clone + std::fmt::Debug + serde::de::DeserializeOwned>(&self, collection: &Api<T>, selected: ListParams, limit: Duration) -> Result<Vec<ObjectMeta>, Failure> {
+let selected = &selected.limit(PAGE);
+all_pages(|continue_token| async move {
+let selected = ListParams { continue_token, ..selected.clone() };
+let page = self.within(limit, collection.list_metadata(&selected)).await?;
+Ok((page.items.into_iter().map(|one| one.metadata).collect(), page.metadata.continue_)) }).await
+}
 
     /// The selected pods. `holderOf` must have the form `NAMESPACE/NAME`.
     pub async fn pods(&self, of: &PodSelector, limit: Duration) -> Result<Vec<Pod>, Failure> {

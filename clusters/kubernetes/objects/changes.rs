@@ -1,6 +1,6 @@
 //! Creates, patches and deletes objects, and undoes each.
 
-use std::{sync::OnceLock, time::Duration};
+use std::{ time::Duration};
 
 use kube::{
     api::{DeleteParams, DynamicObject, PatchParams, PostParams, Preconditions, PropagationPolicy},
@@ -12,31 +12,24 @@ use recoup_model::{
     faults::is_automatic,
 };
 use serde_json::Value;
-use tokio::time::{Instant, sleep};
 
 use super::{
     actions::{MANAGER, WRITE_TIMEOUT, created, is_deleted, is_marked, unless_missing, version},
     api::{ObjectApi, refusal},
     waiting::PERIOD,
 };
-use crate::kubernetes::client::{
+use crate::{kubernetes::client::{
     api::REQUEST_TIMEOUT,
     failure::{is_final, observer, },
     http::MERGE,
-};
+}, Poll};
 
 /// How often an undo reads an object again that somebody else has just changed.
 const CONFLICTS: u32 = 10;
 /// A new CustomResourceDefinition is served, and a new namespace known to every API server, within this time.
 const KNOWN_LIMIT: Duration = Duration::from_secs(10);
 
-/// The name of this process's patches in `managedFields`, if it is not recoup's.
-static PATCHER: OnceLock<&str> = OnceLock::new();
 
-/// Makes the patches of steps look like those of a person, so that `managedFields` does not give a game day's fault away.
-pub fn patch_as_kubectl() {
-    PATCHER.set("kubectl-patch").ok();
-}
 
 impl ObjectApi {
     async fn post(&self, object: &ObjectRef, manifest: &Value) -> Result<(), Failure> {
@@ -56,7 +49,7 @@ impl ObjectApi {
         manifest: &Value,
         within: Duration,
     ) -> Result<bool, Failure> {
-        let began = Instant::now();
+        let poll = Poll::new(PERIOD, within);
         loop {
             let Err(failure) = self.post(object, manifest).await else { return Ok(true) };
             let limit = match failure.status {
@@ -76,18 +69,15 @@ impl ObjectApi {
                         }
                         (Some(_), _) => return Err(failure),
                         // The conflict is about a quota's status.
-                        (None, _) => KNOWN_LIMIT.min(within),
+                        (None, _) => KNOWN_LIMIT,
                     }
                 }
-                Some(404) => KNOWN_LIMIT.min(within),
+                Some(404) => KNOWN_LIMIT,
                 _ if is_final(&failure) => Duration::ZERO,
                 _ => within,
             };
-            if began.elapsed() >= limit {
-                return Err(failure);
-            }
             self.report(format!("waiting until {object} can be created: {}", failure.message));
-            sleep(PERIOD).await;
+            if !poll.at_most(limit).again().await { return Err(failure); }
         }
     }
 
@@ -103,7 +93,7 @@ impl ObjectApi {
         let api = self.of(object, None, REQUEST_TIMEOUT).await?;
         let settings = PatchParams {
             dry_run,
-            field_manager: Some((*PATCHER.get().unwrap_or(&MANAGER)).to_owned()),
+            field_manager: Some(self.field_manager.unwrap_or(MANAGER).to_owned()),
             ..PatchParams::default()
         };
         let (settings, collection) = (settings.validation_strict(), Request::new(api.resource_url()));
@@ -153,7 +143,8 @@ impl ObjectApi {
         Err(refusal(409, "it changes too often to tell the patch from other changes"))
     }
 
-    pub(super) async fn restore(
+    /// Takes a change back; false if the object is gone or has none of it.
+pub async fn restore(
         &self,
         object: &ObjectRef,
         part: Part,

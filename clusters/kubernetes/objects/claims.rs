@@ -27,7 +27,7 @@ impl ObjectApi {
         };
         let name = text(&set["metadata"]["name"]);
         let api = Api::<PersistentVolumeClaim>::namespaced(self.client(), namespace);
-        let claims = match self.within(REQUEST_TIMEOUT, api.list(&ListParams::default())).await {
+        let claims = match self.list_all(&api, ListParams::default(), REQUEST_TIMEOUT).await {
             Err(failure) if failure.status == Some(403) => {
                 tracing::error!(
                     "the claims of the StatefulSet {namespace}/{name} are left alone: {}",
@@ -35,7 +35,7 @@ impl ObjectApi {
                 );
                 Vec::new()
             }
-            listed => listed?.items,
+            listed => listed?,
         };
         let named = claims.iter().filter_map(|claim| {
             let own = claim.metadata.name.as_deref()?;

@@ -2,7 +2,7 @@
 
 pub(super) mod actions;
 pub mod api;
-pub(super) mod changes;
+mod changes;
 mod claims;
 pub mod diagnosis;
 mod discovery;
@@ -13,7 +13,7 @@ pub mod own_objects;
 mod pods;
 mod readiness;
 pub mod states;
-mod status;
+pub(super) mod status;
 #[cfg(test)]
 mod tests;
 pub mod waiting;

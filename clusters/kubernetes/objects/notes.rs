@@ -10,7 +10,6 @@ use kube::{
     api::{DeleteParams, ListParams, ObjectMeta, PostParams},
 };
 use recoup_model::{actions::ApiNote, cluster::observation::Failure};
-use tokio::time::{Instant, sleep};
 
 use super::{
     actions::{GONE_LIMIT, WRITE_TIMEOUT, unless_missing},
@@ -19,13 +18,13 @@ use super::{
     states::{deleting, label},
     waiting::PERIOD,
 };
-use crate::kubernetes::{
+use crate::{kubernetes::{
     client::{
         api::REQUEST_TIMEOUT,
         failure::{observer, },
     },
     workload::manifests::{MANAGED_BY, NAMESPACE},
-};
+}, Poll};
 
 /// The label of notes.
 const LABEL: &str = "recoup.dev/undo";
@@ -43,10 +42,10 @@ impl ObjectApi {
 
     /// Creates recoup's namespace unless it exists. Somebody else's of that name gets no notes.
     async fn claim_namespace(&self) -> Result<(), Failure> {
-        let (all, deadline) = (Api::<Namespace>::all(self.client()), Instant::now() + GONE_LIMIT);
+        let (all, poll) = (Api::<Namespace>::all(self.client()), Poll::new(PERIOD, GONE_LIMIT));
         loop {
             match self.within(REQUEST_TIMEOUT, all.get_opt(NAMESPACE)).await? {
-                Some(found) if deleting(&found.metadata) && Instant::now() < deadline => sleep(PERIOD).await,
+                Some(found) if deleting(&found.metadata) && poll.again().await => {}
                 Some(found) if label(&found.metadata, MANAGED_BY.0) == Some(MANAGED_BY.1) => return Ok(()),
                 Some(_) => {
                     return Err(refusal(403, format!("recoup did not create the namespace {NAMESPACE}")));
@@ -94,10 +93,10 @@ impl ObjectApi {
     /// All notes by their ids. None are taken from a namespace that recoup did not create.
     pub(super) async fn notes(&self) -> Result<Vec<(String, Option<ApiNote>)>, Failure> {
         let listed =
-            self.within(REQUEST_TIMEOUT, self.secrets().list(&ListParams::default().labels(LABEL))).await;
+            self.list_all(&self.secrets(), ListParams::default().labels(LABEL), REQUEST_TIMEOUT).await;
         let secrets = match listed {
             Err(failure) if matches!(failure.status, Some(403 | 404)) => Vec::new(),
-            listed => listed?.items,
+            listed => listed?,
         };
         if !secrets.is_empty() {
             self.claim_namespace().await?;

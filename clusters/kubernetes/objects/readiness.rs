@@ -24,7 +24,7 @@ use super::{
     status::{Unready, doubt, judge, judge_condition},
     waiting::PERIOD,
 };
-use crate::kubernetes::client::{api::REQUEST_TIMEOUT, failure::is_final};
+use crate::{kubernetes::client::{api::REQUEST_TIMEOUT, failure::is_final}, Poll};
 
 /// A kubelet tries again after 10 s, and a controller sooner. What is refused for longer stays refused.
 const PATIENCE: Duration = Duration::from_secs(15);
@@ -118,8 +118,8 @@ impl ObjectApi {
                 let about = format!("involvedObject.kind=Job,involvedObject.name={}", object.name);
                 let events = Api::<Event>::namespaced(self.client(), namespace);
                 let listed =
-                    self.within(REQUEST_TIMEOUT, events.list(&ListParams::default().fields(&about))).await?;
-                Ok(judge_gone_job(&listed.items))
+                    self.list_all(&events, ListParams::default().fields(&about), REQUEST_TIMEOUT).await?;
+                Ok(judge_gone_job(&listed))
             }
             (None, _) => Ok(Some(Unready::stuck("somebody has deleted it"))),
         }
@@ -157,7 +157,7 @@ impl ObjectApi {
     where
         F: Future<Output = Result<Option<Unready>, Failure>>,
     {
-        let began = Instant::now();
+        let poll = Poll::new(PERIOD, within);
         let mut left: Vec<(usize, Option<Instant>, String)> =
             (0..objects.len()).map(|n| (n, None, String::new())).collect();
         loop {
@@ -176,13 +176,11 @@ impl ObjectApi {
                 return Ok(());
             };
             let object = &objects[*n];
-            if began.elapsed() >= within || stuck_since.is_some_and(|since| since.elapsed() >= PATIENCE) {
-                let waited = figure::duration(began.elapsed());
-                return Err(refusal(408, format!("{object} is not ready after {waited}: {why}")));
-            }
             let more = if left.len() > 1 { format!(" (and {} more)", left.len() - 1) } else { String::new() };
             self.report(format!("waiting for {object}{more}: {why}"));
-            sleep(PERIOD).await;
+            if stuck_since.is_some_and(|since| since.elapsed() >= PATIENCE) || !poll.again().await {
+let waited = figure::duration(poll.elapsed());
+return Err(refusal(408, format!("{object} is not ready after {waited}: {why}"))); }
         }
     }
 

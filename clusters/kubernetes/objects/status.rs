@@ -31,7 +31,8 @@ fn conditions(object: &Value) -> impl Iterator<Item = &Value> {
     object["status"]["conditions"].as_array().into_iter().flatten()
 }
 
-fn condition<'a>(object: &'a Value, kind: &str) -> Option<&'a Value> {
+/// The condition of that type.
+pub fn condition<'a>(object: &'a Value, kind: &str) -> Option<&'a Value> {
     conditions(object).find(|one| is(&one["type"], kind))
 }
 

@@ -1,14 +1,11 @@
-//! Waits for something in the cluster, with a deadline.
+//! Waits for something in the cluster, and says what it has waited for if the deadline passes.
 
 use std::{fmt::Display, time::Duration};
 
 use recoup_model::cluster::observation::Failure;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, };
 
-use crate::{
-    ClusterError,
-    kubernetes::client::failure::{is_final, },
-};
+use crate::{ClusterError, kubernetes::client::failure::{is_final, }, Poll};
 
 /// Between two checks.
 pub const PERIOD: Duration = Duration::from_millis(200);
@@ -19,20 +16,20 @@ const ERROR_LIMIT: u32 = 50;
 
 pub struct Waiting {
     what: String,
-    pub began: Instant,
-    deadline: Instant,
+    pub poll: Poll,
     period: Duration,
     refused_since: Option<Instant>,
 }
 
 impl Waiting {
     pub fn new(what: impl Into<String>, deadline: Instant) -> Waiting {
-        Waiting { what: what.into(), began: Instant::now(), deadline, period: PERIOD, refused_since: None }
+        Waiting::every(PERIOD, what, deadline)
     }
 
     /// A wait with another polling period.
     pub fn every(period: Duration, what: impl Into<String>, deadline: Instant) -> Waiting {
-        Waiting { period, ..Waiting::new(what, deadline) }
+        let poll = Poll::new(period, deadline.saturating_duration_since(Instant::now()));
+Waiting { what: what.into(), poll, period, refused_since: None }
     }
 
     /// Pauses before the next check.
@@ -40,12 +37,8 @@ impl Waiting {
     /// # Errors
     /// The last failure, once the deadline has passed.
     pub async fn pause(&self, last: impl Display) -> Result<(), ClusterError> {
-        if Instant::now() >= self.deadline {
-            let (waited, what, last) = (self.began.elapsed(), self.what.clone(), last.to_string());
-            return Err(ClusterError::TimedOut { waited, what, last });
-        }
-        sleep(self.period).await;
-        Ok(())
+        if self.poll.again().await { return Ok(()); }
+Err(ClusterError::TimedOut { waited: self.poll.elapsed(), what: self.what.clone(), last: last.to_string() })
     }
 
     /// Pauses after a failed request.

@@ -269,7 +269,7 @@ impl KubernetesCluster {
         let waiting = Waiting::new("the workload to be ready", deadline);
         let mut forced = false;
         loop {
-            let force = !forced && waiting.began.elapsed() > STUCK;
+            let force = !forced && waiting.poll.elapsed() > STUCK;
             forced |= force;
             match self.check_workload(replicas, force).await {
                 Ok(pods) => return Ok(pods),

@@ -44,8 +44,7 @@ impl ObjectApi {
     pub(super) async fn revisions(&self, release: &Release) -> Result<Vec<ObjectMeta>, Failure> {
         let secrets = Api::<Secret>::namespaced(self.client(), &release.namespace);
         let selected = ListParams::default().labels(&format!("owner=helm,name={}", release.name));
-        let listed = self.within(REQUEST_TIMEOUT, secrets.list_metadata(&selected)).await?;
-        Ok(listed.items.into_iter().map(|secret| secret.metadata).collect())
+        self.list_metadata(&secrets, selected, REQUEST_TIMEOUT).await
     }
 
     /// What a release has recorded: its `manifest` or its `hooks`.

@@ -125,13 +125,13 @@ impl ObjectApi {
             }
             let api = self.of(&object, None, REQUEST_TIMEOUT).await?;
             let listed = unless_missing(
-                self.within(REQUEST_TIMEOUT, api.list_metadata(&ListParams::default())).await,
+                self.list_metadata(&api, ListParams::default(), REQUEST_TIMEOUT).await,
             )?;
             let prefix = manifest["metadata"]["generateName"].as_str();
             let generated =
-                listed.into_iter().flatten().filter(|one| one.metadata.generate_name.as_deref() == prefix);
+                listed.into_iter().flatten().filter(|one| one.generate_name.as_deref() == prefix);
             objects.extend(
-                generated.map(|one| ObjectRef { name: name(&one.metadata).to_owned(), ..object.clone() }),
+                generated.map(|one| ObjectRef { name: name(&one).to_owned(), ..object.clone() }),
             );
         }
         Ok(objects)

@@ -4,10 +4,9 @@ use std::{sync::Arc, time::Duration};
 
 use futures::future::try_join_all;
 use recoup_model::{cluster::observation::{Failure, FailureClass, Observation}, probes::Stream, streams::{Kind as _, Settings, StreamSpec, Streams}};
-use tokio::time::{Instant, sleep};
 
 use super::{clean_up, dns, exec, http::{self, HttpStream}, lease, object, on_workers, pods, reconcile, route::{Network, Route}, stream::DeclaredStream, tcp, token, write};
-use crate::{Attempt, ClusterError, kubernetes::{client::failure::unfit, state::KubernetesCluster}};
+use crate::{Attempt, ClusterError, kubernetes::{client::failure::unfit, state::KubernetesCluster}, Poll};
 
 /// For how long a stream may fail before its first answer: routes and DNS follow ready pods within seconds, and a new
 /// controller may wait 15 s for its predecessor's Lease.
@@ -73,21 +72,10 @@ async fn patiently<T, F: Future<Output = Result<T, Failure>>>(
     doing: &str,
     once: impl Fn(u64) -> F,
 ) -> Result<T, ClusterError> {
-    let (began, mut number) = (Instant::now(), 0);
-    loop {
-        let failure = match once(number).await {
-            Ok(found) => return Ok(found),
-            Err(failure) => failure,
-        };
-        if began.elapsed() >= if failure.class == FailureClass::Rejected { REJECTED } else { FIRST_ANSWER } {
-            return Err(ClusterError::Stream {
-                name: name.to_owned(),
-                why: format!("{doing}: {}", failure.message),
-            });
-        }
-        sleep(Duration::from_millis(250)).await;
-        number += 1;
-    }
+    let (poll, mut numbers) = (Poll::new(Duration::from_millis(250), FIRST_ANSWER), 0..);
+let is_final = |failure: &Failure| failure.class == FailureClass::Rejected && poll.elapsed() >= REJECTED;
+let found = poll.retry(|| once(numbers.next().unwrap_or_default()), is_final).await;
+found.map_err(|failure| ClusterError::Stream { name: name.to_owned(), why: format!("{doing}: {}", failure.message) })
 }
 
 impl KubernetesCluster {

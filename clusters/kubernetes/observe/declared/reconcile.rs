@@ -3,14 +3,11 @@
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use recoup_model::{
-    cluster::observation::{Conn, Failure, Observed},
-    streams::{Reconcile, as_text as text},
-};
+use recoup_model::{cluster::observation::{Conn, Failure, Observed}, streams::{Reconcile, as_text as text}, actions::{Change, Part}};
 use serde_json::{Value, json};
 
 use super::{stream::DeclaredStream, };
-use crate::{Attempt, kubernetes::{client::{api::{Api, REQUEST_TIMEOUT}, http::Call, failure::unfit}, objects::api::ObjectApi, observe::wait::Wait, }};
+use crate::{Attempt, kubernetes::{client::{api::{Api, REQUEST_TIMEOUT}, http::Call, failure::unfit}, objects::api::ObjectApi, observe::wait::Wait, }, Poll};
 
 /// For how long the API may be unavailable when the field is restored.
 const RESTORE_LIMIT: Duration = Duration::from_secs(15);
@@ -106,8 +103,10 @@ impl DeclaredStream for RoundTrip {
 
     async fn restore(&self) -> Result<(), String> {
         let (Reconcile { object, change, .. }, original) = (&self.settings, &self.original);
-        let wait = Wait::new(&self.api, Attempt { number: 0, timeout: RESTORE_LIMIT });
-        let restored = wait.change::<Value>(self.set(original), Some(404)).await;
+        let field = Change { before: original.clone(), after: Value::Null, field: Some(change.pointer().to_owned()) };
+let objects = ObjectApi::new(&self.api.lb);
+let restore = || objects.restore(object, Part::Whole, None, &field);
+let restored = Poll::new(self.api.lb.period, RESTORE_LIMIT).retry(restore, |_| false).await;
         restored
             .map(drop)
             .map_err(|failure| format!("{change} of {object} was not set back to {original}: {failure}"))
