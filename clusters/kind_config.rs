@@ -23,6 +23,9 @@ use crate::{ agent::hash, kubernetes::objects::states::ZONE};
 /// The repository of kind's own node images.
 const NODE_IMAGES: &str = "kindest/node";
 
+/// The patch with which the first control plane takes any pod, as the only node of a cluster does.
+pub(crate) const UNTAINTED: &str = "kind: InitConfiguration\nnodeRegistration: {taints: []}";
+
 /// A file for `kind create cluster --config`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -43,7 +46,7 @@ pub struct KindConfig {
     #[serde(default, deserialize_with = "or_default")]
     pub(crate) kubeadm_config_patches: Vec<Patch>,
     #[serde(default, rename = "kubeadmConfigPatchesJSON6902")]
-    json_patches: Vec<JsonPatch>,
+    pub(crate) json_patches: Vec<JsonPatch>,
     #[serde(default, deserialize_with = "or_default")]
     containerd_config_patches: Vec<String>,
     #[serde(default, rename = "containerdConfigPatchesJSON6902")]
@@ -182,7 +185,7 @@ impl TryFrom<String> for Patch {
 
 impl Patch {
     /// Split as kind splits them.
-    fn documents(&self) -> Result<Vec<Value>, SuiteError> {
+    pub fn documents(&self) -> Result<Vec<Value>, SuiteError> {
         let texts = self.0.split("\n---").filter(|text| !text.trim().is_empty());
         texts.map(|text| yaml::parse("patch", text)).collect()
     }
@@ -273,7 +276,7 @@ impl KindConfig {
         let fields = [
             ("featureGates", !self.feature_gates.is_empty()),
             ("runtimeConfig", !self.runtime_config.is_empty()),
-            ("kubeadmConfigPatches", self.patches().next().is_some()),
+            ("kubeadmConfigPatches", self.patches().any(|patch| patch.0 != UNTAINTED)),
             ("containerdConfigPatches", patches_containerd),
             ("disableDefaultCNI", disable_default_cni),
             ("kubeProxyMode", kube_proxy_mode.is_some_and(|mode| mode != KubeProxyMode::Iptables)),

@@ -1,5 +1,6 @@
 //! Clusters to experiment on: one trait, and a folder for each provider with the same file names.
 
+mod added_nodes;
 pub mod agent;
 pub mod application;
 pub mod cluster;

@@ -57,7 +57,7 @@ impl ClusterOwner {
         match (&self.kind_config, &profile.kind_config) {
             (None, None) if was == is => None,
             (Some(digest), Some(config)) if *digest == config.digest() => None,
-            (Some(_), Some(_)) if was == is => Some(format!("{was} when that had other content")),
+            (Some(_), Some(_)) if was == is => Some(format!("{was} when that had other content or other added nodes")),
             _ => Some(format!("profile {was}")),
         }
     }
@@ -191,7 +191,7 @@ mod tests {
         assert_eq!(owner.other_origin(&file("./b.yaml", "featureGates: {A: true}")), None);
         assert_eq!(
             owner.other_origin(&file("./a.yaml", "")).unwrap(),
-            "./a.yaml when that had other content"
+            "./a.yaml when that had other content or other added nodes"
         );
         let single = Profile::load("single").unwrap();
         assert_eq!(owner.other_origin(&single).unwrap(), "profile ./a.yaml");

@@ -66,7 +66,11 @@ pub struct Settings {
     pub name: Option<String>,
     /// A kind configuration that replaces the profile of every experiment.
     pub kind_config: Option<PathBuf>,
-    /// The node image.
+    /// Add the nodes that the run's experiments need to a user's kind configuration.
+pub add_nodes: bool,
+/// See [`ClusterRequest::field_manager`].
+pub field_manager: Option<&'static str>,
+/// The node image.
     pub image: Option<String>,
     /// The Kubernetes version.
     pub version: Option<String>,
@@ -95,8 +99,13 @@ pub fn profile_of_file(kind_config: &Path) -> String {
 impl Settings {
     /// The cluster for the experiments of a profile.
     pub fn wanted(&self, profile: &str) -> Result<ClusterRequest, ClusterError> {
-        Ok(self.request(Profile::load(&self.profile(profile))?))
-    }
+        self.wanted_for(profile, &[]) }
+
+/// The same in a run of these experiments, for which nodes may be added.
+pub fn wanted_for(&self, profile: &str, experiments: &[Plan]) -> Result<ClusterRequest, ClusterError> {
+let profile = Profile::load(&self.profile(profile))?;
+let is_served = |plan: &&Plan| self.add_nodes && !self.adopt && self.profile(&plan.profile) == profile.name;
+Ok(self.request(crate::requirements::with_needed_nodes(&profile, experiments.iter().filter(is_served)))) }
 
     /// The profile that is used where a suite names this one.
     fn profile(&self, named: &str) -> String {
@@ -108,7 +117,7 @@ impl Settings {
             image: self.image.clone(),
             version: self.version.clone(),
             adopt: self.adopt,
-            ingress_class: self.ingress_class.clone(),
+            ingress_class: self.ingress_class.clone(), field_manager: self.field_manager,
             seed: self.seed,
             ..ClusterRequest::of(profile, self.name.clone())
         }
@@ -164,7 +173,10 @@ impl Session {
         experiments
             .iter()
             .try_for_each(|plan| recoup_clusters::kubernetes::check_local_inputs(&plan.declared))?;
-        let (dir, recorder) = start_record(&settings.runs, settings.seed, experiments, listener)?;
+        let mut profiles = BTreeMap::new();
+for name in BTreeSet::from_iter(experiments.iter().filter(|_| settings.add_nodes).map(|plan| &plan.profile)) {
+profiles.insert(settings.profile(name), settings.wanted_for(name, experiments)?.profile); }
+let (dir, recorder) = start_record(&settings.runs, settings.seed, experiments, listener)?;
         let undo_log = UndoLog::open(&dir)?;
         let (mut overhead, mut reaper) = (JoinSet::new(), None);
         // Under virtual time, this process' CPU time means nothing.
@@ -179,7 +191,7 @@ impl Session {
             dir,
             recorder,
             undo_log,
-            profiles: BTreeMap::new(),
+            profiles,
             clusters: BTreeMap::new(),
             set_up_failures: BTreeMap::new(),
             locks: Locks::new(),
