@@ -4,7 +4,7 @@ use std::{
     env,
     error::Error as StdError,
     io::{self, Read as _},
-    pin::{Pin, pin},
+    pin::Pin,
     process::Command,
     sync::OnceLock,
     time::Duration,
@@ -35,8 +35,6 @@ const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 pub enum Stdin {
     Closed,
     Bytes(Vec<u8>),
-    /// A local image, as `docker save` writes it. It is streamed, because some have hundreds of megabytes.
-    Image(String),
     /// Empty, and open for as long as the caller waits; end of input then tells the command to stop.
     Open,
 }
@@ -186,23 +184,7 @@ impl Docker {
         let feed = async {
             // An open stdin is closed with `input`, when the command has ended or nobody waits for it.
             // A command may end without reading everything: its exit status counts, not the broken pipe.
-            match stdin {
-                Stdin::Bytes(bytes) => {
-                    if input.write_all(&bytes).await.is_ok() {
-                        input.shutdown().await.ok();
-                    }
-                }
-                Stdin::Image(name) => {
-                    let mut parts = pin!(self.engine.export_image(&name));
-                    while let Some(part) = parts.next().await {
-                        if input.write_all(&part?).await.is_err() {
-                            return Ok(());
-                        }
-                    }
-                    input.shutdown().await.ok();
-                }
-                Stdin::Closed | Stdin::Open => {}
-            }
+            if let Stdin::Bytes(bytes) = stdin && input.write_all(&bytes).await.is_ok() { input.shutdown().await.ok(); }
             Ok::<(), Error>(())
         };
         let read = async {

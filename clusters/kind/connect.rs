@@ -95,8 +95,8 @@ impl Hosts for KindHosts {
         copy_image(&self.docker, node, image).await
     }
 
-    async fn load_local_image(&self, node: &str, image: &str) -> Result<bool, ClusterError> {
-        super::local_image::load(&self.docker, node, image).await.map(|()| true)
+    async fn load_local_image(&self, nodes: &[&str], image: &str) -> Result<bool, ClusterError> {
+        super::local_image::load(&self.docker, nodes, image).await.map(|()| true)
     }
 
     async fn remove_image(&self, node: &str) {

@@ -1,33 +1,31 @@
-//! A user's image, copied from this machine into a node. Its tag stays the same from build to build, so the copy has a
+//! A user's image, copied from this machine into nodes. Its tag stays the same from build to build, so the copy has a
 //! label with the id of the original.
+
+use futures::future::try_join_all;
 
 use super::{
     docker::{Docker, Stdin},
-    workload_image::import,
+    workload_image::IMPORT,
 };
 use crate::ClusterError;
 
 const LABEL: &str = "recoup.dev/id";
 
-/// Copies the image into the node, unless the node has it as it is here.
-pub async fn load(docker: &Docker, node: &str, image: &str) -> Result<(), ClusterError> {
+/// Copies the image into those of the nodes that do not have it as it is here.
+pub async fn load(docker: &Docker, nodes: &[&str], image: &str) -> Result<(), ClusterError> {
     let name = full_name(image);
     let id = docker.image_id(&name).await?.ok_or_else(|| ClusterError::Missing {
         missing: format!("Docker has no image {image} on this machine"),
         remedy: "build or pull it first".to_owned(),
     })?;
     let filter = format!("name=={name:?},labels.{LABEL:?}=={id:?}");
-    let found = docker
-        .run(node, &["ctr", "--namespace=k8s.io", "images", "ls", "-q", &filter], Stdin::Closed)
-        .await?;
-    if found.trim_ascii().is_empty() {
-        import(docker, node, Stdin::Image(name.clone())).await?;
-        let label = format!("{LABEL}={id}");
-        docker
-            .run(node, &["ctr", "--namespace=k8s.io", "images", "label", &name, &label], Stdin::Closed)
-            .await?;
-    }
-    Ok(())
+    let find = ["ctr", "--namespace=k8s.io", "images", "ls", "-q", &filter];
+let found = try_join_all(nodes.iter().map(|node| docker.run(node, &find, Stdin::Closed))).await?;
+let lacking: Vec<&str> = nodes.iter().zip(found).filter(|(_, found)| found.trim_ascii().is_empty()).map(|(node, _)| *node).collect();
+if lacking.is_empty() { return Ok(()); }
+docker.pipe_image(&name, &lacking, &IMPORT).await?;
+let label = ["ctr", "--namespace=k8s.io", "images", "label", &name, &format!("{LABEL}={id}")];
+try_join_all(lacking.iter().map(|node| docker.run(node, &label, Stdin::Closed))).await.map(drop)
 }
 
 /// The name by which containerd knows an image: with its registry and its tag.

@@ -16,7 +16,9 @@ use crate::{ClusterError, kubernetes::workload::manifests::program_path};
 /// A registry of that name cannot exist: `.local` is never resolved by DNS.
 const REPOSITORY: &str = "recoup.local/workload";
 
-/// Time limit for the copy of an image. Envoy's has 180 MB.
+/// Reads an image from stdin. containerd unpacks it for the first pod, with the snapshotter that its pods use.
+pub(super) const IMPORT: [&str; 6] = ["ctr", "--namespace=k8s.io", "images", "import", "--no-unpack", "-"];
+/// Time limit for the copy of the workload's image.
 const IMPORT_LIMIT: Duration = Duration::from_secs(120);
 
 /// An image that can be loaded into a node.
@@ -42,7 +44,8 @@ impl Archive {
         if is_loaded(docker, node, &self.name).await {
             Ok(())
         } else {
-            import(docker, node, Stdin::Bytes(self.content.clone())).await
+            let output = docker.exec(node, &IMPORT, Stdin::Bytes(self.content.clone()), IMPORT_LIMIT).await?;
+succeeded(node, &IMPORT, output).map(drop)
         }
     }
 
@@ -61,7 +64,7 @@ pub async fn copy_image(docker: &Docker, node: &str, image: &str) -> Result<(), 
     if is_loaded(docker, node, &name).await {
         return Ok(());
     }
-    import(docker, node, Stdin::Image(image.to_owned())).await
+    docker.pipe_image(image, &[node], &IMPORT).await
 }
 
 async fn is_loaded(docker: &Docker, node: &str, name: &str) -> bool {
@@ -71,12 +74,7 @@ async fn is_loaded(docker: &Docker, node: &str, name: &str) -> bool {
     String::from_utf8_lossy(&found).lines().any(|line| line == name)
 }
 
-pub(super) async fn import(docker: &Docker, node: &str, archive: Stdin) -> Result<(), ClusterError> {
-    // containerd unpacks it for the first pod, with the snapshotter that its pods use.
-    let import = ["ctr", "--namespace=k8s.io", "images", "import", "--no-unpack", "-"];
-    let output = docker.exec(node, &import, archive, IMPORT_LIMIT).await?;
-    succeeded(node, &import, output).map(drop)
-}
+
 
 /// A docker-archive of one layer with one file. The same program gives the same bytes.
 fn pack(program: &[u8]) -> io::Result<Archive> {

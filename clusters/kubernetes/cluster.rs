@@ -3,7 +3,6 @@
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use futures::future::try_join_all;
 use recoup_model::{
     action::{ActionReport, Capability, NodeAction},
     actions::{ApiAction, ApiReport},
@@ -143,8 +142,8 @@ impl Cluster for KubernetesCluster {
 
     async fn load_image(&self, image: &str) -> Result<bool, ClusterError> {
         let Some(hosts) = &self.hosts else { return Ok(false) };
-        let loads = self.fingerprint.nodes.iter().map(|node| hosts.load_local_image(&node.name, image));
-        Ok(try_join_all(loads).await?.into_iter().all(|loaded| loaded))
+        let nodes = Vec::from_iter(self.fingerprint.nodes.iter().map(|node| &*node.name));
+hosts.load_local_image(&nodes, image).await
     }
 
     async fn load(&self, wanted: &LoadSettings) -> Result<Arc<dyn LoadTarget>, ClusterError> {

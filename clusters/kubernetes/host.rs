@@ -36,7 +36,7 @@ pub trait Hosts: Nodes + Sync {
     }
 
     /// See [`crate::Cluster::load_image`].
-    async fn load_local_image(&self, _node: &str, _image: &str) -> Result<bool, ClusterError> {
+    async fn load_local_image(&self, _nodes: &[&str], _image: &str) -> Result<bool, ClusterError> {
         Ok(false)
     }
 

@@ -71,7 +71,7 @@ impl LoadTarget for LimitedTarget {
 impl Interceptor for Limited {
     async fn request(&self, api: &dyn Objects, action: &ApiAction) -> Result<ApiReport, Failure> {
         if *action == ApiAction::RemoveLoad && self.refuses.swap(false, Ordering::Relaxed) {
-            return Err(Failure::new(FailureClass::Rejected, "403 not now"));
+            return Err(Failure::answered(403, "not now"));
         }
         api.request(action).await
     }
