@@ -4,12 +4,16 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::{kind_config::{JsonPatch, KindConfig, Mount, Node, Patch, Role, UNTAINTED}, kubernetes::objects::states::ZONE};
+use crate::{
+    kind_config::{JsonPatch, KindConfig, Mount, Node, Patch, Role, UNTAINTED},
+    kubernetes::objects::states::ZONE,
+};
 
 const INIT: &str = "InitConfiguration";
 const JOIN: &str = "JoinConfiguration";
 /// The fields of `nodeRegistration` and the kubelet's flags that are about one node.
-const IDENTITY: [&str; 7] = ["name", "taints", "node-labels", "register-with-taints", "node-ip", "hostname-override", "provider-id"];
+const IDENTITY: [&str; 7] =
+    ["name", "taints", "node-labels", "register-with-taints", "node-ip", "hostname-override", "provider-id"];
 /// Folders of which no two nodes can share any part.
 const DATABASES: [&str; 3] = ["/var/lib/etcd", "/var/lib/containerd", "/var/lib/kubelet/pods"];
 /// Folders that each node writes for itself. A file in them can be shared.
@@ -20,7 +24,8 @@ impl KindConfig {
     /// The same with at least so many nodes; unchanged if it has them. Control planes are added up to an odd number,
     /// because an even one tolerates no more failures. The name gets the numbers, so that it is another cluster's.
     pub(crate) fn with_nodes(&self, control_planes: usize, workers: usize) -> KindConfig {
-        let (had_planes, had_workers) = (self.of_role(Role::ControlPlane).count(), self.of_role(Role::Worker).count());
+        let (had_planes, had_workers) =
+            (self.of_role(Role::ControlPlane).count(), self.of_role(Role::Worker).count());
         let planes = if control_planes > had_planes { control_planes | 1 } else { had_planes };
         let (workers, mut config) = (workers.max(had_workers), self.clone());
         if (planes, workers) == (had_planes, had_workers) {
@@ -28,19 +33,25 @@ impl KindConfig {
         }
         // kind removes the taint of an only node. Pods that need its labels or host ports must still get there.
         if let [only] = &mut config.nodes[..]
-            && (!only.labels.is_empty() || !only.extra_port_mappings.is_empty() || self.patches_mention("node-labels"))
+            && (!only.labels.is_empty()
+                || !only.extra_port_mappings.is_empty()
+                || self.patches_mention("node-labels"))
             && !self.patches_mention("\"taints\"")
         {
             only.kubeadm_config_patches.push(Patch(UNTAINTED.to_owned()));
         }
-        for (role, missing) in [(Role::ControlPlane, planes - had_planes), (Role::Worker, workers - had_workers)] {
+        for (role, missing) in
+            [(Role::ControlPlane, planes - had_planes), (Role::Worker, workers - had_workers)]
+        {
             for _ in 0..missing {
-                let labels = config.emptiest_zone(role).map(|zone| (ZONE.to_owned(), zone)).into_iter().collect();
+                let labels =
+                    config.emptiest_zone(role).map(|zone| (ZONE.to_owned(), zone)).into_iter().collect();
                 config.nodes.push(Node { labels, ..self.new_node(role) });
             }
         }
         config.nodes.sort_by_key(|node| node.role);
-        config.name = config.name.filter(|name| !name.is_empty()).map(|name| format!("{name}-{planes}c{workers}w"));
+        config.name =
+            config.name.filter(|name| !name.is_empty()).map(|name| format!("{name}-{planes}c{workers}w"));
         config
     }
 
@@ -50,7 +61,8 @@ impl KindConfig {
 
     /// The zone with the fewest nodes of that role, if any node has a zone.
     fn emptiest_zone(&self, role: Role) -> Option<String> {
-        let count = |zone: &String| self.of_role(role).filter(|node| node.zone().as_ref() == Some(zone)).count();
+        let count =
+            |zone: &String| self.of_role(role).filter(|node| node.zone().as_ref() == Some(zone)).count();
         self.nodes.iter().filter_map(Node::zone).min_by_key(count)
     }
 
@@ -59,7 +71,9 @@ impl KindConfig {
     fn new_node(&self, role: Role) -> Node {
         let model = self.of_role(role).next().or(self.nodes.first()).cloned().unwrap_or_default();
         let kind = if model.role == Role::Worker { JOIN } else { INIT };
-        let documents = |patches: &[Patch]| Vec::from_iter(patches.iter().flat_map(|patch| patch.documents().unwrap_or_default()));
+        let documents = |patches: &[Patch]| {
+            Vec::from_iter(patches.iter().flat_map(|patch| patch.documents().unwrap_or_default()))
+        };
         let (mut merging, mut json) = (documents(&self.kubeadm_config_patches), self.json_patches.clone());
         // What the file says about all nodes that join applies by itself.
         if merging.iter().any(|one| one["kind"] == JOIN) || json.iter().any(|one| one.kind == JOIN) {
@@ -67,13 +81,24 @@ impl KindConfig {
         }
         merging.extend(documents(&model.kubeadm_config_patches));
         json.extend(model.json_patches);
-        let fits = |mount: &Mount| can_share(&mount.container_path) && (model.role == role || !mount.container_path.starts_with(MANIFESTS));
+        let fits = |mount: &Mount| {
+            can_share(&mount.container_path)
+                && (model.role == role || !mount.container_path.starts_with(MANIFESTS))
+        };
         Node {
             role,
             image: model.image,
             extra_mounts: model.extra_mounts.into_iter().filter(fits).collect(),
-            kubeadm_config_patches: merging.iter().filter(|one| one["kind"] == kind).filter_map(merge_patch_to_join).collect(),
-            json_patches: json.into_iter().filter(|one| one.kind == kind).filter_map(json_patch_to_join).collect(),
+            kubeadm_config_patches: merging
+                .iter()
+                .filter(|one| one["kind"] == kind)
+                .filter_map(merge_patch_to_join)
+                .collect(),
+            json_patches: json
+                .into_iter()
+                .filter(|one| one.kind == kind)
+                .filter_map(json_patch_to_join)
+                .collect(),
             ..Node::default()
         }
     }
@@ -103,7 +128,8 @@ fn without_identity(value: &Value) -> Option<Value> {
 
 /// What another node can join with of a patch of an Init- or JoinConfiguration.
 fn merge_patch_to_join(document: &Value) -> Option<Patch> {
-    let shared = ["nodeRegistration", "patches"].into_iter().filter_map(|key| Some((key, document.get(key)?.clone())));
+    let shared =
+        ["nodeRegistration", "patches"].into_iter().filter_map(|key| Some((key, document.get(key)?.clone())));
     let mut patch = without_identity(&shared.collect())?;
     patch["kind"] = json!(JOIN);
     if let Some(version) = document.get("apiVersion") {
@@ -116,7 +142,8 @@ fn merge_patch_to_join(document: &Value) -> Option<Patch> {
 fn json_patch_to_join(patch: JsonPatch) -> Option<JsonPatch> {
     let shared = |operation: &Value| {
         let mut path = operation["path"].as_str()?.split('/').skip(1);
-        if !matches!(path.next()?, "nodeRegistration" | "patches") || path.any(|key| IDENTITY.contains(&key)) {
+        if !matches!(path.next()?, "nodeRegistration" | "patches") || path.any(|key| IDENTITY.contains(&key))
+        {
             return None;
         }
         let mut operation = operation.clone();
@@ -125,8 +152,13 @@ fn json_patch_to_join(patch: JsonPatch) -> Option<JsonPatch> {
         }
         Some(operation)
     };
-    let operations = Vec::from_iter(patch.patch.documents().ok()?.first()?.as_array()?.iter().filter_map(shared));
-    (!operations.is_empty()).then(|| JsonPatch { kind: JOIN.to_owned(), patch: Patch(json!(operations).to_string()), ..patch })
+    let operations =
+        Vec::from_iter(patch.patch.documents().ok()?.first()?.as_array()?.iter().filter_map(shared));
+    (!operations.is_empty()).then(|| JsonPatch {
+        kind: JOIN.to_owned(),
+        patch: Patch(json!(operations).to_string()),
+        ..patch
+    })
 }
 
 #[cfg(test)]
@@ -134,7 +166,9 @@ mod tests {
     use super::*;
     use crate::Profile;
 
-    fn read(fields: &str) -> KindConfig { KindConfig::example(fields).unwrap() }
+    fn read(fields: &str) -> KindConfig {
+        KindConfig::example(fields).unwrap()
+    }
 
     #[test]
     fn added_nodes_share_settings_but_no_ports_labels_or_state() {
@@ -152,7 +186,8 @@ mod tests {
     kind: InitConfiguration
     skipPhases: [addon/kube-proxy]
     nodeRegistration: {name: a, kubeletExtraArgs: {node-labels: ingress-ready=true, max-pods: '200'}}",
-        ).with_nodes(2, 1);
+        )
+        .with_nodes(2, 1);
         let roles = Vec::from_iter(config.nodes.iter().map(|node| node.role == Role::Worker));
         assert_eq!(roles, [false, false, false, true]);
         let first = &config.nodes[0];
@@ -182,7 +217,8 @@ mod tests {
       - {op: add, path: /nodeRegistration/taints, value: [{key: gpu}]}
       - {op: add, path: /nodeRegistration/kubeletExtraArgs/-, value: {name: node-labels, value: a=b}}
       - {op: add, path: /nodeRegistration/kubeletExtraArgs/-, value: {name: v, value: '4'}}",
-        ).with_nodes(0, 2);
+        )
+        .with_nodes(0, 2);
         let flag = json!({ "name": "v", "value": "4" });
         let kept = json!([{ "op": "add", "path": "/nodeRegistration/kubeletExtraArgs/-", "value": flag }]);
         assert_eq!(config.nodes[2].json_patches[0].patch.documents().unwrap(), [kept]);

@@ -11,14 +11,13 @@ use std::{
 };
 
 use recoup_model::{
-    
     limits,
     suite::yaml::{self, Problem, SuiteError},
 };
 use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
 use serde_json::Value;
 
-use crate::{ agent::hash, kubernetes::objects::states::ZONE};
+use crate::{agent::hash, kubernetes::objects::states::ZONE};
 
 /// The repository of kind's own node images.
 const NODE_IMAGES: &str = "kindest/node";
@@ -347,7 +346,7 @@ impl KindConfig {
 mod tests {
     use recoup_model::cluster::topology::NodeRole;
 
-use super::*;
+    use super::*;
 
     fn read(fields: &str) -> KindConfig {
         KindConfig::example(fields).unwrap_or_else(|error| panic!("{error}"))

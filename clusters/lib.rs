@@ -1,11 +1,13 @@
 //! Clusters to experiment on: one trait, and a folder for each provider with the same file names.
 
+mod actions;
 mod added_nodes;
 pub mod agent;
 pub mod application;
 pub mod cluster;
 mod docker;
 pub mod driver;
+mod error;
 pub mod existing;
 pub mod kind;
 pub mod kind_config;
@@ -19,15 +21,14 @@ pub mod select;
 pub mod sim;
 mod subprocess;
 
+pub use actions::{Nodes, Objects, ResourceName};
 pub use cluster::{
-    Attempt, AuditedWrite, Cluster, ClusterError, Fixture, LOAD_SETUP_TIMEOUT, LoadRequest, LoadSettings,
-    LoadTarget, Observer, ReadBack, ServiceTarget, WatchCallback,
+    Attempt, AuditedWrite, Cluster, Fixture, LOAD_SETUP_TIMEOUT, LoadRequest, LoadSettings, LoadTarget,
+    Observer, ReadBack, ServiceTarget, WatchCallback,
 };
+pub use error::ClusterError;
 pub use kubernetes::noting_resends;
 pub use ownership::{ClusterLock, Holder, Note, NotedUndo};
 pub use poll::Poll;
 pub use profile::{LeaderElection, PROFILES, Profile, ProfileError, ProfileNode};
-pub use provider::{
-    ClusterCreation, ClusterRequest, Discarded, ListedCluster, Nodes, Objects, Progress, Provider,
-    ResourceName,
-};
+pub use provider::{ClusterCreation, ClusterRequest, Discarded, ListedCluster, Progress, Provider};

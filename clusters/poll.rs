@@ -14,18 +14,26 @@ pub struct Poll {
 
 impl Poll {
     /// Pauses for `period` between tries, until `limit` from now.
-    pub fn new(period: Duration, limit: Duration) -> Poll { Poll { period, limit, began: Instant::now() } }
+    pub fn new(period: Duration, limit: Duration) -> Poll {
+        Poll { period, limit, began: Instant::now() }
+    }
 
     /// The same with a shorter limit, counted from the same beginning.
-    pub fn at_most(self, limit: Duration) -> Poll { Poll { limit: limit.min(self.limit), ..self } }
+    pub fn at_most(self, limit: Duration) -> Poll {
+        Poll { limit: limit.min(self.limit), ..self }
+    }
 
     /// The time since its beginning.
-    pub fn elapsed(self) -> Duration { self.began.elapsed() }
+    pub fn elapsed(self) -> Duration {
+        self.began.elapsed()
+    }
 
     /// Pauses before another try. False, at once, if the time is over.
     pub async fn again(self) -> bool {
         let has_time = self.elapsed() < self.limit;
-        if has_time { sleep(self.period).await; }
+        if has_time {
+            sleep(self.period).await;
+        }
         has_time
     }
 
@@ -33,10 +41,19 @@ impl Poll {
     ///
     /// # Errors
     /// The first error that `is_final`, or else the last one.
-    pub async fn retry<T, E, F: Future<Output = Result<T, E>>>(self, mut once: impl FnMut() -> F, is_final: impl Fn(&E) -> bool) -> Result<T, E> {
+    pub async fn retry<T, E, F: Future<Output = Result<T, E>>>(
+        self,
+        mut once: impl FnMut() -> F,
+        is_final: impl Fn(&E) -> bool,
+    ) -> Result<T, E> {
         loop {
-            let error = match once().await { Ok(done) => return Ok(done), Err(error) => error };
-            if is_final(&error) || !self.again().await { return Err(error); }
+            let error = match once().await {
+                Ok(done) => return Ok(done),
+                Err(error) => error,
+            };
+            if is_final(&error) || !self.again().await {
+                return Err(error);
+            }
         }
     }
 }

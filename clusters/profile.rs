@@ -100,8 +100,10 @@ impl Profile {
     }
 
     pub(crate) fn of_kind_config(path: &str, config: KindConfig) -> Profile {
-        let role = |node: &Node| if node.role == Role::Worker { NodeRole::Worker } else { NodeRole::ControlPlane };
-let nodes = config.nodes.iter().map(|node| ProfileNode { role: role(node), zone: node.zone() }).collect();
+        let role =
+            |node: &Node| if node.role == Role::Worker { NodeRole::Worker } else { NodeRole::ControlPlane };
+        let nodes =
+            config.nodes.iter().map(|node| ProfileNode { role: role(node), zone: node.zone() }).collect();
         Profile {
             name: path.to_owned(),
             nodes,
@@ -112,10 +114,14 @@ let nodes = config.nodes.iter().map(|node| ProfileNode { role: role(node), zone:
     }
 
     /// A user's kind configuration with nodes added, so that it has at least so many. A built-in profile stays as it is.
-pub fn with_nodes(&self, control_planes: usize, workers: usize) -> Profile {
-match &self.kind_config { Some(config) => Profile::of_kind_config(&self.name, config.with_nodes(control_planes, workers)), None => self.clone() } }
+    pub fn with_nodes(&self, control_planes: usize, workers: usize) -> Profile {
+        match &self.kind_config {
+            Some(config) => Profile::of_kind_config(&self.name, config.with_nodes(control_planes, workers)),
+            None => self.clone(),
+        }
+    }
 
-/// The name of its cluster, unless the user gives one: `recoup-PROFILE`; for a kind configuration its `name`, or else
+    /// The name of its cluster, unless the user gives one: `recoup-PROFILE`; for a kind configuration its `name`, or else
     /// one that follows from its content.
     pub fn cluster_name(&self) -> String {
         match &self.kind_config {

@@ -1,4 +1,4 @@
-//! The providers of clusters, and actions on nodes.
+//! The providers of clusters.
 
 use std::{
     sync::Arc,
@@ -7,17 +7,10 @@ use std::{
 
 use async_trait::async_trait;
 use futures::{FutureExt, future::BoxFuture};
-use recoup_model::{
-    action::{ActionReport, NodeAction},
-    actions::{ApiAction, ApiReport},
-    cluster::{
-        observation::{Failure, FailureClass},
-        topology::ProviderKind,
-    },
-};
+use recoup_model::cluster::topology::ProviderKind;
 
 use crate::{
-    Cluster, ClusterError, Profile,
+    Cluster, ClusterError, Nodes, Objects, Profile,
     ownership::{ClusterLock, Holder, NotedUndo},
 };
 
@@ -98,8 +91,8 @@ pub struct ClusterRequest {
     /// The IngressClass whose controller is tested; by default the only or the default one.
     pub ingress_class: Option<String>,
     /// The name of the steps' patches in `managedFields`, where recoup's own would give a game day's fault away.
-pub field_manager: Option<&'static str>,
-/// Seed of a simulated cluster's randomness.
+    pub field_manager: Option<&'static str>,
+    /// Seed of a simulated cluster's randomness.
     pub seed: u64,
     /// How the cluster is created if it does not exist.
     pub creation: ClusterCreation,
@@ -119,7 +112,8 @@ impl ClusterRequest {
             image: None,
             version: None,
             adopt: false,
-            ingress_class: None, field_manager: None,
+            ingress_class: None,
+            field_manager: None,
             seed: 0,
             creation: ClusterCreation::default(),
         }
@@ -230,48 +224,4 @@ pub trait Provider: Send + Sync {
 
     /// The nodes of a cluster, to undo what is left on them without the Kubernetes API.
     async fn nodes(&self, cluster: &str) -> Result<Arc<dyn Nodes>, ClusterError>;
-}
-
-/// Actions on the nodes of a cluster.
-#[async_trait]
-pub trait Nodes: Send + Sync {
-    /// Carries out one action on one node, without the Kubernetes API.
-    ///
-    /// # Errors
-    /// If the node cannot be reached or the action fails; the message has the command and its output.
-    async fn act(&self, node: &str, action: &NodeAction) -> Result<ActionReport, ClusterError>;
-}
-
-/// Actions on the objects of a cluster's API.
-#[async_trait]
-pub trait Objects: Send + Sync {
-    /// Carries out one action. A request that fails is not repeated, except by an action that waits.
-    ///
-    /// # Errors
-    /// Why the API did not carry it out, in its own words.
-    async fn request(&self, action: &ApiAction) -> Result<ApiReport, Failure>;
-
-    /// What the latest action is doing, or what it waits for and why; for people.
-    fn activity(&self) -> Option<String> {
-        None
-    }
-
-    /// The resource of a kind, which is written as for kubectl.
-    ///
-    /// # Errors
-    /// If the cluster has no such kind, or does not say.
-    async fn resource_of(&self, kind: &str) -> Result<ResourceName, Failure> {
-        Err(Failure::new(FailureClass::Observer, format!("the resource of {kind} is not known")))
-    }
-}
-
-/// A kind of objects, as roles name it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ResourceName {
-    /// Its API group; empty for the core group.
-    pub group: String,
-    /// As in `deployments`.
-    pub plural: String,
-    /// Whether its objects are in namespaces.
-    pub namespaced: bool,
 }

@@ -184,7 +184,11 @@ impl Docker {
         let feed = async {
             // An open stdin is closed with `input`, when the command has ended or nobody waits for it.
             // A command may end without reading everything: its exit status counts, not the broken pipe.
-            if let Stdin::Bytes(bytes) = stdin && input.write_all(&bytes).await.is_ok() { input.shutdown().await.ok(); }
+            if let Stdin::Bytes(bytes) = stdin
+                && input.write_all(&bytes).await.is_ok()
+            {
+                input.shutdown().await.ok();
+            }
             Ok::<(), Error>(())
         };
         let read = async {

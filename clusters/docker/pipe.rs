@@ -3,9 +3,15 @@
 use std::{future::ready, pin::pin, time::Duration};
 
 use bollard::{container::LogOutput, errors::Error};
-use futures::{Stream, TryStreamExt as _, future::{try_join, try_join_all}};
+use futures::{
+    Stream, TryStreamExt as _,
+    future::{try_join, try_join_all},
+};
 use hyper::body::Bytes;
-use tokio::{io::{AsyncWrite, AsyncWriteExt as _}, time::timeout};
+use tokio::{
+    io::{AsyncWrite, AsyncWriteExt as _},
+    time::timeout,
+};
 
 use super::{Docker, engine::Output, failed, succeeded};
 use crate::ClusterError;
@@ -21,10 +27,15 @@ impl Docker {
     pub async fn pipe(&self, from: Command<'_>, to: Command<'_>) -> Result<(), ClusterError> {
         let what = format!("`{}` in {} piped into {}", from.1.join(" "), from.0, to.0);
         let (source, mut stderr) = (in_time(&what, self.attach(from.0, from.1, false)).await?, Vec::new());
-        let parts = source.output.try_filter_map(|part| ready(Ok(match part {
-            LogOutput::StdErr { message } => { stderr.extend_from_slice(&message); None }
-            part => Some(part.into_bytes()),
-        })));
+        let parts = source.output.try_filter_map(|part| {
+            ready(Ok(match part {
+                LogOutput::StdErr { message } => {
+                    stderr.extend_from_slice(&message);
+                    None
+                }
+                part => Some(part.into_bytes()),
+            }))
+        });
         self.feed(&what, parts, &[to.0], to.1).await?;
         let status = in_time(&what, self.exit_status(&source.exec_id)).await?;
         succeeded(from.0, from.1, Output { status, stdout: Vec::new(), stderr }).map(drop)
@@ -32,13 +43,24 @@ impl Docker {
 
     /// Streams an image of this machine, as `docker save` writes it, into a command in each container. It is exported
     /// only once, which costs Docker more than an import costs a node.
-    pub async fn pipe_image(&self, image: &str, containers: &[&str], argv: &[&str]) -> Result<(), ClusterError> {
+    pub async fn pipe_image(
+        &self,
+        image: &str,
+        containers: &[&str],
+        argv: &[&str],
+    ) -> Result<(), ClusterError> {
         let what = format!("the copy of the image {image} into {}", containers.join(", "));
         self.feed(&what, self.engine.export_image(image), containers, argv).await
     }
 
     /// Runs a command with the same input in each container. All must succeed.
-    async fn feed(&self, what: &str, parts: impl Stream<Item = Result<Bytes, Error>>, containers: &[&str], argv: &[&str]) -> Result<(), ClusterError> {
+    async fn feed(
+        &self,
+        what: &str,
+        parts: impl Stream<Item = Result<Bytes, Error>>,
+        containers: &[&str],
+        argv: &[&str],
+    ) -> Result<(), ClusterError> {
         let (mut inputs, mut ends) = (Vec::new(), Vec::new());
         for container in containers {
             let mut sink = in_time(what, self.attach(container, argv, true)).await?;
@@ -57,17 +79,25 @@ impl Docker {
 }
 
 /// A command that stops reading is passed over: its exit status says why.
-async fn copy_to_all(parts: impl Stream<Item = Result<Bytes, Error>>, inputs: &mut [impl AsyncWrite + Unpin]) -> Result<(), Error> {
+async fn copy_to_all(
+    parts: impl Stream<Item = Result<Bytes, Error>>,
+    inputs: &mut [impl AsyncWrite + Unpin],
+) -> Result<(), Error> {
     let mut parts = pin!(parts);
     while let Some(part) = parts.try_next().await? {
-        for input in &mut *inputs { input.write_all(&part).await.ok(); }
+        for input in &mut *inputs {
+            input.write_all(&part).await.ok();
+        }
     }
-    for input in inputs { input.shutdown().await.ok(); }
+    for input in inputs {
+        input.shutdown().await.ok();
+    }
     Ok(())
 }
 
 async fn in_time<T>(what: &str, work: impl Future<Output = Result<T, Error>>) -> Result<T, ClusterError> {
-    let late = |_| ClusterError::TimedOut { waited: LIMIT, what: what.to_owned(), last: "it still runs".to_owned() };
+    let late =
+        |_| ClusterError::TimedOut { waited: LIMIT, what: what.to_owned(), last: "it still runs".to_owned() };
     timeout(LIMIT, work).await.map_err(late)?.map_err(failed(what))
 }
 

@@ -24,7 +24,7 @@ use crate::{
     kubernetes::{
         client::{
             api::{REQUEST_TIMEOUT, Server},
-            failure::{ while_doing},
+            failure::while_doing,
             http::{Http1Client, parse},
             tls::trust,
         },

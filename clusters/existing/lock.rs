@@ -27,7 +27,7 @@ use crate::{
     kubernetes::{
         client::{
             api::{REQUEST_TIMEOUT, Server},
-            failure::{ while_doing},
+            failure::while_doing,
             http::{Call, MERGE, parse},
         },
         objects::namespace,

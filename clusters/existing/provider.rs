@@ -255,8 +255,8 @@ impl Provider for ExistingProvider {
         progress: Progress<'_>,
     ) -> Result<(Arc<dyn Cluster>, bool), ClusterError> {
         let mut cluster = self.connect(progress).await?;
-let objects = ObjectApi::new(&cluster.api.lb).with_kubeconfig(self.kubeconfig.clone());
-cluster.objects = objects.patching_as(wanted.field_manager).into();
+        let objects = ObjectApi::new(&cluster.api.lb).with_kubeconfig(self.kubeconfig.clone());
+        cluster.objects = objects.patching_as(wanted.field_manager).into();
         check_alarms(&cluster.members).await?;
         let (ingress, unused) =
             ingress_class::find(&cluster.api.lb, wanted.ingress_class.as_deref(), None).await?;

@@ -20,12 +20,19 @@ pub async fn load(docker: &Docker, nodes: &[&str], image: &str) -> Result<(), Cl
     })?;
     let filter = format!("name=={name:?},labels.{LABEL:?}=={id:?}");
     let find = ["ctr", "--namespace=k8s.io", "images", "ls", "-q", &filter];
-let found = try_join_all(nodes.iter().map(|node| docker.run(node, &find, Stdin::Closed))).await?;
-let lacking: Vec<&str> = nodes.iter().zip(found).filter(|(_, found)| found.trim_ascii().is_empty()).map(|(node, _)| *node).collect();
-if lacking.is_empty() { return Ok(()); }
-docker.pipe_image(&name, &lacking, &IMPORT).await?;
-let label = ["ctr", "--namespace=k8s.io", "images", "label", &name, &format!("{LABEL}={id}")];
-try_join_all(lacking.iter().map(|node| docker.run(node, &label, Stdin::Closed))).await.map(drop)
+    let found = try_join_all(nodes.iter().map(|node| docker.run(node, &find, Stdin::Closed))).await?;
+    let lacking: Vec<&str> = nodes
+        .iter()
+        .zip(found)
+        .filter(|(_, found)| found.trim_ascii().is_empty())
+        .map(|(node, _)| *node)
+        .collect();
+    if lacking.is_empty() {
+        return Ok(());
+    }
+    docker.pipe_image(&name, &lacking, &IMPORT).await?;
+    let label = ["ctr", "--namespace=k8s.io", "images", "label", &name, &format!("{LABEL}={id}")];
+    try_join_all(lacking.iter().map(|node| docker.run(node, &label, Stdin::Closed))).await.map(drop)
 }
 
 /// The name by which containerd knows an image: with its registry and its tag.

@@ -57,7 +57,9 @@ impl ClusterOwner {
         match (&self.kind_config, &profile.kind_config) {
             (None, None) if was == is => None,
             (Some(digest), Some(config)) if *digest == config.digest() => None,
-            (Some(_), Some(_)) if was == is => Some(format!("{was} when that had other content or other added nodes")),
+            (Some(_), Some(_)) if was == is => {
+                Some(format!("{was} when that had other content or other added nodes"))
+            }
             _ => Some(format!("profile {was}")),
         }
     }

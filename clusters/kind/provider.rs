@@ -139,8 +139,10 @@ impl Provider for KindProvider {
         let profile = if wanted.adopt { "" } else { &*wanted.profile.name };
         let class = wanted.ingress_class.as_deref();
         let mut cluster = connect::connect(docker, &wanted.name, profile, &image, &version, class).await?;
-        cluster.objects =
-            ObjectApi::new(&cluster.api.lb).with_kubeconfig(Administrator(wanted.name.clone())).patching_as(wanted.field_manager).into();
+        cluster.objects = ObjectApi::new(&cluster.api.lb)
+            .with_kubeconfig(Administrator(wanted.name.clone()))
+            .patching_as(wanted.field_manager)
+            .into();
         check_alarms(&cluster.members).await?;
         cluster.left_out.describe().into_iter().for_each(progress);
         if !cluster.own {

@@ -45,7 +45,7 @@ impl Archive {
             Ok(())
         } else {
             let output = docker.exec(node, &IMPORT, Stdin::Bytes(self.content.clone()), IMPORT_LIMIT).await?;
-succeeded(node, &IMPORT, output).map(drop)
+            succeeded(node, &IMPORT, output).map(drop)
         }
     }
 
@@ -73,8 +73,6 @@ async fn is_loaded(docker: &Docker, node: &str, name: &str) -> bool {
     let found = docker.run(node, &find, Stdin::Closed).await.unwrap_or_default();
     String::from_utf8_lossy(&found).lines().any(|line| line == name)
 }
-
-
 
 /// A docker-archive of one layer with one file. The same program gives the same bytes.
 fn pack(program: &[u8]) -> io::Result<Archive> {

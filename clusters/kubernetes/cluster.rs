@@ -143,7 +143,7 @@ impl Cluster for KubernetesCluster {
     async fn load_image(&self, image: &str) -> Result<bool, ClusterError> {
         let Some(hosts) = &self.hosts else { return Ok(false) };
         let nodes = Vec::from_iter(self.fingerprint.nodes.iter().map(|node| &*node.name));
-hosts.load_local_image(&nodes, image).await
+        hosts.load_local_image(&nodes, image).await
     }
 
     async fn load(&self, wanted: &LoadSettings) -> Result<Arc<dyn LoadTarget>, ClusterError> {

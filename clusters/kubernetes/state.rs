@@ -20,11 +20,21 @@ use rustls::ClientConfig;
 use serde_json::Value;
 use tokio::sync::Mutex;
 
-use super::{client::{api::{Api, REQUEST_TIMEOUT, Server}, failure::observer}, etcd::Member, host::Hosts, objects::states::parse_minor, observe::{metrics::Meters, node_prober::NodeProber, state::ObserverState}, workload::{
+use super::{
+    client::{
+        api::{Api, REQUEST_TIMEOUT, Server},
+        failure::observer,
+    },
+    etcd::Member,
+    host::Hosts,
+    objects::states::parse_minor,
+    observe::{metrics::Meters, node_prober::NodeProber, state::ObserverState},
+    workload::{
         ingress_class::IngressController,
         left_out::LeftOut,
         manifests::{Image, NAMESPACE, PORT},
-    }};
+    },
+};
 use crate::ClusterError;
 
 /// The workload as the last fixture left it.
@@ -135,7 +145,7 @@ impl KubernetesCluster {
         substitute.map_or_else(|| self.node(node).map(|node| node.address), Ok)
     }
 
-/// The workload, once a fixture is in place.
+    /// The workload, once a fixture is in place.
     pub fn placed(&self) -> Option<Arc<DeployedWorkload>> {
         self.placed.read().unwrap_or_else(PoisonError::into_inner).clone()
     }

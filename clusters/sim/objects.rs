@@ -5,7 +5,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use recoup_model::{
     actions::{ApiAction, ApiReport, Pod},
-    cluster::observation::{Failure, FailureClass},
+    cluster::observation::Failure,
     time::Span,
 };
 

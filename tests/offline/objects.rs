@@ -5,7 +5,13 @@ use std::sync::{Arc, Mutex};
 use async_trait::async_trait;
 use recoup_clusters::Objects;
 use recoup_engine::{heal::heal, undo_log};
-use recoup_model::{actions::{ApiAction, ApiReport, Pod}, cluster::observation::{Failure, FailureClass, PodState, FailureCause}, plan::{Plan, from_suite::load}, record::event::Event, result::{ExperimentResult, Verdict}};
+use recoup_model::{
+    actions::{ApiAction, ApiReport, Pod},
+    cluster::observation::{Failure, FailureCause, FailureClass, PodState},
+    plan::{Plan, from_suite::load},
+    record::event::Event,
+    result::{ExperimentResult, Verdict},
+};
 use recoup_tests::{
     faulty::{FaultyProvider, Interceptor},
     offline::Lab,
@@ -141,15 +147,20 @@ async fn the_content_of_a_deleted_object_stays_in_no_file() {
 #[tokio::test(start_paused = true)]
 async fn a_budget_that_blocks_a_drain_is_named() {
     let cause = Some(FailureCause::DisruptionBudget);
-let blocked = Failure { cause, ..Failure::answered(429, "the budget web needs 2 pods") };
-let of_format_10 = json!({ "class": "throttled", "message": "429 a PodDisruptionBudget blocks it" });
-let forbidden = Failure::answered(403, "forbidden, whatever a PodDisruptionBudget blocks");
+    let blocked = Failure { cause, ..Failure::answered(429, "the budget web needs 2 pods") };
+    let of_format_10 = json!({ "class": "throttled", "message": "429 a PodDisruptionBudget blocks it" });
+    let forbidden = Failure::answered(403, "forbidden, whatever a PodDisruptionBudget blocks");
     for (refusal, settings, verdict, detail) in [
         (None, "", Verdict::Pass, "the eviction of 1 pod"),
         (Some(blocked.clone()), "", Verdict::Fail, "the budget web"),
         (Some(blocked), ", mayBlock: true", Verdict::Pass, "the budget web"),
-        (Some(serde_json::from_value(of_format_10).unwrap()), "", Verdict::Fail, ", a PodDisruptionBudget blocks it"),
-(Some(forbidden), "", Verdict::Inconclusive, "forbidden"),
+        (
+            Some(serde_json::from_value(of_format_10).unwrap()),
+            "",
+            Verdict::Fail,
+            ", a PodDisruptionBudget blocks it",
+        ),
+        (Some(forbidden), "", Verdict::Inconclusive, "forbidden"),
     ] {
         let (lab, api) = lab(Api { refusal, ..Api::default() });
         let result = run(&lab, &format!("drain: {{on: worker, for: 10s{settings}}}")).await;

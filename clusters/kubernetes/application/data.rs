@@ -2,16 +2,19 @@
 
 use std::ops::Range;
 
+use jiff::Timestamp;
 use recoup_model::{
-    actions::{ Pod},
+    actions::Pod,
     cluster::{application::Scope, objects::ObjectRef, observation::Failure},
     faults::Hazard,
 };
 use serde_json::Value;
-use jiff::Timestamp;
 
-use super::owners::{Reader, STATEFUL_SET, is_custom, items, reference, unless_forbidden, is_of_release};
-use crate::kubernetes::{workload::manifests::NAMESPACE, objects::actions::{created, is_marked}};
+use super::owners::{Reader, STATEFUL_SET, is_custom, is_of_release, items, reference, unless_forbidden};
+use crate::kubernetes::{
+    objects::actions::{created, is_marked},
+    workload::manifests::NAMESPACE,
+};
 
 const CLAIM: &str = "PersistentVolumeClaim";
 const ALLOW: &str = "if that data may be lost, add `mayDestroyData: true` to the step";
@@ -34,8 +37,6 @@ struct Guard<'a> {
     reader: Reader<'a>,
     scope: &'a Scope,
 }
-
-
 
 /// `a, b, c and 2 more`; none for no names.
 fn some_of(names: &[String]) -> Option<String> {
@@ -86,8 +87,7 @@ impl Guard<'_> {
             return Ok(None);
         }
         let since = self.own_since(object).await?;
-        dependents
-            .retain(|one| !self.is_own(one) && (since.is_none() || created(one) < since));
+        dependents.retain(|one| !self.is_own(one) && (since.is_none() || created(one) < since));
         Ok(some_of(&dependents.iter().map(|one| reference(one).to_string()).collect::<Vec<_>>()))
     }
 

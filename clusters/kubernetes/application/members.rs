@@ -11,10 +11,15 @@ use recoup_model::{
         observation::Failure,
     },
 };
-use serde_json::Value;
 
-use super::owners::{Reader, WORKLOADS, is_custom, items, part_of, reference, settings_of, unless_forbidden, is_of_release};
-use crate::kubernetes::{client::api::REQUEST_TIMEOUT, objects::{actions::unless_missing, states::name, status::condition}, workload::manifests::NAMESPACE};
+use super::owners::{
+    Reader, WORKLOADS, is_custom, is_of_release, items, part_of, reference, settings_of, unless_forbidden,
+};
+use crate::kubernetes::{
+    client::api::REQUEST_TIMEOUT,
+    objects::{actions::unless_missing, states::name, status::condition},
+    workload::manifests::NAMESPACE,
+};
 
 /// The parts of an application.
 #[derive(Debug, Default)]
@@ -24,8 +29,6 @@ pub struct Members {
     /// Custom resources that have a `Ready` condition.
     pub with_condition: BTreeSet<ObjectRef>,
 }
-
-
 
 impl Members {
     /// The parts that the scope names, those behind its Services, those that use its ConfigMaps and Secrets, those that

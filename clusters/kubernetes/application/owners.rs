@@ -7,11 +7,18 @@ use kube::{
     Api,
     api::{DynamicObject, ListParams},
 };
-use recoup_model::{cluster::{objects::{ObjectRef, PodSelector}, observation::Failure, application::Scope}, actions::Release};
+use recoup_model::{
+    actions::Release,
+    cluster::{
+        application::Scope,
+        objects::{ObjectRef, PodSelector},
+        observation::Failure,
+    },
+};
 use serde_json::{Value, json};
 
 use crate::kubernetes::{
-    client::{api::REQUEST_TIMEOUT, },
+    client::api::REQUEST_TIMEOUT,
     objects::{
         actions::unless_missing,
         api::ObjectApi,
@@ -50,11 +57,10 @@ pub fn is_custom(kind: &str) -> bool {
     })
 }
 
-
-
 /// True if Helm has installed the object as one of the scope's releases.
 pub fn is_of_release(object: &Value, scope: &Scope) -> bool {
-scope.releases.iter().cloned().any(|(namespace, name)| Release { namespace, name }.owns(object)) }
+    scope.releases.iter().cloned().any(|(namespace, name)| Release { namespace, name }.owns(object))
+}
 
 fn owner(api_version: &str, kind: &str, name: &str, namespace: Option<&str>) -> ObjectRef {
     ObjectRef::of_manifest(
@@ -129,7 +135,7 @@ impl Reader<'_> {
             return Ok(known.clone());
         }
         let found = self.api.read(&object).await?;
-Ok(self.known.entry(object).or_insert(found).clone())
+        Ok(self.known.entry(object).or_insert(found).clone())
     }
 
     /// The objects of a kind, in one namespace or in all.

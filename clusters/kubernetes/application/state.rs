@@ -11,12 +11,13 @@ use recoup_model::cluster::{
 use serde_json::Value;
 
 use super::{
-    members::{Members, },
+    members::Members,
     owners::{Reader, STATEFUL_SET, WORKLOADS, part_of, unless_forbidden},
 };
-use crate::kubernetes::objects::{states::{
-    containers, deleting, has_ended, label, name, node_of, pod_state, unschedulable,
-}, status::condition};
+use crate::kubernetes::objects::{
+    states::{containers, deleting, has_ended, label, name, node_of, pod_state, unschedulable},
+    status::condition,
+};
 
 const GONE: &str = "it does not exist";
 

@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
 use super::{
-    failure::{observer,  timed_out},
+    failure::{observer, timed_out},
     h2_connection::H2Connection,
     http::{AGENT, Call, Http1Client, parse, parse_base, read, successful},
     resend::once_more,

@@ -5,7 +5,10 @@
 
 use std::{error::Error, io, time::Duration};
 
-use recoup_model::{cluster::observation::{Failure, FailureClass, FailureCause}, time::Span};
+use recoup_model::{
+    cluster::observation::{Failure, FailureCause, FailureClass},
+    time::Span,
+};
 
 use super::resend::proof_of_no_effect;
 use crate::ClusterError;
@@ -25,9 +28,12 @@ pub fn from_chain(error: &(dyn Error + 'static)) -> Failure {
     // rustls adds a link to its documentation.
     let cause = cause.split(": https://docs.rs/").next().unwrap_or_default().to_owned();
     let (proof, words) = chain.iter().find_map(|link| proof_of_no_effect(*link)).unzip();
-let about = words.map(str::to_owned).or_else(|| chain.iter().nth_back(1).map(ToString::to_string));
-let message = match about { Some(about) if !about.contains(&cause) => format!("{about}: {cause}"), _ => cause };
-Failure { cause: proof, ..Failure::new(class, message) }
+    let about = words.map(str::to_owned).or_else(|| chain.iter().nth_back(1).map(ToString::to_string));
+    let message = match about {
+        Some(about) if !about.contains(&cause) => format!("{about}: {cause}"),
+        _ => cause,
+    };
+    Failure { cause: proof, ..Failure::new(class, message) }
 }
 
 /// Linux error numbers for exhausted local resources: open files (of the process, of the system), memory, addresses,
@@ -144,7 +150,9 @@ pub fn observer(message: impl std::fmt::Display) -> Failure {
 }
 
 /// The failure of a stream whose settings do not fit the cluster or this machine. Its message is kept whole.
-pub fn unfit(message: impl std::fmt::Display) -> Failure { Failure::whole(FailureClass::Rejected, message) }
+pub fn unfit(message: impl std::fmt::Display) -> Failure {
+    Failure::whole(FailureClass::Rejected, message)
+}
 
 /// For `map_err`: turns the failure of a preparation step, which is not a probe sample, into an error.
 pub fn while_doing(doing: impl Into<String>) -> impl FnOnce(Failure) -> ClusterError {
@@ -175,16 +183,19 @@ mod tests {
     }
 
     #[test]
-fn status_and_cause_do_not_depend_on_the_message() {
-    assert!(!is_final(&unfit("403 pods are too many")));
-    let long = format!("pods {:?} not found", "a".repeat(250));
-    let failure = from_status(404, long.as_bytes());
-    assert_eq!((failure.status, failure.cause, failure.message.len()), (Some(404), Some(FailureCause::NoSuchObject), 200));
-    assert_eq!(serde_json::from_value::<Failure>(serde_json::json!(failure)).unwrap(), failure);
-    assert_eq!(from_status(404, b"404 page not found").cause, None);
-}
+    fn status_and_cause_do_not_depend_on_the_message() {
+        assert!(!is_final(&unfit("403 pods are too many")));
+        let long = format!("pods {:?} not found", "a".repeat(250));
+        let failure = from_status(404, long.as_bytes());
+        assert_eq!(
+            (failure.status, failure.cause, failure.message.len()),
+            (Some(404), Some(FailureCause::NoSuchObject), 200)
+        );
+        assert_eq!(serde_json::from_value::<Failure>(serde_json::json!(failure)).unwrap(), failure);
+        assert_eq!(from_status(404, b"404 page not found").cause, None);
+    }
 
-#[test]
+    #[test]
     fn a_refusal_is_final_and_a_transient_failure_is_not() {
         let of = |status, message: &str| is_final(&from_status(status, message.as_bytes()));
         assert!(of(403, r#"pods "x" is forbidden: violates PodSecurity "baseline:latest": host namespaces"#));

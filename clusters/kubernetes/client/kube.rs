@@ -8,7 +8,7 @@ use hyper::{
     header::{ACCEPT, CONTENT_TYPE, HeaderName},
 };
 use kube::{client::Body, core::discovery::v2::ACCEPT_AGGREGATED_DISCOVERY_V2};
-use recoup_model::cluster::observation::{Conn, Failure, FailureClass, FailureCause};
+use recoup_model::cluster::observation::{Conn, Failure, FailureCause, FailureClass};
 
 use super::{
     api::Requests,
@@ -77,8 +77,12 @@ pub fn from_kube(error: kube::Error) -> Failure {
         kube::Error::Api(status) => {
             let mut causes = status.details.iter().flat_map(|details| &details.causes);
             match causes.find(|cause| cause.reason == "DisruptionBudget") {
-Some(budget) => Failure { cause: Some(FailureCause::DisruptionBudget), ..Failure::answered(status.code, &budget.message) },
-None => from_answer(status.code, &status.message), }
+                Some(budget) => Failure {
+                    cause: Some(FailureCause::DisruptionBudget),
+                    ..Failure::answered(status.code, &budget.message)
+                },
+                None => from_answer(status.code, &status.message),
+            }
         }
         kube::Error::Service(error) => error
             .downcast::<Failure>()

@@ -64,20 +64,31 @@ impl Server {
     ) -> Result<Vec<T>, Failure> {
         let first = format!("{path}{}limit={PAGE}", if path.contains('?') { '&' } else { '?' });
         all_pages(|token| {
-let path = token.map_or_else(|| first.clone(), |token| format!("{first}&continue={token}"));
-async move {
-let page: List<T> = parse(&self.call(Conn::Reused, Call::get(path).accept(accept), limit).await?)?;
-Ok((page.items, page.metadata.next)) } }).await
-} }
+            let path = token.map_or_else(|| first.clone(), |token| format!("{first}&continue={token}"));
+            async move {
+                let page: List<T> =
+                    parse(&self.call(Conn::Reused, Call::get(path).accept(accept), limit).await?)?;
+                Ok((page.items, page.metadata.next))
+            }
+        })
+        .await
+    }
+}
 
 /// Joins the pages of a list. `read` gets a page's `continue` token, and returns its items and the next token.
-pub async fn all_pages<T, F: Future<Output = Result<(Vec<T>, Option<String>), Failure>>>(read: impl Fn(Option<String>) -> F) -> Result<Vec<T>, Failure> {
-let (mut all, mut token) = (Vec::new(), None);
-loop {
-let (items, next) = read(token).await?;
-all.extend(items);
-token = next.filter(|token| !token.is_empty());
-if token.is_none() { return Ok(all); } } }
+pub async fn all_pages<T, F: Future<Output = Result<(Vec<T>, Option<String>), Failure>>>(
+    read: impl Fn(Option<String>) -> F,
+) -> Result<Vec<T>, Failure> {
+    let (mut all, mut token) = (Vec::new(), None);
+    loop {
+        let (items, next) = read(token).await?;
+        all.extend(items);
+        token = next.filter(|token| !token.is_empty());
+        if token.is_none() {
+            return Ok(all);
+        }
+    }
+}
 
 #[cfg(test)]
 mod tests {

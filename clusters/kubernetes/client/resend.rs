@@ -7,9 +7,10 @@
 use std::{cell::Cell, error::Error};
 
 use h2::Reason;
-use recoup_model::cluster::observation::{Failure, FailureCause::{self, Unprocessed, Unsent}};
-
-
+use recoup_model::cluster::observation::{
+    Failure,
+    FailureCause::{self, Unprocessed, Unsent},
+};
 
 tokio::task_local! {
     static RESENT: Cell<bool>;
@@ -25,7 +26,8 @@ pub fn proof_of_no_effect(error: &(dyn Error + 'static)) -> Option<(FailureCause
     if let Some(error) = error.downcast_ref::<h2::Error>().filter(|error| error.is_remote()) {
         // A GOAWAY fails only the streams after the last one that the server has accepted.
         let is_discarded = error.is_go_away() && error.reason() == Some(Reason::NO_ERROR);
-        return (is_discarded || error.reason() == Some(Reason::REFUSED_STREAM)).then_some((Unprocessed, "not processed by the server"));
+        return (is_discarded || error.reason() == Some(Reason::REFUSED_STREAM))
+            .then_some((Unprocessed, "not processed by the server"));
     }
     error.downcast_ref::<hyper::Error>().filter(|error| error.is_canceled()).map(|_| (Unsent, "not sent"))
 }

@@ -11,14 +11,17 @@ use kube::{
 use recoup_model::cluster::observation::{Failure, FailureClass};
 use recoup_node::{LOAD_LABEL, LOAD_NAMESPACE};
 
-use crate::{kubernetes::{
-    client::{api::REQUEST_TIMEOUT, failure::observer},
-    objects::{
-        api::ObjectApi,
-        states::{deleting, label},
+use crate::{
+    Poll,
+    kubernetes::{
+        client::{api::REQUEST_TIMEOUT, failure::observer},
+        objects::{
+            api::ObjectApi,
+            states::{deleting, label},
+        },
+        workload::manifests::MANAGED_BY,
     },
-    workload::manifests::MANAGED_BY,
-}, Poll};
+};
 
 /// Time limit of a request to API servers that a load has just overwhelmed.
 const LIMIT: Duration = Duration::from_secs(60);
@@ -57,6 +60,5 @@ pub async fn remove(api: &ObjectApi) -> Result<bool, Failure> {
         if !stays || !poll.again().await {
             return Ok(is_active);
         }
-        
     }
 }

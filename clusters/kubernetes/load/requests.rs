@@ -26,7 +26,7 @@ use crate::{
     kubernetes::{
         client::{
             api::{Api, REQUEST_TIMEOUT},
-            failure::{ while_doing},
+            failure::while_doing,
             h2_connection::H2Connection,
             http::{Call, JSON, MERGE, parse_base, read, successful},
             resend::once_more,

@@ -18,10 +18,10 @@ use super::{
     api::{ObjectApi, lock, refusal},
     waiting::PERIOD,
 };
-use crate::{Objects, kubernetes::{
-        client::{api::REQUEST_TIMEOUT, },
-        load::removal,
-    }, Poll};
+use crate::{
+    Objects, Poll,
+    kubernetes::{client::api::REQUEST_TIMEOUT, load::removal},
+};
 
 /// Time limit of a request that changes something. An admission webhook has 10 s by default.
 pub const WRITE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -178,10 +178,15 @@ impl ObjectApi {
         object: &ObjectRef,
     ) -> Result<Option<Value>, Failure> {
         let poll = Poll::new(PERIOD, GONE_LIMIT);
-loop {
-let now = match self.get(api, object, Part::Whole).await? { Some(now) if is_deleted(&now) => now, settled => return Ok(settled) };
-self.report(format!("waiting until {object} is gone"));
-if !poll.again().await { return Err(refusal(423, format!("{object} is deleted, but {}", what_keeps(&now)))); }
+        loop {
+            let now = match self.get(api, object, Part::Whole).await? {
+                Some(now) if is_deleted(&now) => now,
+                settled => return Ok(settled),
+            };
+            self.report(format!("waiting until {object} is gone"));
+            if !poll.again().await {
+                return Err(refusal(423, format!("{object} is deleted, but {}", what_keeps(&now))));
+            }
         }
     }
 

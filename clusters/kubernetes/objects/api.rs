@@ -11,7 +11,10 @@ use kube::{
     api::{DynamicObject, ListParams, ObjectMeta},
     core::Selector,
 };
-use recoup_model::cluster::{objects::{ObjectRef, PodSelector}, observation::{Failure, FailureClass, FailureCause}};
+use recoup_model::cluster::{
+    objects::{ObjectRef, PodSelector},
+    observation::{Failure, FailureCause, FailureClass},
+};
 use tokio::{sync::OnceCell, time::timeout};
 
 use super::{
@@ -35,8 +38,8 @@ pub struct ObjectApi {
     pub(super) source: Option<Box<dyn KubeconfigSource>>,
     pub(super) kubeconfig: OnceCell<Kubeconfig>,
     /// See [`crate::ClusterRequest::field_manager`].
-pub(super) field_manager: Option<&'static str>,
-/// See [`crate::Objects::activity`].
+    pub(super) field_manager: Option<&'static str>,
+    /// See [`crate::Objects::activity`].
     pub(super) activity: Mutex<Option<String>>,
 }
 
@@ -67,7 +70,8 @@ impl ObjectApi {
             server,
             client: Mutex::default(),
             resources: Mutex::default(),
-            source: None, field_manager: None,
+            source: None,
+            field_manager: None,
             kubeconfig: OnceCell::new(),
             activity: Mutex::default(),
         }
@@ -79,9 +83,11 @@ impl ObjectApi {
     }
 
     /// Gives its patches another name in `managedFields` than recoup's.
-pub fn patching_as(self, field_manager: Option<&'static str>) -> ObjectApi { ObjectApi { field_manager, ..self } }
+    pub fn patching_as(self, field_manager: Option<&'static str>) -> ObjectApi {
+        ObjectApi { field_manager, ..self }
+    }
 
-/// Notes what it is doing or waiting for.
+    /// Notes what it is doing or waiting for.
     pub(super) fn report(&self, activity: String) {
         *lock(&self.activity) = Some(activity);
     }
@@ -134,9 +140,8 @@ pub fn patching_as(self, field_manager: Option<&'static str>) -> ObjectApi { Obj
                 return Failure::answered(503, format!("the API of {kind} is unavailable"));
             }
             let version = version.map(|version| format!(" in version {version}")).unwrap_or_default();
-            let why = format!(
-                "the cluster has no kind {kind}{version}; `kubectl api-resources` lists its kinds"
-            );
+            let why =
+                format!("the cluster has no kind {kind}{version}; `kubectl api-resources` lists its kinds");
             refusal(404, why)
         })
     }
@@ -184,19 +189,30 @@ pub fn patching_as(self, field_manager: Option<&'static str>) -> ObjectApi { Obj
         limit: Duration,
     ) -> Result<Vec<T>, Failure> {
         let selected = &selected.limit(PAGE);
-all_pages(|continue_token| async move {
-let page = self.within(limit, collection.list(&ListParams { continue_token, ..selected.clone() })).await?;
-Ok((page.items, page.metadata.continue_)) }).await
-}
+        all_pages(|continue_token| async move {
+            let page = self
+                .within(limit, collection.list(&ListParams { continue_token, ..selected.clone() }))
+                .await?;
+            Ok((page.items, page.metadata.continue_))
+        })
+        .await
+    }
 
-/// The same, of which the server sends only the `metadata`.
-pub async fn list_metadata<T: Clone + std::fmt::Debug + serde::de::DeserializeOwned>(&self, collection: &Api<T>, selected: ListParams, limit: Duration) -> Result<Vec<ObjectMeta>, Failure> {
-let selected = &selected.limit(PAGE);
-all_pages(|continue_token| async move {
-let selected = ListParams { continue_token, ..selected.clone() };
-let page = self.within(limit, collection.list_metadata(&selected)).await?;
-Ok((page.items.into_iter().map(|one| one.metadata).collect(), page.metadata.continue_)) }).await
-}
+    /// The same, of which the server sends only the `metadata`.
+    pub async fn list_metadata<T: Clone + std::fmt::Debug + serde::de::DeserializeOwned>(
+        &self,
+        collection: &Api<T>,
+        selected: ListParams,
+        limit: Duration,
+    ) -> Result<Vec<ObjectMeta>, Failure> {
+        let selected = &selected.limit(PAGE);
+        all_pages(|continue_token| async move {
+            let selected = ListParams { continue_token, ..selected.clone() };
+            let page = self.within(limit, collection.list_metadata(&selected)).await?;
+            Ok((page.items.into_iter().map(|one| one.metadata).collect(), page.metadata.continue_))
+        })
+        .await
+    }
 
     /// The selected pods. `holderOf` must have the form `NAMESPACE/NAME`.
     pub async fn pods(&self, of: &PodSelector, limit: Duration) -> Result<Vec<Pod>, Failure> {

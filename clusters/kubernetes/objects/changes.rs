@@ -1,6 +1,6 @@
 //! Creates, patches and deletes objects, and undoes each.
 
-use std::{ time::Duration};
+use std::time::Duration;
 
 use kube::{
     api::{DeleteParams, DynamicObject, PatchParams, PostParams, Preconditions, PropagationPolicy},
@@ -18,18 +18,19 @@ use super::{
     api::{ObjectApi, refusal},
     waiting::PERIOD,
 };
-use crate::{kubernetes::client::{
-    api::REQUEST_TIMEOUT,
-    failure::{is_final, observer, },
-    http::MERGE,
-}, Poll};
+use crate::{
+    Poll,
+    kubernetes::client::{
+        api::REQUEST_TIMEOUT,
+        failure::{is_final, observer},
+        http::MERGE,
+    },
+};
 
 /// How often an undo reads an object again that somebody else has just changed.
 const CONFLICTS: u32 = 10;
 /// A new CustomResourceDefinition is served, and a new namespace known to every API server, within this time.
 const KNOWN_LIMIT: Duration = Duration::from_secs(10);
-
-
 
 impl ObjectApi {
     async fn post(&self, object: &ObjectRef, manifest: &Value) -> Result<(), Failure> {
@@ -77,7 +78,9 @@ impl ObjectApi {
                 _ => within,
             };
             self.report(format!("waiting until {object} can be created: {}", failure.message));
-            if !poll.at_most(limit).again().await { return Err(failure); }
+            if !poll.at_most(limit).again().await {
+                return Err(failure);
+            }
         }
     }
 
@@ -144,7 +147,7 @@ impl ObjectApi {
     }
 
     /// Takes a change back; false if the object is gone or has none of it.
-pub async fn restore(
+    pub async fn restore(
         &self,
         object: &ObjectRef,
         part: Part,

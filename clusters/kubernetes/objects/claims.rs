@@ -10,7 +10,7 @@ use super::{
     actions::{created, is_marked},
     api::{ObjectApi, refusal},
 };
-use crate::kubernetes::client::{api::REQUEST_TIMEOUT, };
+use crate::kubernetes::client::api::REQUEST_TIMEOUT;
 
 const CLAIM: &str = "PersistentVolumeClaim";
 

@@ -16,7 +16,6 @@ use crate::{
     kubernetes::{
         client::{
             api::{REQUEST_TIMEOUT, Server},
-            
             http::Call,
         },
         workload::manifests::{

@@ -18,13 +18,13 @@ use super::{
     states::{deleting, label},
     waiting::PERIOD,
 };
-use crate::{kubernetes::{
-    client::{
-        api::REQUEST_TIMEOUT,
-        failure::{observer, },
+use crate::{
+    Poll,
+    kubernetes::{
+        client::{api::REQUEST_TIMEOUT, failure::observer},
+        workload::manifests::{MANAGED_BY, NAMESPACE},
     },
-    workload::manifests::{MANAGED_BY, NAMESPACE},
-}, Poll};
+};
 
 /// The label of notes.
 const LABEL: &str = "recoup.dev/undo";

@@ -8,7 +8,18 @@ use kube::{
     Api,
     api::{DeleteParams, ListParams, PostParams, Preconditions},
 };
-use recoup_model::{actions::Pod, cluster::{objects::PodSelector, observation::{Failure, FailureCause::{DisruptionBudget, Replaced}}}, time::Span, judge::BLOCKED};
+use recoup_model::{
+    actions::Pod,
+    cluster::{
+        objects::PodSelector,
+        observation::{
+            Failure,
+            FailureCause::{DisruptionBudget, Replaced},
+        },
+    },
+    judge::BLOCKED,
+    time::Span,
+};
 use serde_json::{Value, json};
 
 use super::{
@@ -16,7 +27,7 @@ use super::{
     states::{containers, has_ended, pod_state},
 };
 use crate::kubernetes::{
-    client::{api::REQUEST_TIMEOUT, },
+    client::api::REQUEST_TIMEOUT,
     workload::manifests::{NAMESPACE, WORKLOAD},
 };
 
@@ -115,10 +126,12 @@ impl ObjectApi {
             });
             let evicting = api.create_subresource::<Value, Value>("eviction", name, &settings, &eviction);
             unless_gone(self.within(REQUEST_TIMEOUT, evicting).await).map_err(|failure| {
-                let Some(status) = failure.status.filter(|_| failure.is(DisruptionBudget)) else { return failure };
-let (namespace, why) = (pod.namespace.as_deref().unwrap_or(NAMESPACE), failure.text());
-let text = format!("{BLOCKED} the eviction of {namespace}/{name}: {why}");
-Failure { cause: failure.cause, ..Failure::answered(status, text) }
+                let Some(status) = failure.status.filter(|_| failure.is(DisruptionBudget)) else {
+                    return failure;
+                };
+                let (namespace, why) = (pod.namespace.as_deref().unwrap_or(NAMESPACE), failure.text());
+                let text = format!("{BLOCKED} the eviction of {namespace}/{name}: {why}");
+                Failure { cause: failure.cause, ..Failure::answered(status, text) }
             })
         });
         let failures = join_all(evictions).await.into_iter().filter_map(Result::err);

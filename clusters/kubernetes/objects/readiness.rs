@@ -24,7 +24,10 @@ use super::{
     status::{Unready, doubt, judge, judge_condition},
     waiting::PERIOD,
 };
-use crate::{kubernetes::client::{api::REQUEST_TIMEOUT, failure::is_final}, Poll};
+use crate::{
+    Poll,
+    kubernetes::client::{api::REQUEST_TIMEOUT, failure::is_final},
+};
 
 /// A kubelet tries again after 10 s, and a controller sooner. What is refused for longer stays refused.
 const PATIENCE: Duration = Duration::from_secs(15);
@@ -179,8 +182,9 @@ impl ObjectApi {
             let more = if left.len() > 1 { format!(" (and {} more)", left.len() - 1) } else { String::new() };
             self.report(format!("waiting for {object}{more}: {why}"));
             if stuck_since.is_some_and(|since| since.elapsed() >= PATIENCE) || !poll.again().await {
-let waited = figure::duration(poll.elapsed());
-return Err(refusal(408, format!("{object} is not ready after {waited}: {why}"))); }
+                let waited = figure::duration(poll.elapsed());
+                return Err(refusal(408, format!("{object} is not ready after {waited}: {why}")));
+            }
         }
     }
 

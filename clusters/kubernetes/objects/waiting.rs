@@ -3,9 +3,9 @@
 use std::{fmt::Display, time::Duration};
 
 use recoup_model::cluster::observation::Failure;
-use tokio::time::{Instant, };
+use tokio::time::Instant;
 
-use crate::{ClusterError, kubernetes::client::failure::{is_final, }, Poll};
+use crate::{ClusterError, Poll, kubernetes::client::failure::is_final};
 
 /// Between two checks.
 pub const PERIOD: Duration = Duration::from_millis(200);
@@ -29,7 +29,7 @@ impl Waiting {
     /// A wait with another polling period.
     pub fn every(period: Duration, what: impl Into<String>, deadline: Instant) -> Waiting {
         let poll = Poll::new(period, deadline.saturating_duration_since(Instant::now()));
-Waiting { what: what.into(), poll, period, refused_since: None }
+        Waiting { what: what.into(), poll, period, refused_since: None }
     }
 
     /// Pauses before the next check.
@@ -37,8 +37,14 @@ Waiting { what: what.into(), poll, period, refused_since: None }
     /// # Errors
     /// The last failure, once the deadline has passed.
     pub async fn pause(&self, last: impl Display) -> Result<(), ClusterError> {
-        if self.poll.again().await { return Ok(()); }
-Err(ClusterError::TimedOut { waited: self.poll.elapsed(), what: self.what.clone(), last: last.to_string() })
+        if self.poll.again().await {
+            return Ok(());
+        }
+        Err(ClusterError::TimedOut {
+            waited: self.poll.elapsed(),
+            what: self.what.clone(),
+            last: last.to_string(),
+        })
     }
 
     /// Pauses after a failed request.

@@ -23,11 +23,15 @@ use recoup_model::{
     streams::{Namespaced, Port},
 };
 
-use super::{
-    
-    last_known::{LOOK_LIMIT, LastKnown},
+use super::last_known::{LOOK_LIMIT, LastKnown};
+use crate::kubernetes::{
+    client::{
+        api::{Api, REQUEST_TIMEOUT, Server},
+        failure::{observer, unfit},
+    },
+    objects::{api::ObjectApi, states::pod_state},
+    workload::manifests::pods_in,
 };
-use crate::kubernetes::{client::{api::{Api, REQUEST_TIMEOUT, Server}, failure::{observer, unfit}}, objects::{api::ObjectApi, states::pod_state}, workload::manifests::pods_in};
 
 /// The cluster IP of a Service, unless it is headless.
 fn cluster_ip(service: &Service) -> Option<IpAddr> {

@@ -1,28 +1,30 @@
 //! Writes that count once a long-lived watch, like a controller's, has delivered them.
 
 use std::{
-    
-    sync::{Arc,  PoisonError},
+    sync::{Arc, PoisonError},
     time::Duration,
 };
 
 use recoup_model::{
-    cluster::observation::{Conn, Endpoint, Failure,  Observation, Observed},
+    cluster::observation::{Conn, Endpoint, Failure, Observation, Observed},
     record::event::WatchEvent,
 };
 use tokio::{
     sync::watch,
-    
-    time::{Instant, sleep, },
+    time::{Instant, sleep},
 };
 
-use super::{watch::watch_collection, writes::{guest_call, guest_collection, send}, kept_watch::{KeptWatch, State}};
+use super::{
+    kept_watch::{KeptWatch, State},
+    watch::watch_collection,
+    writes::{guest_call, guest_collection, send},
+};
 use crate::{
     Attempt,
     kubernetes::{
         client::{
             api::{REQUEST_TIMEOUT, Server},
-            failure::{observer, },
+            failure::observer,
         },
         state::KubernetesCluster,
     },
@@ -56,7 +58,9 @@ impl KubernetesCluster {
 }
 
 /// Follows the selected objects on a connection of its own. `path` ends with a selector.
-fn keep_watch(server: &Server, path: String) -> KeptWatch { KeptWatch::spawn(|state| follow(server.clone(), path, state)) }
+fn keep_watch(server: &Server, path: String) -> KeptWatch {
+    KeptWatch::spawn(|state| follow(server.clone(), path, state))
+}
 
 /// Opens the watch again whenever it ends.
 async fn follow(server: Server, path: String, state: watch::Sender<State>) {

@@ -1,6 +1,10 @@
 //! A watch that stays open between the attempts of a stream.
 
-use std::{collections::BTreeMap, sync::{Arc, Mutex}, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use recoup_model::cluster::observation::{Endpoint, Failure, FailureClass};
 use tokio::{sync::watch, task::AbortHandle, time::timeout};
@@ -21,7 +25,9 @@ pub(super) struct KeptWatch {
 
 impl KeptWatch {
     /// Starts the task that keeps its state current.
-pub fn spawn<F: Future<Output = ()> + Send + 'static>(follow: impl FnOnce(watch::Sender<State>) -> F) -> KeptWatch {
+    pub fn spawn<F: Future<Output = ()> + Send + 'static>(
+        follow: impl FnOnce(watch::Sender<State>) -> F,
+    ) -> KeptWatch {
         let (state, receiver) =
             watch::channel(Err(Failure::new(FailureClass::Timeout, "the watch has not begun")));
         let task = tokio::spawn(follow(state)).abort_handle();
@@ -52,4 +58,3 @@ impl Drop for KeptWatch {
         self.task.abort();
     }
 }
-

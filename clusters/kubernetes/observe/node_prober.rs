@@ -111,10 +111,8 @@ impl NodeProber {
         limit: Duration,
     ) -> Result<IpAddr, Failure> {
         let found = self.ask(from, &format!("/dns?addr={server}&name={name}"), limit).await;
-        let found = found.map_err(|failure| Failure {
-            message: format!("DNS: {}", failure.message.trim_start_matches("404 ")),
-            ..failure
-        });
+        let found =
+            found.map_err(|failure| Failure { message: format!("DNS: {}", failure.text()), ..failure });
         found?.body.parse().map_err(observer)
     }
 

@@ -15,5 +15,3 @@ pub struct ObserverState {
     pub substitutes: Option<Substitutes>,
     pub(super) watches: KeptWatches,
 }
-
-

@@ -31,7 +31,7 @@ impl Substitutes {
     }
 
     /// The address of a node's substitute, if it has left.
-    pub(super) fn of(&self, node: &str) -> Option<IpAddr> {
+    pub fn of(&self, node: &str) -> Option<IpAddr> {
         self.found.read().unwrap_or_else(PoisonError::into_inner).get(node).copied()
     }
 

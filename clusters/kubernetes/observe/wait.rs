@@ -10,7 +10,7 @@ use crate::{
     Attempt,
     kubernetes::client::{
         api::Api,
-        failure::{ timed_out},
+        failure::timed_out,
         http::{Call, parse},
     },
 };

@@ -10,17 +10,21 @@ use recoup_model::cluster::{
     topology::NodeRole,
 };
 use serde_json::{Value, json};
+use tokio::time::sleep;
 
 use super::manifests::core;
-use crate::{kubernetes::{
-    client::{
-        api::{REQUEST_TIMEOUT, Server},
-        failure::is_final,
-        http::{Call, parse},
+use crate::{
+    Poll,
+    kubernetes::{
+        client::{
+            api::{REQUEST_TIMEOUT, Server},
+            failure::is_final,
+            http::{Call, parse},
+        },
+        objects::states::{name, node_of, node_state, unschedulable},
+        state::KubernetesCluster,
     },
-    objects::states::{name, node_of, node_state, unschedulable},
-    state::KubernetesCluster,
-}, Poll};
+};
 
 /// The largest number of workers that get a trial pod. Further ones count as open unless they are cordoned.
 const TRIED: usize = 10;
@@ -57,15 +61,18 @@ fn pod_for(mut pod: Value, node: &str) -> Value {
 /// Why the pod gets no node; none if it gets one, or if the cluster does not say. Deletes it again.
 async fn try_pod(lb: &Server, pod: &Value) -> Option<String> {
     let poll = Poll::new(lb.period, lb.period * PATIENCE);
-// A quota may have room for one trial pod at a time.
-let create = || lb.call(Conn::Reused, Call::post(core("pods"), pod), REQUEST_TIMEOUT);
-let created = match poll.retry(create, |_| false).await { Ok(answer) => parse::<Pod>(&answer).ok()?, Err(failure) => return is_final(&failure).then_some(failure.message) };
+    // A quota may have room for one trial pod at a time.
+    let create = || lb.call(Conn::Reused, Call::post(core("pods"), pod), REQUEST_TIMEOUT);
+    let created = match poll.retry(create, |_| false).await {
+        Ok(answer) => parse::<Pod>(&answer).ok()?,
+        Err(failure) => return is_final(&failure).then_some(failure.message),
+    };
     let name = name(&created.metadata);
     let why = loop {
-        
+        sleep(lb.period / 2).await;
         match lb.read::<Pod>(format!("{}/{name}", core("pods")), REQUEST_TIMEOUT).await {
             Ok(pod) if node_of(&pod).is_some() => break None,
-            pod if !poll.again().await => {
+            pod if poll.elapsed() >= lb.period * PATIENCE => {
                 break pod.ok().and_then(|pod| unschedulable(&pod).map(about_the_node));
             }
             _ => {}

@@ -27,11 +27,7 @@ use super::{
 use crate::{
     ClusterError, Fixture,
     kubernetes::{
-        client::{
-            api::REQUEST_TIMEOUT,
-            failure::{ while_doing},
-            http::Call,
-        },
+        client::{api::REQUEST_TIMEOUT, failure::while_doing, http::Call},
         objects::{
             diagnosis::Diagnosis,
             namespace,

@@ -8,7 +8,7 @@ use crate::{
     kubernetes::{
         client::{
             api::{REQUEST_TIMEOUT, Server},
-            failure::{ while_doing},
+            failure::while_doing,
         },
         objects::states::name,
     },

@@ -12,17 +12,22 @@ const MOST_NODES: usize = 9;
 
 /// The profile with the nodes that these experiments need, if it is a user's kind configuration.
 pub fn with_needed_nodes<'a>(profile: &Profile, plans: impl IntoIterator<Item = &'a Plan>) -> Profile {
-let needs = plans.into_iter().map(requirements).filter(|one| one.control_planes.max(one.workers) <= MOST_NODES);
-let (planes, workers) = needs.fold((0, 0), |(planes, workers), one| (one.control_planes.max(planes), one.workers.max(workers)));
-profile.with_nodes(planes, workers)
+    let needs =
+        plans.into_iter().map(requirements).filter(|one| one.control_planes.max(one.workers) <= MOST_NODES);
+    let (planes, workers) = needs
+        .fold((0, 0), |(planes, workers), one| (one.control_planes.max(planes), one.workers.max(workers)));
+    profile.with_nodes(planes, workers)
 }
 
 /// What an experiment needs that clusters of this profile do not have.
 pub fn profile_lacks(plan: &Plan, profile: &Profile) -> Vec<String> {
-let mut lacks = lacking_nodes(plan, profile);
-if let Some(last) = lacks.last_mut() && lacking_nodes(plan, &with_needed_nodes(profile, [plan])).is_empty() {
-last.push_str(" (--add-nodes adds the missing nodes)"); }
-lacks
+    let mut lacks = lacking_nodes(plan, profile);
+    if let Some(last) = lacks.last_mut()
+        && lacking_nodes(plan, &with_needed_nodes(profile, [plan])).is_empty()
+    {
+        last.push_str(" (--add-nodes adds the missing nodes)");
+    }
+    lacks
 }
 
 fn lacking_nodes(plan: &Plan, profile: &Profile) -> Vec<String> {
@@ -76,20 +81,24 @@ pub(crate) fn unobserved_stream(plan: &Plan, cluster: &dyn Cluster, fixture: &Fi
 
 #[cfg(test)]
 mod tests {
-use recoup_model::plan::builtin::builtin;
+    use recoup_model::plan::builtin::builtin;
 
-use super::*;
+    use super::*;
 
-#[test]
-fn added_nodes_carry_every_experiment_whose_skip_names_the_option() {
-let dir = tempfile::tempdir().unwrap();
-let file = dir.path().join("kind.yaml");
-std::fs::write(&file, "kind: Cluster\napiVersion: kind.x-k8s.io/v1alpha4").unwrap();
-let (small, mut plans) = (Profile::load(file.to_str().unwrap()).unwrap(), builtin().unwrap());
-let names_it = |plan: &Plan, profile: &Profile| profile_lacks(plan, profile).concat().contains("--add-nodes");
-plans.retain(|plan| names_it(plan, &small));
-assert!(plans.iter().any(|plan| plan.id == "etcd/leader-loss/kill"));
-let (large, built_in) = (with_needed_nodes(&small, &plans), Profile::load("single").unwrap());
-assert_eq!(large.nodes.len(), 5);
-assert!(plans.iter().all(|plan| profile_lacks(plan, &large).is_empty() && !names_it(plan, &built_in)));
-} }
+    #[test]
+    fn added_nodes_carry_every_experiment_whose_skip_names_the_option() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("kind.yaml");
+        std::fs::write(&file, "kind: Cluster\napiVersion: kind.x-k8s.io/v1alpha4").unwrap();
+        let (small, mut plans) = (Profile::load(file.to_str().unwrap()).unwrap(), builtin().unwrap());
+        let names_it =
+            |plan: &Plan, profile: &Profile| profile_lacks(plan, profile).concat().contains("--add-nodes");
+        plans.retain(|plan| names_it(plan, &small));
+        assert!(plans.iter().any(|plan| plan.id == "etcd/leader-loss/kill"));
+        let (large, built_in) = (with_needed_nodes(&small, &plans), Profile::load("single").unwrap());
+        assert_eq!(large.nodes.len(), 5);
+        assert!(
+            plans.iter().all(|plan| profile_lacks(plan, &large).is_empty() && !names_it(plan, &built_in))
+        );
+    }
+}

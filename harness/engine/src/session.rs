@@ -67,10 +67,10 @@ pub struct Settings {
     /// A kind configuration that replaces the profile of every experiment.
     pub kind_config: Option<PathBuf>,
     /// Add the nodes that the run's experiments need to a user's kind configuration.
-pub add_nodes: bool,
-/// See [`ClusterRequest::field_manager`].
-pub field_manager: Option<&'static str>,
-/// The node image.
+    pub add_nodes: bool,
+    /// See [`ClusterRequest::field_manager`].
+    pub field_manager: Option<&'static str>,
+    /// The node image.
     pub image: Option<String>,
     /// The Kubernetes version.
     pub version: Option<String>,
@@ -99,13 +99,17 @@ pub fn profile_of_file(kind_config: &Path) -> String {
 impl Settings {
     /// The cluster for the experiments of a profile.
     pub fn wanted(&self, profile: &str) -> Result<ClusterRequest, ClusterError> {
-        self.wanted_for(profile, &[]) }
+        self.wanted_for(profile, &[])
+    }
 
-/// The same in a run of these experiments, for which nodes may be added.
-pub fn wanted_for(&self, profile: &str, experiments: &[Plan]) -> Result<ClusterRequest, ClusterError> {
-let profile = Profile::load(&self.profile(profile))?;
-let is_served = |plan: &&Plan| self.add_nodes && !self.adopt && self.profile(&plan.profile) == profile.name;
-Ok(self.request(crate::requirements::with_needed_nodes(&profile, experiments.iter().filter(is_served)))) }
+    /// The same in a run of these experiments, for which nodes may be added.
+    pub fn wanted_for(&self, profile: &str, experiments: &[Plan]) -> Result<ClusterRequest, ClusterError> {
+        let profile = Profile::load(&self.profile(profile))?;
+        let is_served =
+            |plan: &&Plan| self.add_nodes && !self.adopt && self.profile(&plan.profile) == profile.name;
+        Ok(self
+            .request(crate::requirements::with_needed_nodes(&profile, experiments.iter().filter(is_served))))
+    }
 
     /// The profile that is used where a suite names this one.
     fn profile(&self, named: &str) -> String {
@@ -117,7 +121,8 @@ Ok(self.request(crate::requirements::with_needed_nodes(&profile, experiments.ite
             image: self.image.clone(),
             version: self.version.clone(),
             adopt: self.adopt,
-            ingress_class: self.ingress_class.clone(), field_manager: self.field_manager,
+            ingress_class: self.ingress_class.clone(),
+            field_manager: self.field_manager,
             seed: self.seed,
             ..ClusterRequest::of(profile, self.name.clone())
         }
@@ -174,9 +179,12 @@ impl Session {
             .iter()
             .try_for_each(|plan| recoup_clusters::kubernetes::check_local_inputs(&plan.declared))?;
         let mut profiles = BTreeMap::new();
-for name in BTreeSet::from_iter(experiments.iter().filter(|_| settings.add_nodes).map(|plan| &plan.profile)) {
-profiles.insert(settings.profile(name), settings.wanted_for(name, experiments)?.profile); }
-let (dir, recorder) = start_record(&settings.runs, settings.seed, experiments, listener)?;
+        for name in
+            BTreeSet::from_iter(experiments.iter().filter(|_| settings.add_nodes).map(|plan| &plan.profile))
+        {
+            profiles.insert(settings.profile(name), settings.wanted_for(name, experiments)?.profile);
+        }
+        let (dir, recorder) = start_record(&settings.runs, settings.seed, experiments, listener)?;
         let undo_log = UndoLog::open(&dir)?;
         let (mut overhead, mut reaper) = (JoinSet::new(), None);
         // Under virtual time, this process' CPU time means nothing.

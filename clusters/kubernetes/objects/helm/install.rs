@@ -15,10 +15,7 @@ use serde_json::{Value, json};
 
 use super::command::{chart_arguments, failed, has_name, manifests};
 use crate::{
-    kubernetes::{
-        client::{api::REQUEST_TIMEOUT, },
-        objects::api::ObjectApi,
-    },
+    kubernetes::{client::api::REQUEST_TIMEOUT, objects::api::ObjectApi},
     manifests::RENDER_LIMIT,
 };
 

@@ -124,15 +124,11 @@ impl ObjectApi {
                 continue;
             }
             let api = self.of(&object, None, REQUEST_TIMEOUT).await?;
-            let listed = unless_missing(
-                self.list_metadata(&api, ListParams::default(), REQUEST_TIMEOUT).await,
-            )?;
+            let listed =
+                unless_missing(self.list_metadata(&api, ListParams::default(), REQUEST_TIMEOUT).await)?;
             let prefix = manifest["metadata"]["generateName"].as_str();
-            let generated =
-                listed.into_iter().flatten().filter(|one| one.generate_name.as_deref() == prefix);
-            objects.extend(
-                generated.map(|one| ObjectRef { name: name(&one).to_owned(), ..object.clone() }),
-            );
+            let generated = listed.into_iter().flatten().filter(|one| one.generate_name.as_deref() == prefix);
+            objects.extend(generated.map(|one| ObjectRef { name: name(&one).to_owned(), ..object.clone() }));
         }
         Ok(objects)
     }

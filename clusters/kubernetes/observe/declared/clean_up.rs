@@ -9,8 +9,19 @@ use recoup_model::{
 };
 use serde_json::{Value, json};
 
-use super::{stream::DeclaredStream, };
-use crate::{Attempt, kubernetes::{client::{api::Api, http::{APPLY, Call}, failure::unfit}, observe::wait::Wait,  workload::manifests::{MANAGED_BY, core}}};
+use super::stream::DeclaredStream;
+use crate::{
+    Attempt,
+    kubernetes::{
+        client::{
+            api::Api,
+            failure::unfit,
+            http::{APPLY, Call},
+        },
+        observe::wait::Wait,
+        workload::manifests::{MANAGED_BY, core},
+    },
+};
 
 const NAMESPACES: &str = "/api/v1/namespaces";
 const NAMESPACE: &str = "recoup-deleted";

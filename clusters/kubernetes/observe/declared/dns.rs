@@ -8,13 +8,12 @@ use recoup_model::{
     streams::Dns,
 };
 
-use super::{stream::DeclaredStream, route::Network};
+use super::{route::Network, stream::DeclaredStream};
 use crate::{
     Attempt,
     kubernetes::{
         client::failure::observer,
         observe::{addresses::name_server, node_prober::NodeProber},
-        
     },
 };
 

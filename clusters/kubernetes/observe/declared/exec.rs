@@ -21,11 +21,23 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use super::{stream::DeclaredStream, };
-use crate::{Attempt, kubernetes::{client::{api::{Api, REQUEST_TIMEOUT}, failure::{observer, timed_out, unfit}, remote_command}, host::Hosts, objects::states::pod_state, observe::{
+use super::stream::DeclaredStream;
+use crate::{
+    Attempt,
+    kubernetes::{
+        client::{
+            api::{Api, REQUEST_TIMEOUT},
+            failure::{observer, timed_out, unfit},
+            remote_command,
+        },
+        host::Hosts,
+        objects::states::pod_state,
+        observe::{
             addresses::{PodList, Reader},
             last_known::{LOOK_LIMIT, LastKnown},
-        }}};
+        },
+    },
+};
 
 const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
 /// If the way to the command takes this much longer than at best, and longer than the command, its time means nothing.

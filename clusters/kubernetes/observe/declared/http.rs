@@ -30,11 +30,22 @@ use rustls::{
 use tokio::time::{Instant, timeout_at};
 
 use super::{
-    stream::DeclaredStream, grpc,
+    grpc,
     route::{Network, Route},
-    
+    stream::DeclaredStream,
 };
-use crate::{Attempt, kubernetes::{client::{application::{AppConnection, connect}, failure::{from_status, from_transport, timed_out, unfit}, http::{AGENT, authority}, tls::{trust, trust_anybody, trust_this_machine}}, observe::node_prober::NodeProber}};
+use crate::{
+    Attempt,
+    kubernetes::{
+        client::{
+            application::{AppConnection, connect},
+            failure::{from_status, from_transport, timed_out, unfit},
+            http::{AGENT, authority},
+            tls::{trust, trust_anybody, trust_this_machine},
+        },
+        observe::node_prober::NodeProber,
+    },
+};
 
 /// This much of a body is kept, in bytes.
 const BODY: usize = 1 << 20;
@@ -268,7 +279,10 @@ impl HttpStream {
             let reason = head.status.canonical_reason().unwrap_or_default();
             let failure = from_status(status, if is_quoted { &body } else { reason.as_bytes() });
             return Err(if status < 400 {
-                Failure { status: Some(status), ..unfit(format!("{}, which is not in expect.status", failure.message)) }
+                Failure {
+                    status: Some(status),
+                    ..unfit(format!("{}, which is not in expect.status", failure.message))
+                }
             } else {
                 failure
             });
@@ -276,7 +290,7 @@ impl HttpStream {
         match expect.body.as_ref().filter(|wanted| !String::from_utf8_lossy(&body).contains(*wanted)) {
             Some(wanted) => {
                 let message = format!("{status}, but its body lacks {wanted:?}");
-Err(Failure { status: Some(status), ..Failure::new(FailureClass::Rejected, message) })
+                Err(Failure { status: Some(status), ..Failure::new(FailureClass::Rejected, message) })
             }
             None => Ok(()),
         }

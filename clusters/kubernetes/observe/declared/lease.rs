@@ -14,7 +14,6 @@ use crate::{
     kubernetes::{
         client::api::{Api, REQUEST_TIMEOUT},
         observe::leases::read_holder,
-        
     },
 };
 

@@ -3,11 +3,24 @@
 use std::{net::IpAddr, sync::Arc};
 
 use async_trait::async_trait;
-use recoup_model::{cluster::observation::{Failure, FailureClass, Observed, FailureCause}, streams::ObjectState};
+use recoup_model::{
+    cluster::observation::{Failure, FailureCause, FailureClass, Observed},
+    streams::ObjectState,
+};
 use serde_json::Value;
 
-use super::{stream::DeclaredStream, };
-use crate::{Attempt, kubernetes::{client::{api::{Api, REQUEST_TIMEOUT}, failure::{observer, unfit}}, objects::api::ObjectApi, observe::addresses::Reader}};
+use super::stream::DeclaredStream;
+use crate::{
+    Attempt,
+    kubernetes::{
+        client::{
+            api::{Api, REQUEST_TIMEOUT},
+            failure::{observer, unfit},
+        },
+        objects::api::ObjectApi,
+        observe::addresses::Reader,
+    },
+};
 
 pub(super) struct Readings {
     settings: ObjectState,

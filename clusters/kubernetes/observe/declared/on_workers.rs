@@ -13,8 +13,20 @@ use recoup_model::{
 };
 use serde_json::{Value, json};
 
-use super::{stream::DeclaredStream, route::Network};
-use crate::{Attempt, kubernetes::{client::{api::Api, failure::{observer, }, http::{Call, parse}}, observe::{node_prober::NodeProber, wait::Wait}, state::{ parse_address}, workload::manifests::{self, core}}};
+use super::{route::Network, stream::DeclaredStream};
+use crate::{
+    Attempt,
+    kubernetes::{
+        client::{
+            api::Api,
+            failure::observer,
+            http::{Call, parse},
+        },
+        observe::{node_prober::NodeProber, wait::Wait},
+        state::parse_address,
+        workload::manifests::{self, core},
+    },
+};
 
 /// A request to a Service without a route hangs, so each is short.
 const REQUEST_LIMIT: Duration = Duration::from_millis(300);
@@ -33,13 +45,13 @@ pub(super) struct NewObjects {
 
 impl NewObjects {
     /// `pod` is the manifest of the pods that it creates.
-pub fn open(what: OnWorkers, pod: Value, network: Network<'_>) -> NewObjects {
+    pub fn open(what: OnWorkers, pod: Value, network: Network<'_>) -> NewObjects {
         let template = match what {
             OnWorkers::Service => manifests::service("", Routing::Even).object,
             OnWorkers::Pod => pod,
         };
         let Network { api, nodes, probers } = network;
-NewObjects { what, api: Arc::clone(api), probers: probers.clone(), nodes: nodes.to_vec(), template }
+        NewObjects { what, api: Arc::clone(api), probers: probers.clone(), nodes: nodes.to_vec(), template }
     }
 
     /// One look at the object, which is created if it does not exist: a restore of etcd may have taken it away, or

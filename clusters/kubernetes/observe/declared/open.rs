@@ -3,10 +3,24 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::future::try_join_all;
-use recoup_model::{cluster::observation::{Failure, FailureClass, Observation}, probes::Stream, streams::{Kind as _, Settings, StreamSpec, Streams}};
+use recoup_model::{
+    cluster::observation::{Failure, FailureClass, Observation},
+    probes::Stream,
+    streams::{Kind as _, Settings, StreamSpec, Streams},
+};
 
-use super::{clean_up, dns, exec, http::{self, HttpStream}, lease, object, on_workers, pods, reconcile, route::{Network, Route}, stream::DeclaredStream, tcp, token, write};
-use crate::{Attempt, ClusterError, kubernetes::{client::failure::unfit, state::KubernetesCluster}, Poll};
+use super::{
+    clean_up, dns, exec,
+    http::{self, HttpStream},
+    lease, object, on_workers, pods, reconcile,
+    route::{Network, Route},
+    stream::DeclaredStream,
+    tcp, token, write,
+};
+use crate::{
+    Attempt, ClusterError, Poll,
+    kubernetes::{client::failure::unfit, state::KubernetesCluster},
+};
 
 /// For how long a stream may fail before its first answer: routes and DNS follow ready pods within seconds, and a new
 /// controller may wait 15 s for its predecessor's Lease.
@@ -33,8 +47,10 @@ async fn open(spec: &StreamSpec, cluster: &KubernetesCluster) -> Result<Arc<dyn 
         }
         Settings::Write(settings) => Arc::new(write::DryRun::open(settings, api).await?),
         Settings::Token(settings) => Arc::new(token::Reviews::open(settings, api).await?),
-        Settings::OnWorkers(what) => { cluster.placed().ok_or_else(|| unfit("it needs recoup's workload"))?;
-Arc::new(on_workers::NewObjects::open(*what, cluster.schedule_pod(), network)) }
+        Settings::OnWorkers(what) => {
+            cluster.placed().ok_or_else(|| unfit("it needs recoup's workload"))?;
+            Arc::new(on_workers::NewObjects::open(*what, cluster.schedule_pod(), network))
+        }
         Settings::CleanUp(what) => Arc::new(clean_up::Deletions::open(*what, api)),
         Settings::Dns(settings) => Arc::new(dns::Lookups::open(settings, network).await?),
         Settings::Lease(settings) => Arc::new(lease::Holder::open(settings, api).await?),
@@ -73,9 +89,12 @@ async fn patiently<T, F: Future<Output = Result<T, Failure>>>(
     once: impl Fn(u64) -> F,
 ) -> Result<T, ClusterError> {
     let (poll, mut numbers) = (Poll::new(Duration::from_millis(250), FIRST_ANSWER), 0..);
-let is_final = |failure: &Failure| failure.class == FailureClass::Rejected && poll.elapsed() >= REJECTED;
-let found = poll.retry(|| once(numbers.next().unwrap_or_default()), is_final).await;
-found.map_err(|failure| ClusterError::Stream { name: name.to_owned(), why: format!("{doing}: {}", failure.message) })
+    let is_final = |failure: &Failure| failure.class == FailureClass::Rejected && poll.elapsed() >= REJECTED;
+    let found = poll.retry(|| once(numbers.next().unwrap_or_default()), is_final).await;
+    found.map_err(|failure| ClusterError::Stream {
+        name: name.to_owned(),
+        why: format!("{doing}: {}", failure.message),
+    })
 }
 
 impl KubernetesCluster {

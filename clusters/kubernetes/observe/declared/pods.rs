@@ -9,7 +9,13 @@ use recoup_model::{
 };
 
 use super::stream::DeclaredStream;
-use crate::{Attempt, kubernetes::{client::{failure::observer, api::Api}, observe::addresses::PodList}};
+use crate::{
+    Attempt,
+    kubernetes::{
+        client::{api::Api, failure::observer},
+        observe::addresses::PodList,
+    },
+};
 
 pub(super) struct Count {
     pods: PodList,

@@ -3,11 +3,26 @@
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use recoup_model::{cluster::observation::{Conn, Failure, Observed}, streams::{Reconcile, as_text as text}, actions::{Change, Part}};
+use recoup_model::{
+    actions::{Change, Part},
+    cluster::observation::{Conn, Failure, Observed},
+    streams::{Reconcile, as_text as text},
+};
 use serde_json::{Value, json};
 
-use super::{stream::DeclaredStream, };
-use crate::{Attempt, kubernetes::{client::{api::{Api, REQUEST_TIMEOUT}, http::Call, failure::unfit}, objects::api::ObjectApi, observe::wait::Wait, }, Poll};
+use super::stream::DeclaredStream;
+use crate::{
+    Attempt, Poll,
+    kubernetes::{
+        client::{
+            api::{Api, REQUEST_TIMEOUT},
+            failure::unfit,
+            http::Call,
+        },
+        objects::api::ObjectApi,
+        observe::wait::Wait,
+    },
+};
 
 /// For how long the API may be unavailable when the field is restored.
 const RESTORE_LIMIT: Duration = Duration::from_secs(15);
@@ -43,8 +58,7 @@ impl RoundTrip {
                 "{change} is neither a whole number nor a boolean: name two `values`, as in [a, b]"
             ))
         })?;
-        let stream =
-            RoundTrip { api: Arc::clone(api), settings: settings.clone(), path, original, values };
+        let stream = RoundTrip { api: Arc::clone(api), settings: settings.clone(), path, original, values };
         // Attempts wait for the API whatever it says, so a refusal must show here.
         for value in &stream.values {
             let mut call = stream.set(value);
@@ -103,10 +117,11 @@ impl DeclaredStream for RoundTrip {
 
     async fn restore(&self) -> Result<(), String> {
         let (Reconcile { object, change, .. }, original) = (&self.settings, &self.original);
-        let field = Change { before: original.clone(), after: Value::Null, field: Some(change.pointer().to_owned()) };
-let objects = ObjectApi::new(&self.api.lb);
-let restore = || objects.restore(object, Part::Whole, None, &field);
-let restored = Poll::new(self.api.lb.period, RESTORE_LIMIT).retry(restore, |_| false).await;
+        let field =
+            Change { before: original.clone(), after: Value::Null, field: Some(change.pointer().to_owned()) };
+        let objects = ObjectApi::new(&self.api.lb);
+        let restore = || objects.restore(object, Part::Whole, None, &field);
+        let restored = Poll::new(self.api.lb.period, RESTORE_LIMIT).retry(restore, |_| false).await;
         restored
             .map(drop)
             .map_err(|failure| format!("{change} of {object} was not set back to {original}: {failure}"))

@@ -14,10 +14,16 @@ use recoup_model::{
 };
 use tokio::{net::TcpStream, time::Instant};
 
-use crate::kubernetes::{client::{api::Api, failure::{observer, unfit}}, observe::{
+use crate::kubernetes::{
+    client::{
+        api::Api,
+        failure::{observer, unfit},
+    },
+    observe::{
         addresses::{Addresses, name_server},
         node_prober::NodeProber,
-    }};
+    },
+};
 
 /// What a route needs of a cluster.
 #[derive(Clone, Copy)]

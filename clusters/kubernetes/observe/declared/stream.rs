@@ -2,23 +2,14 @@
 
 use std::{
     collections::BTreeMap,
-    
     net::IpAddr,
     sync::{Arc, PoisonError, RwLock},
-    
 };
 
 use async_trait::async_trait;
-use recoup_model::{
-    cluster::observation::{Failure,   Observed},
-    
-    
-};
+use recoup_model::cluster::observation::{Failure, Observed};
 
-use crate::{
-    Attempt, 
-    kubernetes::{client::failure::observer, },
-};
+use crate::{Attempt, kubernetes::client::failure::observer};
 
 /// A declared stream that knows what it needs from the API, so that it also works while the API is down.
 #[async_trait]
@@ -63,6 +54,3 @@ impl DeclaredStreams {
         left
     }
 }
-
-
-

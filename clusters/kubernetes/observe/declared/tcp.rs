@@ -17,7 +17,7 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use super::{stream::DeclaredStream, route::Route};
+use super::{route::Route, stream::DeclaredStream};
 use crate::{
     Attempt,
     kubernetes::client::failure::{from_transport, timed_out},

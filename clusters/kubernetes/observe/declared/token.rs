@@ -4,7 +4,7 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use recoup_model::{
-    cluster::observation::{Conn, Failure,  Observed},
+    cluster::observation::{Conn, Failure, Observed},
     streams::{Namespaced, Token},
 };
 use serde_json::{Value, json};
@@ -13,13 +13,10 @@ use tokio::time::Instant;
 use super::stream::DeclaredStream;
 use crate::{
     Attempt,
-    kubernetes::{
-        client::{
-            api::{Api, REQUEST_TIMEOUT},
-            failure::{is_final, observer},
-            http::{Call, parse},
-        },
-        
+    kubernetes::client::{
+        api::{Api, REQUEST_TIMEOUT},
+        failure::{is_final, observer},
+        http::{Call, parse},
     },
 };
 
@@ -108,7 +105,7 @@ impl DeclaredStream for Reviews {
 #[cfg(test)]
 mod tests {
     use recoup_model::cluster::observation::FailureClass;
-use wiremock::{Mock, MockServer, ResponseTemplate, matchers::method};
+    use wiremock::{Mock, MockServer, ResponseTemplate, matchers::method};
 
     use super::*;
     use crate::kubernetes::example::cluster;

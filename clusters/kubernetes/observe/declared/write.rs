@@ -17,7 +17,6 @@ use crate::{
             http::{Call, MERGE, METADATA_ONLY},
         },
         objects::api::ObjectApi,
-        
     },
 };
 

@@ -444,7 +444,9 @@ impl Failure {
 
     /// Its message without the status in front.
     pub fn text(&self) -> &str {
-        self.status.and_then(|status| self.message.strip_prefix(&format!("{status} "))).unwrap_or(&self.message)
+        self.status
+            .and_then(|status| self.message.strip_prefix(&format!("{status} ")))
+            .unwrap_or(&self.message)
     }
 
     /// Whether it has this cause.
@@ -466,7 +468,9 @@ struct StoredFailure {
 impl From<StoredFailure> for Failure {
     /// Before format 11, only its words marked a blocked eviction, on which the verdict of a drain depends.
     fn from(StoredFailure { class, message, mut status, mut cause }: StoredFailure) -> Failure {
-        if status.is_none() && let Some((code, _)) = message.split_once(" a PodDisruptionBudget blocks") {
+        if status.is_none()
+            && let Some((code, _)) = message.split_once(" a PodDisruptionBudget blocks")
+        {
             (status, cause) = (code.parse().ok(), Some(FailureCause::DisruptionBudget));
         }
         Failure { class, message, status, cause }

@@ -1,9 +1,12 @@
 //! Conditions that steps bring with them: a drain is not blocked, pods end, and a wait ends in time.
 
 use super::outcome::AssertionOutcome;
-use crate::{analysis::timeline::{MilestoneOutcome, Timeline, Trace}, faults::{Drain, ProcedurePhase, Step}, result::{AssertionResult, Verdict}, cluster::observation::FailureCause};
-
-
+use crate::{
+    analysis::timeline::{MilestoneOutcome, Timeline, Trace},
+    cluster::observation::FailureCause,
+    faults::{Drain, ProcedurePhase, Step},
+    result::{AssertionResult, Verdict},
+};
 
 /// The words for an eviction that a budget has refused.
 pub const BLOCKED: &str = "a PodDisruptionBudget blocks";
@@ -55,7 +58,9 @@ fn drained(drain: &Drain, trace: &Trace) -> AssertionOutcome {
     let refusals = trace.deletions.values().filter_map(|answers| answers.last()?.refused.as_ref());
     let (mut blocked, mut others) = (Vec::new(), Vec::new());
     for refusal in refusals {
-        match refusal.is(FailureCause::DisruptionBudget) { true => blocked.push(refusal.text()), false => others.push(refusal.to_string()),
+        match refusal.is(FailureCause::DisruptionBudget) {
+            true => blocked.push(refusal.text()),
+            false => others.push(refusal.to_string()),
         }
     }
     let after = format!("after {}", drain.limit());

@@ -1,0 +1,95 @@
+//! The error of all providers.
+
+use std::time::Duration;
+
+use recoup_model::{
+    cluster::observation::Failure,
+    figure,
+    remedy::{Remedy, RunOn},
+};
+
+/// Why a cluster could not be created, reached or changed. Never a verdict on it.
+#[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the variants and their fields")]
+pub enum ClusterError {
+    #[error("`{command}` failed ({status}): {output}")]
+    Command { command: String, status: String, output: String },
+    #[error("docker: {doing}: {source}")]
+    Docker { doing: String, source: Box<dyn std::error::Error + Send + Sync> },
+    /// The kubeconfig cannot be used.
+    #[error("{why}")]
+    Kubeconfig {
+        /// Where the kubeconfig is, why it cannot be used, and how to fix it.
+        why: String,
+        /// The underlying error, if any.
+        source: Option<Box<dyn std::error::Error + Send + Sync>>,
+    },
+    /// An action through the API has failed.
+    #[error("{doing}: {}", failure.text())]
+    Api { doing: String, failure: Failure },
+    #[error("kubernetes: {doing}: {source}")]
+    Kubernetes { doing: String, source: Box<dyn std::error::Error + Send + Sync> },
+    #[error(
+        "cluster {name:?} exists, and recoup did not create it: choose another name (`{}`), or adopt it (`{}`)",
+        Remedy::Run(RunOn::Named("NAME".to_owned())),
+        Remedy::Run(RunOn::Adopted(name.to_owned()))
+    )]
+    Foreign { name: String },
+    #[error("cluster {cluster:?} is in use by {by}")]
+    InUse {
+        cluster: String,
+        /// The holder, since when it holds the lock, and where it runs.
+        by: String,
+        /// The holder is only undoing what a killed run left.
+        briefly: bool,
+    },
+    #[error("cluster {name:?} exists, but {what}: {remedy}")]
+    Unfit { name: String, what: String, remedy: String },
+    /// The cluster itself says why no experiment can be set up, and waiting will not change that.
+    #[error("{what}: {why}")]
+    Blocked { what: String, why: String },
+    #[error("a kind cluster cannot have the name {name:?}: {why}")]
+    Name { name: String, why: String },
+    #[error("{missing}: {remedy}")]
+    Missing { missing: String, remedy: String },
+    #[error(
+        "no real cluster can be used, and in CI `auto` does not simulate one instead (set RECOUP_CLUSTER=sim \
+         to allow that): {source}"
+    )]
+    NotSimulated { source: Box<ClusterError> },
+    /// A stream that the user has declared does not work even without a fault.
+    #[error("the stream {name} does not work: {why}")]
+    Stream { name: String, why: String },
+    #[error("there is no cluster {0:?}")]
+    NoSuchCluster(String),
+    /// An earlier experiment left something on its nodes: measurements on it would be meaningless.
+    #[error("cluster {cluster:?} still has effects of an earlier experiment: {what}; {remedy}")]
+    LeftBehind { cluster: String, what: String, remedy: String },
+    #[error("there is no node {0:?} in this cluster")]
+    NoSuchNode(String),
+    /// A local file could not be read or written.
+    #[error("{path}: {source}")]
+    File { path: String, source: std::io::Error },
+    #[error("waited {} for {what}: {last}", figure::duration(*waited))]
+    TimedOut { waited: Duration, what: String, last: String },
+}
+
+impl ClusterError {
+    /// Adds text to the end of the message.
+    pub(crate) fn with_notes(mut self, notes: &str) -> ClusterError {
+        match &mut self {
+            ClusterError::Command { output: text, .. }
+            | ClusterError::Blocked { why: text, .. }
+            | ClusterError::TimedOut { last: text, .. }
+            | ClusterError::Missing { remedy: text, .. } => text.push_str(notes),
+            ClusterError::Docker { source, .. } | ClusterError::Kubernetes { source, .. } => {
+                *source = format!("{source}{notes}").into();
+            }
+            ClusterError::File { source, .. } => {
+                *source = std::io::Error::new(source.kind(), format!("{source}{notes}"));
+            }
+            _ => {}
+        }
+        self
+    }
+}
