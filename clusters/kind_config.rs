@@ -11,17 +11,19 @@ use std::{
 };
 
 use recoup_model::{
-    cluster::topology::NodeRole,
     limits,
     suite::yaml::{self, Problem, SuiteError},
 };
 use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
 use serde_json::Value;
 
-use crate::{ProfileNode, agent::hash, kubernetes::objects::states::ZONE};
+use crate::{agent::hash, kubernetes::objects::states::ZONE};
 
 /// The repository of kind's own node images.
 const NODE_IMAGES: &str = "kindest/node";
+
+/// The patch with which the first control plane takes any pod, as the only node of a cluster does.
+pub(crate) const UNTAINTED: &str = "kind: InitConfiguration\nnodeRegistration: {taints: []}";
 
 /// A file for `kind create cluster --config`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,7 +45,7 @@ pub struct KindConfig {
     #[serde(default, deserialize_with = "or_default")]
     pub(crate) kubeadm_config_patches: Vec<Patch>,
     #[serde(default, rename = "kubeadmConfigPatchesJSON6902")]
-    json_patches: Vec<JsonPatch>,
+    pub(crate) json_patches: Vec<JsonPatch>,
     #[serde(default, deserialize_with = "or_default")]
     containerd_config_patches: Vec<String>,
     #[serde(default, rename = "containerdConfigPatchesJSON6902")]
@@ -182,7 +184,7 @@ impl TryFrom<String> for Patch {
 
 impl Patch {
     /// Split as kind splits them.
-    fn documents(&self) -> Result<Vec<Value>, SuiteError> {
+    pub fn documents(&self) -> Result<Vec<Value>, SuiteError> {
         let texts = self.0.split("\n---").filter(|text| !text.trim().is_empty());
         texts.map(|text| yaml::parse("patch", text)).collect()
     }
@@ -273,7 +275,7 @@ impl KindConfig {
         let fields = [
             ("featureGates", !self.feature_gates.is_empty()),
             ("runtimeConfig", !self.runtime_config.is_empty()),
-            ("kubeadmConfigPatches", self.patches().next().is_some()),
+            ("kubeadmConfigPatches", self.patches().any(|patch| patch.0 != UNTAINTED)),
             ("containerdConfigPatches", patches_containerd),
             ("disableDefaultCNI", disable_default_cni),
             ("kubeProxyMode", kube_proxy_mode.is_some_and(|mode| mode != KubeProxyMode::Iptables)),
@@ -316,18 +318,14 @@ impl KindConfig {
 }
 
 impl Node {
-    /// Its role and zone. The zone is in `labels`, or in the kubelet's flag `node-labels`.
-    pub fn to_profile(&self) -> ProfileNode {
+    /// Its zone, which is in `labels`, or in the kubelet's flag `node-labels`.
+    pub fn zone(&self) -> Option<String> {
         let patched = self.patches().find_map(|patch| {
             let content = patch.content();
             let (_, zone) = content.split_once(&format!("{ZONE}="))?;
             zone.split([',', '"']).next().map(str::to_owned)
         });
-        let role = match self.role {
-            Role::ControlPlane => NodeRole::ControlPlane,
-            Role::Worker => NodeRole::Worker,
-        };
-        ProfileNode { role, zone: patched.or_else(|| self.labels.get(ZONE).cloned()) }
+        patched.or_else(|| self.labels.get(ZONE).cloned())
     }
 
     fn patches(&self) -> impl Iterator<Item = &Patch> {
@@ -346,6 +344,8 @@ impl KindConfig {
 
 #[cfg(test)]
 mod tests {
+    use recoup_model::cluster::topology::NodeRole;
+
     use super::*;
 
     fn read(fields: &str) -> KindConfig {
@@ -378,7 +378,7 @@ mod tests {
     nodeRegistration: {kubeletExtraArgs: {node-labels: 'topology.kubernetes.io/zone=b,x=y'}}
 - role: control-plane",
         );
-        let nodes: Vec<_> = config.nodes.iter().map(Node::to_profile).collect();
+        let nodes = crate::Profile::of_kind_config("", config.clone()).nodes;
         let nodes: Vec<_> = nodes.iter().map(|node| (node.role, node.zone.as_deref())).collect();
         let worker = NodeRole::Worker;
         assert_eq!(nodes, [(NodeRole::ControlPlane, None), (worker, Some("a")), (worker, Some("b"))]);

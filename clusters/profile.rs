@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     ClusterError,
-    kind_config::{KindConfig, Node},
+    kind_config::{KindConfig, Node, Role},
 };
 
 /// Why a profile cannot be loaded.
@@ -100,13 +100,24 @@ impl Profile {
     }
 
     pub(crate) fn of_kind_config(path: &str, config: KindConfig) -> Profile {
-        let nodes = config.nodes.iter().map(Node::to_profile).collect();
+        let role =
+            |node: &Node| if node.role == Role::Worker { NodeRole::Worker } else { NodeRole::ControlPlane };
+        let nodes =
+            config.nodes.iter().map(|node| ProfileNode { role: role(node), zone: node.zone() }).collect();
         Profile {
             name: path.to_owned(),
             nodes,
             leader_election: None,
             api_server: BTreeMap::new(),
             kind_config: Some(Box::new(config)),
+        }
+    }
+
+    /// A user's kind configuration with nodes added, so that it has at least so many. A built-in profile stays as it is.
+    pub fn with_nodes(&self, control_planes: usize, workers: usize) -> Profile {
+        match &self.kind_config {
+            Some(config) => Profile::of_kind_config(&self.name, config.with_nodes(control_planes, workers)),
+            None => self.clone(),
         }
     }
 

@@ -22,7 +22,7 @@ use tokio::sync::Mutex;
 
 use super::{
     client::{
-        api::{Api, REQUEST_TIMEOUT},
+        api::{Api, REQUEST_TIMEOUT, Server},
         failure::observer,
     },
     etcd::Member,
@@ -131,6 +131,18 @@ impl KubernetesCluster {
     pub fn member(&self, name: &str) -> Result<&Member, Failure> {
         let member = self.members.iter().find(|member| member.node == name);
         member.ok_or_else(|| observer(format!("{name} has no etcd member")))
+    }
+
+    /// The API server that the attempt of this number asks about a state. Experiments break single servers, so they ask
+    /// all in turn; a guest may reach only its kubeconfig's address for long.
+    pub(super) fn reader(&self, number: u64) -> &Server {
+        if self.observer.guest_of.is_some() { &self.api.lb } else { self.api.in_turn(number) }
+    }
+
+    /// The address of the prober that sends a node's requests.
+    pub(super) fn prober_of(&self, node: &str) -> Result<IpAddr, Failure> {
+        let substitute = self.observer.substitutes.as_ref().and_then(|all| all.of(node));
+        substitute.map_or_else(|| self.node(node).map(|node| node.address), Ok)
     }
 
     /// The workload, once a fixture is in place.

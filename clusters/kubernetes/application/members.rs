@@ -11,14 +11,13 @@ use recoup_model::{
         observation::Failure,
     },
 };
-use serde_json::Value;
 
 use super::owners::{
     Reader, WORKLOADS, is_custom, is_of_release, items, part_of, reference, settings_of, unless_forbidden,
 };
 use crate::kubernetes::{
     client::api::REQUEST_TIMEOUT,
-    objects::{actions::unless_missing, states::name},
+    objects::{actions::unless_missing, states::name, status::condition},
     workload::manifests::NAMESPACE,
 };
 
@@ -29,11 +28,6 @@ pub struct Members {
     pub with_pods: BTreeSet<ObjectRef>,
     /// Custom resources that have a `Ready` condition.
     pub with_condition: BTreeSet<ObjectRef>,
-}
-
-/// The `Ready` condition of an object.
-pub fn ready_condition(object: &Value) -> Option<&Value> {
-    items(&object["status"]["conditions"]).find(|one| one["type"] == "Ready")
 }
 
 impl Members {
@@ -64,7 +58,7 @@ impl Members {
                 }
                 kind if is_custom(kind) => {
                     let found = unless_forbidden(reader.get(&object).await)?.unwrap_or_default();
-                    members.with_condition.extend(ready_condition(&found).map(|_| object.clone()));
+                    members.with_condition.extend(condition(&found, "Ready").map(|_| object.clone()));
                     custom.insert(object);
                 }
                 _ => {}

@@ -8,12 +8,12 @@ use std::{
 use k8s_openapi::api::{apps::v1::Deployment, coordination::v1::Lease, core::v1::Pod};
 use kube::{
     Api, Client,
-    api::{DynamicObject, ListParams},
+    api::{DynamicObject, ListParams, ObjectMeta},
     core::Selector,
 };
 use recoup_model::cluster::{
     objects::{ObjectRef, PodSelector},
-    observation::{Failure, FailureClass},
+    observation::{Failure, FailureCause, FailureClass},
 };
 use tokio::{sync::OnceCell, time::timeout};
 
@@ -25,7 +25,7 @@ use crate::kubernetes::client::{
     api::{Requests, Server},
     failure::timed_out,
     kube::{client, from_kube},
-    lists::PAGE,
+    lists::{PAGE, all_pages},
 };
 
 /// A client for objects of any kind, with a connection of its own.
@@ -37,19 +37,21 @@ pub struct ObjectApi {
     /// How Helm reaches the cluster, and the answer once it was needed.
     pub(super) source: Option<Box<dyn KubeconfigSource>>,
     pub(super) kubeconfig: OnceCell<Kubeconfig>,
+    /// See [`crate::ClusterRequest::field_manager`].
+    pub(super) field_manager: Option<&'static str>,
     /// See [`crate::Objects::activity`].
     pub(super) activity: Mutex<Option<String>>,
 }
 
 /// A failure with an HTTP status and a message of any length, for what recoup itself finds wrong.
 pub fn refusal(status: u16, why: impl std::fmt::Display) -> Failure {
-    Failure { class: FailureClass::Rejected, message: format!("{status} {why}") }
+    Failure { class: FailureClass::Rejected, ..Failure::answered(status, why) }
 }
 
 /// True if the API has answered, and would answer the same again.
 pub fn is_refusal(failure: &Failure) -> bool {
     // A new API server knows no roles for a moment.
-    failure.class == FailureClass::Rejected && !failure.message.contains("RBAC: ")
+    failure.class == FailureClass::Rejected && !failure.is(FailureCause::UnknownRole)
 }
 
 pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -69,6 +71,7 @@ impl ObjectApi {
             client: Mutex::default(),
             resources: Mutex::default(),
             source: None,
+            field_manager: None,
             kubeconfig: OnceCell::new(),
             activity: Mutex::default(),
         }
@@ -77,6 +80,11 @@ impl ObjectApi {
     /// Lets it run Helm against the same cluster.
     pub fn with_kubeconfig(self, source: impl KubeconfigSource + 'static) -> ObjectApi {
         ObjectApi { source: Some(Box::new(source)), ..self }
+    }
+
+    /// Gives its patches another name in `managedFields` than recoup's.
+    pub fn patching_as(self, field_manager: Option<&'static str>) -> ObjectApi {
+        ObjectApi { field_manager, ..self }
     }
 
     /// Notes what it is doing or waiting for.
@@ -129,16 +137,12 @@ impl ObjectApi {
         let resources = self.discover(limit).await?;
         resources.find(kind, version).cloned().ok_or_else(|| {
             if resources.is_stale(kind) {
-                return Failure::new(
-                    FailureClass::Unavailable,
-                    format!("503 the API of {kind} is unavailable"),
-                );
+                return Failure::answered(503, format!("the API of {kind} is unavailable"));
             }
             let version = version.map(|version| format!(" in version {version}")).unwrap_or_default();
-            let why = format!(
-                "404 the cluster has no kind {kind}{version}; `kubectl api-resources` lists its kinds"
-            );
-            Failure::new(FailureClass::Rejected, why)
+            let why =
+                format!("the cluster has no kind {kind}{version}; `kubectl api-resources` lists its kinds");
+            refusal(404, why)
         })
     }
 
@@ -154,8 +158,8 @@ impl ObjectApi {
     ) -> Result<Api<DynamicObject>, Failure> {
         let Resource { api, namespaced, .. } = self.resource(&object.kind, version, limit).await?;
         let wrong = |form: &str| {
-            let why = format!("400 {object}: write {form}{}/{}", object.kind, object.name);
-            Err(Failure::new(FailureClass::Rejected, why))
+            let why = format!("{object}: write {form}{}/{}", object.kind, object.name);
+            Err(refusal(400, why))
         };
         match (&object.namespace, namespaced) {
             (Some(namespace), true) => Ok(Api::namespaced_with(self.client(), namespace, &api)),
@@ -184,15 +188,30 @@ impl ObjectApi {
         selected: ListParams,
         limit: Duration,
     ) -> Result<Vec<T>, Failure> {
-        let (mut selected, mut all) = (selected.limit(PAGE), Vec::new());
-        loop {
-            let page = self.within(limit, collection.list(&selected)).await?;
-            all.extend(page.items);
-            selected.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
-            if selected.continue_token.is_none() {
-                return Ok(all);
-            }
-        }
+        let selected = &selected.limit(PAGE);
+        all_pages(|continue_token| async move {
+            let page = self
+                .within(limit, collection.list(&ListParams { continue_token, ..selected.clone() }))
+                .await?;
+            Ok((page.items, page.metadata.continue_))
+        })
+        .await
+    }
+
+    /// The same, of which the server sends only the `metadata`.
+    pub async fn list_metadata<T: Clone + std::fmt::Debug + serde::de::DeserializeOwned>(
+        &self,
+        collection: &Api<T>,
+        selected: ListParams,
+        limit: Duration,
+    ) -> Result<Vec<ObjectMeta>, Failure> {
+        let selected = &selected.limit(PAGE);
+        all_pages(|continue_token| async move {
+            let selected = ListParams { continue_token, ..selected.clone() };
+            let page = self.within(limit, collection.list_metadata(&selected)).await?;
+            Ok((page.items.into_iter().map(|one| one.metadata).collect(), page.metadata.continue_))
+        })
+        .await
     }
 
     /// The selected pods. `holderOf` must have the form `NAMESPACE/NAME`.

@@ -1,6 +1,6 @@
 //! Creates, patches and deletes objects, and undoes each.
 
-use std::{sync::OnceLock, time::Duration};
+use std::time::Duration;
 
 use kube::{
     api::{DeleteParams, DynamicObject, PatchParams, PostParams, Preconditions, PropagationPolicy},
@@ -12,31 +12,25 @@ use recoup_model::{
     faults::is_automatic,
 };
 use serde_json::Value;
-use tokio::time::{Instant, sleep};
 
 use super::{
     actions::{MANAGER, WRITE_TIMEOUT, created, is_deleted, is_marked, unless_missing, version},
     api::{ObjectApi, refusal},
     waiting::PERIOD,
 };
-use crate::kubernetes::client::{
-    api::REQUEST_TIMEOUT,
-    failure::{is_final, observer, status},
-    http::MERGE,
+use crate::{
+    Poll,
+    kubernetes::client::{
+        api::REQUEST_TIMEOUT,
+        failure::{is_final, observer},
+        http::MERGE,
+    },
 };
 
 /// How often an undo reads an object again that somebody else has just changed.
 const CONFLICTS: u32 = 10;
 /// A new CustomResourceDefinition is served, and a new namespace known to every API server, within this time.
 const KNOWN_LIMIT: Duration = Duration::from_secs(10);
-
-/// The name of this process's patches in `managedFields`, if it is not recoup's.
-static PATCHER: OnceLock<&str> = OnceLock::new();
-
-/// Makes the patches of steps look like those of a person, so that `managedFields` does not give a game day's fault away.
-pub fn patch_as_kubectl() {
-    PATCHER.set("kubectl-patch").ok();
-}
 
 impl ObjectApi {
     async fn post(&self, object: &ObjectRef, manifest: &Value) -> Result<(), Failure> {
@@ -56,10 +50,10 @@ impl ObjectApi {
         manifest: &Value,
         within: Duration,
     ) -> Result<bool, Failure> {
-        let began = Instant::now();
+        let poll = Poll::new(PERIOD, within);
         loop {
             let Err(failure) = self.post(object, manifest).await else { return Ok(true) };
-            let limit = match status(&failure) {
+            let limit = match failure.status {
                 // An earlier request, whose answer was lost, may have created it.
                 Some(409) => {
                     let api = self.of(object, version(manifest), REQUEST_TIMEOUT).await?;
@@ -76,20 +70,17 @@ impl ObjectApi {
                         }
                         (Some(_), _) => return Err(failure),
                         // The conflict is about a quota's status.
-                        (None, _) => KNOWN_LIMIT.min(within),
+                        (None, _) => KNOWN_LIMIT,
                     }
                 }
-                Some(403) if failure.message.contains("status unknown for quota") => within,
-                Some(404) => KNOWN_LIMIT.min(within),
-                // A new namespace gets its default ServiceAccount a moment later.
-                _ if is_final(&failure) && !failure.message.contains("serviceaccount") => Duration::ZERO,
+                Some(404) => KNOWN_LIMIT,
+                _ if is_final(&failure) => Duration::ZERO,
                 _ => within,
             };
-            if began.elapsed() >= limit {
+            self.report(format!("waiting until {object} can be created: {}", failure.message));
+            if !poll.at_most(limit).again().await {
                 return Err(failure);
             }
-            self.report(format!("waiting until {object} can be created: {}", failure.message));
-            sleep(PERIOD).await;
         }
     }
 
@@ -105,7 +96,7 @@ impl ObjectApi {
         let api = self.of(object, None, REQUEST_TIMEOUT).await?;
         let settings = PatchParams {
             dry_run,
-            field_manager: Some((*PATCHER.get().unwrap_or(&MANAGER)).to_owned()),
+            field_manager: Some(self.field_manager.unwrap_or(MANAGER).to_owned()),
             ..PatchParams::default()
         };
         let (settings, collection) = (settings.validation_strict(), Request::new(api.resource_url()));
@@ -126,7 +117,7 @@ impl ObjectApi {
             PatchKind::Json => send("application/json-patch+json").await,
             PatchKind::Strategic => match send("application/strategic-merge-patch+json").await {
                 // Custom resources know no strategies.
-                Err(failure) if status(&failure) == Some(415) => send(MERGE).await,
+                Err(failure) if failure.status == Some(415) => send(MERGE).await,
                 answer => answer,
             },
         }
@@ -155,7 +146,8 @@ impl ObjectApi {
         Err(refusal(409, "it changes too often to tell the patch from other changes"))
     }
 
-    pub(super) async fn restore(
+    /// Takes a change back; false if the object is gone or has none of it.
+    pub async fn restore(
         &self,
         object: &ObjectRef,
         part: Part,
@@ -173,7 +165,7 @@ impl ObjectApi {
             let mut patch = merge_patch(&now, &change.revert(&now));
             patch["metadata"]["resourceVersion"] = now["metadata"]["resourceVersion"].clone();
             match self.patch(object, part, &patch, PatchKind::Merge, false).await {
-                Err(failure) if status(&failure) == Some(409) && conflicts < CONFLICTS => conflicts += 1,
+                Err(failure) if failure.status == Some(409) && conflicts < CONFLICTS => conflicts += 1,
                 answer => return answer.map(|_| true),
             }
         }
@@ -196,7 +188,7 @@ impl ObjectApi {
         };
         let request = Request::new(api.resource_url()).delete(&object.name, &settings).map_err(observer)?;
         match self.within(WRITE_TIMEOUT, self.client().request_text(request)).await {
-            Err(failure) if matches!(status(&failure), Some(404 | 409)) => Ok(false),
+            Err(failure) if matches!(failure.status, Some(404 | 409)) => Ok(false),
             answer => answer.map(|_| true),
         }
     }
@@ -254,7 +246,7 @@ impl ObjectApi {
                 Err(failure) => failure,
                 done => return done,
             };
-            match status(&failure) {
+            match failure.status {
                 // The next read shows whether somebody else was quicker.
                 Some(409) if conflicts < CONFLICTS => conflicts += 1,
                 // It was recoup's own, and its namespace or CRD is removed already.

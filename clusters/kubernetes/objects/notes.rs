@@ -10,7 +10,6 @@ use kube::{
     api::{DeleteParams, ListParams, ObjectMeta, PostParams},
 };
 use recoup_model::{actions::ApiNote, cluster::observation::Failure};
-use tokio::time::{Instant, sleep};
 
 use super::{
     actions::{GONE_LIMIT, WRITE_TIMEOUT, unless_missing},
@@ -19,12 +18,12 @@ use super::{
     states::{deleting, label},
     waiting::PERIOD,
 };
-use crate::kubernetes::{
-    client::{
-        api::REQUEST_TIMEOUT,
-        failure::{observer, status},
+use crate::{
+    Poll,
+    kubernetes::{
+        client::{api::REQUEST_TIMEOUT, failure::observer},
+        workload::manifests::{MANAGED_BY, NAMESPACE},
     },
-    workload::manifests::{MANAGED_BY, NAMESPACE},
 };
 
 /// The label of notes.
@@ -43,10 +42,10 @@ impl ObjectApi {
 
     /// Creates recoup's namespace unless it exists. Somebody else's of that name gets no notes.
     async fn claim_namespace(&self) -> Result<(), Failure> {
-        let (all, deadline) = (Api::<Namespace>::all(self.client()), Instant::now() + GONE_LIMIT);
+        let (all, poll) = (Api::<Namespace>::all(self.client()), Poll::new(PERIOD, GONE_LIMIT));
         loop {
             match self.within(REQUEST_TIMEOUT, all.get_opt(NAMESPACE)).await? {
-                Some(found) if deleting(&found.metadata) && Instant::now() < deadline => sleep(PERIOD).await,
+                Some(found) if deleting(&found.metadata) && poll.again().await => {}
                 Some(found) if label(&found.metadata, MANAGED_BY.0) == Some(MANAGED_BY.1) => return Ok(()),
                 Some(_) => {
                     return Err(refusal(403, format!("recoup did not create the namespace {NAMESPACE}")));
@@ -55,7 +54,7 @@ impl ObjectApi {
                     let wanted =
                         serde_json::from_value(namespace::manifest(NAMESPACE).object).map_err(observer)?;
                     match self.within(WRITE_TIMEOUT, all.create(&PostParams::default(), &wanted)).await {
-                        Err(failure) if status(&failure) != Some(409) => return Err(failure),
+                        Err(failure) if failure.status != Some(409) => return Err(failure),
                         _ => return Ok(()),
                     }
                 }
@@ -76,7 +75,7 @@ impl ObjectApi {
             ..Secret::default()
         };
         match self.within(WRITE_TIMEOUT, self.secrets().create(&PostParams::default(), &secret)).await {
-            Err(failure) if status(&failure) == Some(409) => Ok(false),
+            Err(failure) if failure.status == Some(409) => Ok(false),
             answer => answer.map(|_| true),
         }
     }
@@ -86,7 +85,7 @@ impl ObjectApi {
             self.within(WRITE_TIMEOUT, self.secrets().delete(&name(id), &DeleteParams::default())).await;
         match unless_missing(deleted) {
             // Who may not delete it could not create it either.
-            Err(failure) if status(&failure) == Some(403) => Ok(false),
+            Err(failure) if failure.status == Some(403) => Ok(false),
             answer => answer.map(|found| found.is_some()),
         }
     }
@@ -94,10 +93,10 @@ impl ObjectApi {
     /// All notes by their ids. None are taken from a namespace that recoup did not create.
     pub(super) async fn notes(&self) -> Result<Vec<(String, Option<ApiNote>)>, Failure> {
         let listed =
-            self.within(REQUEST_TIMEOUT, self.secrets().list(&ListParams::default().labels(LABEL))).await;
+            self.list_all(&self.secrets(), ListParams::default().labels(LABEL), REQUEST_TIMEOUT).await;
         let secrets = match listed {
-            Err(failure) if matches!(status(&failure), Some(403 | 404)) => Vec::new(),
-            listed => listed?.items,
+            Err(failure) if matches!(failure.status, Some(403 | 404)) => Vec::new(),
+            listed => listed?,
         };
         if !secrets.is_empty() {
             self.claim_namespace().await?;

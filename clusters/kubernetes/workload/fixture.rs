@@ -27,11 +27,7 @@ use super::{
 use crate::{
     ClusterError, Fixture,
     kubernetes::{
-        client::{
-            api::REQUEST_TIMEOUT,
-            failure::{status, while_doing},
-            http::Call,
-        },
+        client::{api::REQUEST_TIMEOUT, failure::while_doing, http::Call},
         objects::{
             diagnosis::Diagnosis,
             namespace,
@@ -269,7 +265,7 @@ impl KubernetesCluster {
         let waiting = Waiting::new("the workload to be ready", deadline);
         let mut forced = false;
         loop {
-            let force = !forced && waiting.began.elapsed() > STUCK;
+            let force = !forced && waiting.poll.elapsed() > STUCK;
             forced |= force;
             match self.check_workload(replicas, force).await {
                 Ok(pods) => return Ok(pods),
@@ -285,7 +281,7 @@ impl KubernetesCluster {
         // There are no probers if the cluster forbids pods in the nodes' network.
         let probers = async {
             match lb.read::<DaemonSet>(apps("daemonsets", PROBER), REQUEST_TIMEOUT).await {
-                Err(failure) if status(&failure) == Some(404) => Ok(None),
+                Err(failure) if failure.status == Some(404) => Ok(None),
                 probers => probers.map(Some),
             }
         };

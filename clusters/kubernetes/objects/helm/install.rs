@@ -15,10 +15,7 @@ use serde_json::{Value, json};
 
 use super::command::{chart_arguments, failed, has_name, manifests};
 use crate::{
-    kubernetes::{
-        client::{api::REQUEST_TIMEOUT, failure::status},
-        objects::api::ObjectApi,
-    },
+    kubernetes::{client::api::REQUEST_TIMEOUT, objects::api::ObjectApi},
     manifests::RENDER_LIMIT,
 };
 
@@ -44,8 +41,7 @@ impl ObjectApi {
     pub(super) async fn revisions(&self, release: &Release) -> Result<Vec<ObjectMeta>, Failure> {
         let secrets = Api::<Secret>::namespaced(self.client(), &release.namespace);
         let selected = ListParams::default().labels(&format!("owner=helm,name={}", release.name));
-        let listed = self.within(REQUEST_TIMEOUT, secrets.list_metadata(&selected)).await?;
-        Ok(listed.items.into_iter().map(|secret| secret.metadata).collect())
+        self.list_metadata(&secrets, selected, REQUEST_TIMEOUT).await
     }
 
     /// What a release has recorded: its `manifest` or its `hooks`.
@@ -124,7 +120,7 @@ impl ObjectApi {
                 Err(failure)
                     if part == ChartPart::Prerequisites
                         && manifest["kind"] == "Namespace"
-                        && status(&failure) == Some(403) =>
+                        && failure.status == Some(403) =>
                 {
                     continue;
                 }

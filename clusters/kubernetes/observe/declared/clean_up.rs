@@ -9,17 +9,16 @@ use recoup_model::{
 };
 use serde_json::{Value, json};
 
-use super::{DeclaredStream, stream::unfit};
+use super::stream::DeclaredStream;
 use crate::{
     Attempt,
     kubernetes::{
         client::{
             api::Api,
-            failure::status,
+            failure::unfit,
             http::{APPLY, Call},
         },
         observe::wait::Wait,
-        state::KubernetesCluster,
         workload::manifests::{MANAGED_BY, core},
     },
 };
@@ -37,13 +36,13 @@ fn manifest(kind: &str, name: &str) -> Value {
 }
 
 impl Deletions {
-    pub fn open(what: CleanUp, cluster: &KubernetesCluster) -> Deletions {
-        Deletions { what, api: Arc::clone(&cluster.api) }
+    pub fn open(what: CleanUp, api: &Arc<Api>) -> Deletions {
+        Deletions { what, api: Arc::clone(api) }
     }
 
     async fn is_gone(&self, path: &str, limit: Duration) -> Result<(), Failure> {
         match self.api.lb.read::<Value>(path, limit).await {
-            Err(failure) if status(&failure) == Some(404) => Ok(()),
+            Err(failure) if failure.status == Some(404) => Ok(()),
             found => {
                 let found = found?;
                 let mut conditions = found["status"]["conditions"].as_array().into_iter().flatten();
@@ -62,7 +61,7 @@ impl Deletions {
             Ok(found) if found["metadata"]["labels"][MANAGED_BY.0] != MANAGED_BY.1 => {
                 return Err(unfit(format!("recoup did not create the namespace {NAMESPACE}")));
             }
-            Err(failure) if status(&failure) == Some(404) => return Ok(path),
+            Err(failure) if failure.status == Some(404) => return Ok(path),
             found => drop(found?),
         }
         wait.repeat(|limit| self.api.lb.delete(&path, limit)).await.map(|()| path)

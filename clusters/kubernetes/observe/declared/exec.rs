@@ -21,13 +21,13 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use super::{DeclaredStream, unfit};
+use super::stream::DeclaredStream;
 use crate::{
     Attempt,
     kubernetes::{
         client::{
             api::{Api, REQUEST_TIMEOUT},
-            failure::{observer, timed_out},
+            failure::{observer, timed_out, unfit},
             remote_command,
         },
         host::Hosts,

@@ -13,17 +13,17 @@ use recoup_model::{
 };
 use serde_json::{Value, json};
 
-use super::{DeclaredStream, stream::unfit};
+use super::{route::Network, stream::DeclaredStream};
 use crate::{
     Attempt,
     kubernetes::{
         client::{
             api::Api,
-            failure::{observer, status},
+            failure::observer,
             http::{Call, parse},
         },
         observe::{node_prober::NodeProber, wait::Wait},
-        state::{KubernetesCluster, parse_address},
+        state::parse_address,
         workload::manifests::{self, core},
     },
 };
@@ -44,14 +44,14 @@ pub(super) struct NewObjects {
 }
 
 impl NewObjects {
-    pub fn open(what: OnWorkers, cluster: &KubernetesCluster) -> Result<NewObjects, Failure> {
-        cluster.placed().ok_or_else(|| unfit("it needs recoup's workload"))?;
+    /// `pod` is the manifest of the pods that it creates.
+    pub fn open(what: OnWorkers, pod: Value, network: Network<'_>) -> NewObjects {
         let template = match what {
             OnWorkers::Service => manifests::service("", Routing::Even).object,
-            OnWorkers::Pod => cluster.schedule_pod(),
+            OnWorkers::Pod => pod,
         };
-        let (api, nodes) = (Arc::clone(&cluster.api), cluster.fingerprint.nodes.clone());
-        Ok(NewObjects { what, api, probers: cluster.prober.clone(), nodes, template })
+        let Network { api, nodes, probers } = network;
+        NewObjects { what, api: Arc::clone(api), probers: probers.clone(), nodes: nodes.to_vec(), template }
     }
 
     /// One look at the object, which is created if it does not exist: a restore of etcd may have taken it away, or
@@ -66,7 +66,7 @@ impl NewObjects {
     ) -> Result<(), Failure> {
         let (path, mark) = (format!("{collection}/{name}"), json!(number.to_string()));
         let found = match self.api.lb.read::<Value>(path.clone(), limit).await {
-            Err(failure) if status(&failure) == Some(404) => {
+            Err(failure) if failure.status == Some(404) => {
                 let mut object = self.template.clone();
                 object["metadata"]["name"] = json!(name);
                 object["metadata"]["annotations"][ATTEMPT] = mark.clone();

@@ -4,22 +4,23 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use recoup_model::{
+    actions::{Change, Part},
     cluster::observation::{Conn, Failure, Observed},
     streams::{Reconcile, as_text as text},
 };
 use serde_json::{Value, json};
 
-use super::{DeclaredStream, stream::unfit};
+use super::stream::DeclaredStream;
 use crate::{
-    Attempt,
+    Attempt, Poll,
     kubernetes::{
         client::{
             api::{Api, REQUEST_TIMEOUT},
+            failure::unfit,
             http::Call,
         },
         objects::api::ObjectApi,
         observe::wait::Wait,
-        state::KubernetesCluster,
     },
 };
 
@@ -44,8 +45,8 @@ fn usual_values(original: &Value) -> Option<Vec<Value>> {
 }
 
 impl RoundTrip {
-    pub async fn open(settings: &Reconcile, cluster: &KubernetesCluster) -> Result<RoundTrip, Failure> {
-        let (lb, Reconcile { object, change, values, .. }) = (&cluster.api.lb, settings);
+    pub async fn open(settings: &Reconcile, api: &Arc<Api>) -> Result<RoundTrip, Failure> {
+        let (lb, Reconcile { object, change, values, .. }) = (&api.lb, settings);
         let collection = ObjectApi::new(lb).of(object, None, REQUEST_TIMEOUT).await?;
         let path = format!("{}/{}", collection.resource_url(), object.name);
         let found: Value = lb.read(&path, REQUEST_TIMEOUT).await?;
@@ -57,8 +58,7 @@ impl RoundTrip {
                 "{change} is neither a whole number nor a boolean: name two `values`, as in [a, b]"
             ))
         })?;
-        let stream =
-            RoundTrip { api: Arc::clone(&cluster.api), settings: settings.clone(), path, original, values };
+        let stream = RoundTrip { api: Arc::clone(api), settings: settings.clone(), path, original, values };
         // Attempts wait for the API whatever it says, so a refusal must show here.
         for value in &stream.values {
             let mut call = stream.set(value);
@@ -117,8 +117,11 @@ impl DeclaredStream for RoundTrip {
 
     async fn restore(&self) -> Result<(), String> {
         let (Reconcile { object, change, .. }, original) = (&self.settings, &self.original);
-        let wait = Wait::new(&self.api, Attempt { number: 0, timeout: RESTORE_LIMIT });
-        let restored = wait.change::<Value>(self.set(original), Some(404)).await;
+        let field =
+            Change { before: original.clone(), after: Value::Null, field: Some(change.pointer().to_owned()) };
+        let objects = ObjectApi::new(&self.api.lb);
+        let restore = || objects.restore(object, Part::Whole, None, &field);
+        let restored = Poll::new(self.api.lb.period, RESTORE_LIMIT).retry(restore, |_| false).await;
         restored
             .map(drop)
             .map_err(|failure| format!("{change} of {object} was not set back to {original}: {failure}"))

@@ -14,9 +14,11 @@ use recoup_model::{
 };
 use tokio::{net::TcpStream, time::Instant};
 
-use super::unfit;
 use crate::kubernetes::{
-    client::{api::Api, failure::observer},
+    client::{
+        api::Api,
+        failure::{observer, unfit},
+    },
     observe::{
         addresses::{Addresses, name_server},
         node_prober::NodeProber,

@@ -4,22 +4,19 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use recoup_model::{
-    cluster::observation::{Conn, Failure, FailureClass, Observed},
+    cluster::observation::{Conn, Failure, Observed},
     streams::{Namespaced, Token},
 };
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::DeclaredStream;
+use super::stream::DeclaredStream;
 use crate::{
     Attempt,
-    kubernetes::{
-        client::{
-            api::{Api, REQUEST_TIMEOUT},
-            failure::{is_final, observer},
-            http::{Call, parse},
-        },
-        state::KubernetesCluster,
+    kubernetes::client::{
+        api::{Api, REQUEST_TIMEOUT},
+        failure::{is_final, observer},
+        http::{Call, parse},
     },
 };
 
@@ -54,8 +51,8 @@ pub(super) struct Reviews {
 }
 
 impl Reviews {
-    pub async fn open(settings: &Token, cluster: &KubernetesCluster) -> Result<Reviews, Failure> {
-        let stream = Reviews { api: Arc::clone(&cluster.api), account: settings.of.clone(), kept: None };
+    pub async fn open(settings: &Token, api: &Arc<Api>) -> Result<Reviews, Failure> {
+        let stream = Reviews { api: Arc::clone(api), account: settings.of.clone(), kept: None };
         let kept = if settings.renew {
             None
         } else {
@@ -101,15 +98,13 @@ impl DeclaredStream for Reviews {
         if status["authenticated"] == true {
             return Ok(Observed::Answered);
         }
-        Err(Failure::new(
-            FailureClass::Rejected,
-            format!("401 {}", status["error"].as_str().unwrap_or("Unauthorized")),
-        ))
+        Err(Failure::answered(401, status["error"].as_str().unwrap_or("Unauthorized")).shortened())
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use recoup_model::cluster::observation::FailureClass;
     use wiremock::{Mock, MockServer, ResponseTemplate, matchers::method};
 
     use super::*;
