@@ -57,6 +57,14 @@ pub struct SelectedProvider {
     pub fell_back: bool,
 }
 
+impl fmt::Display for SelectedProvider {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(
+            &self.warning().unwrap_or_else(|| format!("cluster: {}, because {}", self.kind, self.why)),
+        )
+    }
+}
+
 impl SelectedProvider {
     /// Warns that the results are simulated, if they are.
     pub fn warning(&self) -> Option<String> {

@@ -4,6 +4,7 @@ mod access;
 mod agent;
 mod client;
 mod credentials;
+pub mod deployment;
 mod identity;
 mod kubeconfig;
 mod lock;

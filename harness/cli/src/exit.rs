@@ -7,7 +7,7 @@ use std::{
     process::{ExitCode, ExitStatus},
 };
 
-use recoup_clusters::{ClusterError, ProfileError};
+use recoup_clusters::{ClusterError, ProfileError, driver};
 use recoup_engine::{EngineError, reader::ReadError, undo_log::UndoLogError};
 use recoup_model::{
     judge::run::RecordError,
@@ -15,6 +15,7 @@ use recoup_model::{
     result::Verdict,
     suite::yaml::SuiteError,
 };
+use recoup_runner::RunnerError;
 
 /// The end of `recoup --help`; a test compares it with [`Exit`].
 pub const HELP: &str = "\
@@ -103,6 +104,8 @@ fn unwrap<'a>(cause: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
 fn find_code(cause: &(dyn Error + 'static)) -> Option<Exit> {
     if let Some(error) = cause.downcast_ref::<CliError>() {
         Some(error.exit)
+    } else if let Some(error) = cause.downcast_ref() {
+        advice_on_refusal(error).map(|_| Exit::Usage)
     } else if let Some(error) = cause.downcast_ref::<EngineError>() {
         match error {
             EngineError::Interrupted => Some(Exit::Interrupted),
@@ -165,9 +168,32 @@ pub fn explain(error: &anyhow::Error) -> String {
     format!("error: {text}{help}")
 }
 
+/// What to do if the runner refuses its input; none for its other errors, whose sources say more.
+fn advice_on_refusal(error: &RunnerError) -> Option<String> {
+    let help = match error {
+        RunnerError::RealAndSimulated(_) => {
+            "leave out --disrupt for the simulation, or use --cluster auto for the real cluster; nothing was run"
+        }
+        RunnerError::Driver(_, named) => {
+            &format!("if you trust that program, add {}; nothing was run", driver::option(named))
+        }
+        RunnerError::HostAccess(_) => "if you trust that file, add --allow-host-access; nothing was run",
+        RunnerError::TwoClusters(..) => "run them one profile at a time",
+        RunnerError::Operations(_) => {
+            "a driver must print the names of its operations if it is called with `describe`"
+        }
+        RunnerError::Manifest(_) => "nothing was run",
+        _ => return None,
+    };
+    Some(help.to_owned())
+}
+
 fn find_help(cause: &(dyn Error + 'static)) -> Option<String> {
     if let Some(error) = cause.downcast_ref::<CliError>() {
         return Some(error.help.clone());
+    }
+    if let Some(error) = cause.downcast_ref() {
+        return advice_on_refusal(error);
     }
     if cause.is::<SuiteError>() {
         return Some("docs/reference.md lists every field; nothing was run".to_owned());
@@ -244,6 +270,13 @@ mod tests {
         let (waited, what, last) = (std::time::Duration::from_secs(5), String::new(), String::new());
         let error = ClusterError::TimedOut { waited, what, last };
         assert_eq!(Exit::of_error(&error.into()), Exit::NoCluster);
+    }
+
+    #[test]
+    fn faults_that_are_left_keep_their_code_and_their_message_through_the_runner() {
+        let error = RunnerError::from(EngineError::Unhealed { left: 2, dir: "runs/1".into() }).into();
+        assert_eq!(Exit::of_error(&error), Exit::Unhealed);
+        assert_eq!(explain(&error), "error: 2 faults could not be undone; run: recoup heal --runs runs");
     }
 
     #[test]

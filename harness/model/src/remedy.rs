@@ -6,16 +6,7 @@
 use std::{
     fmt,
     path::{Path, PathBuf},
-    sync::OnceLock,
 };
-
-/// The command that users type to run recoup, if it is not `recoup`.
-static PROGRAM: OnceLock<&str> = OnceLock::new();
-
-/// Makes every remedy of this process begin with `program`, as in `cargo recoup`. Only the first call counts.
-pub fn call_as(program: &'static str) {
-    PROGRAM.set(program).ok();
-}
 
 /// A recommended command. Its `Display` can be pasted into a shell.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -173,9 +164,24 @@ impl Remedy {
 
 impl fmt::Display for Remedy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(PROGRAM.get().unwrap_or(&"recoup"))?;
+        f.write_str("recoup")?;
         self.arguments().iter().try_for_each(|word| write!(f, " {}", quoted(word)))
     }
+}
+
+/// A message for somebody who runs recoup in its checkout: each remedy in it begins with `cargo recoup`.
+pub fn through_cargo(message: &str) -> String {
+    let mut text = message.to_owned();
+    for (at, program) in message.rmatch_indices("recoup ") {
+        let (before, after) = (&message[..at], &message[at + program.len()..]);
+        let word = after.split(|c: char| !c.is_alphanumeric() && c != '-').next().unwrap_or_default();
+        let begins =
+            before.is_empty() || before.ends_with([' ', '\n', '`', '(']) && !before.ends_with("cargo ");
+        if begins && Remedy::examples().iter().any(|remedy| remedy.arguments()[0] == word) {
+            text.insert_str(at, "cargo ");
+        }
+    }
+    text
 }
 
 /// Quotes a word for a POSIX shell.
@@ -229,6 +235,18 @@ mod tests {
     fn there_is_an_example_of_every_remedy() {
         let kinds: BTreeSet<usize> = Remedy::examples().iter().map(kind).collect();
         assert_eq!(kinds, (0..=25).collect());
+    }
+
+    #[test]
+    fn only_remedies_go_through_cargo_and_only_once() {
+        for remedy in Remedy::examples() {
+            assert_eq!(
+                through_cargo(&format!("{remedy}, `{remedy}`")),
+                format!("cargo {remedy}, `cargo {remedy}`")
+            );
+        }
+        let others = "recoup runs `cargo recoup heal` and ./recoup list";
+        assert_eq!(through_cargo(others), others);
     }
 
     #[test]

@@ -56,12 +56,21 @@ const RULES: &[Rule] = &[
         why: "the engine sees a cluster through the provider's trait alone, and makes no reports",
     },
     Rule {
+        package: "recoup-runner",
+        direct: true,
+        forbidden: &["clap", "indicatif", "recoup-import", "kube", "k8s-openapi", "bollard", "etcd-client"],
+        why: "the runner knows no command line and no terminal, and sees a cluster through the provider's trait alone",
+    },
+    Rule {
         package: "recoup",
         direct: true,
         forbidden: &["kube", "k8s-openapi", "bollard", "etcd-client"],
         why: "the command line sees a cluster through the provider's trait alone",
     },
 ];
+
+/// What a user of the library does not compile.
+const OF_THE_COMMAND: [&str; 4] = ["clap_complete", "clap_mangen", "prometheus", "recoup-import"];
 
 /// The crates of the node agent, each with its allowed dependencies.
 const ON_NODES: &[(&str, &[&str])] = &[
@@ -83,6 +92,9 @@ pub fn check(root: &Path) -> Result<Vec<String>> {
         let why = "every build waits until the node agent is compiled again";
         found.extend(names.iter().map(|name| format!("{package} depends on {name}: {why}")));
     }
+    let library = tree(root, &["--package", "recoup", "--no-default-features"])?;
+    let wrong = OF_THE_COMMAND.iter().filter(|name| library.contains(**name));
+    found.extend(wrong.map(|name| format!("the library depends on {name}: only the feature `command` may")));
     let mut readers = tree(root, &["--workspace", "--invert", "serde-saphyr", "--depth", "1"])?;
     readers.retain(|name| name.starts_with("recoup") && name != "recoup-model");
     let why = "reads YAML by itself: only recoup_model::suite::yaml does";

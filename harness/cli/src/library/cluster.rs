@@ -10,8 +10,7 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    Defaults, Error, Experiment, Fault, Reaper,
-    environment::Environment,
+    Defaults, Error, Experiment, Fault, Reaper, environment,
     worker::{Job, Ready, UndoneSteps, work},
 };
 use crate::output::tell;
@@ -54,18 +53,19 @@ impl Cluster {
     /// # Caveats
     /// It waits until no other test of the crate has a cluster, so a test that asks for two at once waits for ever.
     pub async fn get(profile: &str, reaper: Reaper) -> Result<Cluster, Error> {
-        let mut environment =
-            Environment::read(&Defaults::of_users()).map_err(|error| Error::of_run(&error))?;
-        environment.settings.tries = 1;
-        environment.settings.reaper = Some(Arc::new(move |run| reaper.command(run)));
-        let cancel = environment.settings.cancel.clone();
+        let options = environment::options(&Defaults::of_users(), move |run| reaper.command(run));
+        let mut options = options.map_err(|error| Error::of_run(&error))?;
+        options.settings.tries = 1;
+        // The test itself names the kind configuration, and no suite does.
+        options.consent.host_access = true;
+        let cancel = options.settings.cancel.clone();
         let ((tell_ready, ready), (jobs, queue)) = (oneshot::channel(), mpsc::channel());
         let (tell_ended, ended) = oneshot::channel::<()>();
         let undone = UndoneSteps::default();
         let (wanted, noted) = (profile.to_owned(), Arc::clone(&undone));
         let thread = thread::Builder::new().name("recoup".into()).spawn(move || {
             let _running = tell_ended;
-            work(&environment, &wanted, noted, tell_ready, &queue)
+            work(&options, &wanted, noted, tell_ready, &queue)
         });
         let thread = Some(thread.map_err(|error| Error::of_run(&error.into()))?);
         let worker = Worker { jobs: Some(jobs), abort: cancel.child_token(), undone, ended, thread };

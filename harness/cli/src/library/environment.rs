@@ -4,20 +4,16 @@ use std::{
     env,
     fmt::Display,
     num::NonZeroU32,
-    path::{self, PathBuf},
+    path::{self, Path, PathBuf},
+    process::Command,
     str::FromStr,
     sync::Arc,
-    time::{SystemTime, UNIX_EPOCH},
 };
 
 use anyhow::{Result, anyhow, bail, ensure};
-use recoup_clusters::{
-    existing::{ExistingProvider, KubeconfigOptions},
-    select::ClusterOption,
-};
+use recoup_clusters::{existing::KubeconfigOptions, select::ClusterOption};
 use recoup_engine::{Settings, TRIES};
-
-use super::reaper;
+use recoup_runner::{Consent, Existing, Options, RunnerError, new_seed};
 
 /// What applies where no variable says otherwise.
 #[derive(Clone, Debug)]
@@ -36,28 +32,6 @@ impl Defaults {
     }
 }
 
-/// The options of a run.
-pub struct Environment {
-    pub settings: Settings,
-    pub cluster: ClusterOption,
-    /// The cluster of RECOUP_DISRUPT.
-    pub existing: Option<Existing>,
-    /// RECOUP_BUSY=ignore: the test does not fail if every try was inconclusive because the machine was busy.
-    pub ignore_busy: bool,
-}
-
-/// A cluster that is known by its kubeconfig.
-pub struct Existing {
-    image: Option<String>,
-    node_agent: bool,
-}
-
-impl Existing {
-    pub fn provider(&self) -> ExistingProvider {
-        ExistingProvider::new(kubeconfig(), self.image.clone(), self.node_agent)
-    }
-}
-
 /// How the cluster of RECOUP_DISRUPT is reached.
 pub fn kubeconfig() -> KubeconfigOptions {
     KubeconfigOptions { file: None, context: read("RECOUP_DISRUPT") }
@@ -73,77 +47,87 @@ pub fn baseline() -> Option<PathBuf> {
     read("RECOUP_BASELINE").map(PathBuf::from)
 }
 
-/// Whether suites may run `helm` and `kubectl`.
-pub fn allows_programs() -> Result<bool> {
-    Ok(switch("RECOUP_ALLOW_PROGRAMS")? == Some(true))
-}
-
-/// Whether the kind configurations that suites name may reach into this machine.
-pub fn allows_host_access() -> Result<bool> {
-    Ok(switch("RECOUP_ALLOW_HOST_ACCESS")? == Some(true))
-}
-
 /// Whether this process runs one test of many.
 pub fn is_nextest() -> bool {
     read("NEXTEST_RUN_ID").is_some()
 }
 
-impl Environment {
-    /// # Errors
-    /// If a variable has an invalid value, or contradicts another.
-    pub fn read(defaults: &Defaults) -> Result<Environment> {
-        let cluster = match parse("RECOUP_CLUSTER")?.unwrap_or_default() {
-            // A simulation knows nothing of the user's application.
-            ClusterOption::Auto if !defaults.built_in => ClusterOption::Kind,
-            given => given,
-        };
-        let names = ["RECOUP_DISRUPT", "RECOUP_ADOPT"];
-        let [disrupt, adopt] = names.map(read);
-        ensure!(
-            disrupt.is_none() || adopt.is_none(),
-            "{} name two clusters: set only one",
-            names.join(" and ")
-        );
-        ensure!(
-            disrupt.is_none() || cluster != ClusterOption::Sim,
+/// RECOUP_BUSY=ignore: a test does not fail if every try was inconclusive because the machine was busy.
+pub fn ignores_busy() -> Result<bool> {
+    match read("RECOUP_BUSY").as_deref() {
+        None | Some("fail") => Ok(false),
+        Some("ignore") => Ok(true),
+        Some(other) => bail!("RECOUP_BUSY: {other:?} is neither fail nor ignore"),
+    }
+}
+
+/// What the variables ask of the runner.
+///
+/// # Errors
+/// If a variable has an invalid value, or contradicts another.
+pub fn options(
+    defaults: &Defaults,
+    reaper: impl Fn(&Path) -> Command + Send + Sync + 'static,
+) -> Result<Options> {
+    let cluster = match parse("RECOUP_CLUSTER")?.unwrap_or_default() {
+        // A simulation knows nothing of the user's application.
+        ClusterOption::Auto if !defaults.built_in => ClusterOption::Kind,
+        given => given,
+    };
+    let names = ["RECOUP_DISRUPT", "RECOUP_ADOPT"];
+    let [disrupt, adopt] = names.map(read);
+    ensure!(disrupt.is_none() || adopt.is_none(), "{} name two clusters: set only one", names.join(" and "));
+    let (image, node_agent) = (read("RECOUP_WORKLOAD_IMAGE"), switch("RECOUP_NODE_AGENT")? == Some(true));
+    ensure!(
+        image.is_some() || !node_agent,
+        "RECOUP_NODE_AGENT needs the image of the agents: set RECOUP_WORKLOAD_IMAGE"
+    );
+    let existing = Existing { kubeconfig: kubeconfig(), image, node_agent };
+    let adopt = disrupt.or(adopt);
+    let keep_failed = switch("RECOUP_KEEP_FAILED")? == Some(true);
+    let keep = switch("RECOUP_KEEP")?.unwrap_or(!defaults.built_in) || adopt.is_some();
+    let settings = Settings {
+        // A test may change its directory.
+        runs: path::absolute(read("RECOUP_RUNS").map_or_else(|| defaults.runs.clone(), PathBuf::from))?,
+        seed: parse("RECOUP_SEED")?.unwrap_or_else(new_seed),
+        adopt: adopt.is_some(),
+        ingress_class: read("RECOUP_INGRESS_CLASS"),
+        name: adopt.or_else(|| read("RECOUP_NAME")),
+        version: read("RECOUP_KUBERNETES"),
+        kind_config: read("RECOUP_KIND_CONFIG").map(PathBuf::from),
+        delete: !keep && !keep_failed,
+        keep_failed,
+        tries: match parse::<u32>("RECOUP_RETRIES")? {
+            Some(retries) => retries.saturating_add(1),
+            // The former variable counts the first try too.
+            None => parse("RECOUP_TRIES")?.map_or(TRIES, NonZeroU32::get),
+        },
+        reaper: Some(Arc::new(reaper)),
+        ..Settings::default()
+    };
+    let consent = Consent {
+        driver: driver(),
+        programs: switch("RECOUP_ALLOW_PROGRAMS")? == Some(true),
+        host_access: switch("RECOUP_ALLOW_HOST_ACCESS")? == Some(true),
+        ..Consent::default()
+    };
+    let upgrade_to = read("RECOUP_UPGRADE_TO");
+    Ok(Options { settings, cluster, existing, consent, upgrade_to, ..Options::default() })
+}
+
+/// An error of the runner, with advice that names variables instead of options.
+pub fn reworded(error: RunnerError) -> anyhow::Error {
+    match error {
+        RunnerError::RealAndSimulated(_) => anyhow!(
             "RECOUP_DISRUPT breaks a real cluster, and RECOUP_CLUSTER=sim asks for the simulation: set only one"
-        );
-        let (image, node_agent) = (read("RECOUP_WORKLOAD_IMAGE"), switch("RECOUP_NODE_AGENT")? == Some(true));
-        ensure!(
-            image.is_some() || !node_agent,
-            "RECOUP_NODE_AGENT needs the image of the agents: set RECOUP_WORKLOAD_IMAGE"
-        );
-        let existing = disrupt.is_some().then_some(Existing { image, node_agent });
-        let adopt = disrupt.or(adopt);
-        let keep_failed = switch("RECOUP_KEEP_FAILED")? == Some(true);
-        let keep = switch("RECOUP_KEEP")?.unwrap_or(!defaults.built_in) || adopt.is_some();
-        let new_seed =
-            || SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_secs() % 1_000_000);
-        let settings = Settings {
-            // A test may change its directory.
-            runs: path::absolute(read("RECOUP_RUNS").map_or_else(|| defaults.runs.clone(), PathBuf::from))?,
-            seed: parse("RECOUP_SEED")?.unwrap_or_else(new_seed),
-            adopt: adopt.is_some(),
-            ingress_class: read("RECOUP_INGRESS_CLASS"),
-            name: adopt.or_else(|| read("RECOUP_NAME")),
-            version: read("RECOUP_KUBERNETES"),
-            kind_config: read("RECOUP_KIND_CONFIG").map(PathBuf::from),
-            delete: !keep && !keep_failed,
-            keep_failed,
-            tries: match parse::<u32>("RECOUP_RETRIES")? {
-                Some(retries) => retries.saturating_add(1),
-                // The former variable counts the first try too.
-                None => parse("RECOUP_TRIES")?.map_or(TRIES, NonZeroU32::get),
-            },
-            reaper: Some(Arc::new(reaper::this_program)),
-            ..Settings::default()
-        };
-        let ignore_busy = match read("RECOUP_BUSY").as_deref() {
-            None | Some("fail") => false,
-            Some("ignore") => true,
-            Some(other) => bail!("RECOUP_BUSY: {other:?} is neither fail nor ignore"),
-        };
-        Ok(Environment { settings, cluster, existing, ignore_busy })
+        ),
+        RunnerError::Driver(id, named) => {
+            anyhow!("{id} would run the program {named:?}: if you trust it, name it in RECOUP_DRIVER")
+        }
+        RunnerError::HostAccess(access) => {
+            anyhow!("{access}: if you trust that file, set RECOUP_ALLOW_HOST_ACCESS=1")
+        }
+        other => other.into(),
     }
 }
 

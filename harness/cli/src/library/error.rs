@@ -3,6 +3,7 @@
 use std::fmt;
 
 use super::Outcome;
+use crate::output::with_program;
 
 /// Why a test cannot go on. Its `Debug` is its message, because that is what a failed test prints.
 #[derive(thiserror::Error)]
@@ -58,5 +59,5 @@ pub fn describe(error: &anyhow::Error) -> String {
     let text = crate::exit::explain(error);
     let text = text.strip_prefix("error: ").unwrap_or(&text);
     let text = text.rsplit_once("\n  help: ").map_or(text, |(text, _)| text);
-    recoup_report::printable(&recoup_model::record::credentials::hide_in_urls(text))
+    recoup_report::printable(&recoup_model::record::credentials::hide_in_urls(&with_program(text)))
 }

@@ -1,5 +1,6 @@
 //! recoup in the tests of a crate.
 
+mod active_run;
 mod cluster;
 mod environment;
 mod error;

@@ -11,8 +11,8 @@ use std::{
 
 use anyhow::{Result, ensure};
 
-use super::environment;
-use crate::{exit::Exit, output::tell, reap::watch};
+use super::{environment, error::describe};
+use crate::output::tell;
 
 /// Passes the run's directory to its reaper.
 const REAP: &str = "RECOUP_REAP";
@@ -31,14 +31,14 @@ pub fn reap_if_asked() -> Option<ExitCode> {
 
 fn reap(run: &Path, ready: impl Write) -> Result<()> {
     let drivers: Vec<PathBuf> = environment::driver().into_iter().collect();
-    let exit = watch(run, &environment::kubeconfig(), &drivers, ready)?;
-    ensure!(exit == Exit::Passed, "not everything could be undone");
+    let is_healed = recoup_runner::reap(run, environment::kubeconfig(), &drivers, ready)?;
+    ensure!(is_healed, "not everything could be undone");
     Ok(())
 }
 
 fn exit_code(reaped: Result<()>) -> ExitCode {
     reaped
-        .inspect_err(|error| tell(&format!("error: {error:#}")))
+        .inspect_err(|error| tell(&format!("error: {}", describe(error))))
         .map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
 }
 

@@ -12,10 +12,11 @@ use recoup_model::plan::Plan;
 
 use super::{Defaults, Ended, Live, environment, error::describe, reap_if_asked};
 use crate::{
-    baseline,
-    output::tell,
-    select::{load_files, require_suite_files},
-    terminal::terminal,
+    input::{
+        baseline,
+        select::{load_files, require_suite_files},
+    },
+    output::{tell, terminal::terminal},
 };
 
 /// libtest's exit code for tests that failed.
@@ -87,7 +88,7 @@ fn run(arguments: &Arguments, plans: &[Plan], defaults: &Defaults) -> Result<Exi
     let live = Live::from_env(&selected, defaults)?;
     let warning = live.chosen().ok().and_then(|chosen| chosen.warning());
     if let Ok(chosen) = live.chosen() {
-        tell(&warning.clone().unwrap_or_else(|| format!("cluster: {}, because {}", chosen.kind, chosen.why)));
+        tell(&chosen.to_string());
     }
     *shared.lock().unwrap_or_else(PoisonError::into_inner) = Some(live);
     // The mark must not change what the filters select.

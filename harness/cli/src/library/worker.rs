@@ -10,19 +10,20 @@ use std::{
     time::Duration,
 };
 
-use anyhow::{Result, anyhow};
+use anyhow::Result;
 use recoup_clusters::cluster::kube;
 use recoup_engine::{Listener, RemoteControl};
 use recoup_model::{plan::Plan, record::event::Event};
+use recoup_runner::{Options, Prepared};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::{
     Error, Outcome,
-    environment::Environment,
-    live::{ActiveRun, assign_drivers, choose},
+    active_run::{ActiveRun, choose},
+    environment::reworded,
 };
-use crate::terminal::terminal;
+use crate::output::terminal::terminal;
 
 /// The numbers of the current experiment's steps that were undone on a node.
 pub type UndoneSteps = Arc<Mutex<Vec<u32>>>;
@@ -47,39 +48,43 @@ pub struct Job {
 
 /// Gets the cluster, and runs jobs until their channel is closed. Returns how the run ended.
 pub fn work(
-    environment: &Environment,
+    options: &Options,
     profile: &str,
     undone: UndoneSteps,
     ready: oneshot::Sender<Result<Ready, Error>>,
     jobs: &Receiver<Job>,
 ) -> Result<()> {
     // Sending fails only if the test has stopped waiting.
-    let mut run = match start(environment, profile, undone) {
-        Ok(run) => run,
+    let (mut active, stand_in) = match start(options, profile, undone) {
+        Ok(started) => started,
         Err(error) => {
-            ready.send(Err(Error::Run(format!("{error:#}")))).ok();
+            ready.send(Err(error)).ok();
             return Ok(());
         }
     };
-    let connected = run.runtime.block_on(async {
-        let name = run.session.cluster(profile).await?.fingerprint().cluster.clone();
-        let config = run.provider.client_config(&name).await.map_err(|error| error.to_string());
+    let connected = active.runtime.block_on(async {
+        let name = active.run.cluster(&stand_in).await?.fingerprint().cluster.clone();
+        let config = active.run.provider().client_config(&name).await.map_err(|error| error.to_string());
         anyhow::Ok(Ready { name, config })
     });
     ready.send(connected.map_err(|error| Error::of_run(&error))).ok();
-    for mut job in jobs {
-        let outcome = carry_out(&mut run, &mut job);
+    for job in jobs {
+        let outcome = carry_out(options, &mut active, &job);
         job.outcome.send(outcome).ok();
         drop(job.running);
     }
-    let finished = run.finish(|_| ());
-    terminal().finish();
-    finished
+    active.finish(|_| ())
 }
 
-fn start(environment: &Environment, profile: &str, undone: UndoneSteps) -> Result<ActiveRun> {
-    let chosen = choose(environment, profile)?.map_err(|missing| anyhow!(missing))?;
-    if let Some(warning) = chosen.warning() {
+fn prepare(options: &Options, plan: Plan) -> Result<Prepared, Error> {
+    Ok(options.prepare(vec![plan]).map_err(|error| Error::of_run(&reworded(error)))?.remove(0))
+}
+
+/// The run, and a plan without steps that stands for its cluster.
+fn start(options: &Options, profile: &str, undone: UndoneSteps) -> Result<(ActiveRun, Prepared), Error> {
+    let stand_in = prepare(options, Plan { profile: profile.to_owned(), ..Plan::default() })?;
+    let runner = choose(options, profile).map_err(|error| Error::of_run(&error))?.map_err(Error::Run)?;
+    if let Some(warning) = runner.selected().warning() {
         terminal().say(&warning);
     }
     let listener: Listener = Arc::new(move |record| match record.event {
@@ -87,22 +92,20 @@ fn start(environment: &Environment, profile: &str, undone: UndoneSteps) -> Resul
         Event::Undone { step, .. } => undone.lock().unwrap_or_else(PoisonError::into_inner).push(step),
         _ => {}
     });
-    ActiveRun::start(environment, chosen.kind, &[], listener)
+    Ok((ActiveRun::start(&runner, &[], listener, false).map_err(|error| Error::of_run(&error))?, stand_in))
 }
 
-fn carry_out(run: &mut ActiveRun, job: &mut Job) -> Result<Outcome, Error> {
-    assign_drivers(std::slice::from_mut(&mut job.plan)).map_err(|error| Error::of_run(&error))?;
-    let Job { plan, remote, released, .. } = job;
-    let ActiveRun { session, runtime, provider, dir, .. } = run;
+fn carry_out(options: &Options, active: &mut ActiveRun, job: &Job) -> Result<Outcome, Error> {
+    let (Job { remote, released, .. }, ActiveRun { run, runtime, .. }) = (job, active);
+    let plan = prepare(options, job.plan.clone())?;
     let ran = runtime.block_on(async {
-        if provider.kind().simulated() {
+        if run.provider().kind().simulated() {
             tokio::spawn(stop_the_clock(remote.clone(), released.clone()));
         }
-        let ran = session.run_controlled(plan, remote.clone()).await;
-        ran.inspect_err(|error| session.give_up(plan, error))
+        run.experiment(&plan, Some(remote.clone())).await
     });
     let result = ran.map_err(|error| Error::of_run(&error.into()))?.map_err(Error::Skipped)?;
-    Ok(Outcome { result: Box::new(result), dir: dir.clone() })
+    Ok(Outcome { result: Box::new(result), dir: run.dir().to_owned() })
 }
 
 /// Blocks the simulation's only thread while the test acts: in virtual time, the faults would be over at once.

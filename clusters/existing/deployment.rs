@@ -1,0 +1,93 @@
+//! The manifests of a watch that runs in the cluster.
+
+use std::collections::BTreeMap;
+
+use recoup_model::{hash, suite::yaml};
+use serde_json::{Value, json};
+
+use crate::kubernetes::rights::Rights;
+
+/// The name of its namespace, service account, roles, Deployment, Service and Secret.
+pub const NAME: &str = "recoup-watch";
+/// The port of its metrics.
+pub const PORT: u16 = 9300;
+/// Enough for an undo that waits for the API, in seconds.
+const GRACE: u32 = 180;
+
+/// A watch as a Deployment.
+pub struct WatchDeployment<'a> {
+    /// The image of recoup.
+    pub image: &'a str,
+    /// Its arguments.
+    pub words: Vec<String>,
+    /// The files in `/suites`, by name.
+    pub files: BTreeMap<String, String>,
+    /// Environment variables, which go into a Secret.
+    pub secrets: BTreeMap<&'a str, &'a str>,
+    /// What its experiments need.
+    pub rights: Rights,
+    /// The most that its records take up, in bytes.
+    pub max_size: u64,
+}
+
+impl WatchDeployment<'_> {
+    /// All of its objects as one text, for `kubectl apply`.
+    pub fn manifests(self) -> String {
+        let WatchDeployment { image, words, files, secrets, mut rights, max_size } = self;
+        rights.add(Some(NAME), "configmaps", None, &["get"]);
+        rights.add(Some(NAME), "configmaps", Some("state"), &["patch"]);
+        // Other content gives other pods.
+        let version = hash::stable(0, &json!([files, secrets]).to_string());
+        let mut all = vec![
+            json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": NAME } }),
+            object("v1", "ServiceAccount", NAME, json!({})),
+        ];
+        all.extend(rights.manifests(NAME));
+        all.extend([
+            object("v1", "ConfigMap", "suites", json!({ "data": files })),
+            object("v1", "ConfigMap", "state", json!({})),
+            object("v1", "Secret", NAME, json!({ "stringData": secrets })),
+            object("v1", "Service", NAME, json!({ "spec": { "selector": { "app": NAME }, "ports": [{ "name": "metrics", "port": PORT }] } })),
+            deployment(image, &words, version, max_size),
+        ]);
+        all.iter().map(|manifest| format!("---\n{}", yaml::write(manifest))).collect()
+    }
+}
+
+fn object(version: &str, kind: &str, name: &str, mut fields: Value) -> Value {
+    (fields["apiVersion"], fields["kind"]) = (json!(version), json!(kind));
+    fields["metadata"] = json!({ "name": name, "namespace": NAME });
+    fields
+}
+
+fn deployment(image: &str, words: &[String], version: u64, max_size: u64) -> Value {
+    let container = json!({
+        "name": "watch", "image": image, "args": words,
+        "envFrom": [{ "secretRef": { "name": NAME } }],
+        "ports": [{ "name": "metrics", "containerPort": PORT }],
+        "readinessProbe": { "tcpSocket": { "port": "metrics" } },
+        // No limit of CPU time: throttled probes would look like a slow cluster.
+        "resources": { "requests": { "cpu": "250m", "memory": "100Mi" }, "limits": { "memory": "512Mi" } },
+        "securityContext": { "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": { "drop": ["ALL"] } },
+        "volumeMounts": [{ "name": "suites", "mountPath": "/suites" }, { "name": "runs", "mountPath": "/runs" }],
+    });
+    let annotations = json!({
+        "recoup.dev/configuration": format!("{version:x}"), "prometheus.io/scrape": "true", "prometheus.io/port": PORT.to_string(),
+    });
+    // A pod that exceeds it is evicted, and a round is written before older ones are deleted.
+    let room = format!("{}Mi", max_size.div_ceil(1 << 20) + 100);
+    let pod = json!({
+        "serviceAccountName": NAME, "terminationGracePeriodSeconds": GRACE, "enableServiceLinks": false,
+        "securityContext": { "runAsNonRoot": true, "runAsUser": 65532, "seccompProfile": { "type": "RuntimeDefault" } },
+        "containers": [container],
+        "volumes": [{ "name": "suites", "configMap": { "name": "suites" } }, { "name": "runs", "emptyDir": { "sizeLimit": room } }],
+    });
+    let labels = json!({ "app": NAME });
+    let template = json!({ "metadata": { "labels": labels, "annotations": annotations }, "spec": pod });
+    object(
+        "apps/v1",
+        "Deployment",
+        NAME,
+        json!({ "spec": { "selector": { "matchLabels": labels }, "template": template } }),
+    )
+}

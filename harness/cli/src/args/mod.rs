@@ -1,0 +1,13 @@
+//! The command line.
+
+mod cli;
+pub mod former;
+pub mod gameday;
+pub mod hours;
+mod options;
+#[cfg(test)]
+mod remedy_tests;
+pub mod watch;
+
+pub use cli::*;
+pub use options::{ClusterArgs, RunOptions};

@@ -1,0 +1,321 @@
+//! `recoup accept`: answers a customer's questions with experiments, and writes a bundle that anybody can verify.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    io::{BufRead, BufReader, Write},
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Context, Result};
+use recoup_clusters::{agent::hash, select::ClusterOption};
+use recoup_engine::{EVENTS, reader::read_run};
+use recoup_model::{
+    acceptance::{self, AcceptanceFile, Answered, Product, selects},
+    plan::{Plan, builtin::builtin, from_suite},
+    remedy::Remedy,
+    result::{RunResult, Verdict},
+    suite::yaml::SuiteError,
+};
+use recoup_report::{answers_terminal, html_with_answers, json, junit, readme};
+
+use super::launch;
+use crate::{
+    args,
+    commands::{redact::Redactor, run::run_plans},
+    exit::{CliError, Exit},
+    input::{select::load_files, user_file},
+    output::{print, terminal::terminal},
+};
+
+/// The built-in acceptance files, by name, and the suites that they include.
+const OWN: [(&str, &str); 6] = [
+    ("managed", include_str!("../../../../suites/acceptance/managed.yaml")),
+    ("self-managed", include_str!("../../../../suites/acceptance/self-managed.yaml")),
+    ("provider/steady.yaml", include_str!("../../../../suites/acceptance/provider/steady.yaml")),
+    ("provider/operation.yaml", include_str!("../../../../suites/acceptance/provider/operation.yaml")),
+    ("provider/pods.yaml", include_str!("../../../../suites/acceptance/provider/pods.yaml")),
+    ("provider/applications.yaml", include_str!("../../../../suites/acceptance/provider/applications.yaml")),
+];
+
+/// The checksums of all other files of a bundle.
+pub const SUMS: &str = "SHA256SUMS";
+pub const RESULTS: &str = "results.json";
+/// The acceptance file, as it was used.
+pub const QUESTIONS: &str = "acceptance.yaml";
+
+pub fn accept(args: &args::Accept) -> Result<Exit> {
+    if fs::read_dir(&args.out).is_ok_and(|mut entries| entries.next().is_some()) {
+        let message = format!("{} is not empty", args.out.display());
+        return Err(CliError::new(Exit::Usage, message, "name a new directory with --out").into());
+    }
+    let (text, folder) = read_file(&args.file)?;
+    let file = acceptance::load(&args.file, &text).map_err(|error| {
+        CliError::new(Exit::Usage, error.to_string(), "docs/acceptance.md lists the fields; nothing was run")
+    })?;
+    let known = known_plans(&file, folder.as_deref())?;
+    let plans = choose_plans(&args.file, &file, &known)?;
+    let Product { description, contact, .. } = &file.spec.product;
+    for (field, _) in
+        [("description", description), ("contact", contact)].iter().filter(|(_, one)| one.is_none())
+    {
+        terminal().say(&format!(
+            "warning: {} has no spec.product.{field}, so PRODUCT.yaml will lack a field that CNCF requires",
+            args.file
+        ));
+    }
+    let repeat = args.options.repeat.or(Some(file.spec.repeats));
+    let mut options = launch::options(&args::RunOptions { repeat, ..args.options.clone() });
+    if let Some(driver) = file.spec.driver.as_ref().filter(|_| options.consent.driver.is_none()) {
+        if args.allow_driver {
+            options.consent.driver = Some(folder.unwrap_or_default().join(driver));
+        } else {
+            terminal().say(&format!("the vendor's driver, {driver}, is not used without --allow-driver"));
+        }
+    }
+    options.consent.named_drivers = args.allow_driver && file.spec.driver.is_none();
+    // A simulation that nobody asked for must not answer for a product.
+    if options.cluster == ClusterOption::Auto {
+        options.cluster = ClusterOption::Kind;
+    }
+    options.check()?;
+    // Fail early: the experiments may take an hour.
+    fs::create_dir_all(&args.out).with_context(|| args.out.display().to_string())?;
+    let (runner, plans) = launch::prepare(&args.options, options, plans)?;
+    let (run, _) = run_plans(&runner, &plans, None)?;
+    let (drivers, home) = (runner.options().consent.drivers.allowed(), std::env::var("HOME").ok());
+    let redactor =
+        (!args.keep_names).then(|| Redactor::new(args.options.disrupt.as_deref(), &drivers, home.as_deref()));
+    copy_record(&run.join(EVENTS), &args.out.join(EVENTS), redactor, args.keep_logs)?;
+    let results = write_bundle(&file, &text, &args.out)?;
+    print(&format!("\n{}bundle: {}\n", answers_terminal(&file, &results), args.out.display()))?;
+    exit_of(&file.spec.answer(&results.experiments))
+}
+
+/// Passes only by the answer to a required question: no other answer could have failed the acceptance.
+fn exit_of(answers: &[Answered<'_>]) -> Result<Exit> {
+    let verdict = acceptance::verdict(answers);
+    if verdict != Verdict::Skipped {
+        return Ok(Exit::of_verdict(verdict));
+    }
+    let help = "provide what the questions that are NOT TESTABLE need, or give a question the level `must`";
+    Err(CliError::new(Exit::Inconclusive, "no required question was tested", help).into())
+}
+
+/// Writes the files of a bundle beside its record, and returns its results.
+fn write_bundle(file: &AcceptanceFile, text: &str, out: &Path) -> Result<RunResult> {
+    // Judged again, as `verify` does it.
+    let results = read_run(out, true)?.judged;
+    let mut files = derive_files(file, &results)?;
+    files.push((QUESTIONS, text.to_owned()));
+    for (name, text) in &files {
+        fs::write(out.join(name), text).with_context(|| out.join(name).display().to_string())?;
+    }
+    let sums = sums(out)?.iter().map(|(name, sum)| format!("{sum}  {name}\n")).collect::<String>();
+    fs::write(out.join(SUMS), sums).with_context(|| out.join(SUMS).display().to_string())?;
+    Ok(results)
+}
+
+/// The files of a bundle that are derived from the acceptance file and the record.
+pub fn derive_files(file: &AcceptanceFile, results: &RunResult) -> Result<Vec<(&'static str, String)>> {
+    Ok(vec![
+        ("README.md", readme(file, results)),
+        ("PRODUCT.yaml", product(&file.spec.product)),
+        ("junit_01.xml", junit(results)?),
+        (RESULTS, json(results)?),
+        ("report.html", html_with_answers(results, &file.spec.answer(&results.experiments))),
+        ("fingerprint.json", serde_json::to_string_pretty(&results.clusters)?),
+    ])
+}
+
+/// The text of an acceptance file, and its folder unless the file is built in.
+fn read_file(name: &str) -> Result<(String, Option<PathBuf>)> {
+    if let Some((_, text)) = OWN.iter().find(|(own, _)| *own == name && !own.ends_with(".yaml")) {
+        return Ok(((*text).to_owned(), None));
+    }
+    let text = user_file::read(Path::new(name)).map_err(|error| {
+        if error.is::<SuiteError>() {
+            return error;
+        }
+        let help = "give an acceptance file, or one of recoup's own: managed or self-managed";
+        CliError::new(Exit::Usage, format!("{error:#}"), help).into()
+    })?;
+    Ok((text, Some(Path::new(name).parent().unwrap_or(Path::new("")).to_owned())))
+}
+
+/// All built-in experiments, and those of the suites that the file includes. An included experiment replaces the
+/// built-in one with the same id, so that a vendor can promise different budgets.
+fn known_plans(file: &AcceptanceFile, folder: Option<&Path>) -> Result<Vec<Plan>> {
+    let included = &file.spec.include;
+    let own = if let Some(folder) = folder {
+        load_files(&included.iter().map(|name| folder.join(name)).collect::<Vec<PathBuf>>())?
+    } else {
+        let suites = OWN.iter().filter(|(name, _)| included.iter().any(|wanted| wanted == name));
+        let plans = suites.map(|(name, text)| from_suite::load(name, text));
+        plans.collect::<Result<Vec<_>, _>>()?.concat()
+    };
+    let mut known = builtin()?;
+    known.retain(|plan| own.iter().all(|own| own.id != plan.id));
+    known.extend(own);
+    Ok(known)
+}
+
+/// The experiments that answer the questions, in the order of `known`.
+fn choose_plans(name: &str, file: &AcceptanceFile, known: &[Plan]) -> Result<Vec<Plan>, CliError> {
+    let wanted: BTreeSet<&String> = file.spec.questions.iter().flat_map(|one| &one.experiments).collect();
+    if let Some(unknown) = wanted.iter().find(|one| !known.iter().any(|plan| selects(one, &plan.id))) {
+        let message = format!("{name}: there is no experiment {unknown:?}");
+        let help =
+            format!("`{}` lists the built-in ones; list your own suite files under `include`", Remedy::List);
+        return Err(CliError::new(Exit::Usage, message, help));
+    }
+    let chosen = known.iter().filter(|plan| wanted.iter().any(|one| selects(one, &plan.id)));
+    Ok(chosen.cloned().collect())
+}
+
+/// Copies a record. With a redactor, names and addresses are replaced, and messages about other people's namespaces are
+/// left out.
+fn copy_record(from: &Path, to: &Path, mut redactor: Option<Redactor>, keep_logs: bool) -> Result<()> {
+    let context = || format!("{} to {}", from.display(), to.display());
+    let mut copy = || -> std::io::Result<()> {
+        let lines = BufReader::new(zstd::Decoder::new(fs::File::open(from)?)?).lines();
+        let mut writer = zstd::Encoder::new(fs::File::create(to)?, 0)?;
+        for line in lines {
+            let line = line?;
+            match &mut redactor {
+                _ if !keep_logs && line.contains(r#""event":"diagnosed""#) => {}
+                // Most lines are samples without any text.
+                Some(redactor) if line.contains('"') => {
+                    if !line.contains(r#""event":"clusterProgress""#) {
+                        writeln!(writer, "{}", redactor.redact(&line))?;
+                    }
+                }
+                _ => writeln!(writer, "{line}")?,
+            }
+        }
+        writer.finish()?.sync_all()
+    };
+    copy().with_context(context)
+}
+
+fn product(product: &Product) -> String {
+    let fields = [
+        ("vendor", Some(&product.vendor)),
+        ("name", Some(&product.name)),
+        ("version", Some(&product.version)),
+        ("website_url", Some(&product.website)),
+        ("documentation_url", Some(&product.documentation)),
+        ("type", Some(&product.kind)),
+        ("description", product.description.as_ref()),
+        ("contact_email_address", product.contact.as_ref()),
+    ];
+    // A JSON string is also a valid YAML string.
+    let lines =
+        fields.map(|(name, value)| value.map(|value| format!("{name}: {}\n", serde_json::json!(value))));
+    lines.into_iter().flatten().collect()
+}
+
+/// The checksums of a bundle's files, by name.
+pub fn sums(dir: &Path) -> Result<BTreeMap<String, String>> {
+    let mut sums = BTreeMap::new();
+    for entry in fs::read_dir(dir).with_context(|| dir.display().to_string())? {
+        let path = entry?.path();
+        let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        if name != SUMS {
+            // A bundle has no directories.
+            let content =
+                if path.is_dir() { Vec::new() } else { fs::read(&path).with_context(|| name.clone())? };
+            sums.insert(name, hash(&content));
+        }
+    }
+    Ok(sums)
+}
+
+#[cfg(test)]
+mod tests {
+    use recoup_model::suite::Assertion;
+
+    use super::*;
+
+    #[test]
+    fn built_in_acceptance_files_cover_all_experiments_of_their_kind() {
+        for (name, kind) in [("self-managed", ""), ("managed", "provider/")] {
+            let (text, _) = read_file(name).unwrap();
+            let file = acceptance::load(name, &text).unwrap();
+            let known = known_plans(&file, None).unwrap();
+            let chosen = choose_plans(name, &file, &known).unwrap();
+            let mut left = known.iter().filter(|plan| plan.id.starts_with(kind) && !chosen.contains(plan));
+            assert_eq!(left.next().map(|plan| &plan.id), None, "{name}");
+        }
+    }
+
+    #[test]
+    fn the_question_about_metrics_is_answered_by_experiments_that_check_them() {
+        let (text, _) = read_file("self-managed").unwrap();
+        let mut file = acceptance::load("x", &text).unwrap();
+        file.spec.questions.retain(|one| one.question.contains("metrics"));
+        let chosen = choose_plans("x", &file, &known_plans(&file, None).unwrap()).unwrap();
+        let checks = |plan: &Plan| plan.assertions.iter().any(|one| matches!(one, Assertion::MetricMoves(_)));
+        assert!(!chosen.is_empty() && chosen.iter().all(checks));
+    }
+
+    #[test]
+    fn product_yaml_has_the_fields_that_cncf_requires() {
+        let required =
+            "vendor name version website_url documentation_url type description contact_email_address";
+        for name in ["self-managed", "managed"] {
+            let file = acceptance::load(name, &read_file(name).unwrap().0).unwrap();
+            let text = product(&file.spec.product);
+            let keys: Vec<&str> = text.lines().filter_map(|line| line.split(':').next()).collect();
+            assert_eq!(keys.join(" "), required);
+            assert!(text.ends_with("contact_email_address: \"kubernetes@example.com\"\n"), "{text}");
+        }
+    }
+
+    #[test]
+    fn logs_stay_out_of_a_bundle_unless_they_are_asked_for() {
+        use recoup_model::{
+            record::event::{Event, Record},
+            result::Diagnostics,
+            time::Offset,
+        };
+        let (at, moment) = (Offset(0), "private".to_owned());
+        let diagnostics = Box::new(Diagnostics {
+            folder: String::new(),
+            around: at,
+            moment,
+            excerpts: Vec::new(),
+            missing: Vec::new(),
+        });
+        let line = Record { at, event: Event::Diagnosed { diagnostics } }.to_json().unwrap();
+        let folder = tempfile::tempdir().unwrap();
+        let [from, to] = ["from", "to"].map(|name| folder.path().join(name));
+        fs::write(&from, zstd::encode_all(&line[..], 0).unwrap()).unwrap();
+        for keep_logs in [false, true] {
+            copy_record(&from, &to, None, keep_logs).unwrap();
+            let copied = String::from_utf8(zstd::decode_all(fs::File::open(&to).unwrap()).unwrap()).unwrap();
+            assert_eq!(copied.contains("private"), keep_logs);
+        }
+    }
+
+    #[test]
+    fn the_example_in_the_documentation_is_valid() {
+        let guide = include_str!("../../../../docs/acceptance.md");
+        let example = guide.split("```yaml\n").nth(1).unwrap().split("```").next().unwrap();
+        acceptance::load("docs/acceptance.md", example).unwrap_or_else(|error| panic!("{error}"));
+    }
+
+    #[test]
+    fn an_included_experiment_replaces_the_built_in_one() {
+        let folder = tempfile::tempdir().unwrap();
+        let suite = include_str!("../../../../suites/workload/kill.yaml").replace("max: 5s", "max: 9s");
+        fs::write(folder.path().join("kill.yaml"), suite).unwrap();
+        let (text, _) = read_file("self-managed").unwrap();
+        let mut file = acceptance::load("x", &text).unwrap();
+        file.spec.include = vec!["kill.yaml".to_owned()];
+        let (known, before) = (known_plans(&file, Some(folder.path())).unwrap(), builtin().unwrap());
+        assert_eq!(known.len(), before.len());
+        let new = known.iter().filter(|plan| !before.contains(plan)).map(|plan| plan.id.as_str());
+        assert_eq!(new.collect::<Vec<_>>(), ["workload/kill/one", "workload/kill/half"]);
+    }
+}

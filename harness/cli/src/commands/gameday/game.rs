@@ -1,0 +1,267 @@
+//! The game, from the draw to the debrief. Until it is over, nothing is printed that names the scenario.
+
+use std::{
+    fs::{self, OpenOptions},
+    io::Write,
+    os::unix::fs::OpenOptionsExt,
+    path::{Path, PathBuf},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+    },
+};
+
+use anyhow::{Context, Result, bail};
+use recoup_clusters::kubernetes::patch_as_kubectl;
+use recoup_engine::{
+    Listener, RemoteControl, recorder::Recorder, requirements::cluster_lacks, signals::Signals,
+};
+use recoup_model::{
+    faults::Step,
+    plan::Plan,
+    random::mixed,
+    record::event::{Event, Phase},
+    remedy::Remedy,
+    result::RemarkKind,
+    suite::GameDay,
+    time::Offset,
+};
+use recoup_report::{debrief_text, stopwatch};
+use recoup_runner::{Prepared, Run, Runner};
+
+use super::{
+    channel::{Answer, Request, Server},
+    scenarios,
+};
+use crate::{
+    args::gameday::Start,
+    commands::launch,
+    exit::{CliError, Exit},
+    output::{
+        print,
+        terminal::{say, terminal},
+    },
+};
+
+const KUBECONFIG: &str = "gameday.kubeconfig";
+
+pub fn start(args: &Start) -> Result<Exit> {
+    let options = launch::options(&args.options.without_repeats()?);
+    patch_as_kubectl();
+    let (runner, mut plans) =
+        launch::prepare(&args.options, options, scenarios::select(&args.scenarios, args.limit)?)?;
+    if runner.selected().kind.simulated() {
+        let help = format!("`{}` shows what is missing for one", Remedy::Doctor);
+        bail!(CliError::new(Exit::NoCluster, "a game day needs a real cluster", help));
+    }
+    let seed = runner.options().settings.seed;
+    scenarios::shuffle(&mut plans, seed);
+    // The run's seed is part of its name, which the cluster's lock shows.
+    let runner = runner.with_seed(mixed(seed) % 1_000_000);
+    runner.block_on(say, async |signals| play(&runner, &plans, &signals, seed).await)?
+}
+
+/// What the record tells the game.
+#[derive(Default)]
+struct Progress {
+    is_connected: AtomicBool,
+    /// When the latest fault took effect, as an [`Offset`].
+    fault: AtomicU64,
+    /// The faults are being undone.
+    is_over: AtomicBool,
+}
+
+fn listener(progress: Arc<Progress>) -> Listener {
+    Arc::new(move |record| {
+        let end = |why: &str| {
+            if !progress.is_over.swap(true, Relaxed) {
+                terminal().say(&format!("{why}; recoup undoes what is left, and writes the debrief"));
+            }
+        };
+        match &record.event {
+            Event::ClusterProgress { message } | Event::Note { message }
+                if !progress.is_connected.load(Relaxed) =>
+            {
+                terminal().say(message)
+            }
+            Event::ClusterReady { .. } if !progress.is_connected.swap(true, Relaxed) => {
+                terminal().say("the cluster is ready; recoup measures it undisturbed");
+            }
+            Event::Injected { .. } | Event::DeletionAnswered { .. } => {
+                progress.fault.store(record.at.0, Relaxed)
+            }
+            Event::Remarked { kind: RemarkKind::Mended, .. } => {
+                end("MENDED: the users are served, and the cluster is healthy")
+            }
+            Event::Remarked { kind: RemarkKind::Stopped, .. } => end("the game is stopped"),
+            Event::Undone { .. } | Event::PhaseStarted { phase: Phase::Recovery } => end("the game is over"),
+            _ => {}
+        }
+    })
+}
+
+async fn play(runner: &Runner, plans: &[Prepared], signals: &Signals, seed: u64) -> Result<Exit> {
+    let settings = &runner.options().settings;
+    let server = Server::open(&settings.runs)?;
+    let remote = RemoteControl { abort: settings.cancel.child_token(), ..RemoteControl::default() };
+    let (progress, kubeconfig) = (Arc::new(Progress::default()), settings.runs.join(KUBECONFIG));
+    let mut run = runner.start(&[], listener(Arc::clone(&progress)), Some(signals))?;
+    let dir = run.dir().to_owned();
+    let mut referee = Referee { recorder: run.recorder(), remote: remote.clone(), progress, hints: 0 };
+    let scenario = OnceLock::new();
+    let playing = async {
+        let (plan, cluster) = draw(&mut run, plans).await?;
+        let access = match run.provider().kubeconfig(&cluster).await? {
+            Some(text) => format!("export KUBECONFIG={}", write_private(&kubeconfig, &text)?.display()),
+            None => format!("your own kubeconfig for the cluster {cluster}"),
+        };
+        let told = scenario.get_or_init(|| plan.gameday.clone().unwrap_or_default());
+        let briefing = async {
+            remote.injected.cancelled().await;
+            terminal().say(&brief(plan, told, &access));
+            std::future::pending().await
+        };
+        tokio::select! {
+            ran = run.experiment(plan, Some(remote.clone())) => anyhow::Ok(ran.map(drop)?),
+            never = briefing => never,
+        }
+    };
+    let played = tokio::select! {
+        played = playing => played,
+        () = server.serve(|request| referee.answer(request, scenario.get())) => Ok(()),
+    };
+    drop(server);
+    fs::remove_file(&kubeconfig).ok();
+    let mut finished = run.finish().await;
+    let run = finished.recorded.take();
+    let ended = finished.tear_down(say, launch::name_kept).await;
+    terminal().finish();
+    for result in run.iter().flat_map(|run| &run.experiments) {
+        let mut text = result.debrief.as_ref().map_or_else(
+            || format!("{}  there was no game\n", result.verdict),
+            |debrief| debrief_text(result.verdict, debrief),
+        );
+        text.extend(result.reasons.iter().map(|reason| format!("  {reason}\n")));
+        print(&format!(
+            "{text}scenario {}, seed {seed}\ndebrief: {}\n",
+            result.id,
+            dir.join("report.html").display()
+        ))?;
+    }
+    let verdict = ended?.verdict();
+    played?;
+    Ok(Exit::of_verdict(verdict))
+}
+
+/// The first scenario that its cluster has everything for, and that cluster's name.
+async fn draw<'a>(run: &mut Run, plans: &'a [Prepared]) -> Result<(&'a Prepared, String)> {
+    let mut lacking = std::collections::BTreeSet::new();
+    for plan in plans {
+        let cluster = run.cluster(plan).await?;
+        let lacks = cluster_lacks(plan, &*cluster);
+        if lacks.is_empty() {
+            return Ok((plan, cluster.fingerprint().cluster.clone()));
+        }
+        lacking.extend(lacks);
+    }
+    let message = format!("no scenario can run on this cluster: {}", Vec::from_iter(lacking).join("; "));
+    bail!(CliError::new(Exit::Inconclusive, message, "provide that, or use a practice cluster"))
+}
+
+/// Writes a file that only its owner can read, and returns its full path.
+fn write_private(path: &Path, text: &str) -> Result<PathBuf> {
+    let file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path);
+    file.and_then(|mut file| file.write_all(text.as_bytes()))
+        .and_then(|()| path.canonicalize())
+        .with_context(|| path.display().to_string())
+}
+
+/// What the team is told.
+fn brief(plan: &Plan, scenario: &GameDay, access: &str) -> String {
+    let limit = plan.steps.iter().filter_map(Step::duration).max().unwrap_or_default();
+    let note = |word: &str| Remedy::GameNote(word.to_owned());
+    let lines = [
+        ("symptom", scenario.symptom.clone()),
+        ("access", access.to_owned()),
+        ("time limit", stopwatch(limit.0)),
+        ("notes", format!("{} TEXT; {} TEXT", note("noticed"), note("diagnosed"))),
+        ("a hint", Remedy::GameHint.to_string()),
+        ("give up", Remedy::GameStop.to_string()),
+    ];
+    lines
+        .iter()
+        .fold("THE GAME BEGINS".to_owned(), |text, (name, value)| format!("{text}\n  {name:<11} {value}"))
+}
+
+/// Answers the other commands.
+struct Referee {
+    recorder: Recorder,
+    remote: RemoteControl,
+    progress: Arc<Progress>,
+    /// The number of hints that were given.
+    hints: usize,
+}
+
+impl Referee {
+    fn answer(&mut self, request: Request, scenario: Option<&GameDay>) -> Answer {
+        let begun = scenario.filter(|_| self.remote.injected.is_cancelled());
+        let Some(scenario) = begun else {
+            return Err("the game has not begun; Ctrl-C ends its preparation".to_owned());
+        };
+        if self.progress.is_over.load(Relaxed) {
+            return Err("the game is over".to_owned());
+        }
+        let time = stopwatch(self.recorder.clock().now().since(Offset(self.progress.fault.load(Relaxed))));
+        let (kind, text) = match request {
+            Request::Note(text) => kind_of(&text),
+            Request::Stop => (RemarkKind::Stopped, String::new()),
+            Request::Hint => {
+                let Some(hint) = scenario.hints.get(self.hints) else {
+                    return Ok(format!("{time}  there is no further hint"));
+                };
+                self.hints += 1;
+                (RemarkKind::Hint, hint.clone())
+            }
+        };
+        let line = format!("{time}  {kind}{}{text}", if text.is_empty() { "" } else { ": " });
+        terminal().say(&line);
+        self.recorder.record(Event::Remarked { kind, text });
+        if kind == RemarkKind::Stopped {
+            self.remote.undo.cancel();
+        }
+        Ok(line)
+    }
+}
+
+/// The kind of a note by its first word, and its other words.
+fn kind_of(note: &str) -> (RemarkKind, String) {
+    let note = note.trim();
+    let (first, rest) = note.split_once([' ', ':', ',']).unwrap_or((note, ""));
+    let kind = [RemarkKind::Noticed, RemarkKind::Diagnosed]
+        .into_iter()
+        .find(|kind| first.eq_ignore_ascii_case(&kind.to_string()));
+    kind.map_or((RemarkKind::Note, note.to_owned()), |kind| (kind, rest.trim().to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_word_of_a_note_is_its_kind() {
+        assert_eq!(kind_of("Diagnosed: no endpoints"), (RemarkKind::Diagnosed, "no endpoints".to_owned()));
+        assert_eq!(kind_of("noticed"), (RemarkKind::Noticed, String::new()));
+        assert_eq!(kind_of("we noticed nothing"), (RemarkKind::Note, "we noticed nothing".to_owned()));
+    }
+
+    #[test]
+    fn the_briefing_names_nothing_of_the_scenario_but_its_symptom() {
+        for plan in scenarios::select(&[], None).unwrap() {
+            let scenario = plan.gameday.clone().unwrap();
+            let text = brief(&plan, &scenario, "access");
+            assert!(text.contains(&scenario.symptom) && text.contains("30:00"), "{text}");
+            let mut secrets = scenario.hints.iter().chain([&scenario.cause, &scenario.repair, &plan.id]);
+            assert!(secrets.all(|secret| !text.contains(secret)), "{text}");
+        }
+    }
+}

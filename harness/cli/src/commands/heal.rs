@@ -1,0 +1,93 @@
+//! `recoup heal`: undoes what killed runs have left on clusters.
+
+use std::env;
+
+use anyhow::{Context, Result};
+use recoup_clusters::{
+    ClusterError,
+    driver::{self, Drivers},
+};
+use recoup_engine::{EngineError, heal::heal as heal_clusters, runtime, undo_log};
+use recoup_model::{
+    cluster::topology::ProviderKind,
+    remedy::{Remedy, quoted},
+};
+use recoup_runner::{Existing, provider};
+
+use crate::{
+    args,
+    exit::{CliError, Exit},
+    output::advise,
+};
+
+pub fn heal(args: &args::Heal) -> Result<Exit> {
+    let drivers = Drivers::default();
+    for driver in &args.driver {
+        drivers.allow(driver).with_context(|| driver.display().to_string())?;
+    }
+    let runs = &args.runs.dir;
+    let runtime = runtime::real_time()?;
+    let (mut text, mut left) = (String::new(), 0);
+    let (mut found_nothing, mut all_checked) = (true, true);
+    let mut unreadable = Vec::new();
+    let (image, node_agent) = (args.workload_image.clone(), args.workload_image.is_some());
+    let existing = Existing { kubeconfig: args.reached.options(), image, node_agent };
+    for kind in [ProviderKind::Kind, ProviderKind::Sim, ProviderKind::Existing] {
+        let healing = async { heal_clusters(runs, &*provider(kind, &existing, &drivers)).await };
+        let report = match runtime.block_on(healing) {
+            Ok(report) => report,
+            // Without Docker, only the undo logs show what is left.
+            Err(EngineError::Cluster(error @ ClusterError::Missing { .. })) => {
+                let found = undo_log::find(runs)?;
+                let clusters = found.unhealed.iter().flat_map(|(_, undo_log)| undo_log.open_clusters());
+                left += clusters.filter(|(of, _)| *of == kind).count();
+                text += &format!("{kind} clusters were not checked: {error}\n");
+                all_checked = false;
+                continue;
+            }
+            Err(error) => return Err(error.into()),
+        };
+        found_nothing &= report.healed.is_empty() && report.in_use.is_empty();
+        for healed in &report.healed {
+            left += usize::from(healed.outcome.is_err());
+            text += &format!("{}: {healed}\n", healed.run);
+        }
+        all_checked &= report.unchecked.is_empty();
+        text.extend(report.unchecked.iter().map(|why| format!("not checked: {why}\n")));
+        text.extend(report.in_use.iter().map(|why| format!("left alone: {why}\n")));
+        // The undo logs are the same for every provider.
+        unreadable = report.unreadable;
+    }
+    for undo_log in &unreadable {
+        let clusters: Vec<&str> = undo_log.affected_clusters.iter().map(|(_, cluster)| &**cluster).collect();
+        let what = if clusters.is_empty() {
+            "ignored, because it lists nothing to undo".to_owned()
+        } else {
+            left += 1;
+            format!("it may list undos for {}", clusters.join(", "))
+        };
+        text += &format!("{what}: {}\n", undo_log.why);
+    }
+    if found_nothing && left == 0 {
+        let clusters = if all_checked { ", on the clusters and" } else { "" };
+        text += &format!("nothing is left to undo{clusters} in {}\n", runs.display());
+    }
+    advise(&text)?;
+    if left == 0 {
+        return Ok(Exit::Passed);
+    }
+    let message = format!("{left} things could not be undone");
+    let again = Remedy::Heal(Some(runs.clone()));
+    let help = again_with(&drivers.refused())
+        .unwrap_or_else(|| format!("fix the problems above, then run `{again}` again"));
+    Err(CliError::new(Exit::Unhealed, message, help).into())
+}
+
+/// How to heal again with the drivers that this process has refused to run; none if there are none.
+fn again_with(refused: &[String]) -> Option<String> {
+    let given = env::args_os().map(|word| quoted(&word.to_string_lossy()));
+    let words = given.skip_while(|word| word != "heal").skip(1);
+    let words: Vec<String> = words.chain(refused.iter().map(|path| driver::option(path))).collect();
+    let again = format!("{} {}", Remedy::Heal(None), words.join(" "));
+    (!refused.is_empty()).then(|| format!("if you trust the programs above, run `{again}`"))
+}

@@ -1,0 +1,44 @@
+//! `recoup import`: translates a file of another tool into a suite.
+
+use anyhow::{Result, bail};
+use recoup_import::{Options, translate};
+use recoup_model::figure::count;
+
+use crate::{
+    args,
+    exit::{CliError, Exit},
+    input::user_file,
+    output::{print, tell},
+};
+
+pub fn import(args: &args::Import) -> Result<Exit> {
+    let (file, text) = (args.file.display().to_string(), user_file::read(&args.file)?);
+    let suite_file = args.out.as_ref().map_or("SUITE".into(), |out| out.display().to_string());
+    let translation =
+        translate(&file, &text, &Options { values: args.set.iter().cloned().collect(), suite_file });
+    let help = "docs/import.md lists what is translated";
+    let translation = translation.map_err(|error| CliError::new(Exit::Usage, error.to_string(), help))?;
+    for part in &translation.untranslated {
+        tell(&format!("NOT TRANSLATED  {file}, {part}"));
+    }
+    if translation.experiments == 0 {
+        bail!(CliError::new(
+            Exit::Usage,
+            format!("{file}: no experiment for {} is translated", translation.tool),
+            help
+        ));
+    }
+    match &args.out {
+        Some(out) => user_file::create(out, &translation.suite, "name a new file; nothing was written")?,
+        None => print(&translation.suite)?,
+    }
+    let translated =
+        format!("{} of {} translated", count(translation.experiments, "experiment"), translation.tool);
+    Ok(if translation.untranslated.is_empty() {
+        tell(&format!("{translated}; comments say where the meaning differs"));
+        Exit::Passed
+    } else {
+        tell(&format!("{translated}, and {} left out", count(translation.untranslated.len(), "part")));
+        Exit::Inconclusive
+    })
+}

@@ -1,0 +1,146 @@
+//! From the options of a command to its runner.
+
+use std::sync::Arc;
+
+use anyhow::{Context, Result};
+use recoup_clusters::{Discarded, existing::KubeconfigOptions};
+use recoup_engine::{Settings, TRIES};
+use recoup_model::{
+    plan::Plan,
+    remedy::{Remedy, RunOn},
+};
+use recoup_runner::{Consent, Existing, Options, Prepared, Runner, new_seed};
+
+use super::reap;
+use crate::{
+    args,
+    exit::{CliError, Exit},
+    output::terminal::say,
+};
+
+/// What the command line asks of the runner.
+pub fn options(args: &args::RunOptions) -> Options {
+    // With --repeat, the next trial follows anyway.
+    let default_tries = if args.repeat.is_some_and(|times| times > 1) { 1 } else { TRIES };
+    let kubeconfig = KubeconfigOptions { file: args.kubeconfig.clone(), context: args.disrupt.clone() };
+    let existing = Existing {
+        kubeconfig: kubeconfig.clone(),
+        image: args.workload_image.clone(),
+        node_agent: args.node_agent,
+    };
+    let consent = Consent {
+        driver: args.driver.clone(),
+        programs: args.allow_programs,
+        host_access: args.allow_host_access,
+        ..Consent::default()
+    };
+    let drivers = consent.drivers.clone();
+    let settings = Settings {
+        runs: args.runs.dir.clone(),
+        seed: args.seed.unwrap_or_else(new_seed),
+        name: args.disrupt.clone().or_else(|| args.adopt.clone()).or_else(|| args.creation.name.clone()),
+        kind_config: args.kind_config.file.clone(),
+        image: args.creation.image.clone(),
+        version: args.creation.kubernetes.clone(),
+        adopt: args.adopt.is_some() || args.disrupt.is_some(),
+        ingress_class: args.ingress_class.clone(),
+        delete: args.delete,
+        keep_failed: args.keep_failed,
+        tries: args.retries.map_or(default_tries, |retries| retries + 1),
+        reaper: Some(Arc::new(move |dir| reap::command(dir, &kubeconfig, &drivers))),
+        ..Settings::default()
+    };
+    Options {
+        settings,
+        cluster: args.cluster,
+        existing,
+        consent,
+        profile: args.profile.clone(),
+        upgrade_to: args.upgrade_to.clone(),
+        setup: args.setup.clone(),
+        repeat: args.repeat,
+        fail_fast: args.fail_fast,
+    }
+}
+
+/// Prepares the plans, and says which provider is used. Changes nothing.
+pub fn prepare(
+    args: &args::RunOptions,
+    options: Options,
+    plans: Vec<Plan>,
+) -> Result<(Runner, Vec<Prepared>)> {
+    let plans = options.schedule(plans)?;
+    let runner = Runner::choose(options, &plans.first().context("there is no experiment")?.profile)?;
+    say(&runner.selected().to_string());
+    if runner.selected().kind.simulated() {
+        refuse_real_options(args.adopt.as_ref(), &args.creation, &Remedy::Run(RunOn::Kind))?;
+    }
+    Ok((runner, plans))
+}
+
+/// Rejects options that do not apply to a simulated cluster.
+pub fn refuse_real_options(
+    adopt: Option<&String>,
+    creation: &args::ClusterArgs,
+    instead: &Remedy,
+) -> Result<(), CliError> {
+    if adopt.or(creation.image.as_ref()).or(creation.kubernetes.as_ref()).is_none() {
+        return Ok(());
+    }
+    let message = "--adopt, --image and --kubernetes need a real cluster";
+    Err(CliError::new(Exit::Usage, message, format!("leave them out, or use `{instead}`")))
+}
+
+/// Names a cluster that the run has created, if it is kept.
+pub fn name_kept(name: &str, what: Discarded) {
+    if what == Discarded::Complete {
+        say(&format!(
+            "cluster {name} is kept for the next run; to delete it: {}",
+            Remedy::cluster_down(name)
+        ));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use clap::Parser;
+    use recoup_model::plan::{builtin::builtin, from_suite::load};
+
+    use super::*;
+
+    fn of_run(words: &[&str]) -> Options {
+        let parsed = args::Cli::parse_from([&["recoup", "run"], words].concat());
+        let args::Command::Run(run) = parsed.command else { panic!("{parsed:?}") };
+        options(&run.options)
+    }
+
+    #[test]
+    fn trials_come_in_rounds_within_a_profile() {
+        let known = builtin().unwrap().remove(0);
+        let plans = [("a", "ha"), ("c", "single"), ("b", "ha")];
+        let plans =
+            plans.map(|(id, profile)| Plan { id: id.into(), profile: profile.into(), ..known.clone() });
+        let rounds = of_run(&["--repeat", "2"]).schedule(plans.into()).unwrap();
+        let trials: Vec<String> = rounds.iter().map(|plan| format!("{}{}", plan.id, plan.trial)).collect();
+        assert_eq!(trials, ["a1", "b1", "a2", "b2", "c1", "c2"]);
+    }
+
+    #[test]
+    fn the_reaper_inherits_the_drivers_that_the_run_may_use() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let driver = file.path().canonicalize().unwrap();
+        let suite = "apiVersion: recoup/v1\nkind: Experiment\nmetadata: {name: a/b}\nspec:\n  hypothesis: h\n  \
+            profile: ha\n  assertions: [{gap: {of: api/read/lb/reused, max: 5s}}]\n  \
+            variants: [{name: default, steps: [{operation: {name: x, driver: PATH}}]}]\n";
+        let plans = || load("x.yaml", &suite.replace("PATH", driver.to_str().unwrap())).unwrap();
+        let mut options = of_run(&[]);
+        options.consent.named_drivers = true;
+        options.prepare(plans()).unwrap();
+        let command = options.settings.reaper.unwrap()(Path::new("run"));
+        let parsed = args::Cli::parse_from(std::iter::once(command.get_program()).chain(command.get_args()));
+        let args::Command::Reap(reap) = parsed.command else { panic!("{parsed:?}") };
+        assert_eq!(reap.driver, [driver]);
+    }
+}

@@ -1,0 +1,285 @@
+//! `recoup observe`: measures the availability of an existing cluster without injecting faults.
+
+mod observed_command;
+
+use std::{path::Path, sync::Arc, time::Duration};
+
+use anyhow::{Context, Result};
+use recoup_clusters::existing::{self, KubeconfigOptions, ObservationOptions, Observed};
+use recoup_engine::{EngineError, observe, recorder::Recorder, runtime::real_time, signals::Signals};
+use recoup_model::{
+    cluster::observation::Observation,
+    plan::Plan,
+    probes::{Rate, Stream},
+    record::{credentials::hide_in_urls, event::Event},
+    result::Verdict,
+    streams::{self, Streams},
+    suite::{Assertion, Gap, Pattern, yaml},
+    time::Span,
+};
+use recoup_report::{observation, write_all};
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use self::observed_command::Shortfall;
+use crate::{
+    args,
+    exit::{CliError, Exit},
+    input::user_file,
+    output::{
+        metrics::{self, Metrics, StreamMetrics},
+        print, progress,
+        terminal::terminal,
+    },
+};
+
+/// The experiment's name in record and reports.
+const ID: &str = "observe";
+/// The streams of every budget that names none: API requests to the address in the kubeconfig.
+const THROUGH_KUBECONFIG: &str = "api/*/lb/*";
+/// Its further streams, which exist if the command line asks for them.
+const ON_REQUEST: [&str; 2] = ["url/*", "workload/service/*"];
+
+/// Observes until the duration has elapsed, the command has exited, or a signal (such as Ctrl-C) arrives.
+pub fn observe(args: &args::Observe) -> Result<Exit> {
+    if args.period < SHORTEST_PERIOD || args.timeout.0.is_zero() {
+        let (period, timeout) = (args.period.written(), args.timeout.written());
+        let message = format!("--period {period} or --timeout {timeout} is too short");
+        let help = format!("the period must be at least {SHORTEST_PERIOD}, and the timeout longer than 0 s");
+        return Err(CliError::new(Exit::Usage, message, help).into());
+    }
+    if let Some(length) = args.duration.filter(|length| *length < args.period) {
+        let message = format!("--for {} ends before every stream has sent a request", length.written());
+        let help = format!("observe for at least one --period, which is {}", args.period);
+        return Err(CliError::new(Exit::Usage, message, help).into());
+    }
+    let mut budgets = args.max_outage.iter().map(|text| budget(text)).collect::<Result<Vec<_>>>()?;
+    if let Some(file) = &args.budgets {
+        budgets.extend(read_budgets(file)?);
+    }
+    let mut declared = Streams::new();
+    for file in &args.streams {
+        streams::load(&file.display().to_string(), &user_file::read(file)?, &mut declared)?;
+    }
+    if args.allow_programs {
+        streams::allow_commands(&mut declared);
+    }
+    let is_web =
+        |url: &&String| ["http://", "https://"].iter().any(|web| url.to_lowercase().starts_with(web));
+    if let Some(number) = args.url.iter().position(|url| !is_web(&url)) {
+        // Without its scheme, the password in it cannot be told from the rest.
+        let message = format!("--url number {} does not begin with http:// or https://", number + 1);
+        return Err(
+            CliError::new(Exit::Usage, message, "write it as in https://shop.example.com/healthz").into()
+        );
+    }
+    if let Some(program) = args.command.first() {
+        observed_command::check_exists(program)?;
+    }
+    let runtime = real_time()?;
+    let ended = runtime.block_on(observe_until_over(args, declared, &budgets));
+    runtime.shutdown_background();
+    ended
+}
+
+async fn observe_until_over(args: &args::Observe, declared: Streams, budgets: &[Budget]) -> Result<Exit> {
+    // Bind before creating anything on the cluster: the address may be in use.
+    let requests = metrics::listen(args.listen).await?;
+    let rate = Rate { period: args.period, timeout: args.timeout, slow: None };
+    let options = ObservationOptions {
+        kubeconfig: KubeconfigOptions { file: args.kubeconfig.clone(), context: args.context.clone() },
+        namespace: args.namespace.clone(),
+        read_only: args.read_only,
+        urls: args.url.clone(),
+        declared,
+        workload_image: args.workload_image.clone(),
+        rate,
+    };
+    let signals = Signals::receive().context("signals cannot be received")?;
+    let interrupted = CancellationToken::new();
+    let (first, heard) = (signals.next(), interrupted.clone());
+    tokio::spawn(async move {
+        first.await;
+        heard.cancel();
+    });
+    let found = existing::observe(&options, &interrupted).await.map_err(EngineError::from)?;
+    for missing in &found.not_testable {
+        terminal().say(&format!("NOT TESTABLE  {}", hide_in_urls(missing)));
+    }
+    let mut notes = found.notes.clone();
+    notes.extend(found.not_testable.iter().map(|missing| format!("not testable: {missing}")));
+    let plan = plan(found.streams.clone(), options.declared, budgets);
+    // Skip this check after an interruption, which may leave the list of streams incomplete.
+    let unmeasured = unmeasured_url(&plan, &args.url).or_else(|| unmatched_budget(&plan));
+    if let Some(error) = unmeasured.filter(|_| !interrupted.is_cancelled()) {
+        clean_up(&found, &signals).await;
+        return Err(error.into());
+    }
+    let mut fell_short = None;
+    let until = async |recorder: &Recorder| {
+        if let Err(Shortfall { exit, reason }) = until(args, &interrupted, recorder).await {
+            recorder.record(Event::ExperimentAborted { id: ID.into(), reason });
+            fell_short = Some(exit);
+        }
+    };
+    let mut listener = progress::listener();
+    if let Some(requests) = requests {
+        let (metrics, next) = (Arc::new(StreamMetrics::new(Metrics::default())?), listener);
+        metrics.begin(&plan.streams);
+        tokio::spawn(Arc::clone(&metrics).serve(requests));
+        listener = Arc::new(move |record| {
+            metrics.count(record);
+            next(record);
+        });
+    }
+    let observed = observe::observe(found.observer(), &plan, notes, &args.runs.dir, listener, until).await;
+    terminal().finish();
+    clean_up(&found, &signals).await;
+    let (dir, run) = observed?;
+    for path in write_all(&dir, &run)? {
+        terminal().say(&format!("written: {}", path.display()));
+    }
+    terminal().finish();
+    let mut text: String = run.experiments.iter().map(observation).collect();
+    for checked in run.experiments.iter().flat_map(|result| &result.assertions) {
+        text += &format!("\n{} {}: {}\n", checked.verdict, checked.name, checked.detail);
+    }
+    for result in run.experiments.iter().filter(|result| result.verdict != Verdict::Pass) {
+        let shown = |reason: &&String| result.assertions.iter().any(|one| reason.ends_with(&one.detail));
+        let others = result.reasons.iter().filter(|reason| !shown(reason));
+        text.extend(others.map(|reason| format!("\n{}: {reason}\n", Verdict::Inconclusive)));
+    }
+    print(&text)?;
+    // An exceeded budget counts, whatever else happened.
+    Ok(fell_short.filter(|_| run.verdict() != Verdict::Fail).unwrap_or(Exit::of_verdict(run.verdict())))
+}
+
+/// Removes the objects that recoup created, and reports any that remain.
+async fn clean_up(cluster: &Observed, signals: &Signals) {
+    let left = tokio::select! {
+        left = cluster.clean_up() => left,
+        () = signals.next() => vec!["interrupted again: recoup's objects may still be on the cluster".into()],
+    };
+    left.iter().for_each(|left| terminal().say(left));
+}
+
+/// An experiment that breaks nothing.
+fn plan(streams: Vec<Stream>, declared: Streams, budgets: &[Budget]) -> Plan {
+    let hypothesis = if budgets.is_empty() {
+        "No budget was given (--max-outage, --budgets): the figures are for information, and nothing was judged."
+    } else {
+        "The cluster keeps answering within the budgets."
+    };
+    let gaps = budgets.iter().flat_map(|budget| match budget {
+        Budget::Of(gap) => vec![gap.clone()],
+        Budget::Bare(max) => {
+            let patterns =
+                ON_REQUEST.into_iter().filter(|of| matches_any(&Pattern((*of).to_owned()), &streams));
+            let patterns = std::iter::once(THROUGH_KUBECONFIG)
+                .chain(patterns)
+                .chain(declared.keys().map(String::as_str));
+            patterns.map(|of| Gap { of: Pattern(of.to_owned()), max: *max, together: false }).collect()
+        }
+    });
+    let assertions = gaps.map(Assertion::Gap).collect();
+    let (id, hypothesis) = (ID.into(), hypothesis.into());
+    Plan { id, hypothesis, trial: 1, assertions, declared, streams, ..Plan::default() }
+}
+
+fn matches_any(pattern: &Pattern, streams: &[Stream]) -> bool {
+    streams.iter().any(|stream| pattern.fits(&stream.name, &[], &[]))
+}
+
+/// The first budget that applies to no stream.
+fn unmatched_budget(plan: &Plan) -> Option<CliError> {
+    let names: Vec<&str> = plan.streams.iter().map(|stream| stream.name.as_str()).collect();
+    let unmatched = plan.assertions.iter().find_map(|assertion| match assertion {
+        Assertion::Gap(Gap { of, .. }) if !matches_any(of, &plan.streams) => Some(of),
+        _ => None,
+    });
+    let message = format!("the budget for {} applies to none of the streams", unmatched?.0);
+    let help = format!("lines with NOT TESTABLE name missing streams; the others are: {}", names.join(", "));
+    Some(CliError::new(Exit::Usage, message, help))
+}
+
+/// The error if a URL has no stream, because its server rejects the request.
+fn unmeasured_url(plan: &Plan, urls: &[String]) -> Option<CliError> {
+    let measured = plan.streams.iter().filter(|stream| matches!(stream.observation, Observation::Url { .. }));
+    let help = "the line with NOT TESTABLE says why; give a URL that answers with a success or a redirect";
+    (measured.count() < urls.len()).then(|| CliError::new(Exit::Usage, "a --url cannot be measured", help))
+}
+
+/// The longest outage allowed.
+#[derive(Debug, PartialEq)]
+enum Budget {
+    /// For the API and for everything else that the command line asks to request.
+    Bare(Span),
+    /// For the streams that it names.
+    Of(Gap),
+}
+
+/// `5s`, or `STREAM=5s`.
+fn budget(text: &str) -> Result<Budget> {
+    let (of, max) = text.split_once('=').map_or((None, text), |(of, max)| (Some(of), max));
+    let max = max.parse().map_err(|error| {
+        let help = "write a duration (5s), or one for some streams (api/write/lb/new=5s)";
+        CliError::new(Exit::Usage, format!("--max-outage {text}: {error}"), help)
+    })?;
+    Ok(of
+        .map_or(Budget::Bare(max), |of| Budget::Of(Gap { of: Pattern(of.to_owned()), max, together: false })))
+}
+
+/// Reads budgets from a file. They have the same fields as `gap` in suites.
+fn read_budgets(file: &Path) -> Result<impl Iterator<Item = Budget> + use<>> {
+    let name = file.display().to_string();
+    let text = user_file::read(file)?;
+    let budgets: Option<Vec<Gap>> = yaml::parse(&name, &text)?;
+    let budgets = budgets.filter(|budgets| !budgets.is_empty()).ok_or_else(|| {
+        let help = "write a list of entries like `- {of: api/write/lb/new, max: 5s}`, or leave out --budgets";
+        CliError::new(Exit::Usage, format!("{name} contains no budget, so nothing could fail"), help)
+    })?;
+    Ok(budgets.into_iter().map(Budget::Of))
+}
+
+/// Waits until the duration has elapsed, the command has exited, or a signal arrives.
+async fn until(
+    args: &args::Observe,
+    interrupted: &CancellationToken,
+    recorder: &Recorder,
+) -> Result<(), Shortfall> {
+    if let Some((program, arguments)) = args.command.split_first() {
+        return observed_command::run(program, arguments, interrupted, recorder).await;
+    }
+    let length = args.duration.map_or(Duration::MAX, |span| span.0);
+    match (interrupted.run_until_cancelled(sleep(length)).await, args.duration) {
+        (None, Some(wanted)) => {
+            Err(Shortfall::interrupted(&format!("before the {wanted} of --for were over")))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Without a pause between requests, recoup would put load on the cluster.
+const SHORTEST_PERIOD: Span = Span::millis(10);
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn budgets_are_read_from_a_file_and_errors_include_the_line() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("budgets.yaml");
+        let read = |text: &str| {
+            fs::write(&file, text).unwrap();
+            read_budgets(&file).map(Iterator::collect::<Vec<_>>)
+        };
+        let found = read("- {of: api/write/*/new, max: 5s}\n- {of: url/shop.example, max: 500ms}\n").unwrap();
+        assert_eq!(found, [budget("api/write/*/new=5s").unwrap(), budget("url/shop.example=500ms").unwrap()]);
+        let wrong =
+            read("- {of: api/write/*/new, max: 5s}\n- {of: nodes, maxx: 5s}\n").unwrap_err().to_string();
+        assert!(wrong.contains("budgets.yaml:2:") && wrong.contains("maxx"), "{wrong}");
+    }
+}

@@ -1,0 +1,317 @@
+//! `recoup plan`: shows what experiments would do, and predicts their times. It changes nothing: if a cluster is named,
+//! it only reads that cluster's settings.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use anyhow::Result;
+use recoup_clusters::{
+    Cluster, ClusterCreation, ClusterError, ClusterRequest, Profile, Provider,
+    existing::{ExistingProvider, KubeconfigOptions},
+    select::{ClusterOption, provider},
+};
+use recoup_engine::{
+    describe_flags,
+    requirements::{cluster_lacks, profile_lacks},
+    runtime,
+};
+use recoup_model::{
+    cluster::{
+        configuration::Configuration,
+        topology::{NodeRole, ProviderKind},
+    },
+    figure::count,
+    plan::{
+        Plan,
+        predict::{DEFAULT_MINOR, Prediction, predict, unpredicted},
+        requirements::requirements,
+    },
+    remedy::Remedy,
+    streams::Kind,
+    suite::{Milestone, Routing, Within},
+};
+
+use super::{
+    launch::{self, refuse_real_options},
+    run::choose,
+};
+use crate::{
+    args,
+    exit::{CliError, Exit},
+    input::prediction::with_flags,
+    output::{
+        advise,
+        describe::{self, join_lines},
+        is_verbose, print, tell,
+    },
+};
+
+pub fn plan(args::Plan { run, output }: &args::Plan) -> Result<()> {
+    let args = &run.options;
+    // Without a name, it shows all experiments, unless it is to show a shard of a run.
+    let plans = launch::options(args).dry_run(choose(run, run.shard.is_some())?.0)?;
+    let kind = if args.cluster == ClusterOption::Sim { ProviderKind::Sim } else { ProviderKind::Kind };
+    // Must outlive the clusters, whose connections run on it.
+    let runtime = runtime::of(kind)?;
+    let is_named = names_cluster(args);
+    let mut sources: BTreeMap<&str, Source> = BTreeMap::new();
+    let mut text = String::new();
+    if let Some(context) = &args.disrupt {
+        let source = runtime.block_on(read_by_kubeconfig(args, context, &plans[0].profile))?;
+        text += &describe_source("settings", &source);
+        sources = plans.iter().map(|plan| (&*plan.profile, source.clone())).collect();
+    }
+    for plan in &plans {
+        if sources.contains_key(&*plan.profile) {
+            continue;
+        }
+        let profile = Profile::load(&plan.profile)?;
+        let source = if is_named {
+            runtime.block_on(read_cluster(args.adopt.as_ref(), &args.creation, kind, &plan.profile))?
+        } else {
+            use_defaults(&profile)
+        };
+        text += &describe_source(&format!("settings for profile {}", plan.profile), &source);
+        sources.insert(&plan.profile, source);
+    }
+    text.push('\n');
+    let predicted = plans.iter().map(|plan| {
+        let source = &sources[&*plan.profile];
+        let settings = with_flags(&source.settings, &plan.flags);
+        let plan = plan.for_control_planes(settings.control_planes as usize);
+        (Plan { predictions: predict(&plan, &settings), ..plan }, settings, source.cluster.as_deref())
+    });
+    if *output == args::Format::Json {
+        let plans: Vec<Plan> = predicted.map(|(plan, ..)| plan).collect();
+        return print(&format!("{:#}\n", serde_json::to_value(plans)?));
+    }
+    let (mut described, mut blocks) = (Vec::new(), Vec::new());
+    for (plan, settings, cluster) in predicted {
+        blocks.push(describe_plan(&plan, &settings, cluster)?);
+        described.push(plan);
+    }
+    let is_variant = |one: &Block, next: &Block| {
+        !is_verbose() && one.experiment() == next.experiment() && one.rows.first() == next.rows.first()
+    };
+    text.extend(blocks.chunk_by(is_variant).map(lay_out));
+    let (experiments, durations) = (count(plans.len(), "experiment"), describe::durations(&described));
+    let end = if is_named { "Settings were read, nothing was changed" } else { "No cluster was used" };
+    if args.disrupt.is_some() {
+        text += "With --node-agent, a run can also carry out experiments that need access to the nodes.\n";
+    }
+    text += &format!("{experiments}, {durations} without setup and health checks. {end}.\n");
+    if !is_verbose() && described.iter().any(|plan| !plan.predictions.is_empty()) {
+        text += "--verbose shows which budgets are predicted, and how they add up.\n";
+    }
+    advise(&text)
+}
+
+fn describe_source(heading: &str, source: &Source) -> String {
+    let notes = source.settings.warnings.iter().map(|warning| format!("  note: {warning}\n"));
+    format!("{heading}: {}\n{}", source.origin, notes.collect::<String>())
+}
+
+/// The settings that times are predicted from.
+#[derive(Clone)]
+pub struct Source {
+    /// Where they come from.
+    origin: String,
+    pub settings: Configuration,
+    /// The cluster that they were read from, if any.
+    cluster: Option<Arc<dyn Cluster>>,
+}
+
+/// True if an argument names or describes a cluster.
+fn names_cluster(args: &args::RunOptions) -> bool {
+    let args::ClusterArgs { name, image, kubernetes } = &args.creation;
+    let named = [&args.adopt, &args.disrupt, name, image, kubernetes].into_iter().any(Option::is_some);
+    named || args.cluster != ClusterOption::Auto
+}
+
+fn use_defaults(profile: &Profile) -> Source {
+    let origin = format!(
+        "documented defaults of Kubernetes 1.{DEFAULT_MINOR} and profile {}; a run reads the cluster's own, as `{}` does",
+        profile.name,
+        Remedy::PlanOfKind
+    );
+    Source { origin, settings: profile.configuration(DEFAULT_MINOR), cluster: None }
+}
+
+/// Reads the accessible settings of the cluster of a kubeconfig context.
+async fn read_by_kubeconfig(args: &args::RunOptions, context: &str, profile: &str) -> Result<Source> {
+    let kubeconfig = KubeconfigOptions { file: args.kubeconfig.clone(), context: Some(context.to_owned()) };
+    // Without node agents, because they would have to be deployed first.
+    let provider = ExistingProvider::new(kubeconfig, args.workload_image.clone(), false);
+    let wanted = args.creation.wanted(profile)?;
+    let (cluster, _) = provider.obtain(&wanted, &|message| tell(&message)).await?;
+    let origin = format!("read from context {context}, Kubernetes {}", cluster.fingerprint().kubernetes);
+    Ok(Source { origin, settings: cluster.configuration().clone(), cluster: Some(cluster) })
+}
+
+/// Reads the settings of the cluster that a run with these arguments would use.
+pub async fn read_cluster(
+    adopt: Option<&String>,
+    creation: &args::ClusterArgs,
+    kind: ProviderKind,
+    profile: &str,
+) -> Result<Source> {
+    let mut wanted = creation.wanted(profile)?;
+    if kind.simulated() {
+        refuse_real_options(adopt, creation, &Remedy::PlanOfKind)?;
+    }
+    if let Some(name) = adopt {
+        wanted.name = name.clone();
+        wanted.adopt = true;
+    }
+    let provider = provider(kind);
+    // A simulated cluster is created on demand, and exists only in this process.
+    if !kind.simulated() {
+        match provider.nodes(&wanted.name).await {
+            Err(ClusterError::NoSuchCluster(_)) => return Err(no_such_cluster(&wanted).into()),
+            found => drop(found?),
+        }
+        // Refuses the clusters that a run would refuse.
+        provider.usable(&wanted).await?;
+        // Adopt the cluster so that it is never replaced, and do not create it if it disappears now.
+        wanted.adopt = true;
+        wanted.creation =
+            ClusterCreation::new("plan", |name| async { Err(ClusterError::NoSuchCluster(name)) });
+    }
+    let (cluster, _) = provider.obtain(&wanted, &|message| tell(&message)).await?;
+    let found = cluster.fingerprint();
+    let sort = if kind.simulated() { "SIMULATED" } else { "kind" };
+    let origin = format!("read from {sort} cluster {}, Kubernetes {}", found.cluster, found.kubernetes);
+    Ok(Source { origin, settings: cluster.configuration().clone(), cluster: Some(cluster) })
+}
+
+fn no_such_cluster(wanted: &ClusterRequest) -> CliError {
+    let (name, profile) = (&wanted.name, &wanted.profile.name);
+    let named = (*name != format!("recoup-{profile}")).then(|| name.clone());
+    let up = Remedy::ClusterUp { profile: profile.clone(), name: named };
+    let message = format!("there is no kind cluster {name:?} to read settings of");
+    let help =
+        format!("`{up}` creates it; if no cluster is named, times are predicted from documented defaults");
+    CliError::new(Exit::NoCluster, message, help)
+}
+
+/// A heading, and its text.
+type Row = (String, String);
+
+/// The description of an experiment.
+struct Block {
+    id: String,
+    /// The hypothesis comes first.
+    rows: Vec<Row>,
+}
+
+impl Block {
+    /// The id without the variant.
+    fn experiment(&self) -> &str {
+        self.id.rsplit_once('/').map_or(&self.id, |(experiment, _)| experiment)
+    }
+}
+
+/// The variants of an experiment. What is the same in all of them is said once, except for their steps.
+fn lay_out(variants: &[Block]) -> String {
+    let section = |title: &str, rows: Vec<&Row>| {
+        let rows = rows.iter().map(|(head, body)| format!("  {head:<11} {}\n", body.replace('\n', " ")));
+        format!("{title}\n{}", rows.collect::<String>())
+    };
+    let [first, _, ..] = variants else {
+        return variants.iter().map(|one| section(&one.id, one.rows.iter().collect()) + "\n").collect();
+    };
+    let is_common =
+        |row: &&Row| !row.0.starts_with("step") && variants.iter().all(|one| one.rows.contains(row));
+    let title = format!("{}, in each of these {} variants", first.experiment(), variants.len());
+    let own =
+        variants.iter().map(|one| section(&one.id, one.rows.iter().filter(|row| !is_common(row)).collect()));
+    section(&title, first.rows.iter().filter(is_common).collect()) + &own.collect::<String>() + "\n"
+}
+
+/// A milestone with its predicted interval as its budget.
+fn with_budget(milestone: &Milestone, Prediction { low, high, .. }: &Prediction) -> Milestone {
+    let at_least = milestone.at_least.max(Some(*low).filter(|low| !low.0.is_zero()));
+    Milestone { at_least, within: Some(Within::Span(*high)), ..milestone.clone() }
+}
+
+fn describe_plan(plan: &Plan, settings: &Configuration, cluster: Option<&dyn Cluster>) -> Result<Block> {
+    let profile = Profile::load(&plan.profile)?;
+    let (verbose, mut rows) = (is_verbose(), Vec::new());
+    let mut line = |head: &str, body: String| rows.push((head.to_owned(), body));
+    line("hypothesis", join_lines(&plan.hypothesis));
+    let count_nodes = |role, name| {
+        let number =
+            cluster.map_or_else(|| profile.count(role), |found| found.fingerprint().with_role(role).count());
+        count(number, name)
+    };
+    let name = cluster.map(|found| format!("{}, ", found.fingerprint().cluster)).unwrap_or_default();
+    let planes = count_nodes(NodeRole::ControlPlane, "control plane");
+    let workers = count_nodes(NodeRole::Worker, "worker");
+    line("cluster", format!("{name}profile {}: {planes}, {workers}", profile.name));
+    let needs = requirements(plan);
+    let nodes = [(needs.control_planes, "control plane"), (needs.workers, "worker")];
+    let nodes = nodes.into_iter().filter(|(number, _)| *number > 0);
+    let nodes = nodes.map(|(number, role)| format!("at least {}", count(number, role)));
+    let needed: Vec<String> = nodes.chain(needs.capabilities.iter().map(ToString::to_string)).collect();
+    if !needed.is_empty() {
+        line("needs", needed.join(", "));
+    }
+    for lack in cluster.map_or_else(|| profile_lacks(plan, &profile), |found| cluster_lacks(plan, found)) {
+        line("SKIPPED", format!("it would be skipped: {lack}"));
+    }
+    let tolerations =
+        plan.workload.toleration_seconds.map(|s| format!(", evicted after {s} s")).unwrap_or_default();
+    let routing = match plan.workload.routing {
+        Routing::Even => "",
+        Routing::SessionAffinity => ", sessionAffinity: ClientIP",
+        Routing::Local => ", internalTrafficPolicy: Local",
+        Routing::External => ", externalTrafficPolicy: Local",
+    };
+    line("workload", count(plan.workload.replicas as usize, "pod") + &tolerations + routing);
+    plan.setup.iter().for_each(|step| line("set-up", step.describe()));
+    for (name, stream) in &plan.declared {
+        let what = stream.kind().map(Kind::describe).unwrap_or_default();
+        line("stream", format!("{name}: every {}, {what}", stream.rate().period));
+    }
+    let (least, most) = describe::duration(plan);
+    line("duration", format!("{} to {}", describe::about(least), describe::about(most)));
+    if verbose {
+        line("baseline", format!("{} of undisturbed probing", plan.baseline));
+    }
+    for (number, step) in (1..).zip(&plan.steps) {
+        line(&format!("step {number}"), describe::step(step));
+    }
+    if plan.until_reached {
+        line("steps", "end once the milestones were reached, but last for at least half as long".to_owned());
+    }
+    if verbose {
+        line(
+            "recovery",
+            format!("good for {} counts as stable; observed for up to {}", plan.stable, plan.observed()),
+        );
+    }
+    for (pod, args) in &plan.flags {
+        line("settings", format!("{} during the experiment", describe_flags(*pod, args)));
+    }
+    if let Some(mode) = plan.kube_proxy_mode {
+        line("settings", format!("kube-proxy in {mode} mode during the experiment"));
+    }
+    let unpredicted = unpredicted(plan, settings);
+    let shown = |milestone: &Milestone| match plan.predictions.get(&milestone.name) {
+        Some(prediction) if !verbose && milestone.within == Some(Within::Predicted) => {
+            with_budget(milestone, prediction)
+        }
+        _ => milestone.clone(),
+    };
+    for milestone in &plan.milestones.iter().map(shown).collect::<Vec<_>>() {
+        line("milestone", describe::milestone(plan, milestone));
+        if let Some(prediction) = plan.predictions.get(&milestone.name).filter(|_| verbose) {
+            line("", format!("  predicted {prediction}"));
+            prediction.arithmetic.iter().for_each(|addend| line("", format!("    {addend}")));
+        }
+        for (_, why) in unpredicted.iter().filter(|(name, _)| *name == milestone.name) {
+            line("warning", format!("{}: no interval is predicted: {why}", milestone.name));
+        }
+    }
+    plan.assertions.iter().for_each(|assertion| line("assertion", describe::assertion(assertion)));
+    Ok(Block { id: plan.id.clone(), rows })
+}

@@ -1,0 +1,164 @@
+//! `recoup run`: runs experiments, and writes their reports.
+
+mod container;
+mod preview;
+
+use std::{
+    collections::BTreeSet,
+    io::{self, IsTerminal},
+    path::PathBuf,
+};
+
+use anyhow::Result;
+use recoup_engine::{EngineError, signals::Signals};
+use recoup_model::{
+    acceptance::selects,
+    cluster::topology::ProviderKind,
+    figure::count,
+    plan::{Plan, shard::Shard},
+    record::{credentials::hide_in_urls, event::Event},
+    result::{RunResult, Verdict},
+};
+use recoup_runner::{Prepared, Run, Runner};
+
+use self::preview::preview;
+use super::launch;
+use crate::{
+    args,
+    exit::{CliError, Exit, Printed, explain},
+    input::{baseline, prediction::predict_from_defaults, select::select, shard},
+    output::{
+        describe::durations,
+        print_until, progress, results_text,
+        terminal::{say, terminal},
+    },
+};
+
+pub fn run(args: &args::Run) -> Result<Exit> {
+    if let Some(image) = &args.in_container {
+        match container::replace_process(image, &args.options.runs.dir)? {}
+    }
+    let (plans, quick_set) = choose(args, true)?;
+    let mut options = launch::options(&args.options);
+    options.consent.named_drivers = args.allow_driver;
+    let (runner, plans) = launch::prepare(&args.options, options, plans)?;
+    quick_set.iter().for_each(|text| say(text));
+    let (_, results) = run_plans(&runner, &plans, args.shard)?;
+    if results.verdict() == Verdict::Pass {
+        check_named_ones_ran(&args.selection.suites, &results)?;
+    }
+    Ok(Exit::of_verdict(results.verdict()))
+}
+
+/// The experiments that the arguments select, with a note if that is the quick set. If none is named and `narrows` is
+/// false, they are all built-in ones.
+pub fn choose(args: &args::Run, narrows: bool) -> Result<(Vec<Plan>, Option<String>)> {
+    let args::Selection { suites, smoke } = &args.selection;
+    let mut plans = args.options.kind_config.apply(select(suites, *smoke)?);
+    let narrows = narrows && suites.is_empty();
+    if narrows && args.options.upgrade_to.is_none() {
+        plans.retain(|plan| !plan.lacks_release());
+    }
+    for plan in plans.iter_mut().filter(|_| args.mesh) {
+        plan.probes.mesh.enabled = Some(true);
+    }
+    let mut quick_set = None;
+    // The quick set needs access to the nodes, which --disrupt alone does not give.
+    if narrows && !args.all && !smoke && args.options.disrupt.is_none() {
+        let predicted: Vec<Plan> = plans.iter().map(predict_from_defaults).collect::<Result<_>>()?;
+        let quick: Vec<Plan> = predicted.iter().filter(|plan| plan.smoke).cloned().collect();
+        plans.retain(|plan| plan.smoke);
+        quick_set = Some(format!(
+            "the quick set has {}, and takes {} on a real cluster that is ready; --all runs all {}, and takes {}",
+            count(quick.len(), "experiment"),
+            durations(&quick),
+            predicted.len(),
+            durations(&predicted)
+        ));
+    }
+    if let Some(file) = &args.baseline {
+        baseline::apply(file, &mut plans)?;
+    }
+    if let Some(part) = args.shard {
+        plans = shard::take(part, plans)?;
+    }
+    Ok((plans, quick_set))
+}
+
+/// Runs experiments and shows their results. Returns them with the run's directory.
+pub fn run_plans(runner: &Runner, plans: &[Prepared], shard: Option<Shard>) -> Result<(PathBuf, RunResult)> {
+    let ended = runner.block_on(say, async |signals| {
+        // The preview is only useful at a terminal, not in a log.
+        if runner.selected().kind == ProviderKind::Kind && io::stderr().is_terminal() {
+            let (provider, plan) = (runner.provider(), plans[0].clone());
+            let name = runner.options().settings.wanted(&plan.profile)?.name;
+            tokio::spawn(
+                async move { preview(&*provider, &name, plan).await.iter().for_each(|text| say(text)) },
+            );
+        }
+        let run = runner.start(plans, progress::listener(), Some(&signals))?;
+        if let Some(shard) = shard {
+            run.recorder().record(Event::Sharded { shard });
+        }
+        run_and_show(run, plans, &signals).await
+    });
+    terminal().finish();
+    ended?
+}
+
+/// Refuses to pass if something that the command line names was skipped entirely: an experiment, a group, or an
+/// experiment of a file.
+fn check_named_ones_ran(named: &[String], results: &RunResult) -> Result<(), CliError> {
+    let all = &results.experiments;
+    let ran: BTreeSet<&str> =
+        all.iter().filter(|one| one.verdict != Verdict::Skipped).map(|one| one.id.as_str()).collect();
+    let mut untested: BTreeSet<&str> = BTreeSet::new();
+    for one in all.iter().filter(|one| !named.is_empty() && !ran.contains(one.id.as_str())) {
+        let groups: Vec<&str> =
+            named.iter().map(String::as_str).filter(|name| selects(name, &one.id)).collect();
+        if groups.is_empty() {
+            untested.insert(&one.id);
+        }
+        untested.extend(groups.into_iter().filter(|name| !ran.iter().any(|id| selects(name, id))));
+    }
+    if untested.is_empty() {
+        return Ok(());
+    }
+    let message = format!("asked for, but skipped: {}", Vec::from_iter(untested).join(", "));
+    Err(CliError::new(Exit::Inconclusive, message, "provide what the reasons above name, or leave these out"))
+}
+
+async fn run_and_show(mut run: Run, plans: &[Prepared], signals: &Signals) -> Result<(PathBuf, RunResult)> {
+    let dir = run.dir().to_owned();
+    let ran = run.all(plans).await.map_err(anyhow::Error::from);
+    // At once, because cleaning up a broken cluster takes its time.
+    let cause =
+        ran.as_ref().err().filter(|error| matches!(error.downcast_ref(), Some(EngineError::Cluster(_))));
+    if let Some(cause) = cause {
+        terminal().say(&hide_in_urls(&explain(cause)));
+    }
+    // As the record has it.
+    let cause = cause.map(|cause| hide_in_urls(&cause.to_string()).to_string());
+    let mut finished = run.finish().await;
+    terminal().finish();
+    finished.written.iter().flatten().for_each(|path| say(&format!("written: {}", path.display())));
+    let results = finished.recorded.take();
+    let ended = finished.tear_down(say, launch::name_kept).await;
+    terminal().finish();
+    // Last, because the reader of stdout may be slow.
+    let text =
+        results.map(|results| results_text(&without_cause(results, cause.as_deref()))).unwrap_or_default();
+    print_until(text, signals.next()).await?;
+    let results = ended?;
+    ran.map_err(|error| if cause.is_some() { error.context(Printed) } else { error })?;
+    Ok((dir, results))
+}
+
+/// The results for the terminal, which has shown the cause that ended the run.
+fn without_cause(mut results: RunResult, cause: Option<&str>) -> RunResult {
+    if let Some(cause) = cause.and_then(|cause| cause.lines().next()) {
+        let reasons = results.experiments.iter_mut().flat_map(|experiment| &mut experiment.reasons);
+        reasons.for_each(|reason| *reason = reason.replace(cause, "see the error above"));
+    }
+    results
+}

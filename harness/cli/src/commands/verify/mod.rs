@@ -1,0 +1,245 @@
+//! `recoup verify`: checks the files of an acceptance bundle against their checksums and against its record.
+
+mod claims;
+
+use std::{collections::BTreeMap, fs, io::ErrorKind, path::Path};
+
+use anyhow::{Context, Result};
+use recoup_engine::{
+    EVENTS,
+    reader::{Reading, read_run},
+};
+use recoup_model::{
+    acceptance::{self, AcceptanceFile},
+    result::{ExperimentResult, RunResult},
+    trials::repetition::group,
+};
+
+use self::claims::Agreement;
+use crate::{
+    commands::accept::{QUESTIONS, RESULTS, SUMS, derive_files, sums},
+    exit::{CliError, Exit},
+    output::{describe::join_lines, print},
+};
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// The most entries in a bundle's directory; recoup writes nine.
+const MOST_FILES: usize = 1000;
+/// The most bytes in all of them together. A run of all experiments takes about 20 MiB.
+const MOST_BYTES: u64 = 1 << 30;
+
+/// What is wrong with a bundle, and what cannot be told.
+#[derive(Default)]
+struct Findings {
+    /// By the name of the file.
+    changed: BTreeMap<String, Vec<String>>,
+    open: Vec<String>,
+    /// Files of another version whose verdicts and figures are right.
+    worded_differently: Vec<&'static str>,
+}
+
+impl Findings {
+    fn change(&mut self, name: &str, what: &str) {
+        self.changed.entry(name.to_owned()).or_default().push(format!("{name} {what}"));
+    }
+
+    fn add(&mut self, name: &'static str, agreement: Agreement) {
+        match agreement {
+            Agreement::Agrees if name == RESULTS => {}
+            Agreement::Agrees => self.worded_differently.push(name),
+            Agreement::Unknown => {
+                self.open.push(format!("{name} has verdicts or figures that cannot be checked"))
+            }
+            Agreement::Contradicts => self.change(name, "does not follow from the record"),
+        }
+    }
+
+    fn print(&self) -> Result<()> {
+        let lines = self.changed.values().flatten().chain(&self.open);
+        print(&lines.map(|line| join_lines(line) + "\n").collect::<String>())
+    }
+}
+
+pub fn verify(dir: &Path) -> Result<Exit> {
+    let mut found = Findings::default();
+    check_entries(dir, &mut found)?;
+    // Reading what is not a regular file may leave the bundle, or never end.
+    if !found.changed.is_empty() {
+        return found.print().map(|()| Exit::Failed);
+    }
+    compare_checksums(dir, &mut found)?;
+    // The other files are derived from these, so these must be intact.
+    if [SUMS, EVENTS, QUESTIONS].iter().any(|name| found.changed.contains_key(*name)) {
+        return found.print().map(|()| Exit::Failed);
+    }
+    let intact = found.changed.is_empty();
+    // By its name: in a directory, the reader would prefer an uncompressed record.
+    let reading = read_run(&dir.join(EVENTS), true)?;
+    let (maker, file) = (&reading.judged.recoup, read_questions(dir, &reading.judged)?);
+    compare_files(dir, &file, &reading, &mut found)?;
+    if reading.judged.incomplete {
+        found.open.push("the record is incomplete".to_owned());
+    }
+    if found.changed.is_empty() && found.open.is_empty() {
+        let mut text = "all files match their checksums and the record\n".to_owned();
+        if !found.worded_differently.is_empty() {
+            text += &format!(
+                "recoup {maker} made this bundle, and this is {VERSION}: in {}, verdicts and figures were compared, \
+                 and the wording was not\n",
+                found.worded_differently.join(", ")
+            );
+        }
+        let answers = file.spec.answer(&reading.judged.experiments);
+        let answers = group(answers.iter().map(|one| (one.answer, ())));
+        let answers: Vec<String> =
+            answers.iter().map(|(answer, all)| format!("{} {answer}", all.len())).collect();
+        let simulated = if reading.judged.simulated { "SIMULATED " } else { "" };
+        print(&format!("{text}its {simulated}answers: {}\n", answers.join(", ")))?;
+        return Ok(Exit::Passed);
+    }
+    // The files of a later version may mean something else.
+    let is_changed = !intact || !found.changed.is_empty() && !is_later(maker);
+    if maker != VERSION && !is_changed {
+        found.open.push(format!(
+            "this is recoup {VERSION}, which may judge and write differently: use recoup {maker}, which made this bundle"
+        ));
+    }
+    found.print()?;
+    Ok(if is_changed { Exit::Failed } else { Exit::Inconclusive })
+}
+
+fn is_later(version: &str) -> bool {
+    let numbers =
+        |version: &str| version.split(['.', '-']).map_while(|part| part.parse().ok()).collect::<Vec<u64>>();
+    numbers(version) > numbers(VERSION)
+}
+
+/// Finds links, pipes and devices, and refuses a bundle that is too large. Opens no file.
+fn check_entries(dir: &Path, found: &mut Findings) -> Result<()> {
+    let place = || dir.display().to_string();
+    let mut bytes = 0_u64;
+    for (number, entry) in fs::read_dir(dir).with_context(place)?.enumerate() {
+        let entry = entry.with_context(place)?;
+        // Of the entry itself, not of what it links to.
+        let metadata = entry.metadata().with_context(place)?;
+        let name = entry.file_name().to_string_lossy().into_owned();
+        let is_read = [SUMS, EVENTS, QUESTIONS].contains(&name.as_str());
+        if !metadata.is_file() && (is_read || !metadata.is_dir()) {
+            found.change(&name, "is not a regular file");
+        }
+        bytes = bytes.saturating_add(metadata.len());
+        if number >= MOST_FILES || bytes > MOST_BYTES {
+            let message =
+                format!("{}: a bundle has at most {MOST_FILES} files and {} GiB", place(), MOST_BYTES >> 30);
+            return Err(CliError::new(Exit::Record, message, "name the directory that `accept` wrote").into());
+        }
+    }
+    Ok(())
+}
+
+fn compare_checksums(dir: &Path, found: &mut Findings) -> Result<()> {
+    let path = dir.join(SUMS);
+    let text = match fs::read(&path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => {
+            found.change(SUMS, "is missing");
+            return Ok(());
+        }
+        text => text.with_context(|| path.display().to_string())?,
+    };
+    let (text, mut written) = (String::from_utf8_lossy(&text), BTreeMap::new());
+    for (number, line) in (1..).zip(text.lines()) {
+        let is_new = line.split_once("  ").is_some_and(|(sum, name)| written.insert(name, sum).is_none());
+        if !is_new || number > MOST_FILES {
+            found.change(SUMS, &format!("was changed: line {number} is not the checksum of another file"));
+            return Ok(());
+        }
+    }
+    let present = sums(dir)?;
+    let mut names: Vec<&str> = written.keys().copied().chain(present.keys().map(String::as_str)).collect();
+    names.extend([EVENTS, QUESTIONS]);
+    names.sort_unstable();
+    names.dedup();
+    for name in names {
+        match (written.get(name), present.get(name)) {
+            (_, None) => found.change(name, "is missing"),
+            (None, Some(_)) => found.change(name, "was added"),
+            (Some(then), Some(now)) if then != now => found.change(name, "was changed"),
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+fn read_questions(dir: &Path, judged: &RunResult) -> Result<AcceptanceFile> {
+    let path = dir.join(QUESTIONS);
+    let text = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
+    acceptance::load(QUESTIONS, &text).map_err(|error| {
+        let help = format!("use recoup {}, which made this bundle", judged.recoup);
+        CliError::new(Exit::Record, error.to_string(), help).into()
+    })
+}
+
+/// Compares the files that have correct checksums with what is derived from the record: byte by byte, and if another
+/// version made them, by what they claim.
+fn compare_files(dir: &Path, file: &AcceptanceFile, reading: &Reading, found: &mut Findings) -> Result<()> {
+    let read = |name: &str| {
+        let path = dir.join(name);
+        path.is_file().then(|| fs::read(&path).with_context(|| path.display().to_string())).transpose()
+    };
+    let is_own = reading.judged.recoup == VERSION;
+    let claimed = read(RESULTS)?.and_then(|bytes| serde_json::from_slice::<RunResult>(&bytes).ok());
+    // The record has the results as the other version judged them.
+    let (of_results, basis) = match &claimed {
+        Some(claimed) if !is_own => claims::results(claimed, reading),
+        _ => (Agreement::Contradicts, reading.judged.clone()),
+    };
+    if of_results != Agreement::Contradicts {
+        found.open.extend(compare_verdicts(&basis, &reading.judged));
+    }
+    let derived = derive_files(file, &basis)?;
+    for entry in fs::read_dir(dir).with_context(|| dir.display().to_string())? {
+        let name = entry?.file_name().to_string_lossy().into_owned();
+        let mut known = derived.iter().map(|(name, _)| *name).chain([SUMS, EVENTS, QUESTIONS]);
+        if !known.any(|known| known == name) && !found.changed.contains_key(&name) {
+            found.change(&name, "was added");
+        }
+    }
+    for (name, derived) in derived {
+        if found.changed.contains_key(name) {
+            continue;
+        }
+        match (read(name)?, &claimed) {
+            (None, _) => found.change(name, "is missing"),
+            (Some(bytes), _) if bytes == derived.as_bytes() => {}
+            (Some(_), Some(claimed)) if name == RESULTS => {
+                let verdicts = compare_verdicts(claimed, &reading.judged);
+                if of_results == Agreement::Contradicts && !verdicts.is_empty() {
+                    found.changed.insert(name.to_owned(), verdicts);
+                } else {
+                    found.add(name, of_results);
+                }
+            }
+            (Some(_), _) if is_own || name == RESULTS => found.add(name, Agreement::Contradicts),
+            (Some(bytes), _) => {
+                found.add(name, claims::file(name, &String::from_utf8_lossy(&bytes), &derived))
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Claimed verdicts that the record does not support.
+fn compare_verdicts(claimed: &RunResult, judged: &RunResult) -> Vec<String> {
+    let pairs = claimed.experiments.iter().zip(&judged.experiments);
+    let differ = pairs.filter(|(one, other)| (&one.id, one.verdict) != (&other.id, other.verdict));
+    let describe = |(claimed, judged): (&ExperimentResult, &ExperimentResult)| {
+        format!(
+            "{RESULTS} has {}: {}, and the record gives {}: {}",
+            claimed.id, claimed.verdict, judged.id, judged.verdict
+        )
+    };
+    let (has, gives) = (claimed.experiments.len(), judged.experiments.len());
+    let number = (has != gives).then(|| format!("{RESULTS} has {has} results, and the record gives {gives}"));
+    differ.map(describe).chain(number).collect()
+}

@@ -1,0 +1,293 @@
+//! The loop of a watch.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use anyhow::{Result, bail};
+use jiff::Timestamp;
+use recoup_clusters::{ClusterError, Holder, Provider, ownership::Role};
+use recoup_engine::{heal, runtime, undo_log};
+use recoup_model::{objective::Ending, plan::Plan, remedy::Remedy, result::Verdict};
+use recoup_runner::Prepared;
+use tokio::time::{Instant, sleep};
+
+use super::{
+    context::Watch,
+    deployment,
+    guard::{self, Guards, Reason, Suspension},
+    http,
+    metrics::WatchMetrics,
+    state::{State, Store},
+    summary::{Status, say},
+    webhook::Webhook,
+};
+use crate::{
+    args::watch::Args,
+    commands::launch,
+    exit::{CliError, Exit},
+    input::select::select,
+    output::{metrics, print, terminal::terminal},
+};
+
+/// Time between two looks at whether a suspension is over, or another replica has run a round.
+const LOOK_PERIOD: Duration = Duration::from_secs(10);
+/// With `--rounds`, how often in a row each experiment may fail to begin.
+const SET_UP_TRIES: u64 = 3;
+
+pub fn watch(args: &Args) -> Result<Exit> {
+    let options = launch::options(&args.options.without_repeats()?);
+    // For the servers of metrics, webhook and Prometheus, whose time is real even if the cluster's is not.
+    let side = runtime::real_time()?;
+    let guards = Guards::new(args, side.handle().clone())?;
+    let webhook = args
+        .webhook
+        .as_deref()
+        .filter(|url| !url.is_empty())
+        .map(|url| http::url("--webhook", url))
+        .transpose()?;
+    let mut plans = select(&args.suites, false)?;
+    check(args, &mut plans, &guards)?;
+    let (runner, prepared) = launch::prepare(&args.options, options, plans)?;
+    let (plans, settings, kind) =
+        (Prepared::plans(&prepared), &runner.options().settings, runner.selected().kind);
+    if let Some(image) = &args.manifests {
+        print(&side.block_on(deployment::manifests(args, &runner, image, &plans))?)?;
+        return Ok(Exit::Passed);
+    }
+    let (store, mut state) = Store::open(&settings.runs, args.state.as_ref().filter(|_| !kind.simulated()))?;
+    let names = plans.iter().map(|plan| Ok(settings.wanted(&plan.profile)?.name));
+    let names = Vec::from_iter(names.collect::<Result<BTreeSet<String>>>()?).join(",");
+    let own_clusters = (!settings.adopt).then(|| format!("{kind} {names}"));
+    own_clusters.iter().for_each(|clusters| state.attend(clusters));
+    let metrics = WatchMetrics::new(&plans)?;
+    if let Some(listener) = side.block_on(metrics::listen(args.listen))? {
+        side.spawn(Arc::clone(&metrics.streams).serve(listener));
+    }
+    let lost = metrics.lost_messages.clone();
+    let webhook = webhook.map(|url| Webhook::start(url, side.handle(), move || lost.inc())).transpose()?;
+    let (ended, webhook) = runner.block_on(say, async |signals| {
+        let (status, started) = (Status::new(metrics.clone()), (Timestamp::now(), Instant::now()));
+        let (used, tally) = Default::default();
+        let mut watch = Watch {
+            args,
+            plans,
+            prepared,
+            runner: &runner,
+            settings,
+            kind,
+            signals,
+            guards,
+            metrics,
+            status,
+            store,
+            state,
+            used,
+            own_clusters,
+            webhook,
+            tally,
+            started,
+        };
+        (watch.run().await, watch.webhook)
+    })?;
+    if let Some(webhook) = webhook {
+        side.block_on(webhook.finish());
+    }
+    side.shutdown_background();
+    ended
+}
+
+/// Refuses what cannot be repeated or counted, and adds the guard's streams to every plan.
+fn check(args: &Args, plans: &mut [Plan], guards: &Guards) -> Result<()> {
+    let refuse = |message: String, help: &str| Err(CliError::new(Exit::Usage, message, help).into());
+    if args.options.delete {
+        return refuse(
+            "every round uses the same cluster, so there is no --delete".to_owned(),
+            "delete the cluster afterwards",
+        );
+    }
+    for objective in &args.objective {
+        if let Err(help) = objective.check(plans) {
+            return refuse(format!("no round would count for --objective '{objective}'"), &help);
+        }
+    }
+    for plan in plans {
+        if plan.gameday.is_some() {
+            return refuse(format!("{} cannot be repeated without people", plan.id), "leave it out");
+        }
+        if plan.lacks_release() {
+            return refuse(
+                format!("{} upgrades the cluster, which cannot be repeated", plan.id),
+                "leave it out",
+            );
+        }
+        for (name, stream) in &guards.streams {
+            if stream.fails_at_first {
+                return refuse(
+                    format!("the stream {name} of --guard has `failsAtFirst`"),
+                    "a guard must work all the time",
+                );
+            }
+            if plan.declared.insert(name.clone(), stream.clone()).is_some_and(|other| other != *stream) {
+                return refuse(
+                    format!("{} and --guard have different streams named {name}", plan.id),
+                    "rename one of them",
+                );
+            }
+        }
+    }
+    Ok(())
+}
+
+impl Watch<'_> {
+    /// True if it would wait in vain for its number of rounds, because no experiment can be set up.
+    fn is_stuck(&self) -> bool {
+        self.args
+            .rounds
+            .is_some_and(|rounds| self.tally.unready >= rounds.min(SET_UP_TRIES) * self.plans.len() as u64)
+    }
+
+    /// The time that is left; none if the watch is over.
+    fn time_left(&self) -> Option<Duration> {
+        let has_failed = self.plans.iter().any(|plan| self.tally.of(&plan.id, Ending::Fail) > 0);
+        let is_over = self.settings.cancel.is_cancelled()
+            || self.args.rounds.is_some_and(|rounds| self.tally.total() >= rounds)
+            || self.args.options.fail_fast && has_failed
+            || self.is_stuck()
+            || self.tally.is_hopeless(&self.plans);
+        let left =
+            self.args.duration.map_or(Duration::MAX, |all| all.0.saturating_sub(self.started.1.elapsed()));
+        (!is_over && !left.is_zero()).then_some(left)
+    }
+
+    async fn run(&mut self) -> Result<Exit> {
+        let (order, count) = (if self.args.random { "at random" } else { "in order" }, self.plans.len());
+        let experiments = recoup_model::figure::count(count, "experiment");
+        say(&format!(
+            "watching {experiments} {order}, every {}, seed {}",
+            self.args.interval, self.settings.seed
+        ));
+        while self.time_left().is_some() {
+            let pause = self.look(&*self.runner.provider()).await?.min(self.time_left().unwrap_or_default());
+            self.settings.cancel.run_until_cancelled(sleep(pause)).await;
+        }
+        let is_healed = self.clean_up(&*self.runner.provider()).await?;
+        if self.own_clusters.is_none() && self.used.is_empty() && !self.store.is_shared() {
+            // Its rounds may be those of another cluster.
+            self.state = State::default();
+        }
+        let objectives =
+            self.args.objective.iter().map(|one| (one, self.state.standing(one, self.seconds())));
+        let (mut text, mut verdict) =
+            self.tally.conclude(&self.plans, &objectives.collect::<Vec<_>>(), self.seconds());
+        if self.is_stuck() {
+            text += "the watch ends before --rounds is reached, because no experiment can begin\n";
+            verdict = verdict.max(Verdict::Inconclusive);
+        }
+        terminal().finish();
+        print(&format!("{text}{verdict}{}\n", if self.kind.simulated() { " (SIMULATED)" } else { "" }))?;
+        if !is_healed {
+            let heal = self
+                .args
+                .options
+                .disrupt
+                .clone()
+                .map_or(Remedy::Heal(Some(self.settings.runs.clone())), Remedy::HealContext);
+            bail!(CliError::new(Exit::Unhealed, "some faults are not undone", format!("run `{heal}`")));
+        }
+        Ok(Exit::of_verdict(verdict))
+    }
+
+    /// Runs the next round if it is due and allowed. Returns the time until the next look.
+    async fn look(&mut self, provider: &dyn Provider) -> Result<Duration> {
+        // The interval may have been longer before a restart, or the clock set back.
+        self.state.next = self.state.next.min(self.seconds() + self.args.interval.max.0.as_secs());
+        let cancel = self.settings.cancel.clone();
+        let Some(objection) = cancel.run_until_cancelled(self.ask(provider)).await else {
+            return Ok(Duration::ZERO);
+        };
+        self.metrics.show(&self.state, &self.plans, &self.args.objective, self.seconds());
+        let wait = Duration::from_secs(self.state.next.saturating_sub(self.seconds()));
+        if !wait.is_zero() {
+            return Ok(wait.min(LOOK_PERIOD));
+        }
+        let suspension = match objection? {
+            // A pause must not keep a fault in place.
+            Some(objection) => self.heal(provider).await?.or(Some(objection)),
+            None => self.round().await?,
+        };
+        let Some(suspension) = suspension.filter(|_| !cancel.is_cancelled()) else {
+            return Ok(Duration::ZERO);
+        };
+        self.tally.unready += u64::from(suspension.reason == Reason::Unready);
+        self.status.set(Some(suspension));
+        Ok(LOOK_PERIOD)
+    }
+
+    /// Reads the shared state and, if a round is due, asks the guards that need no lock. One that does not answer objects.
+    async fn ask(&mut self, provider: &dyn Provider) -> Result<Option<Suspension>> {
+        let is_due = self.state.next <= self.seconds();
+        let mut paused = None;
+        if !self.kind.simulated() && (is_due || self.store.is_shared()) {
+            match provider.objects(&self.settings.wanted(&self.next_plan().profile)?.name).await {
+                Ok(api) => {
+                    // The round reads it again with the lock, and reports a failure.
+                    self.store.refresh(&mut self.state, &*api).await.ok();
+                    paused = guard::pause(&*api).await.unwrap_or_else(Some);
+                }
+                // The round creates it, or says that it is missing.
+                Err(ClusterError::NoSuchCluster(_)) => {}
+                Err(error) => paused = Some(Reason::Unreachable.because(error)),
+            }
+        }
+        match self.guards.hours(self.now()).or(paused) {
+            None if self.state.next <= self.seconds() => Ok(self.guards.queries().await.unwrap_or_else(Some)),
+            objection => Ok(objection),
+        }
+    }
+
+    /// Undoes what earlier rounds have left in this directory's undo logs. Returns why something is still left.
+    async fn heal(&self, provider: &dyn Provider) -> Result<Option<Suspension>> {
+        let runs = &self.settings.runs;
+        let found = undo_log::find(runs)?.unhealed;
+        let open = found.iter().flat_map(|(_, undo_log)| undo_log.open_clusters());
+        let clusters: BTreeSet<String> =
+            open.filter(|(kind, _)| *kind == self.kind).map(|(_, name)| name).collect();
+        drop(found);
+        for cluster in clusters {
+            let healing = async {
+                let lock = heal::lock(provider, &cluster, &Holder::this_process(Role::Heal, runs)).await?;
+                heal::heal_cluster(runs, provider, &cluster, lock.as_deref(), self.settings.adopt).await
+            };
+            match healing.await {
+                Ok(done) => done.iter().for_each(|line| say(line)),
+                Err(error) => {
+                    return Ok(Some(Reason::Undo.because(format!("a fault is not undone yet: {error}"))));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Undoes what is left, and removes recoup's objects from clusters that it did not create. False if a fault is left.
+    async fn clean_up(&self, provider: &dyn Provider) -> Result<bool> {
+        let removing = async {
+            if self.heal(provider).await?.is_some() {
+                return anyhow::Ok(false);
+            }
+            for cluster in self.used.iter().filter(|_| self.settings.adopt) {
+                // Another replica that has the lock needs the objects.
+                let holder = Holder::this_process(Role::Heal, &self.settings.runs);
+                let Ok(_lock) = provider.lock(cluster, &holder).await else { continue };
+                let left = provider
+                    .remove_leftover_objects(cluster)
+                    .await
+                    .unwrap_or_else(|error| Some(vec![error.to_string()]));
+                left.iter().flatten().for_each(|what| say(&format!("cluster {cluster}: {what}")));
+            }
+            Ok(true)
+        };
+        tokio::select! {
+            is_healed = removing => is_healed,
+            () = self.signals.next() => Ok(undo_log::find(&self.settings.runs)?.unhealed.is_empty()),
+        }
+    }
+}

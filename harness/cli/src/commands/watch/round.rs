@@ -1,0 +1,290 @@
+//! One round: the checks before it, the experiment under its guards, and its record.
+
+use std::{
+    fs,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use anyhow::{Context, Result};
+use recoup_clusters::{Cluster, ClusterError};
+use recoup_engine::{EngineError, Listener, RemoteControl, undo_log};
+use recoup_model::{
+    objective::Ending,
+    record::event::{Event, Phase},
+    result::{ExperimentResult, Verdict},
+};
+use recoup_runner::{Prepared, Run, RunnerError};
+use tokio::time::sleep;
+
+use super::{
+    context::Watch,
+    guard::{self, Reason, Suspension},
+    rotation,
+};
+use crate::{
+    commands::launch::name_kept,
+    output::{is_verbose, progress, terminal::say},
+};
+
+/// Time between two looks at the guards during a round.
+const GUARD_PERIOD: Duration = Duration::from_secs(1);
+/// The same for those that ask a server.
+const ASK_PERIOD: Duration = Duration::from_secs(3);
+
+/// Why an error keeps a round from running; itself if waiting cannot help.
+fn suspension_of(error: EngineError, is_unhealed: bool) -> Result<Suspension, EngineError> {
+    Ok(match &error {
+        EngineError::Cluster(ClusterError::InUse { .. }) => Reason::InUse.because(error),
+        EngineError::Cluster(ClusterError::Foreign { .. } | ClusterError::Name { .. }) => return Err(error),
+        EngineError::Cluster(_) if is_unhealed => {
+            Reason::Undo.because(format!("a fault is not undone yet: {error}"))
+        }
+        EngineError::Cluster(ClusterError::LeftBehind { .. }) | EngineError::Unhealed { .. } => {
+            Reason::Undo.because(error)
+        }
+        EngineError::Cluster(ClusterError::Blocked { .. } | ClusterError::Unfit { .. }) => {
+            Reason::Unready.because(error)
+        }
+        EngineError::Cluster(_) => Reason::Unreachable.because(error),
+        _ => return Err(error),
+    })
+}
+
+impl Watch<'_> {
+    /// Tries the round that is due. Returns why nothing may be injected now, if that is so.
+    pub(super) async fn round(&mut self) -> Result<Option<Suspension>> {
+        let plan = self.next_plan();
+        let began = Arc::new(AtomicBool::new(false));
+        let seed = self.settings.seed.wrapping_add(self.state.turn);
+        let (runner, plans) = (self.runner.with_seed(seed), std::slice::from_ref(&plan));
+        let mut run = runner.start(plans, self.listener(&began), Some(&self.signals))?;
+        let dir = run.dir().to_owned();
+        rotation::mark(&dir, None)?;
+        let admitted = self.admit(&mut run, &plan).await;
+        let (mut cluster, mut stopped, mut error) = (None, None, None);
+        match admitted {
+            Ok(Ok(found)) => {
+                let ran;
+                (ran, stopped) = self.run_guarded(&mut run, &plan, &*found).await;
+                error = ran.err();
+                cluster = Some(found);
+            }
+            Ok(Err(objection)) => stopped = objection,
+            Err(refusal) => error = Some(refusal),
+        }
+        let mut finished = run.finish().await;
+        self.metrics.streams.begin(&[]);
+        let run = finished.recorded.take().filter(|_| cluster.is_some());
+        if let Some((run, cluster)) = run.as_ref().zip(cluster) {
+            let unrecorded = || ExperimentResult {
+                id: plan.id.clone(),
+                verdict: Verdict::Inconclusive,
+                ..Default::default()
+            };
+            let result = run.experiments.last().cloned().unwrap_or_else(unrecorded);
+            let is_aborted = matches!(error, Some(EngineError::Interrupted));
+            let ending =
+                ending_of(&result, began.load(Relaxed), is_aborted, stopped.as_ref().map(|one| one.reason));
+            if ending == Ending::Unstarted && stopped.is_none() && error.is_none() {
+                stopped = Some(self.unready(&result));
+            }
+            rotation::mark(&dir, Some(ending))?;
+            // Before the cluster's lock is released.
+            self.count(ending, &result, &dir, &*cluster).await?;
+        }
+        let error = match finished.keeping_objects().tear_down(say, name_kept).await {
+            Ok(_) => error,
+            // A failed clean-up says less than what went wrong before it.
+            Err(RunnerError::Engine(late @ (EngineError::Cluster(_) | EngineError::Interrupted))) => {
+                error.or(Some(late))
+            }
+            Err(RunnerError::Engine(worse)) => Some(worse),
+            Err(other) => return Err(other.into()),
+        };
+        let is_unhealed = error.is_some() && !undo_log::find(&self.settings.runs)?.unhealed.is_empty();
+        if run.is_none()
+            && undo_log::find(&self.settings.runs)?.unhealed.iter().all(|(other, _)| *other != dir)
+        {
+            // It has only looked at the cluster.
+            fs::remove_dir_all(&dir).with_context(|| dir.display().to_string())?;
+        } else {
+            rotation::rotate(&self.settings.runs, self.args.max_size.0, &dir)?;
+        }
+        Ok(match error {
+            None | Some(EngineError::Interrupted) => stopped,
+            Some(error) => Some(suspension_of(error, is_unhealed)?),
+        })
+    }
+
+    fn listener(&self, began: &Arc<AtomicBool>) -> Listener {
+        let (began, streams, status) =
+            (Arc::clone(began), Arc::clone(&self.metrics.streams), self.status.clone());
+        let (details, is_connected) = (progress::listener(), AtomicBool::new(false));
+        Arc::new(move |record| {
+            streams.count(record);
+            match &record.event {
+                Event::ExperimentStarted { plan } => streams.begin(&plan.streams),
+                Event::PhaseStarted { phase: Phase::Fault } => {
+                    began.store(true, Relaxed);
+                    status.set(None);
+                }
+                Event::PhaseStarted { phase: Phase::Cleanup } => streams.begin(&[]),
+                Event::ClusterReady { .. } => is_connected.store(true, Relaxed),
+                // A cluster is created, or what a killed round has left is undone.
+                Event::ClusterProgress { message } | Event::Note { message }
+                    if !is_connected.load(Relaxed) && !is_verbose() =>
+                {
+                    status.say_once(message);
+                }
+                _ => {}
+            }
+            if is_verbose() {
+                details(record);
+            }
+        })
+    }
+
+    /// Locks and heals the cluster, and returns it if the round may begin. Without a suspension, another replica has just
+    /// run this round.
+    async fn admit(
+        &mut self,
+        run: &mut Run,
+        plan: &Prepared,
+    ) -> Result<Result<Arc<dyn Cluster>, Option<Suspension>>, EngineError> {
+        let (cluster, turn) = (run.cluster(plan).await?, self.state.turn);
+        self.used.insert(cluster.fingerprint().cluster.clone());
+        if let Err(error) = self.store.refresh(&mut self.state, &*cluster).await {
+            return Ok(Err(Some(
+                Reason::Unreachable.because(format!("the shared state cannot be read: {error:#}")),
+            )));
+        }
+        let found = cluster.fingerprint();
+        // Contexts of different clusters may have one name. recoup's own cluster stays the same if it is created again.
+        let identity = if found.instance.is_empty() { &found.cluster } else { &found.instance };
+        self.state.attend(self.own_clusters.as_ref().unwrap_or(identity));
+        if self.state.turn != turn {
+            return Ok(Err(None));
+        }
+        let problems = cluster.health().await;
+        if !problems.is_empty() {
+            return Ok(Err(Some(
+                Reason::Unhealthy.because(format!("the cluster is not healthy: {}", problems.join("; "))),
+            )));
+        }
+        Ok(Ok(cluster))
+    }
+
+    /// Runs the experiment, and aborts it as soon as a guard objects.
+    async fn run_guarded(
+        &self,
+        run: &mut Run,
+        plan: &Prepared,
+        cluster: &dyn Cluster,
+    ) -> (Result<(), EngineError>, Option<Suspension>) {
+        let remote = RemoteControl { abort: self.settings.cancel.child_token(), ..RemoteControl::default() };
+        let recorder = run.recorder();
+        let mut running = std::pin::pin!(run.experiment(plan, Some(remote.clone())));
+        let objection = tokio::select! {
+            biased;
+            ran = &mut running => return (ran.map(drop), None),
+            objection = self.own_objection() => objection,
+            objection = self.asked_objection(cluster) => objection,
+        };
+        recorder.note(format!("the round is stopped, because {}", objection.why));
+        remote.abort.cancel();
+        (running.await.map(drop), Some(objection))
+    }
+
+    async fn own_objection(&self) -> Suspension {
+        loop {
+            sleep(GUARD_PERIOD).await;
+            if let Some(objection) =
+                self.guards.hours(self.now()).or_else(|| self.guards.outage(&self.metrics.streams))
+            {
+                return objection;
+            }
+        }
+    }
+
+    /// A server that does not answer is no objection here: the fault itself may have taken it away.
+    async fn asked_objection(&self, cluster: &dyn Cluster) -> Suspension {
+        let pause = async {
+            loop {
+                sleep(ASK_PERIOD).await;
+                if !self.kind.simulated()
+                    && let Ok(Some(objection)) = guard::pause(cluster).await
+                {
+                    return objection;
+                }
+            }
+        };
+        let query = async {
+            loop {
+                sleep(ASK_PERIOD).await;
+                if let Ok(Some(objection)) = self.guards.queries().await {
+                    return objection;
+                }
+            }
+        };
+        tokio::select! {
+            objection = pause => objection,
+            objection = query => objection,
+        }
+    }
+
+    /// Why the engine did not begin an experiment.
+    fn unready(&self, result: &ExperimentResult) -> Suspension {
+        let why = result.reasons.join("; ");
+        let is_guard = self
+            .guards
+            .streams
+            .keys()
+            .any(|name| [' ', '/'].iter().any(|end| why.contains(&format!("the stream {name}{end}"))));
+        (if is_guard { Reason::Stream } else { Reason::Unready })
+            .because(format!("{} cannot begin: {why}", result.id))
+    }
+}
+
+fn ending_of(result: &ExperimentResult, began: bool, is_aborted: bool, guard: Option<Reason>) -> Ending {
+    match result.verdict {
+        Verdict::Pass => Ending::Pass,
+        Verdict::Fail => Ending::Fail,
+        Verdict::Skipped if !is_aborted => Ending::Skipped,
+        _ if !began => Ending::Unstarted,
+        _ if matches!(guard, Some(Reason::Stream | Reason::Query)) => Ending::Tripped,
+        _ if is_aborted => Ending::Stopped,
+        _ => Ending::Inconclusive,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cluster_that_is_away_or_unhealed_suspends_and_a_foreign_one_ends_the_watch() {
+        let reason = |error: ClusterError, is_unhealed| {
+            suspension_of(error.into(), is_unhealed).ok().map(|one| one.reason)
+        };
+        let away = || ClusterError::Kubeconfig { why: "cannot connect".into(), source: None };
+        assert_eq!(reason(away(), false), Some(Reason::Unreachable));
+        assert_eq!(reason(away(), true), Some(Reason::Undo));
+        assert_eq!(reason(ClusterError::Foreign { name: "theirs".into() }, false), None);
+    }
+
+    #[test]
+    fn only_a_guard_that_saw_harm_during_the_steps_makes_a_bad_round() {
+        let result = ExperimentResult { verdict: Verdict::Inconclusive, ..ExperimentResult::default() };
+        let objective: recoup_model::objective::Objective = "99% within 30s over 1h".parse().unwrap();
+        let met = |began, guard| objective.is_met_by(ending_of(&result, began, true, Some(guard)), &result);
+        assert_eq!([met(true, Reason::Stream), met(true, Reason::Query)], [Some(false); 2]);
+        assert_eq!(
+            [met(true, Reason::Pause), met(true, Reason::Hours), met(false, Reason::Stream)],
+            [None; 3]
+        );
+    }
+}

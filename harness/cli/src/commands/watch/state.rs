@@ -1,0 +1,217 @@
+//! What a watch remembers across restarts: in a file, and for replicas in a ConfigMap.
+
+use std::{
+    collections::BTreeMap,
+    fs::{self, File, TryLockError},
+    io::ErrorKind,
+    mem,
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Context, Result, anyhow, bail};
+use recoup_clusters::Objects;
+use recoup_model::{
+    actions::{ApiAction, Part, PatchKind},
+    cluster::objects::ObjectRef,
+    objective::{Ending, Objective, Standing, Window},
+    result::{ExperimentResult, Verdict},
+    streams::Namespaced,
+};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use crate::exit::{CliError, Exit};
+
+const FORMAT: u32 = 2;
+/// The name of the file, and of the key in the ConfigMap.
+const FILE: &str = "watch.json";
+const LOCK: &str = "watch.lock";
+
+/// Times are Unix seconds.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct State {
+    format: u32,
+    /// The number of rounds that were tried. Of two states, the one with more is the later one.
+    pub turn: u64,
+    /// When the next round is due.
+    pub next: u64,
+    /// By the experiment's id.
+    pub experiments: BTreeMap<String, Latest>,
+    /// By the objective's text.
+    windows: BTreeMap<String, Window>,
+    /// The cluster that `experiments` and `windows` are about. Format 1 does not say.
+    #[serde(default)]
+    cluster: Option<String>,
+    /// The other clusters that were watched with this state.
+    #[serde(default)]
+    others: BTreeMap<String, History>,
+}
+
+/// The rounds on a cluster that is not watched now.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct History {
+    experiments: BTreeMap<String, Latest>,
+    windows: BTreeMap<String, Window>,
+}
+
+/// The latest verdicts on an experiment.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Latest {
+    /// It has failed, and not passed afterwards.
+    pub failing: bool,
+    /// When it last passed; 0 if it never has.
+    pub passed: u64,
+}
+
+impl State {
+    /// From now on, only the rounds on this cluster count. Those of an unknown cluster are taken to be its own.
+    pub fn attend(&mut self, cluster: &str) {
+        let Some(former) = self.cluster.replace(cluster.to_owned()).filter(|former| former != cluster) else {
+            return;
+        };
+        let mut history = self.others.remove(cluster).unwrap_or_default();
+        mem::swap(&mut history.experiments, &mut self.experiments);
+        mem::swap(&mut history.windows, &mut self.windows);
+        self.others.insert(former, history);
+    }
+
+    /// Counts a round. True if its experiment has changed between pass and fail; a first failure is such a change.
+    pub fn count(
+        &mut self,
+        ending: Ending,
+        result: &ExperimentResult,
+        objectives: &[Objective],
+        now: u64,
+    ) -> bool {
+        for objective in objectives {
+            if let Some(is_good) = objective.is_met_by(ending, result) {
+                self.windows.entry(objective.to_string()).or_default().add(objective, now, is_good);
+            }
+        }
+        let latest = self.experiments.entry(result.id.clone()).or_default();
+        let was_failing = latest.failing;
+        match result.verdict {
+            Verdict::Pass => *latest = Latest { failing: false, passed: now },
+            Verdict::Fail => latest.failing = true,
+            Verdict::Inconclusive | Verdict::Skipped => {}
+        }
+        latest.failing != was_failing
+    }
+
+    pub fn standing(&self, objective: &Objective, now: u64) -> Standing {
+        self.windows.get(&objective.to_string()).unwrap_or(&Window::default()).standing(objective, now)
+    }
+
+    fn read(text: &str) -> Result<State> {
+        let state: State = serde_json::from_str(text)?;
+        if state.format > FORMAT {
+            bail!("a later version of recoup has written it");
+        }
+        Ok(state)
+    }
+
+    fn text(&self) -> String {
+        json!(State { format: FORMAT, ..self.clone() }).to_string()
+    }
+}
+
+/// The places of the state. Only one process has that of a directory.
+pub struct Store {
+    runs: PathBuf,
+    config_map: Option<ObjectRef>,
+    _lock: File,
+}
+
+impl Store {
+    pub fn open(runs: &Path, config_map: Option<&Namespaced>) -> Result<(Store, State)> {
+        let name = || runs.display().to_string();
+        let lock =
+            fs::create_dir_all(runs).and_then(|()| File::create(runs.join(LOCK))).with_context(name)?;
+        match lock.try_lock() {
+            Ok(()) => {}
+            Err(TryLockError::Error(error)) => return Err(error).with_context(name),
+            Err(TryLockError::WouldBlock) => {
+                let message = format!("another watch records in {}", name());
+                bail!(CliError::new(Exit::Usage, message, "give each its own directory with --runs"));
+            }
+        }
+        let file = runs.join(FILE);
+        let state = match fs::read_to_string(&file) {
+            Err(error) if error.kind() == ErrorKind::NotFound => State::default(),
+            text => State::read(&text.with_context(|| file.display().to_string())?).map_err(|error| {
+                CliError::new(
+                    Exit::Record,
+                    format!("{}: {error}", file.display()),
+                    "move it away to begin with empty windows",
+                )
+            })?,
+        };
+        let config_map = config_map.map(|one| ObjectRef::namespaced(&one.namespace, "configmap", &one.name));
+        Ok((Store { runs: runs.to_owned(), config_map, _lock: lock }, state))
+    }
+
+    /// True if other processes may change the state.
+    pub fn is_shared(&self) -> bool {
+        self.config_map.is_some()
+    }
+
+    /// Takes over the state in the ConfigMap if that is a later one.
+    pub async fn refresh(&self, state: &mut State, api: &dyn Objects) -> Result<()> {
+        let Some(object) = &self.config_map else { return Ok(()) };
+        let read = api.request(&ApiAction::Get { object: object.clone(), part: Part::Whole }).await;
+        let found = read.map_err(|failure| anyhow!("{object}: {failure}"))?.found.now;
+        let found = found.with_context(|| format!("there is no {object}: create it"))?;
+        let shared =
+            found["data"][FILE].as_str().map(State::read).transpose().with_context(|| object.to_string())?;
+        if let Some(shared) = shared.filter(|shared| shared.turn > state.turn) {
+            *state = shared;
+        }
+        Ok(())
+    }
+
+    /// Replaces the file, so that a crash leaves the old one or the new one.
+    pub fn save(&self, state: &State) -> Result<()> {
+        recoup_report::replace_file(&self.runs, FILE, &state.text())?;
+        Ok(())
+    }
+
+    /// Writes the ConfigMap. Call this with the cluster's lock, so that no other replica does.
+    pub async fn share(&self, state: &State, api: &dyn Objects) -> Result<()> {
+        let Some(object) = self.config_map.clone() else { return Ok(()) };
+        let (patch, name) = (json!({ "data": { FILE: state.text() } }), object.to_string());
+        let patch =
+            ApiAction::Patch { object, part: Part::Whole, patch, kind: PatchKind::Merge, dry_run: false };
+        api.request(&patch).await.map(drop).map_err(|failure| anyhow!("{name}: {failure}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_change_between_pass_and_fail_is_one() {
+        use Verdict::{Fail, Inconclusive, Pass};
+        let mut state = State::default();
+        let changes = [Pass, Fail, Inconclusive, Fail, Pass, Inconclusive, Pass].map(|verdict| {
+            state.count(
+                Ending::Inconclusive,
+                &ExperimentResult { verdict, ..ExperimentResult::default() },
+                &[],
+                7,
+            )
+        });
+        assert_eq!(changes, [false, true, false, false, true, false, false]);
+    }
+
+    #[test]
+    fn format_1_is_read_and_a_later_one_is_refused() {
+        let text = r#"{"experiments":{"a":{"failing":true,"passed":5}},"format":1,"next":9,"turn":3,"windows":{"99% over 1h":{"0":[2,1]}}}"#;
+        let state = State::read(text).unwrap();
+        assert_eq!(state.standing(&"99% over 1h".parse().unwrap(), 10).bad, 1);
+        assert_eq!(State::read(&state.text()).unwrap(), State { format: FORMAT, ..state });
+        assert!(State::read(&text.replace(r#""format":1"#, r#""format":3"#)).is_err());
+    }
+}

@@ -1,0 +1,186 @@
+//! What a watch says: when it is suspended and resumes, and at its end.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex, PoisonError},
+};
+
+use jiff::Timestamp;
+use recoup_model::{
+    objective::{Ending, Objective, Standing, breaks_invariant},
+    plan::Plan,
+    record::credentials::hide_in_urls,
+    result::{ExperimentResult, Verdict},
+};
+
+use super::{guard::Suspension, metrics::WatchMetrics};
+use crate::output::terminal::terminal;
+
+/// The number of messages that are remembered, so that they are not repeated in every round.
+const REMEMBERED: usize = 100;
+
+/// Prints a line with the time.
+pub fn say(text: &str) {
+    terminal().say(&format!("{}  {}", Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ"), hide_in_urls(text)));
+}
+
+/// Whether the watch is suspended. Clones share it.
+#[derive(Clone)]
+pub struct Status {
+    metrics: WatchMetrics,
+    said: Arc<Mutex<(Option<Suspension>, BTreeSet<String>)>>,
+}
+
+impl Status {
+    pub fn new(metrics: WatchMetrics) -> Status {
+        Status { metrics, said: Arc::default() }
+    }
+
+    /// Says what has changed.
+    pub fn set(&self, now: Option<Suspension>) {
+        self.metrics.suspend(now.as_ref().map(|one| one.reason));
+        let before = &mut self.said.lock().unwrap_or_else(PoisonError::into_inner).0;
+        // Times and ports differ from one look to the next.
+        let words = |one: &Suspension| one.why.replace(|c: char| c.is_ascii_digit(), "");
+        match (&*before, &now) {
+            (before, Some(now)) if before.as_ref().map(words) != Some(words(now)) => {
+                say(&format!("SUSPENDED  {}", now.why))
+            }
+            (Some(_), None) => say("RESUMED"),
+            _ => {}
+        }
+        *before = now;
+    }
+
+    pub fn say_once(&self, message: &str) {
+        let said = &mut self.said.lock().unwrap_or_else(PoisonError::into_inner).1;
+        if said.len() == REMEMBERED {
+            said.clear();
+        }
+        if said.insert(message.to_owned()) {
+            say(message);
+        }
+    }
+}
+
+/// The rounds of this process.
+#[derive(Default)]
+pub struct Tally {
+    /// By experiment and ending.
+    rounds: BTreeMap<(String, Ending), u64>,
+    /// The experiments that have broken an invariant.
+    broken: BTreeSet<String>,
+    /// By the objective's text: how it stood after the last round, or when it was missed for good.
+    standings: BTreeMap<String, Standing>,
+    /// How often an experiment could not begin since the last round.
+    pub unready: u64,
+}
+
+impl Tally {
+    pub fn add(&mut self, ending: Ending, result: &ExperimentResult) {
+        *self.rounds.entry((result.id.clone(), ending)).or_default() += 1;
+        self.broken.extend(breaks_invariant(result).then(|| result.id.clone()));
+        self.unready = 0;
+    }
+
+    /// Notes how an objective stands after a round.
+    pub fn follow(&mut self, objective: &Objective, standing: Standing, now: u64) {
+        if self.missed(objective, now).is_none() {
+            self.standings.insert(objective.to_string(), standing);
+        }
+    }
+
+    /// The first window that is over and has missed the objective.
+    fn missed(&self, objective: &Objective, now: u64) -> Option<Standing> {
+        self.standings.get(&objective.to_string()).copied().filter(|one| one.is_missed_for_good(now))
+    }
+
+    pub fn of(&self, id: &str, ending: Ending) -> u64 {
+        self.rounds.get(&(id.to_owned(), ending)).copied().unwrap_or_default()
+    }
+
+    pub fn total(&self) -> u64 {
+        self.rounds.values().sum()
+    }
+
+    /// True if every experiment was skipped, and none has ever run.
+    pub fn is_hopeless(&self, plans: &[Plan]) -> bool {
+        self.rounds.len() == plans.len() && self.rounds.keys().all(|(_, ending)| *ending == Ending::Skipped)
+    }
+
+    /// A line for each experiment and objective, and the verdict on all of them.
+    pub fn conclude(
+        &self,
+        plans: &[Plan],
+        objectives: &[(&Objective, Standing)],
+        now: u64,
+    ) -> (String, Verdict) {
+        let (mut text, mut worst) = (String::new(), Verdict::Pass);
+        for Plan { id, .. } in plans {
+            let counts = Ending::COUNTED.iter().map(|ending| (self.of(id, *ending), ending.label()));
+            let tripped = self.of(id, Ending::Tripped);
+            let counts: Vec<String> = counts
+                .chain([(tripped, "stopped by a guard")])
+                .filter(|(rounds, _)| *rounds > 0)
+                .map(|(rounds, label)| format!("{rounds} {label}"))
+                .collect();
+            text += &format!(
+                "{id}: {}\n",
+                if counts.is_empty() { "no round".to_owned() } else { counts.join(", ") }
+            );
+            if self.broken.contains(id) {
+                text += &format!("{id}: an invariant was broken, which no objective allows for\n");
+                worst = worst.max(Verdict::Fail);
+            }
+            let may_fail = objectives.iter().any(|(objective, _)| objective.allows_failures_of(id));
+            worst = worst.max(match (self.of(id, Ending::Pass), self.of(id, Ending::Fail)) {
+                (0, 0) => Verdict::Inconclusive,
+                (_, 1..) if !may_fail => Verdict::Fail,
+                _ if tripped > 0 && !may_fail => Verdict::Inconclusive,
+                _ => Verdict::Pass,
+            });
+        }
+        for (objective, standing) in objectives {
+            text += &format!("objective {objective}: {standing}\n");
+            if let Some(earlier) = self.missed(objective, now).filter(|_| !standing.is_missed()) {
+                text += &format!("objective {objective}, in an earlier window: {earlier}\n");
+                worst = worst.max(Verdict::Fail);
+            }
+            worst = worst.max(match standing.rounds() {
+                0 => Verdict::Inconclusive,
+                _ if standing.is_missed() => Verdict::Fail,
+                _ => Verdict::Pass,
+            });
+        }
+        (text, worst)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use recoup_model::{plan::builtin::builtin, result::AssertionResult};
+
+    use recoup_model::objective::Window;
+
+    use super::*;
+
+    #[test]
+    fn an_objective_that_is_met_forgives_a_failure_but_no_broken_invariant() {
+        let (plans, mut tally, mut window) = (&builtin().unwrap()[..1], Tally::default(), Window::default());
+        let (objective, verdict): (Objective, _) = ("50% over 1h".parse().unwrap(), Verdict::Fail);
+        window.add(&objective, 0, true);
+        let met = [(&objective, window.standing(&objective, 0))];
+        let mut result = ExperimentResult { id: plans[0].id.clone(), verdict, ..ExperimentResult::default() };
+        tally.add(Ending::Fail, &result);
+        assert_eq!(tally.conclude(plans, &met, 0).1, Verdict::Pass);
+        result.invariants.push(AssertionResult {
+            name: "writes".into(),
+            verdict,
+            cause: None,
+            detail: String::new(),
+            measure: None,
+        });
+        tally.add(Ending::Fail, &result);
+        assert_eq!(tally.conclude(plans, &met, 0).1, Verdict::Fail);
+    }
+}

@@ -1,0 +1,111 @@
+//! Tells a URL when an experiment changes between pass and fail.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use reqwest::{Client, StatusCode, Url};
+use serde_json::Value;
+use tokio::{
+    runtime::Handle,
+    sync::mpsc,
+    task::JoinHandle,
+    time::{sleep, timeout},
+};
+
+use super::http;
+use crate::output::terminal::terminal;
+
+const TRIES: u32 = 6;
+/// It doubles with each try.
+const FIRST_PAUSE: Duration = Duration::from_secs(1);
+/// Messages that may wait for earlier ones.
+const QUEUE: usize = 100;
+/// How long the end of the watch waits for them.
+const LAST_LIMIT: Duration = Duration::from_secs(20);
+
+/// Sends messages in order, beside the rounds.
+pub struct Webhook {
+    queue: mpsc::Sender<Value>,
+    sending: JoinHandle<()>,
+}
+
+impl Webhook {
+    /// `lost` is called for each message that is given up.
+    pub fn start(url: Url, runtime: &Handle, lost: impl Fn() + Send + 'static) -> Result<Webhook> {
+        let client = http::client(&url)?;
+        let (queue, mut messages) = mpsc::channel(QUEUE);
+        let sending = runtime.spawn(async move {
+            while let Some(message) = messages.recv().await {
+                if let Err(why) = deliver(&client, &url, &message, FIRST_PAUSE).await {
+                    terminal().say(&format!("warning: a message to the webhook is lost: {why}"));
+                    lost();
+                }
+            }
+        });
+        Ok(Webhook { queue, sending })
+    }
+
+    pub fn send(&self, message: Value) {
+        if self.queue.try_send(message).is_err() {
+            terminal().say("warning: a message to the webhook is lost: too many are waiting");
+        }
+    }
+
+    /// Waits for the messages that are left. Call this in the runtime that it was started in.
+    pub async fn finish(self) {
+        drop(self.queue);
+        if timeout(LAST_LIMIT, self.sending).await.is_err() {
+            terminal().say("warning: the last messages to the webhook were not delivered");
+        }
+    }
+}
+
+async fn deliver(client: &Client, url: &Url, message: &Value, mut pause: Duration) -> Result<(), String> {
+    let mut tries = 0;
+    loop {
+        tries += 1;
+        let (why, may_change) =
+            match client.post(url.clone()).json(message).send().await.map(|answer| answer.status()) {
+                Ok(status) if status.is_success() => return Ok(()),
+                Ok(status) => {
+                    let is_busy =
+                        [StatusCode::TOO_MANY_REQUESTS, StatusCode::REQUEST_TIMEOUT].contains(&status);
+                    (format!("it answered {status}"), is_busy || status.is_server_error())
+                }
+                Err(error) => (http::cause(error), true),
+            };
+        if !may_change || tries == TRIES {
+            return Err(format!("{why} (try {tries})"));
+        }
+        sleep(pause).await;
+        pause *= 2;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use wiremock::{Mock, MockServer, ResponseTemplate, matchers::method};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_message_is_sent_again_only_if_that_may_help_and_not_for_ever() {
+        for (status, failures, is_delivered, sent) in
+            [(503, 2, true, 3), (503, 99, false, 6), (404, 1, false, 1)]
+        {
+            let server = MockServer::start().await;
+            Mock::given(method("POST"))
+                .respond_with(ResponseTemplate::new(status))
+                .up_to_n_times(failures)
+                .mount(&server)
+                .await;
+            Mock::given(method("POST")).respond_with(ResponseTemplate::new(204)).mount(&server).await;
+            let url = server.uri().parse().unwrap();
+            let delivered = deliver(&http::client(&url).unwrap(), &url, &Value::Null, Duration::ZERO).await;
+            assert_eq!(
+                (delivered.is_ok(), server.received_requests().await.unwrap().len()),
+                (is_delivered, sent)
+            );
+        }
+    }
+}

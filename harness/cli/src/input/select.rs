@@ -1,0 +1,255 @@
+//! Selects experiments by id, id prefix, file or directory.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Context, Result};
+use recoup_clusters::Profile;
+use recoup_engine::requirements::profile_lacks;
+use recoup_model::{
+    acceptance::selects,
+    plan::{
+        Plan,
+        builtin::{is_unsafe, with_unsafe},
+        from_suite::load,
+    },
+    remedy::Remedy,
+    similar::{nearest, similar},
+    suite::yaml::SuiteError,
+};
+
+use crate::{
+    exit::{CliError, Exit},
+    input::{
+        suite_file::{is_json_suite, is_suite},
+        user_file,
+    },
+    output::terminal::terminal,
+};
+
+/// The named experiments in their order, each once; all built-in ones if none is named. An experiment of a file takes
+/// the place of a built-in one with the same id. An unsafe variant is selected only by its whole id.
+///
+/// # Errors
+/// All problems of all suite files at once.
+pub fn select(suites: &[String], smoke: bool) -> Result<Vec<Plan>> {
+    let (incidents, known): (Vec<Plan>, Vec<Plan>) = with_unsafe()?.into_iter().partition(is_unsafe);
+    let mut plans: Vec<Plan> = Vec::new();
+    let mut files = Vec::new();
+    for wanted in suites {
+        let named = incidents.iter().filter(|plan| plan.id == *wanted);
+        let matching: Vec<&Plan> =
+            known.iter().filter(|plan| selects(wanted, &plan.id)).chain(named).collect();
+        let path = Path::new(wanted);
+        if !matching.is_empty() && !looks_like_path(wanted) {
+            // A directory of that name may hold anything, such as the data of etcd.
+            let own = if path.is_dir() { find_suite_files(path).unwrap_or_default() } else { Vec::new() };
+            if !own.is_empty() && wanted.ends_with('/') {
+                let name = wanted.trim_end_matches('/');
+                terminal().say(&format!(
+                    "note: {wanted} is your directory; the built-in experiments are named {name}"
+                ));
+                files.extend(own);
+                continue;
+            }
+            if !own.is_empty() {
+                terminal()
+                    .say(&format!("note: {wanted} names built-in experiments; your directory is {wanted}/"));
+            }
+            plans.extend(matching.into_iter().cloned());
+        } else if path.exists() {
+            files.extend(require_suite_files(path)?);
+        } else {
+            return Err(unknown(wanted, &known).into());
+        }
+    }
+    for (file, own) in load_by_file(&files)? {
+        let mut replaced = Vec::new();
+        for plan in own {
+            if let Some(built_in) = plans.iter_mut().find(|other| other.id == plan.id) {
+                replaced.push(plan.id.clone());
+                *built_in = plan;
+            } else {
+                plans.push(plan);
+            }
+        }
+        if !replaced.is_empty() {
+            let (file, ids) = (file.display(), replaced.join(", "));
+            terminal().say(&format!("note: {file} takes the place of the built-in {ids}"));
+        }
+    }
+    if suites.is_empty() {
+        plans = known;
+    }
+    let mut seen = BTreeSet::new();
+    plans.retain(|plan| seen.insert(plan.id.clone()));
+    if smoke {
+        plans.retain(|plan| plan.smoke);
+    }
+    if plans.is_empty() {
+        let help = format!("leave --smoke out, or see `{}`", Remedy::List);
+        return Err(CliError::new(Exit::Usage, "none of the experiments is in the quick set", help).into());
+    }
+    for plan in &plans {
+        if let Some(warning) = plan.budget_warning() {
+            terminal().say(&format!("warning: {}: {warning}", plan.id));
+        }
+    }
+    Ok(plans)
+}
+
+/// The files that a word of the command line selects; none if it names built-in experiments.
+pub fn files_named(wanted: &str) -> Result<Vec<PathBuf>> {
+    let is_built_in = !looks_like_path(wanted) && with_unsafe()?.iter().any(|plan| selects(wanted, &plan.id));
+    let path = Path::new(wanted);
+    if !path.exists() || is_built_in && !wanted.ends_with('/') {
+        Ok(Vec::new())
+    } else {
+        find_suite_files(path)
+    }
+}
+
+/// `etcd` is an area even if there is a directory of that name; `./etcd` is the directory.
+fn looks_like_path(wanted: &str) -> bool {
+    wanted.starts_with(['.', '/']) || has_extension(Path::new(wanted), &["yaml", "yml", "json"])
+}
+
+fn has_extension(path: &Path, known: &[&str]) -> bool {
+    path.extension().is_some_and(|extension| known.iter().any(|one| extension.eq_ignore_ascii_case(one)))
+}
+
+fn unknown(wanted: &str, known: &[Plan]) -> CliError {
+    let mut help =
+        format!("`{}` shows all experiments; the name of a suite file ends in .yaml", Remedy::List);
+    if looks_like_path(wanted) {
+        return CliError::new(Exit::Usage, format!("{wanted}: there is no such file or directory"), help);
+    }
+    let similar = similar_ids(wanted.trim_end_matches('/'), known);
+    if !similar.is_empty() {
+        help = format!("similar experiments: {}", similar.join(", "));
+    }
+    CliError::new(Exit::Usage, format!("{wanted:?} is neither an experiment nor a suite file"), help)
+}
+
+/// At most three ids, or beginnings of ids, that may have been meant.
+fn similar_ids<'a>(wanted: &str, known: &'a [Plan]) -> Vec<&'a str> {
+    let ids = known.iter().map(|plan| plan.id.as_str());
+    let containing: Vec<&str> = ids.clone().filter(|id| id.contains(wanted)).take(3).collect();
+    if !containing.is_empty() {
+        return containing;
+    }
+    let beginnings = ids.clone().flat_map(|id| id.match_indices('/').map(move |(end, _)| &id[..end]));
+    let mistyped = similar(wanted, beginnings.chain(ids.clone()).collect::<BTreeSet<&str>>());
+    if !mistyped.is_empty() {
+        return mistyped;
+    }
+    nearest(wanted, ids.filter(|id| id.split('/').any(|part| wanted.split('/').any(|one| one == part))))
+}
+
+/// As [`find_suite_files`], but a directory without any is an error.
+pub fn require_suite_files(path: &Path) -> Result<Vec<PathBuf>> {
+    let found = find_suite_files(path)?;
+    if found.is_empty() {
+        let message =
+            format!("{}: the directory has no suite file (*.yaml with `kind: Experiment`)", path.display());
+        return Err(CliError::new(Exit::Usage, message, "name another directory").into());
+    }
+    Ok(found)
+}
+
+/// The file, or all suite files in the directory and below, sorted.
+fn find_suite_files(path: &Path) -> Result<Vec<PathBuf>> {
+    if !path.is_dir() {
+        return Ok(vec![path.to_owned()]);
+    }
+    let mut found = Vec::new();
+    search(path, &mut BTreeSet::new(), &mut found)?;
+    Ok(found)
+}
+
+/// Adds the suite files below a directory, unless a link has led to it before.
+fn search(dir: &Path, searched: &mut BTreeSet<PathBuf>, found: &mut Vec<PathBuf>) -> Result<()> {
+    if !searched.insert(identity(dir)) {
+        return Ok(());
+    }
+    let entries = fs::read_dir(dir).and_then(|entries| entries.collect::<Result<Vec<_>, _>>());
+    let mut entries = entries.with_context(|| dir.display().to_string())?;
+    // Editors, macOS and mounted ConfigMaps keep copies under such names.
+    entries.retain(|entry| !entry.file_name().as_encoded_bytes().starts_with(b"."));
+    entries.sort_by_key(fs::DirEntry::file_name);
+    for entry in entries.iter().map(fs::DirEntry::path) {
+        if entry.is_dir() {
+            search(&entry, searched, found)?;
+        } else if has_extension(&entry, &["yaml", "yml"]) {
+            // Nobody may ever write to a pipe that was not named. A broken link is reported when it is read.
+            if entry.exists() && !entry.is_file() {
+                let message = format!("{}: this is not a regular file", entry.display());
+                return Err(CliError::new(Exit::Usage, message, "move it out of the directory").into());
+            }
+            if is_suite(&entry) {
+                found.push(entry);
+            }
+        } else if has_extension(&entry, &["json"]) && entry.is_file() && is_json_suite(&entry) {
+            found.push(entry);
+        }
+    }
+    Ok(())
+}
+
+/// The same path for all names of a file.
+fn identity(path: &Path) -> PathBuf {
+    path.canonicalize().unwrap_or_else(|_| path.to_owned())
+}
+
+/// Loads all files, each once, before it reports their problems.
+pub fn load_files(files: &[PathBuf]) -> Result<Vec<Plan>> {
+    Ok(load_by_file(files)?.into_iter().flat_map(|(_, plans)| plans).collect())
+}
+
+fn load_by_file(files: &[PathBuf]) -> Result<Vec<(&Path, Vec<Plan>)>> {
+    let (mut all, mut problems, mut read) = (Vec::new(), Vec::new(), BTreeSet::new());
+    let mut origins: BTreeMap<String, &Path> = BTreeMap::new();
+    for path in files.iter().filter(|path| read.insert(identity(path))) {
+        let name = path.display().to_string();
+        let plans = match user_file::read(path).and_then(|text| Ok(load(&name, &text)?)) {
+            Ok(plans) => plans,
+            Err(error) => {
+                problems.extend(error.downcast::<SuiteError>()?.0);
+                continue;
+            }
+        };
+        for plan in &plans {
+            let lacks = profile_lacks(plan, &Profile::load(&plan.profile)?);
+            let (id, profile) = (&plan.id, &plan.profile);
+            // This is an error in the file, not a reason to skip the experiment.
+            if !lacks.is_empty() {
+                let message = format!("{name}: {id} cannot run on profile {profile:?}: {}", lacks.join("; "));
+                let help = "set spec.profile to one with more nodes; nothing was run";
+                return Err(CliError::new(Exit::Usage, message, help).into());
+            }
+            if let Some(other) = origins.insert(id.clone(), path) {
+                let message = format!("{} and {name} both contain the experiment {id}", other.display());
+                return Err(CliError::new(Exit::Usage, message, "change metadata.name in one of them").into());
+            }
+        }
+        all.push((path.as_path(), plans));
+    }
+    if problems.is_empty() { Ok(all) } else { Err(SuiteError(problems).into()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_experiment_is_selected_by_whole_segments_of_its_id() {
+        assert!(selects("etcd", "etcd/leader-loss/kill"));
+        assert!(selects("etcd/leader-loss/", "etcd/leader-loss/kill"));
+        assert!(selects("etcd/leader-loss/kill", "etcd/leader-loss/kill"));
+        assert!(!selects("etcd/leader", "etcd/leader-loss/kill"));
+        assert!(!selects("kube", "kubelet/down"));
+    }
+}

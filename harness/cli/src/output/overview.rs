@@ -1,0 +1,78 @@
+//! Progress without `--verbose`: which experiment runs, what did not pass, and warnings. The summary at the end has the
+//! causes.
+
+use std::collections::HashSet;
+
+use recoup_model::{record::event::Event, result::Verdict};
+
+use crate::output::narrator::Narrator;
+
+/// Chooses the lines of a run's progress.
+#[derive(Default)]
+pub struct Overview {
+    /// Bars show the current experiment, so its line can wait for the verdict.
+    has_bars: bool,
+    ids: HashSet<String>,
+    /// An experiment is between its start and its result.
+    running: bool,
+    /// The experiment only observes, and its progress is what the user came for.
+    observing: bool,
+    /// The last verdict that was printed for this trial.
+    verdict: Option<Verdict>,
+    /// The last experiment could not begin, so that those which are skipped now have its cause.
+    stopped: bool,
+    /// Messages, reasons and names of clusters that were printed.
+    said: HashSet<String>,
+}
+
+impl Overview {
+    pub fn new(has_bars: bool) -> Overview {
+        Overview { has_bars, ..Overview::default() }
+    }
+
+    /// The lines for an event, given all that the narrator has for it.
+    pub fn select(&mut self, event: &Event, narrator: &Narrator, all: Vec<String>) -> Vec<String> {
+        match event {
+            Event::ExperimentStarted { plan } => {
+                (self.running, self.observing) = (true, plan.steps.is_empty());
+                if plan.earlier.is_empty() {
+                    self.verdict = None;
+                }
+                match self.observing {
+                    true => all,
+                    false if self.has_bars || !plan.earlier.is_empty() => Vec::new(),
+                    false => vec![narrator.title(&plan.id, plan.trial)],
+                }
+            }
+            _ if self.observing => all,
+            Event::RunStarted { experiments, .. } => {
+                self.ids = experiments.iter().cloned().collect();
+                all
+            }
+            Event::ExperimentFinished { result } => {
+                (self.running, self.stopped) = (false, result.never_began());
+                let is_implied = result.verdict == Verdict::Pass && !self.has_bars && self.verdict.is_none();
+                let is_said = self.verdict.replace(result.verdict) == Some(result.verdict);
+                let line = format!("{}: {}", narrator.title(&result.id, result.trial), result.verdict);
+                if is_implied || is_said { Vec::new() } else { vec![line] }
+            }
+            Event::ExperimentSkipped { reason, .. } => {
+                let is_new = !self.stopped && self.said.insert(reason.clone());
+                if is_new { all } else { Vec::new() }
+            }
+            Event::ClusterProgress { message } | Event::Note { message } => {
+                let is_warning = message.get(..7).is_some_and(|word| word.eq_ignore_ascii_case("warning"));
+                let is_preparation = message.split_once(": ").is_some_and(|(id, _)| self.ids.contains(id));
+                let is_wanted =
+                    is_warning || message.starts_with("set-up: ") || !self.running && !is_preparation;
+                if is_wanted && self.said.insert(message.clone()) { all } else { Vec::new() }
+            }
+            // A retry connects again.
+            Event::ClusterReady { fingerprint, created, .. } => {
+                if self.said.insert(fingerprint.cluster.clone()) || *created { all } else { Vec::new() }
+            }
+            Event::RunFinished { .. } => all,
+            _ => Vec::new(),
+        }
+    }
+}

@@ -1,0 +1,40 @@
+//! Live progress on stderr, with progress bars if it is a terminal. No colours.
+
+use std::{
+    io::{self, IsTerminal},
+    sync::{Arc, Mutex, PoisonError},
+    time::{Duration, Instant},
+};
+
+use recoup_engine::Listener;
+
+use crate::output::{
+    describe::join_lines, is_verbose, narrator::Narrator, overview::Overview, terminal::terminal,
+};
+
+/// The shortest time between two updates of the bars.
+const DRAW_PERIOD: Duration = Duration::from_millis(100);
+
+/// Prints the progress that a session records: a line for each experiment, or with `--verbose` for each change of state.
+/// Never blocks on the terminal.
+pub fn listener() -> Listener {
+    let overview = (!is_verbose()).then(|| Overview::new(io::stderr().is_terminal()));
+    let state = Mutex::new((Narrator::default(), overview, Instant::now()));
+    Arc::new(move |record| {
+        // Held while lines are queued, so that those of two records keep their order.
+        let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
+        let (narrator, overview, drawn) = &mut *state;
+        let mut lines = narrator.describe(record);
+        if let Some(overview) = overview {
+            lines = overview.select(&record.event, narrator, lines);
+        }
+        for line in lines {
+            let indent = &line[..line.len() - line.trim_start_matches(' ').len()];
+            terminal().say(&format!("{:>9}  {indent}{}", record.at.to_string(), join_lines(&line)));
+        }
+        if drawn.elapsed() >= DRAW_PERIOD {
+            *drawn = Instant::now();
+            terminal().show(narrator.status());
+        }
+    })
+}

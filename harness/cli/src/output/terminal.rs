@@ -1,0 +1,170 @@
+//! Writes to stderr on a separate thread. A blocked terminal (Ctrl-S, a full pipe) must not delay probes, undos or
+//! the signal handler. Lines that do not fit into the queue are dropped and counted.
+
+use std::{
+    io::{self, Write},
+    sync::{
+        LazyLock,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+        mpsc::{Receiver, SendError, Sender, channel},
+    },
+    thread,
+    time::Duration,
+};
+
+use recoup_model::figure::count;
+use recoup_report::printable;
+
+use super::print::with_program;
+use crate::output::bars::{Bars, Status};
+
+/// The maximum number of queued lines: about 1 MB.
+const LINES: usize = 4096;
+/// How long to wait at exit for queued lines.
+const END_LIMIT: Duration = Duration::from_secs(2);
+
+/// The terminal of this process.
+pub struct Terminal {
+    jobs: Sender<Job>,
+    /// The number of jobs sent, and the number done.
+    sent: AtomicUsize,
+    done: AtomicUsize,
+    /// The number of lines dropped since the last queued line.
+    left_out: AtomicUsize,
+    /// The value of `done` when a wait for the terminal last timed out.
+    stuck_at: AtomicUsize,
+}
+
+enum Job {
+    Line(String),
+    Status(Status),
+    EndBars,
+    /// Confirms that everything before it is written.
+    Flush(Sender<()>),
+}
+
+/// [`Terminal::say`] as a function.
+pub fn say(text: &str) {
+    terminal().say(text);
+}
+
+pub fn terminal() -> &'static Terminal {
+    static TERMINAL: LazyLock<Terminal> = LazyLock::new(|| {
+        let (new, jobs) = Terminal::new();
+        let is_done = || {
+            terminal().done.fetch_add(1, Relaxed);
+        };
+        let writing = move || write_all(&jobs, Bars::new().as_ref(), &mut io::stderr(), is_done);
+        // Without a thread, the queue is closed, and `say` writes by itself.
+        thread::Builder::new().name("terminal".into()).spawn(writing).ok();
+        new
+    });
+    &TERMINAL
+}
+
+impl Terminal {
+    fn new() -> (Terminal, Receiver<Job>) {
+        let (jobs, queue) = channel();
+        let [sent, done, left_out] = [const { AtomicUsize::new(0) }; 3];
+        (Terminal { jobs, sent, done, left_out, stuck_at: AtomicUsize::new(usize::MAX) }, queue)
+    }
+
+    fn send(&self, job: Job) {
+        self.sent.fetch_add(1, Relaxed);
+        if let Err(SendError(Job::Line(line))) = self.jobs.send(job) {
+            writeln!(io::stderr(), "{line}").ok();
+        }
+    }
+
+    fn waiting(&self) -> usize {
+        self.sent.load(Relaxed).saturating_sub(self.done.load(Relaxed))
+    }
+
+    /// Writes a line, as [`printable`] text. Never blocks.
+    pub fn say(&self, text: &str) {
+        if self.waiting() >= LINES {
+            self.left_out.fetch_add(1, Relaxed);
+        } else {
+            self.count_left_out();
+            self.send(Job::Line(printable(&with_program(text))));
+        }
+    }
+
+    fn count_left_out(&self) {
+        let left_out = self.left_out.swap(0, Relaxed);
+        if left_out > 0 {
+            let lines = count(left_out, "line");
+            self.send(Job::Line(format!("… {lines} left out, because the terminal was too slow")));
+        }
+    }
+
+    /// Draws the progress bars, unless stderr is not a terminal or is lagging.
+    pub fn show(&self, status: Status) {
+        if self.waiting() == 0 {
+            self.send(Job::Status(status));
+        }
+    }
+
+    /// Removes the progress bars, and waits up to [`END_LIMIT`] until everything is written. Does not wait again for a terminal
+    /// that has read nothing since the last time.
+    pub fn finish(&self) {
+        self.count_left_out();
+        self.send(Job::EndBars);
+        let (done, flushed) = channel();
+        self.send(Job::Flush(done));
+        let is_stuck = self.stuck_at.load(Relaxed) == self.done.load(Relaxed);
+        if !is_stuck && flushed.recv_timeout(END_LIMIT).is_err() {
+            self.stuck_at.store(self.done.load(Relaxed), Relaxed);
+        }
+    }
+}
+
+fn write_all(jobs: &Receiver<Job>, bars: Option<&Bars>, to: &mut impl Write, is_done: impl Fn()) {
+    for job in jobs {
+        // Ignore write errors: the command continues even if stderr is closed.
+        match (job, bars) {
+            (Job::Line(line), Some(bars)) => bars.write_line(&line).unwrap_or_default(),
+            (Job::Line(line), None) => to.write_all(format!("{line}\n").as_bytes()).unwrap_or_default(),
+            (Job::Status(status), Some(bars)) => bars.show(&status),
+            (Job::EndBars, Some(bars)) => bars.clear(),
+            (Job::Flush(flushed), _) => flushed.send(()).unwrap_or_default(),
+            (Job::Status(_) | Job::EndBars, None) => {}
+        }
+        is_done();
+    }
+}
+
+/// Writes each message of the libraries' diagnostics as a line.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Diagnostics;
+
+impl Write for Diagnostics {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        terminal().say(String::from_utf8_lossy(bytes).trim_end_matches('\n'));
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dropped_lines_are_replaced_by_their_count() {
+        let (terminal, jobs) = Terminal::new();
+        (0..LINES + 12).for_each(|number| terminal.say(&number.to_string()));
+        // The terminal reads again.
+        jobs.iter().take(LINES - 2).for_each(drop);
+        terminal.done.fetch_add(LINES - 2, Relaxed);
+        terminal.say("last");
+        drop(terminal);
+        let mut text = Vec::new();
+        write_all(&jobs, None, &mut text, || {});
+        let expected = "4094\n4095\n… 12 lines left out, because the terminal was too slow\nlast\n";
+        assert_eq!(String::from_utf8(text).unwrap(), expected);
+    }
+}

@@ -1,0 +1,343 @@
+//! Objectives over rolling windows of rounds.
+
+use std::{collections::BTreeMap, fmt, str::FromStr};
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    acceptance::selects,
+    plan::Plan,
+    quantity::Percent,
+    result::{ExperimentResult, Measure, Verdict},
+    suite::Assertion,
+    time::Span,
+};
+
+/// A window is counted in this many parts, so that its size does not depend on the number of rounds.
+const PARTS: u64 = 240;
+/// 100 % as a [`Percent`].
+const ALL: u32 = 1_000_000;
+
+/// How a round ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Ending {
+    /// Its experiment passed.
+    Pass,
+    /// Its experiment failed.
+    Fail,
+    /// Its experiment gave no verdict.
+    Inconclusive,
+    /// The cluster lacks something.
+    Skipped,
+    /// A pause, the hours or a signal ended it after its first step.
+    Stopped,
+    /// A guard's stream or query ended it after its first step: users were harmed, by its fault or by something else.
+    Tripped,
+    /// It did not reach its first step.
+    Unstarted,
+}
+
+impl Ending {
+    /// Those that count as rounds, one for each label.
+    pub const COUNTED: [Ending; 5] =
+        [Ending::Pass, Ending::Fail, Ending::Inconclusive, Ending::Skipped, Ending::Stopped];
+
+    /// Its name in metrics and messages.
+    pub fn label(self) -> &'static str {
+        match self {
+            Ending::Pass => "pass",
+            Ending::Fail => "fail",
+            Ending::Inconclusive => "inconclusive",
+            Ending::Skipped => "skipped",
+            Ending::Stopped | Ending::Tripped => "stopped",
+            Ending::Unstarted => "unstarted",
+        }
+    }
+}
+
+/// A share of the rounds in a window must be good.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Objective {
+    /// The experiment or group; none for all.
+    experiment: Option<String>,
+    /// None for all times of a round.
+    milestone: Option<String>,
+    target: Percent,
+    /// The longest time of a good round; none if a good round is one that passes.
+    within: Option<Span>,
+    window: Span,
+}
+
+impl FromStr for Objective {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Objective, String> {
+        let form = || "write it as in '99% over 24h', or 'slo/pod-heal=99% within 30s over 24h'".to_owned();
+        let (of, goal) = text.rsplit_once('=').map_or((None, text), |(of, goal)| (Some(of), goal));
+        let (experiment, milestone) = match of.map(|of| of.split_once(':').ok_or(of)) {
+            Some(Ok((experiment, milestone))) => (Some(experiment), Some(milestone)),
+            Some(Err(experiment)) => (Some(experiment), None),
+            None => (None, None),
+        };
+        let (goal, window) = goal.split_once("over").ok_or_else(form)?;
+        let (target, within) =
+            goal.split_once("within").map_or((goal, None), |(target, within)| (target, Some(within)));
+        let owned = |text: &str| text.trim().to_owned();
+        let objective = Objective {
+            experiment: experiment.map(owned),
+            milestone: milestone.map(owned),
+            target: target.replace(' ', "").parse()?,
+            within: within.map(str::parse).transpose()?,
+            window: window.parse()?,
+        };
+        if objective.target.0 == 0 || objective.target.0 > ALL || objective.window < Span::seconds(60) {
+            return Err("its share must be above 0% and at most 100%, and its window at least 1m".to_owned());
+        }
+        if objective.milestone.is_some() && objective.within.is_none() {
+            return Err("a milestone needs a time, as in '99% within 30s over 24h'".to_owned());
+        }
+        Ok(objective)
+    }
+}
+
+impl fmt::Display for Objective {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(experiment) = &self.experiment {
+            let milestone = self.milestone.as_ref().map(|name| format!(":{name}")).unwrap_or_default();
+            write!(f, "{experiment}{milestone}=")?;
+        }
+        write!(f, "{}%", f64::from(self.target.0) / 10_000.0)?;
+        self.within.iter().try_for_each(|within| write!(f, " within {}", within.written()))?;
+        match self.window.0.as_secs() {
+            seconds if seconds % 3600 == 0 => write!(f, " over {}h", seconds / 3600),
+            _ => write!(f, " over {}", self.window.written()),
+        }
+    }
+}
+
+/// The times of a round, by name: its milestones, and the longest outage of each `gap`.
+pub fn times(result: &ExperimentResult) -> impl Iterator<Item = (&str, Measure)> {
+    let milestones = result.milestones.iter().map(|one| (&*one.milestone.name, one.measure));
+    let gaps = result
+        .assertions
+        .iter()
+        .filter(|one| one.name.starts_with("gap ") && one.verdict != Verdict::Skipped);
+    milestones.chain(gaps.filter_map(|one| Some((&*one.name, one.measure?))))
+}
+
+/// True if a round has failed by an invariant, such as a lost write. No objective allows for that.
+pub fn breaks_invariant(result: &ExperimentResult) -> bool {
+    result.verdict == Verdict::Fail && result.invariants.iter().any(|one| one.verdict == Verdict::Fail)
+}
+
+/// The names that [`times`] gives for a plan.
+pub fn time_names(plan: &Plan) -> Vec<String> {
+    let gaps = plan.assertions.iter().filter_map(|one| match one {
+        Assertion::Gap(gap) => Some(format!("gap {}", gap.of.0)),
+        _ => None,
+    });
+    plan.milestones.iter().map(|one| one.name.clone()).chain(gaps).collect()
+}
+
+impl Objective {
+    /// True if it says how many rounds of that experiment may fail. One with a time does not: a round that is in time
+    /// may have lost data.
+    pub fn allows_failures_of(&self, id: &str) -> bool {
+        self.covers(id) && self.within.is_none()
+    }
+
+    /// True if the rounds of that experiment count.
+    fn covers(&self, id: &str) -> bool {
+        self.experiment.as_ref().is_none_or(|wanted| selects(wanted, id))
+    }
+
+    /// Why no round of these plans could ever count, with what there is to choose from.
+    pub fn check(&self, plans: &[Plan]) -> Result<(), String> {
+        let covered: Vec<&Plan> = plans.iter().filter(|plan| self.covers(&plan.id)).collect();
+        let names: Vec<String> = covered.iter().flat_map(|plan| time_names(plan)).collect();
+        if covered.is_empty() {
+            let ids: Vec<&str> = plans.iter().map(|plan| plan.id.as_str()).collect();
+            Err(format!("the experiments are: {}", ids.join(", ")))
+        } else if self.within.is_some() && names.is_empty() {
+            Err("its experiments have no milestone and no `gap`: leave out `within`".to_owned())
+        } else if self.milestone.as_ref().is_some_and(|name| !names.contains(name)) {
+            Err(format!("the milestones are: {}", names.join(", ")))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Whether a round was good; none if it does not count, or does not tell.
+    pub fn is_met_by(&self, ending: Ending, result: &ExperimentResult) -> Option<bool> {
+        if ending == Ending::Tripped || breaks_invariant(result) {
+            return self.covers(&result.id).then_some(false);
+        }
+        if !self.covers(&result.id) || !matches!(result.verdict, Verdict::Pass | Verdict::Fail) {
+            return None;
+        }
+        let Some(within) = self.within else { return Some(result.verdict == Verdict::Pass) };
+        let named =
+            times(result).filter(|(name, _)| self.milestone.as_ref().is_none_or(|wanted| wanted == name));
+        let each: Vec<Option<bool>> = named
+            .map(|(_, measure)| match measure {
+                Measure::Measured { value, .. } => Some(value <= within),
+                Measure::NotSeen { resolution } => (resolution <= within).then_some(true),
+                // What was never reached is bad, even if recoup stopped waiting before this time.
+                Measure::Censored { .. } => Some(false),
+                Measure::Unknown => None,
+            })
+            .collect();
+        if each.contains(&Some(false)) {
+            Some(false)
+        } else {
+            (!each.is_empty() && !each.contains(&None)).then_some(true)
+        }
+    }
+
+    /// The share of good rounds that it asks for, from 0 to 1.
+    pub fn target(&self) -> f64 {
+        f64::from(self.target.0) / f64::from(ALL)
+    }
+
+    /// The length of a part of its window, in seconds.
+    fn part(&self) -> u64 {
+        self.window.0.as_secs().div_ceil(PARTS)
+    }
+}
+
+/// The good and the bad rounds in each part of a window, by the Unix time at which that part begins.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Window(BTreeMap<u64, [u32; 2]>);
+
+impl Window {
+    /// Counts a round, and forgets those that have left the window.
+    pub fn add(&mut self, objective: &Objective, now: u64, is_good: bool) {
+        self.0.retain(|begin, _| begin + objective.window.0.as_secs() > now);
+        self.0.entry(now - now % objective.part()).or_default()[usize::from(!is_good)] += 1;
+    }
+
+    /// How the objective stands at that Unix time.
+    pub fn standing(&self, objective: &Objective, now: u64) -> Standing {
+        let inside = self.0.iter().filter(|(begin, _)| *begin + objective.window.0.as_secs() > now);
+        let oldest_bad = inside.clone().find(|(_, [_, bad])| *bad > 0);
+        let forgets = oldest_bad.map(|(begin, _)| begin + objective.window.0.as_secs());
+        let [good, bad] = inside.fold([0, 0], |sum, (_, part)| [sum[0] + part[0], sum[1] + part[1]]);
+        Standing { good, bad, target: objective.target, forgets }
+    }
+}
+
+/// How an objective stands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Standing {
+    /// The good rounds in the window.
+    pub good: u32,
+    /// The bad ones.
+    pub bad: u32,
+    target: Percent,
+    /// When the oldest bad round leaves the window.
+    forgets: Option<u64>,
+}
+
+impl Standing {
+    /// True if it is missed, and by now a bad round has left its window: no later round can make up for that one.
+    pub fn is_missed_for_good(self, now: u64) -> bool {
+        self.is_missed() && self.forgets.is_some_and(|at| at <= now)
+    }
+
+    /// The number of rounds that count.
+    pub fn rounds(self) -> u32 {
+        self.good + self.bad
+    }
+
+    /// True if too few of them are good.
+    pub fn is_missed(self) -> bool {
+        u64::from(self.good) * u64::from(ALL) < u64::from(self.target.0) * u64::from(self.rounds())
+    }
+
+    /// What is left of the bad rounds that the objective allows for this number of rounds: 1 without any, 0 if they are
+    /// used up, and less if it is missed.
+    pub fn budget_left(self) -> f64 {
+        let allowed = f64::from(ALL - self.target.0) * f64::from(self.rounds()) / f64::from(ALL);
+        match self.bad {
+            0 => 1.0,
+            bad if allowed == 0.0 => -f64::from(bad),
+            bad => 1.0 - f64::from(bad) / allowed,
+        }
+    }
+}
+
+impl fmt::Display for Standing {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let counts = format!("{} of {} rounds good", self.good, self.rounds());
+        match self.rounds() {
+            0 => f.write_str("no round counts yet"),
+            _ if self.is_missed() => write!(f, "MISSED, {counts}"),
+            _ => write!(f, "met, {counts}, {:.0} % of the error budget left", self.budget_left() * 100.0),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::result::AssertionResult;
+
+    #[test]
+    fn an_objective_is_read_as_people_write_it_and_as_it_is_shown() {
+        let read = |text: &str| text.parse::<Objective>().map(|one| one.to_string());
+        assert_eq!(read("99 % within 30 s over 24 h").unwrap(), "99% within 30s over 24h");
+        let whole = "slo/pod-heal:takes over=99.95% within 1m over 90m";
+        assert_eq!(read(whole).unwrap(), whole);
+        for wrong in ["99%", "101% over 1h", "0% over 1h", "99% over 1s", "a:b=99% over 1h", "99 over 1h"] {
+            assert!(read(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn the_budget_is_used_up_before_the_objective_is_missed_and_returns_with_time() {
+        let (objective, mut window) = ("99% over 24h".parse().unwrap(), Window::default());
+        window.add(&objective, 0, false);
+        (0..199).for_each(|n| window.add(&objective, 3600 + n, true));
+        assert_eq!(window.standing(&objective, 4000).budget_left(), 0.5);
+        (0..2).for_each(|_| window.add(&objective, 4000, false));
+        assert!(window.standing(&objective, 86_399).is_missed());
+        let later = window.standing(&objective, 86_400);
+        assert!(!later.is_missed() && (later.good, later.bad) == (199, 2), "{later:?}");
+        (0..100_000).for_each(|n| window.add(&objective, 86_400 + n * 10, true));
+        assert_eq!(window.0.len(), 240);
+    }
+
+    #[test]
+    fn a_round_without_a_verdict_or_a_time_is_neither_good_nor_bad() {
+        let objective: Objective = "a=99% within 5s over 1h".parse().unwrap();
+        let met = |id: &str, verdict, measure| {
+            let gap = AssertionResult {
+                name: "gap x".into(),
+                verdict,
+                cause: None,
+                detail: String::new(),
+                measure: Some(measure),
+            };
+            objective.is_met_by(
+                Ending::Inconclusive,
+                &ExperimentResult {
+                    id: id.into(),
+                    verdict,
+                    assertions: vec![gap],
+                    ..ExperimentResult::default()
+                },
+            )
+        };
+        let took = |seconds| Measure::Measured {
+            value: Span::seconds(seconds),
+            low: Span::default(),
+            high: Span::seconds(9),
+        };
+        assert_eq!(met("a/b", Verdict::Pass, took(6)), Some(false));
+        assert_eq!(met("a/b", Verdict::Fail, took(5)), Some(true));
+        assert_eq!(met("a/b", Verdict::Fail, Measure::Censored { more_than: Span::seconds(1) }), Some(false));
+        assert_eq!(met("a/b", Verdict::Inconclusive, took(6)), None);
+        assert_eq!(met("a/b", Verdict::Pass, Measure::NotSeen { resolution: Span::seconds(8) }), None);
+        assert_eq!(met("other", Verdict::Pass, took(1)), None);
+    }
+}

@@ -1,0 +1,48 @@
+//! What a command line or the variables of a test ask for.
+
+use std::{
+    path::PathBuf,
+    time::{SystemTime, UNIX_EPOCH},
+};
+
+use recoup_clusters::select::ClusterOption;
+use recoup_engine::Settings;
+
+use crate::{consent::Consent, error::RunnerError, providers::Existing};
+
+/// Where and how experiments run.
+#[derive(Clone, Default)]
+pub struct Options {
+    /// The directory, the cluster's name and version, the tries and the reaper.
+    pub settings: Settings,
+    /// The provider, unless `existing` names a context.
+    pub cluster: ClusterOption,
+    /// A cluster that is known by its kubeconfig.
+    pub existing: Existing,
+    /// What files from others may do.
+    pub consent: Consent,
+    /// A built-in profile that replaces that of every experiment.
+    pub profile: Option<String>,
+    /// The release for upgrades.
+    pub upgrade_to: Option<String>,
+    /// Manifests that come first in every set-up.
+    pub setup: Vec<PathBuf>,
+    /// The number of trials of each experiment in [`Options::schedule`]; one by default.
+    pub repeat: Option<u32>,
+    /// [`Run::all`](crate::Run::all) stops after the first experiment that does not pass.
+    pub fail_fast: bool,
+}
+
+impl Options {
+    /// Refuses to disturb a real cluster if the simulation is asked for.
+    pub fn check(&self) -> Result<(), RunnerError> {
+        let real = self.existing.context().filter(|_| self.cluster == ClusterOption::Sim);
+        real.map_or(Ok(()), |context| Err(RunnerError::RealAndSimulated(context.to_owned())))
+    }
+}
+
+/// A seed for a run that is given none. It is short, so that it is easy to type again.
+pub fn new_seed() -> u64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::from(now.subsec_micros()) ^ (now.as_secs() % 1_000_000)
+}

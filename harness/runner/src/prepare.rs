@@ -1,0 +1,161 @@
+//! Makes plans ready to run, before a cluster is touched. These functions block, so call them outside of a runtime.
+
+use std::ops::Deref;
+
+use recoup_clusters::{
+    ClusterRequest, Profile,
+    kind::find_release,
+    manifests::{self, ManifestError, Programs, check_paths},
+    select::ClusterOption,
+};
+use recoup_engine::{profile_of_file, runtime};
+use recoup_model::{
+    faults::{Apply, Step},
+    plan::Plan,
+    streams::allow_commands,
+    suite::SetupStep,
+};
+
+use crate::{error::RunnerError, options::Options};
+
+/// A plan that has passed every check of consent, and whose files are read. It cannot be changed.
+#[derive(Clone, Debug)]
+pub struct Prepared(Plan);
+
+impl Deref for Prepared {
+    type Target = Plan;
+
+    fn deref(&self) -> &Plan {
+        &self.0
+    }
+}
+
+impl Prepared {
+    /// Copies of the plans. They run only if they are prepared again.
+    pub fn plans(all: &[Prepared]) -> Vec<Plan> {
+        all.iter().map(|one| one.0.clone()).collect()
+    }
+}
+
+impl Options {
+    /// Puts into the plans what the options add or replace. Runs no program.
+    fn adapt(&self, plans: &mut [Plan]) -> Result<(), RunnerError> {
+        let profile =
+            self.settings.kind_config.as_deref().map(profile_of_file).or_else(|| self.profile.clone());
+        let applies = self.setup.iter().map(|file| Apply::of_files(vec![file.display().to_string()]));
+        let setup = applies.map(|apply| SetupStep::Apply(Box::new(apply))).collect();
+        let mut given = [Plan { id: "--setup".to_owned(), setup, ..Plan::default() }];
+        read_manifests(&mut given, false)?;
+        for plan in plans {
+            profile.iter().for_each(|profile| plan.profile.clone_from(profile));
+            plan.setup.splice(..0, given[0].setup.clone());
+        }
+        Ok(())
+    }
+
+    /// Applies the options to the plans, checks consent, and reads what they name. They keep their order.
+    pub fn prepare(&self, mut plans: Vec<Plan>) -> Result<Vec<Prepared>, RunnerError> {
+        self.check()?;
+        self.adapt(&mut plans)?;
+        let creates = !self.settings.adopt && self.cluster != ClusterOption::Sim;
+        // To name a kind configuration is to trust it.
+        if creates && self.settings.kind_config.is_none() {
+            let mut profiles = plans.chunk_by(|a, b| a.profile == b.profile);
+            profiles.try_for_each(|same| self.consent.check_host_access(&same[0]))?;
+        }
+        self.consent.assign_drivers(&mut plans)?;
+        assign_release(&mut plans, self.upgrade_to.as_deref())?;
+        read_manifests(&mut plans, self.consent.programs)?;
+        Ok(plans.into_iter().map(Prepared).collect())
+    }
+
+    /// Prepares the plans of a whole run, and orders them. Each profile finishes first, because switching clusters takes
+    /// minutes. Trials come in rounds, so that drift in the machine's performance does not look like a difference between
+    /// experiments.
+    pub fn schedule(&self, plans: Vec<Plan>) -> Result<Vec<Prepared>, RunnerError> {
+        let mut plans = self.prepare(plans)?;
+        let order: Vec<String> = plans.iter().map(|plan| plan.profile.clone()).collect();
+        plans.sort_by_key(|plan| order.iter().position(|profile| *profile == plan.profile));
+        let profiles = plans.chunk_by(|a, b| a.profile == b.profile);
+        self.check_names(profiles.clone().map(|same| &*same[0]))?;
+        let rounds = profiles.flat_map(|same| (1..=self.repeat.unwrap_or(1)).map(move |trial| (trial, same)));
+        Ok(rounds
+            .flat_map(|(trial, same)| same.iter().map(move |one| Prepared(Plan { trial, ..one.0.clone() })))
+            .collect())
+    }
+
+    /// Refuses experiments that need different clusters under one name.
+    fn check_names<'a>(&self, plans: impl Iterator<Item = &'a Plan>) -> Result<(), RunnerError> {
+        let mut earlier: Vec<(&Plan, ClusterRequest)> = Vec::new();
+        for plan in plans {
+            let wanted = ClusterRequest::of(Profile::load(&plan.profile)?, self.settings.name.clone());
+            let clash = earlier
+                .iter()
+                .find(|(_, other)| other.name == wanted.name && !other.profile.is_same_as(&wanted.profile));
+            if let Some((first, _)) = clash.filter(|_| self.existing.context().is_none()) {
+                let by = match self.settings.name {
+                    Some(_) if self.settings.adopt => "--adopt".to_owned(),
+                    Some(_) => "--name".to_owned(),
+                    None => format!("`name: {}`", wanted.name),
+                };
+                let both = format!(
+                    "{} runs on profile {}, {} on {}",
+                    first.id, first.profile, plan.id, plan.profile
+                );
+                return Err(RunnerError::TwoClusters(by, both));
+            }
+            earlier.push((plan, wanted));
+        }
+        Ok(())
+    }
+
+    /// The plans as a run would have them, only to be shown. Their files are checked; what needs consent is left out
+    /// instead of refused.
+    pub fn dry_run(&self, mut plans: Vec<Plan>) -> Result<Vec<Plan>, RunnerError> {
+        self.adapt(&mut plans)?;
+        self.upgrade_to.iter().filter(|to| !to.is_empty()).for_each(|to| upgrade_to(&mut plans, to));
+        if self.consent.programs {
+            return read_manifests(&mut plans, true).map(|()| plans);
+        }
+        let mut copies = plans.clone();
+        for apply in copies.iter_mut().flat_map(Plan::applies_mut) {
+            check_paths(apply).map_err(ManifestError::from)?;
+            (apply.helm, apply.kustomize) = (None, None);
+            apply.loaded = apply.files.is_empty().then(Vec::new);
+        }
+        read_manifests(&mut copies, false).map(|()| plans)
+    }
+}
+
+/// Reads or renders what the plans apply.
+fn read_manifests(plans: &mut [Plan], allow_programs: bool) -> Result<(), RunnerError> {
+    let programs = if allow_programs { Programs::Allowed } else { Programs::Refused };
+    let runtime = runtime::real_time()?;
+    for plan in plans {
+        if allow_programs {
+            allow_commands(&mut plan.declared);
+        }
+        runtime.block_on(manifests::load(plan, programs))?;
+    }
+    Ok(())
+}
+
+/// Finds the node image of the release to upgrade to, if a plan needs it. Plans that get none are skipped.
+pub fn assign_release(plans: &mut [Plan], wanted: Option<&str>) -> Result<(), RunnerError> {
+    if let Some(wanted) = wanted.filter(|wanted| !wanted.is_empty() && plans.iter().any(Plan::lacks_release))
+    {
+        upgrade_to(
+            plans,
+            &runtime::real_time()?.block_on(find_release(wanted)).map_err(RunnerError::Release)?,
+        );
+    }
+    Ok(())
+}
+
+fn upgrade_to(plans: &mut [Plan], release: &str) {
+    for step in plans.iter_mut().flat_map(|plan| &mut plan.steps) {
+        if let Step::Upgrade(upgrade) = step {
+            upgrade.to = Some(release.to_owned());
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! A run: its experiments, its reports and its clean-up.
+
+use std::{
+    future::pending,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use recoup_clusters::{Cluster, Discarded, Provider};
+use recoup_engine::{
+    EngineError, RemoteControl, Session, Teardown, reader::read_run, recorder::Recorder, signals::Signals,
+};
+use recoup_model::{
+    acceptance::LEFT_OUT,
+    result::{ExperimentResult, RunResult, Verdict},
+};
+use recoup_report::{ReportError, write_all};
+
+use crate::{error::RunnerError, options::Options, prepare::Prepared};
+
+/// A run in progress.
+pub struct Run {
+    pub(crate) session: Session,
+    pub(crate) options: Options,
+    pub(crate) provider: Arc<dyn Provider>,
+    pub(crate) signals: Option<Signals>,
+}
+
+impl Run {
+    /// Its directory.
+    pub fn dir(&self) -> &Path {
+        self.session.dir()
+    }
+
+    /// Its recorder, for events that come from outside.
+    pub fn recorder(&self) -> Recorder {
+        self.session.recorder()
+    }
+
+    /// The provider of its clusters.
+    pub fn provider(&self) -> &dyn Provider {
+        &*self.provider
+    }
+
+    /// The cluster of a plan: locked, healed, and created if there is none.
+    pub async fn cluster(&mut self, plan: &Prepared) -> Result<Arc<dyn Cluster>, EngineError> {
+        self.session.cluster(&plan.profile).await
+    }
+
+    /// Runs one experiment, or skips it and returns what is missing. An error is also recorded.
+    pub async fn experiment(
+        &mut self,
+        plan: &Prepared,
+        remote: Option<RemoteControl>,
+    ) -> Result<Result<ExperimentResult, String>, EngineError> {
+        if let Some(reason) = self.options.consent.missing_driver(plan) {
+            self.session.skip(plan, &reason);
+            return Ok(Err(reason));
+        }
+        let ran = match remote {
+            Some(remote) => self.session.run_controlled(plan, remote).await,
+            None => self.session.run_or_skip(plan).await,
+        };
+        ran.inspect_err(|error| self.session.give_up(plan, error))
+    }
+
+    /// Runs the experiments in their order.
+    pub async fn all(&mut self, plans: &[Prepared]) -> Result<(), EngineError> {
+        for (number, plan) in plans.iter().enumerate() {
+            let verdict =
+                self.experiment(plan, None).await?.map_or(Verdict::Skipped, |result| result.verdict);
+            if self.options.fail_fast && matches!(verdict, Verdict::Fail | Verdict::Inconclusive) {
+                let reason = format!("{LEFT_OUT}: the result of {} was {verdict}", plan.id);
+                plans[number + 1..].iter().for_each(|later| self.session.skip(later, &reason));
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Completes the record and writes the reports, whatever has happened.
+    pub async fn finish(self) -> Finished {
+        let (dir, simulated) = (self.dir().to_owned(), self.provider.kind().simulated());
+        let (results, teardown) = self.session.finish().await;
+        let recorded = results.as_ref().ok().cloned().or_else(|| Some(read_run(&dir, false).ok()?.recorded));
+        let written = recorded.as_ref().map_or(Ok(Vec::new()), |recorded| write_all(&dir, recorded));
+        Finished { recorded, written, results, teardown, simulated, signals: self.signals }
+    }
+}
+
+/// A run whose reports are written. It still holds the locks of its clusters.
+#[must_use = "only `tear_down` tells whether faults are left"]
+pub struct Finished {
+    /// Everything that was recorded, even if the run has failed.
+    pub recorded: Option<RunResult>,
+    /// The reports.
+    pub written: Result<Vec<PathBuf>, ReportError>,
+    results: Result<RunResult, EngineError>,
+    teardown: Teardown,
+    simulated: bool,
+    signals: Option<Signals>,
+}
+
+impl Finished {
+    /// Leaves recoup's own objects in the clusters, for a run that follows soon.
+    pub fn keeping_objects(self) -> Finished {
+        Finished { teardown: self.teardown.keeping_objects(), ..self }
+    }
+
+    /// Cleans up, unless a signal calls that off. Tells `created` what has become of each real cluster that the run made.
+    ///
+    /// # Errors
+    /// The first of these: the record is incomplete or faults are left, the clean-up has failed, a report is missing.
+    pub async fn tear_down(
+        self,
+        say: fn(&str),
+        created: fn(&str, Discarded),
+    ) -> Result<RunResult, RunnerError> {
+        let signal = self.signals.as_ref().map(Signals::next);
+        let called_off = async {
+            match signal {
+                Some(signal) => signal.await,
+                None => pending().await,
+            }
+        };
+        let left = self.teardown.tear_down(&|message| say(&message), called_off).await;
+        left.iter().flatten().filter(|_| !self.simulated).for_each(|(name, what)| created(name, *what));
+        let results = self.results?;
+        left?;
+        self.written?;
+        Ok(results)
+    }
+}

@@ -1,0 +1,99 @@
+//! Chooses where experiments run, and starts runs there.
+
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+
+use recoup_clusters::{
+    Provider,
+    select::{SelectedProvider, select_provider},
+};
+use recoup_engine::{
+    EngineError, Listener, Session, runtime,
+    signals::{self, Signals},
+};
+use recoup_model::cluster::topology::ProviderKind;
+
+use crate::{error::RunnerError, options::Options, prepare::Prepared, providers::provider, run::Run};
+
+/// How long to wait at the end for threads that are writing to a disk.
+const THREADS_LIMIT: Duration = Duration::from_secs(2);
+
+/// Options with a provider that can follow them.
+#[derive(Clone)]
+pub struct Runner {
+    options: Options,
+    selected: SelectedProvider,
+    simulation: Arc<OnceLock<Arc<dyn Provider>>>,
+}
+
+impl Runner {
+    /// Finds the provider for the first profile. Changes nothing. Call this outside of a runtime.
+    pub fn choose(options: Options, profile: &str) -> Result<Runner, RunnerError> {
+        options.check()?;
+        let wanted = options.settings.wanted(profile).map_err(EngineError::from)?;
+        let selecting = async {
+            let Some(context) = options.existing.context() else {
+                return select_provider(options.cluster, &wanted).await;
+            };
+            let kind = ProviderKind::Existing;
+            provider(kind, &options.existing, &options.consent.drivers).usable(&wanted).await?;
+            Ok(SelectedProvider { kind, why: format!("the context {context} is named"), fell_back: false })
+        };
+        let selected = runtime::real_time()?.block_on(selecting).map_err(RunnerError::NoCluster)?;
+        Ok(Runner { options, selected, simulation: Arc::default() })
+    }
+
+    /// Its options, which prepare further plans.
+    pub fn options(&self) -> &Options {
+        &self.options
+    }
+
+    /// Which provider it has, and why.
+    pub fn selected(&self) -> &SelectedProvider {
+        &self.selected
+    }
+
+    /// The same with another seed.
+    #[must_use]
+    pub fn with_seed(&self, seed: u64) -> Runner {
+        let mut other = self.clone();
+        other.options.settings.seed = seed;
+        other
+    }
+
+    /// A provider, for the current runtime. A real one is new each time, because it remembers what it could not find.
+    /// The simulation's is kept, because it holds the clusters.
+    pub fn provider(&self) -> Arc<dyn Provider> {
+        let new = || provider(self.selected.kind, &self.options.existing, &self.options.consent.drivers);
+        if self.selected.kind.simulated() { Arc::clone(self.simulation.get_or_init(new)) } else { new() }
+    }
+
+    /// From now on, Ctrl-C cancels its runs instead of ending the process. Call this within their runtime.
+    pub fn listen(&self, say: fn(&str)) -> Result<Signals, RunnerError> {
+        signals::listen(self.options.settings.cancel.clone(), say)
+            .map_err(|error| RunnerError::System("signals cannot be received".to_owned(), error))
+    }
+
+    /// Does `work` in a runtime that suits the provider, and [listens](Runner::listen) meanwhile.
+    pub fn block_on<T>(&self, say: fn(&str), work: impl AsyncFnOnce(Signals) -> T) -> Result<T, RunnerError> {
+        let runtime = runtime::of(self.selected.kind)?;
+        let done = runtime.block_on(async { Ok(work(self.listen(say)?).await) });
+        runtime.shutdown_timeout(THREADS_LIMIT);
+        done
+    }
+
+    /// Begins a run, within its runtime. Its record announces the `expected` plans; it may also carry out others.
+    pub fn start(
+        &self,
+        expected: &[Prepared],
+        listener: Listener,
+        signals: Option<&Signals>,
+    ) -> Result<Run, EngineError> {
+        let (options, provider, plans) = (self.options.clone(), self.provider(), Prepared::plans(expected));
+        let session = Session::start(options.settings.clone(), Arc::clone(&provider), &plans, listener)?;
+        signals.iter().for_each(|signals| signals.watch_undos(session.undoing()));
+        Ok(Run { session, options, provider, signals: signals.cloned() })
+    }
+}
