@@ -8,7 +8,7 @@ use crate::{
     acceptance::selects,
     plan::Plan,
     quantity::Percent,
-    result::{ExperimentResult, Measure, Verdict},
+    result::{ExperimentResult, Kind, Measure, Verdict},
     suite::Assertion,
     time::Span,
 };
@@ -118,10 +118,8 @@ impl fmt::Display for Objective {
 /// The times of a round, by name: its milestones, and the longest outage of each `gap`.
 pub fn times(result: &ExperimentResult) -> impl Iterator<Item = (&str, Measure)> {
     let milestones = result.milestones.iter().map(|one| (&*one.milestone.name, one.measure));
-    let gaps = result
-        .assertions
-        .iter()
-        .filter(|one| one.name.starts_with("gap ") && one.verdict != Verdict::Skipped);
+    let gaps =
+        result.assertions.iter().filter(|one| one.kind() == Kind::Gap && one.verdict != Verdict::Skipped);
     milestones.chain(gaps.filter_map(|one| Some((&*one.name, one.measure?))))
 }
 

@@ -22,6 +22,7 @@ use prometheus::{
     core::Collector,
 };
 use recoup_model::{
+    analysis::outage_detector::{Edge, OutageDetector},
     cluster::observation::FailureClass,
     probes::Stream,
     record::event::{Event, Record},
@@ -69,8 +70,7 @@ impl Metrics {
 /// Whether a stream is out.
 #[derive(Default)]
 struct Outage {
-    /// When the last answered attempt was sent.
-    last_answered: Offset,
+    detector: OutageDetector,
     failing_since: Option<Instant>,
     period: Duration,
     /// When the latest failed attempts were sent.
@@ -135,22 +135,23 @@ impl StreamMetrics {
         let Event::Sample(sample) = &record.event else { return };
         let mut all = self.streams();
         let Some((name, outage)) = all.get_mut(sample.stream as usize) else { return };
+        match outage.detector.push(sample) {
+            Some(Edge::Began) => {
+                outage.failing_since = Instant::now().checked_sub(sample.done.since(sample.sent))
+            }
+            Some(Edge::Ended(_)) => outage.failing_since = None,
+            None => {}
+        }
         let [answered, failed, lost] = OUTCOMES;
         let outcome = match &sample.failure {
             None => {
                 self.responses
                     .with_label_values(&[name.as_str()])
                     .observe(sample.done.since(sample.due).as_secs_f64());
-                (outage.last_answered, outage.failing_since) = (outage.last_answered.max(sample.sent), None);
                 answered
             }
             Some(failure) if failure.class == FailureClass::Observer => lost,
             Some(_) => {
-                // A failed attempt that was sent before the last answered one does not start an outage.
-                if sample.sent > outage.last_answered {
-                    let began = Instant::now().checked_sub(sample.done.since(sample.sent));
-                    outage.failing_since = outage.failing_since.or(began);
-                }
                 outage.failed.push_front(sample.sent);
                 outage.failed.truncate(REMEMBERED);
                 failed
@@ -170,7 +171,7 @@ impl StreamMetrics {
     /// Each stream, and for how much of the last `window` it has failed: a period for each failed attempt.
     pub fn failed_within(&self, window: Duration) -> Vec<(String, Duration)> {
         let failed = |outage: &Outage| {
-            let now = outage.last_answered.max(outage.failed.front().copied().unwrap_or_default());
+            let now = outage.detector.last_answered().max(outage.failed.front().copied()).unwrap_or_default();
             outage.period * outage.failed.iter().filter(|sent| now.since(**sent) < window).count() as u32
         };
         self.streams().iter().map(|(name, outage)| (name.clone(), failed(outage))).collect()

@@ -6,7 +6,8 @@ use std::{
 };
 
 use recoup_model::{
-    cluster::observation::{Failure, FailureClass, NodeState, Observed, holder_node},
+    analysis::outage_detector::{Edge, OpenOutage, OutageDetector},
+    cluster::observation::{Failure, NodeState, Observed, holder_node},
     figure::{self, count},
     plan::Plan,
     record::event::{Event, Phase, Record, Sample, Stage, WatchEvent},
@@ -33,7 +34,7 @@ pub struct Narrator {
     plan: Option<Box<Plan>>,
     phase: Option<(Phase, Offset)>,
     now: Offset,
-    outages: BTreeMap<String, Outage>,
+    outages: BTreeMap<String, OutageDetector>,
     /// How many consecutive outages each stream has had, and when the last one began.
     counts: HashMap<String, (u32, Offset)>,
     states: BTreeMap<String, String>,
@@ -41,12 +42,6 @@ pub struct Narrator {
     deletion_refused: bool,
     /// Streams that have answered, if the plan only observes.
     answering: HashSet<String>,
-}
-
-struct Outage {
-    from: Offset,
-    back: Option<Offset>,
-    failed: usize,
 }
 
 impl Narrator {
@@ -60,7 +55,11 @@ impl Narrator {
     }
 
     pub fn status(&self) -> Status {
-        let out = self.outages.iter().filter(|(_, out)| out.back.is_none());
+        let out = self
+            .outages
+            .iter()
+            .filter_map(|(name, one)| Some((name, one.open()?)))
+            .filter(|(_, out)| out.back.is_none());
         Status {
             experiment: self.plan.as_ref().map(|plan| (self.number, self.total, plan.id.clone())),
             phase: self.phase.map(|(phase, from)| (phase_name(phase), self.now.since(from))),
@@ -210,13 +209,13 @@ impl Narrator {
         if let Some(observed) = &sample.observed {
             lines.extend(self.describe_state(&name, observed));
         }
-        if !is_important(&name) || sample.failure.as_ref().is_some_and(|f| f.class == FailureClass::Observer)
-        {
+        if !is_important(&name) {
             return lines;
         }
         let only_observes = self.only_observes();
-        match (&sample.failure, self.outages.get_mut(&name)) {
-            (Some(failure), None) => {
+        let detector = self.outages.entry(name.clone()).or_insert_with(|| OutageDetector::new(BACK));
+        match (&sample.failure, detector.push(sample)) {
+            (Some(failure), Some(Edge::Began)) => {
                 let (count, last) = self.counts.entry(name.clone()).or_default();
                 *count = if sample.sent.since(*last) > APART { 1 } else { *count + 1 };
                 *last = sample.sent;
@@ -225,27 +224,18 @@ impl Narrator {
                 } else if *count == DESCRIBED + 1 {
                     lines.push(format!("{name} fails again and again; the report has all of its outages"));
                 }
-                self.outages.insert(name, Outage { from: sample.sent, back: None, failed: 1 });
             }
-            // An attempt that was sent before the first good answer and failed after it.
-            (Some(_), Some(out)) if out.back.is_some_and(|back| sample.sent < back) => out.failed += 1,
-            (Some(_), Some(out)) => {
-                out.back = None;
-                out.failed += 1;
+            (_, Some(Edge::Ended(out)))
+                if self.counts.get(&name).is_none_or(|(count, _)| *count <= DESCRIBED) =>
+            {
+                lines.push(describe_outage(&name, &out));
             }
-            (None, Some(out)) => {
-                let back = *out.back.get_or_insert(sample.done);
-                if sample.done.since(back) >= BACK {
-                    if self.counts.get(&name).is_none_or(|(count, _)| *count <= DESCRIBED) {
-                        lines.push(describe_outage(&name, out));
-                    }
-                    self.outages.remove(&name);
-                }
-            }
-            (None, None) if only_observes && self.answering.insert(name.clone()) => {
+            (None, None)
+                if only_observes && detector.open().is_none() && self.answering.insert(name.clone()) =>
+            {
                 lines.push(format!("{name} answers in {}", figure::duration(sample.done.since(sample.sent))));
             }
-            (None, None) => {}
+            _ => {}
         }
         lines
     }
@@ -318,11 +308,14 @@ impl Narrator {
     }
 
     fn end_outages(&mut self) -> Vec<String> {
-        std::mem::take(&mut self.outages).iter().map(|(name, out)| describe_outage(name, out)).collect()
+        std::mem::take(&mut self.outages)
+            .iter()
+            .filter_map(|(name, one)| Some(describe_outage(name, &one.open()?)))
+            .collect()
     }
 }
 
-fn describe_outage(name: &str, out: &Outage) -> String {
+fn describe_outage(name: &str, out: &OpenOutage) -> String {
     let failed = count(out.failed, "failed attempt");
     match out.back {
         Some(back) => {

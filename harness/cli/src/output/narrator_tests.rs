@@ -1,6 +1,6 @@
 use recoup_model::{
     action::{NodeAction, StaticPod},
-    cluster::observation::{Conn, Endpoint, Failure, Observation},
+    cluster::observation::{Conn, Endpoint, Failure, FailureClass, Observation},
     probes::{Rate, Stream},
     time::Span,
 };

@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, fmt};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::membership::DataHash;
+use super::data_hash::DataHash;
 use crate::{
     action::{Process, StaticPod},
     time::Span,

@@ -41,10 +41,6 @@ pub enum Rebuild {
 }
 
 impl ProcedurePhase {
-    /// The checks of how the cluster has come through a phase, as records name them. Others show that recoup did its part.
-    pub(crate) const OUTCOMES: [&str; 7] =
-        [API_READY, UPGRADED, NEW_VERSION, OLD_KUBELET, WORKLOAD_READY, RESTORED, REPLACED];
-
     /// A phase with an injection on each of these nodes.
     pub(super) fn on<'a>(
         what: impl Into<String>,

@@ -1,7 +1,7 @@
 //! Results of assertions and invariants before they have a name.
 
 use crate::{
-    result::{AssertionResult, Cause, Measure, Verdict},
+    result::{AssertionResult, Cause, Measure, Topic, Verdict},
     time::Offset,
 };
 
@@ -39,10 +39,10 @@ impl AssertionOutcome {
         AssertionOutcome { lasted: Some((from, to)), ..self }
     }
 
-    pub(crate) fn named(self, name: impl ToString) -> AssertionResult {
+    pub(crate) fn named(self, topic: Topic) -> AssertionResult {
         let AssertionOutcome { verdict, detail, measure, cause, .. } = self;
         let cause = matches!(verdict, Verdict::Fail | Verdict::Inconclusive).then_some(cause);
-        AssertionResult { name: name.to_string(), verdict, cause, detail, measure }
+        AssertionResult { name: topic.to_string(), verdict, cause, detail, measure }
     }
 }
 

@@ -4,8 +4,8 @@ use super::outcome::AssertionOutcome;
 use crate::{
     analysis::timeline::{MilestoneOutcome, Timeline, Trace},
     cluster::observation::FailureCause,
-    faults::{Drain, ProcedurePhase, Step},
-    result::{AssertionResult, Verdict},
+    faults::{Drain, Step},
+    result::{AssertionResult, Kind, Verdict},
 };
 
 /// The words for an eviction that a budget has refused.
@@ -17,7 +17,7 @@ pub(super) fn conditions(timeline: &Timeline) -> Vec<AssertionResult> {
     for (number, step) in (1..).zip(&timeline.plan.steps) {
         match (step, timeline.steps.get(&number)) {
             (Step::Drain(drain), Some(trace)) if !trace.deletions.is_empty() => {
-                all.push(drained(drain, trace).named(format!("drain of {}", trace.targets.join(", "))));
+                all.push(drained(drain, trace).named(Kind::Drain.of(trace.targets.join(", "))));
             }
             (Step::WaitFor(wait), _) if timeline.expired_wait == Some(number) => {
                 let detail = format!(
@@ -26,7 +26,7 @@ pub(super) fn conditions(timeline: &Timeline) -> Vec<AssertionResult> {
                 );
                 all.push(
                     AssertionOutcome::new(Verdict::Inconclusive, detail)
-                        .named(format!("step {number} (waitFor)")),
+                        .named(Kind::Step.of(format!("{number} (waitFor)"))),
                 );
             }
             _ => {}
@@ -36,22 +36,11 @@ pub(super) fn conditions(timeline: &Timeline) -> Vec<AssertionResult> {
                 "its pods were still terminating when recoup stopped waiting, so an outage may have followed";
             all.push(
                 AssertionOutcome::new(Verdict::Inconclusive, detail)
-                    .named(format!("step {number} ({})", step.key())),
+                    .named(Kind::Step.of(format!("{number} ({})", step.key()))),
             );
         }
     }
     all
-}
-
-/// The procedure that recoup carried out and the cluster did not come through, with what was found.
-pub(super) fn failed_procedure(timeline: &Timeline) -> Option<String> {
-    let mut missed = timeline.faults().flat_map(|(number, step, trace)| {
-        let evidence = trace.into_iter().flat_map(|trace| &trace.evidence);
-        evidence.filter(|(_, _, held, _)| !held).map(move |one| (number, step, one))
-    });
-    let (number, step, (node, check, _, seen)) = missed.next().filter(|_| timeline.aborted.is_none())?;
-    (step.fault().rebuilds().is_some() && ProcedurePhase::OUTCOMES.contains(&check.as_str()))
-        .then(|| format!("step {number} ({}) failed on {node}; expected: {check}; found: {seen}", step.key()))
 }
 
 fn drained(drain: &Drain, trace: &Trace) -> AssertionOutcome {

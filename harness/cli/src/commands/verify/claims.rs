@@ -56,6 +56,7 @@ fn compare_run(claimed: &RunResult, known: &RunResult) -> Agreement {
 fn compare_experiment(claimed: &ExperimentResult, known: &ExperimentResult) -> Agreement {
     // Versions differ in the details that they leave to the record.
     let mut known = known.clone();
+    known.grounds.retain(|_| !claimed.grounds.is_empty());
     known.metrics.retain(|metric| metric.moved || claimed.metrics.contains(metric));
     for (claimed, known) in claimed.streams.iter().zip(&mut known.streams) {
         let is_detail = !known.outages.is_empty() && claimed.outages.is_empty() && claimed.windows.is_empty();
