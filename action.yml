@@ -11,6 +11,12 @@ inputs:
   kind-config:
     description: The path of your own kind configuration, which replaces the profile of every experiment.
     default: ""
+  add-nodes:
+    description: "`true` adds the control planes and workers that the experiments need to your kind configuration."
+    default: "false"
+  app:
+    description: "The path of a file of `kind: Application`. It is installed once, and put under every experiment."
+    default: ""
   kind-version:
     description: The kind release, as in v0.33.0. Without one, that of clusters/versions.yaml.
     default: ""
@@ -71,6 +77,8 @@ runs:
         SUITES: ${{ inputs.suites }}
         KUBERNETES: ${{ inputs.kubernetes }}
         KIND_CONFIG: ${{ inputs.kind-config }}
+        ADD_NODES: ${{ inputs.add-nodes }}
+        APP: ${{ inputs.app }}
         BASELINE: ${{ inputs.baseline }}
         SHARD: ${{ inputs.shard }}
         FAIL_ON: ${{ inputs.fail-on }}

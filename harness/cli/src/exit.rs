@@ -182,7 +182,7 @@ fn advice_on_refusal(error: &RunnerError) -> Option<String> {
         RunnerError::Operations(_) => {
             "a driver must print the names of its operations if it is called with `describe`"
         }
-        RunnerError::Manifest(_) => "nothing was run",
+        RunnerError::Manifest(_) | RunnerError::Unfit(_) => "nothing was run",
         _ => return None,
     };
     Some(help.to_owned())

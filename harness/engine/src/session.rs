@@ -42,7 +42,7 @@ use crate::{
     reaper::Reaper,
     recorder::{Clock, Listener, Recorder},
     remote::RemoteControl,
-    requirements::{cluster_lacks, profile_lacks},
+    requirements::{cluster_lacks, profile_lacks, with_needed_nodes},
     set_up_failures::SetUpFailures,
     shared::SharedSetup,
     signals::{PendingUndos, unless_cancelled},
@@ -68,8 +68,8 @@ pub struct Settings {
     pub name: Option<String>,
     /// A kind configuration that replaces the profile of every experiment.
     pub kind_config: Option<PathBuf>,
-    /// Add the nodes that the run's experiments need to a user's kind configuration.
-    pub add_nodes: bool,
+    /// A user's kind configuration gets the nodes that these experiments need.
+    pub nodes_for: Arc<[Plan]>,
     /// See [`ClusterRequest::field_manager`].
     pub field_manager: Option<&'static str>,
     /// The node image.
@@ -103,16 +103,15 @@ pub fn profile_of_file(kind_config: &Path) -> String {
 impl Settings {
     /// The cluster for the experiments of a profile.
     pub fn wanted(&self, profile: &str) -> Result<ClusterRequest, ClusterError> {
-        self.wanted_for(profile, &[])
+        Ok(self.request(self.load_profile(profile)?))
     }
 
-    /// The same in a run of these experiments, for which nodes may be added.
-    pub fn wanted_for(&self, profile: &str, experiments: &[Plan]) -> Result<ClusterRequest, ClusterError> {
-        let profile = Profile::load(&self.profile(profile))?;
-        let is_served =
-            |plan: &&Plan| self.add_nodes && !self.adopt && self.profile(&plan.profile) == profile.name;
-        Ok(self
-            .request(crate::requirements::with_needed_nodes(&profile, experiments.iter().filter(is_served))))
+    /// Loads the profile that is used where a suite names this one, with its added nodes.
+    pub fn load_profile(&self, named: &str) -> Result<Profile, ClusterError> {
+        let profile = Profile::load(&self.profile(named))?;
+        let plans =
+            self.nodes_for.iter().filter(|plan| !self.adopt && self.profile(&plan.profile) == profile.name);
+        Ok(with_needed_nodes(&profile, plans))
     }
 
     /// The profile that is used where a suite names this one.
@@ -188,12 +187,6 @@ impl Session {
         experiments
             .iter()
             .try_for_each(|plan| recoup_clusters::kubernetes::check_local_inputs(&plan.declared))?;
-        let mut profiles = BTreeMap::new();
-        for name in
-            BTreeSet::from_iter(experiments.iter().filter(|_| settings.add_nodes).map(|plan| &plan.profile))
-        {
-            profiles.insert(settings.profile(name), settings.wanted_for(name, experiments)?.profile);
-        }
         let (dir, recorder) = start_record(&settings.runs, settings.seed, experiments, listener)?;
         let undo_log = UndoLog::open(&dir)?;
         let (mut overhead, mut reaper) = (JoinSet::new(), None);
@@ -211,7 +204,7 @@ impl Session {
             dir,
             recorder,
             undo_log,
-            profiles,
+            profiles: BTreeMap::new(),
             clusters: BTreeMap::new(),
             set_up_failures: BTreeMap::new(),
             locks: Locks::new(),
@@ -278,7 +271,7 @@ impl Session {
     /// The profile that is used where a suite names this one.
     fn profile(&mut self, named: &str) -> Result<Profile, ClusterError> {
         let name = self.settings.profile(named);
-        let profile = self.profiles.remove(&name).map_or_else(|| Profile::load(&name), Ok)?;
+        let profile = self.profiles.remove(&name).map_or_else(|| self.settings.load_profile(&name), Ok)?;
         self.profiles.insert(name, profile.clone());
         Ok(profile)
     }
@@ -640,7 +633,10 @@ impl Session {
     ///
     /// The results are an error if the record cannot be written or read, or faults could not be undone.
     pub async fn finish(mut self) -> (Result<RunResult, EngineError>, Teardown) {
-        if self.settings.shared.is_none() || !self.shared.hand_over(&self.undo_log).await {
+        if self.settings.shared.is_none()
+            || self.kept.is_some()
+            || !self.shared.hand_over(&self.undo_log).await
+        {
             self.remove_shared().await;
         }
         self.overhead.abort_all();

@@ -110,7 +110,7 @@ impl SharedSetup {
         let (Some(installed), Some(app)) = (&mut *lock(&self.0), &plan.app) else { return };
         // Pods may be ready and do nothing. Without a fault, any outage is the application's own.
         let is_down = |stream: &&StreamResult| {
-            app.streams.iter().any(|name| stream.name.split('/').next() == Some(name))
+            app.declares(&stream.name)
                 && stream.outages.iter().any(|outage| outage.to.is_none() || result.faults.is_empty())
         };
         let down = result

@@ -24,6 +24,9 @@ pub enum RunnerError {
     /// Experiments need different clusters under one name: what gives the name, and their profiles.
     #[error("{0} names one cluster, and these experiments need two: {1}")]
     TwoClusters(String, String),
+    /// An experiment does not go with its cluster or with the application.
+    #[error("{0}")]
+    Unfit(String),
     /// The driver does not list its operations.
     #[error("{0}")]
     Operations(ClusterError),

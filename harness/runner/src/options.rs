@@ -7,6 +7,7 @@ use std::{
 
 use recoup_clusters::select::ClusterOption;
 use recoup_engine::Settings;
+use recoup_model::{plan::Plan, suite::ApplicationFile};
 
 use crate::{consent::Consent, error::RunnerError, providers::Existing};
 
@@ -27,6 +28,10 @@ pub struct Options {
     pub upgrade_to: Option<String>,
     /// Manifests that come first in every set-up.
     pub setup: Vec<PathBuf>,
+    /// The application that is put under every experiment.
+    pub app: Option<ApplicationFile>,
+    /// A user's kind configuration gets the nodes that the experiments need.
+    pub add_nodes: bool,
     /// The number of trials of each experiment in [`Options::schedule`]; one by default.
     pub repeat: Option<u32>,
     /// [`Run::all`](crate::Run::all) stops after the first experiment that does not pass.
@@ -34,6 +39,11 @@ pub struct Options {
 }
 
 impl Options {
+    /// The settings for runs of these plans.
+    pub fn settings_for(&self, plans: &[Plan]) -> Settings {
+        Settings { nodes_for: if self.add_nodes { plans } else { &[] }.into(), ..self.settings.clone() }
+    }
+
     /// Refuses to disturb a real cluster if the simulation is asked for.
     pub fn check(&self) -> Result<(), RunnerError> {
         let real = self.existing.context().filter(|_| self.cluster == ClusterOption::Sim);

@@ -8,12 +8,12 @@ use recoup_clusters::{
     manifests::{self, ManifestError, Programs, check_paths},
     select::ClusterOption,
 };
-use recoup_engine::{profile_of_file, runtime};
+use recoup_engine::{profile_of_file, requirements::profile_lacks, runtime};
 use recoup_model::{
     faults::{Apply, Step},
     plan::Plan,
     streams::allow_commands,
-    suite::SetupStep,
+    suite::{SetupStep, is_kind_config},
 };
 
 use crate::{error::RunnerError, options::Options};
@@ -38,7 +38,7 @@ impl Prepared {
 }
 
 impl Options {
-    /// Puts into the plans what the options add or replace. Runs no program.
+    /// Puts into the plans what the options add or replace.
     fn adapt(&self, plans: &mut [Plan]) -> Result<(), RunnerError> {
         let profile =
             self.settings.kind_config.as_deref().map(profile_of_file).or_else(|| self.profile.clone());
@@ -46,9 +46,25 @@ impl Options {
         let setup = applies.map(|apply| SetupStep::Apply(Box::new(apply))).collect();
         let mut given = [Plan { id: "--setup".to_owned(), setup, ..Plan::default() }];
         read_manifests(&mut given, false)?;
+        let mut app = self.app.clone();
+        if let Some(app) = &mut app {
+            // The application may need them, so they stay as long as it does.
+            given[0].setup.append(&mut app.spec.setup);
+            if self.consent.programs {
+                // Only once: a chart may render differently each time.
+                given[0].id.clone_from(&app.metadata.name);
+                read_manifests(&mut given, true)?;
+            }
+            app.spec.setup.append(&mut given[0].setup);
+        }
         for plan in plans {
-            profile.iter().for_each(|profile| plan.profile.clone_from(profile));
+            match &profile {
+                Some(profile) => plan.profile.clone_from(profile),
+                None if self.add_nodes || !is_kind_config(&plan.profile) => {}
+                None => check_nodes(plan)?,
+            }
             plan.setup.splice(..0, given[0].setup.clone());
+            app.iter().try_for_each(|app| app.put_under(plan)).map_err(RunnerError::Unfit)?;
         }
         Ok(())
     }
@@ -124,6 +140,16 @@ impl Options {
             apply.loaded = apply.files.is_empty().then(Vec::new);
         }
         read_manifests(&mut copies, false).map(|()| plans)
+    }
+}
+
+/// Refuses a suite whose own kind configuration has too few nodes. That is a mistake, and no reason to skip it.
+fn check_nodes(plan @ Plan { id, profile, .. }: &Plan) -> Result<(), RunnerError> {
+    match &profile_lacks(plan, &Profile::load(profile)?)[..] {
+        [] => Ok(()),
+        lacks => {
+            Err(RunnerError::Unfit(format!("{id} cannot run on profile {profile:?}: {}", lacks.join("; "))))
+        }
     }
 }
 

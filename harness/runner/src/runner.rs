@@ -29,9 +29,11 @@ pub struct Runner {
 }
 
 impl Runner {
-    /// Finds the provider for the first profile. Changes nothing. Call this outside of a runtime.
-    pub fn choose(options: Options, profile: &str) -> Result<Runner, RunnerError> {
+    /// Finds the provider for the first plan. Changes nothing. Call this outside of a runtime.
+    pub fn choose(mut options: Options, plans: &[Prepared]) -> Result<Runner, RunnerError> {
         options.check()?;
+        options.settings = options.settings_for(&Prepared::plans(plans));
+        let profile = plans.first().map_or("", |plan| &plan.profile);
         let wanted = options.settings.wanted(profile).map_err(EngineError::from)?;
         let selecting = async {
             let Some(context) = options.existing.context() else {

@@ -77,6 +77,13 @@ pub struct RunOptions {
     pub creation: ClusterArgs,
     #[command(flatten)]
     pub kind_config: KindConfig,
+    /// Add the control planes and workers that the experiments need to your kind configuration. The file is not changed.
+    #[arg(long, env = "RECOUP_ADD_NODES", value_parser = clap::builder::BoolishValueParser::new())]
+    pub add_nodes: bool,
+    /// Put your application, a file of `kind: Application`, under every experiment. It is installed once, and gets a verdict
+    /// of its own.
+    #[arg(long, value_name = "FILE", env = "RECOUP_APP")]
+    pub app: Option<PathBuf>,
     /// Run every experiment on this built-in profile, for example ha-hardened.
     #[arg(long, value_name = "PROFILE", conflicts_with_all = ["kind_config", "adopt", "disrupt"], value_parser = clap::builder::PossibleValuesParser::new(recoup_model::cluster::topology::PROFILES))]
     pub profile: Option<String>,
@@ -159,6 +166,6 @@ impl RunOptions {
 }
 
 /// Hides the options that a command takes over from `run`, and has no use for.
-pub fn hidden(names: [&str; 3]) -> impl Fn(clap::Arg) -> clap::Arg {
+pub fn hidden<const N: usize>(names: [&str; N]) -> impl Fn(clap::Arg) -> clap::Arg {
     move |option| if names.contains(&option.get_id().as_str()) { option.hide(true) } else { option }
 }

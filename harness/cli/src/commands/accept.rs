@@ -65,7 +65,7 @@ pub fn accept(args: &args::Accept) -> Result<Exit> {
         ));
     }
     let repeat = args.options.repeat.or(Some(file.spec.repeats));
-    let mut options = launch::options(&args::RunOptions { repeat, ..args.options.clone() });
+    let mut options = launch::options(&args::RunOptions { repeat, ..args.options.clone() })?;
     if let Some(driver) = file.spec.driver.as_ref().filter(|_| options.consent.driver.is_none()) {
         if args.allow_driver {
             options.consent.driver = Some(folder.unwrap_or_default().join(driver));

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use anyhow::{Context, Result};
+use anyhow::{Result, ensure};
 use recoup_clusters::{Discarded, existing::KubeconfigOptions};
 use recoup_engine::{Settings, TRIES};
 use recoup_model::{
@@ -15,11 +15,12 @@ use super::reap;
 use crate::{
     args,
     exit::{CliError, Exit},
+    input::user_file,
     output::terminal::say,
 };
 
 /// What the command line asks of the runner.
-pub fn options(args: &args::RunOptions) -> Options {
+pub fn options(args: &args::RunOptions) -> Result<Options> {
     // With --repeat, the next trial follows anyway.
     let default_tries = if args.repeat.is_some_and(|times| times > 1) { 1 } else { TRIES };
     let kubeconfig = KubeconfigOptions { file: args.kubeconfig.clone(), context: args.disrupt.clone() };
@@ -50,7 +51,7 @@ pub fn options(args: &args::RunOptions) -> Options {
         reaper: Some(Arc::new(move |dir| reap::command(dir, &kubeconfig, &drivers))),
         ..Settings::default()
     };
-    Options {
+    Ok(Options {
         settings,
         cluster: args.cluster,
         existing,
@@ -60,7 +61,9 @@ pub fn options(args: &args::RunOptions) -> Options {
         setup: args.setup.clone(),
         repeat: args.repeat,
         fail_fast: args.fail_fast,
-    }
+        app: args.app.as_deref().map(user_file::application).transpose()?,
+        add_nodes: args.add_nodes,
+    })
 }
 
 /// Prepares the plans, and says which provider is used. Changes nothing.
@@ -69,8 +72,9 @@ pub fn prepare(
     options: Options,
     plans: Vec<Plan>,
 ) -> Result<(Runner, Vec<Prepared>)> {
+    ensure!(!plans.is_empty(), "there is no experiment");
     let plans = options.schedule(plans)?;
-    let runner = Runner::choose(options, &plans.first().context("there is no experiment")?.profile)?;
+    let runner = Runner::choose(options, &plans)?;
     say(&runner.selected().to_string());
     if runner.selected().kind.simulated() {
         refuse_real_options(args.adopt.as_ref(), &args.creation, &Remedy::Run(RunOn::Kind))?;
@@ -113,7 +117,7 @@ mod tests {
     fn of_run(words: &[&str]) -> Options {
         let parsed = args::Cli::parse_from([&["recoup", "run"], words].concat());
         let args::Command::Run(run) = parsed.command else { panic!("{parsed:?}") };
-        options(&run.options)
+        options(&run.options).unwrap()
     }
 
     #[test]

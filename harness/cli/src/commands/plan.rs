@@ -48,7 +48,9 @@ use crate::{
 pub fn plan(args::Plan { run, output }: &args::Plan) -> Result<()> {
     let args = &run.options;
     // Without a name, it shows all experiments, unless it is to show a shard of a run.
-    let plans = launch::options(args).dry_run(choose(run, run.shard.is_some())?.0)?;
+    let options = launch::options(args)?;
+    let plans = options.dry_run(choose(run, run.shard.is_some())?.0)?;
+    let of_run = options.settings_for(&plans);
     let kind = if args.cluster == ClusterOption::Sim { ProviderKind::Sim } else { ProviderKind::Kind };
     // Must outlive the clusters, whose connections run on it.
     let runtime = runtime::of(kind)?;
@@ -64,9 +66,14 @@ pub fn plan(args::Plan { run, output }: &args::Plan) -> Result<()> {
         if sources.contains_key(&*plan.profile) {
             continue;
         }
-        let profile = Profile::load(&plan.profile)?;
+        let profile = of_run.load_profile(&plan.profile)?;
         let source = if is_named {
-            runtime.block_on(read_cluster(args.adopt.as_ref(), &args.creation, kind, &plan.profile))?
+            runtime.block_on(read_cluster(
+                args.adopt.as_ref(),
+                &args.creation,
+                kind,
+                of_run.wanted(&plan.profile)?,
+            ))?
         } else {
             use_defaults(&profile)
         };
@@ -86,7 +93,7 @@ pub fn plan(args::Plan { run, output }: &args::Plan) -> Result<()> {
     }
     let (mut described, mut blocks) = (Vec::new(), Vec::new());
     for (plan, settings, cluster) in predicted {
-        blocks.push(describe_plan(&plan, &settings, cluster)?);
+        blocks.push(describe_plan(&plan, of_run.load_profile(&plan.profile)?, &settings, cluster)?);
         described.push(plan);
     }
     let is_variant = |one: &Block, next: &Block| {
@@ -152,9 +159,8 @@ pub async fn read_cluster(
     adopt: Option<&String>,
     creation: &args::ClusterArgs,
     kind: ProviderKind,
-    profile: &str,
+    mut wanted: ClusterRequest,
 ) -> Result<Source> {
-    let mut wanted = creation.wanted(profile)?;
     if kind.simulated() {
         refuse_real_options(adopt, creation, &Remedy::PlanOfKind)?;
     }
@@ -233,8 +239,12 @@ fn with_budget(milestone: &Milestone, Prediction { low, high, .. }: &Prediction)
     Milestone { at_least, within: Some(Within::Span(*high)), ..milestone.clone() }
 }
 
-fn describe_plan(plan: &Plan, settings: &Configuration, cluster: Option<&dyn Cluster>) -> Result<Block> {
-    let profile = Profile::load(&plan.profile)?;
+fn describe_plan(
+    plan: &Plan,
+    profile: Profile,
+    settings: &Configuration,
+    cluster: Option<&dyn Cluster>,
+) -> Result<Block> {
     let (verbose, mut rows) = (is_verbose(), Vec::new());
     let mut line = |head: &str, body: String| rows.push((head.to_owned(), body));
     line("hypothesis", join_lines(&plan.hypothesis));
@@ -267,6 +277,9 @@ fn describe_plan(plan: &Plan, settings: &Configuration, cluster: Option<&dyn Clu
         Routing::External => ", externalTrafficPolicy: Local",
     };
     line("workload", count(plan.workload.replicas as usize, "pod") + &tolerations + routing);
+    if let Some(app) = &plan.app {
+        line("application", format!("{}, installed once for all experiments", app.name));
+    }
     plan.setup.iter().for_each(|step| line("set-up", step.describe()));
     for (name, stream) in &plan.declared {
         let what = stream.kind().map(Kind::describe).unwrap_or_default();

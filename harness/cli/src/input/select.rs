@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Context, Result};
 use recoup_clusters::Profile;
-use recoup_engine::requirements::profile_lacks;
+use recoup_engine::requirements::{profile_lacks, with_needed_nodes};
 use recoup_model::{
     acceptance::selects,
     plan::{
@@ -222,7 +222,7 @@ fn load_by_file(files: &[PathBuf]) -> Result<Vec<(&Path, Vec<Plan>)>> {
             }
         };
         for plan in &plans {
-            let lacks = profile_lacks(plan, &Profile::load(&plan.profile)?);
+            let lacks = profile_lacks(plan, &with_needed_nodes(&Profile::load(&plan.profile)?, [plan]));
             let (id, profile) = (&plan.id, &plan.profile);
             // This is an error in the file, not a reason to skip the experiment.
             if !lacks.is_empty() {

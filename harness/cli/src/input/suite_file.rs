@@ -12,7 +12,7 @@ use recoup_model::{
 };
 
 /// recoup's kinds of files that are no suites.
-const OTHER_KINDS: [&str; 3] = ["Acceptance", "Baseline", "Control"];
+const OTHER_KINDS: [&str; 4] = ["Acceptance", "Application", "Baseline", "Control"];
 
 /// Whether a file is meant as a suite. True if it cannot be read, so that loading it reports why.
 pub fn is_suite(path: &Path) -> bool {

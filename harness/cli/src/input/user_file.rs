@@ -9,7 +9,10 @@ use std::{
 use anyhow::{Context, Result};
 use recoup_model::{
     limits,
-    suite::yaml::{Problem, SuiteError, decode},
+    suite::{
+        ApplicationFile,
+        yaml::{Problem, SuiteError, decode},
+    },
 };
 
 use crate::exit::{CliError, Exit};
@@ -41,6 +44,11 @@ pub fn read(path: &Path) -> Result<String> {
     let read = File::open(path).and_then(|file| file.take(limits::FILE_BYTES + 1).read_to_end(&mut bytes));
     read.with_context(|| name.clone())?;
     Ok(decode(&name, &bytes)?)
+}
+
+/// The application of a file.
+pub fn application(path: &Path) -> Result<ApplicationFile> {
+    Ok(ApplicationFile::load(&path.display().to_string(), &read(path)?)?)
 }
 
 #[cfg(unix)]

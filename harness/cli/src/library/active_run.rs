@@ -21,14 +21,14 @@ use crate::output::terminal::{say, terminal};
 const TURN_PERIOD: Duration = Duration::from_millis(100);
 
 /// The runner for a profile, or why there is none and what to do.
-pub fn choose(options: &Options, profile: &str) -> Result<Result<Runner, String>> {
+pub fn choose(options: &Options, plans: &[Prepared]) -> Result<Result<Runner, String>> {
     let cure = match options.existing.context() {
         Some(_) => "RECOUP_DISRUPT must name a context in KUBECONFIG or ~/.kube/config",
         None => {
             "these tests need Docker and kind, or RECOUP_DISRUPT=CONTEXT for a cluster that they may break"
         }
     };
-    match Runner::choose(options.clone(), profile) {
+    match Runner::choose(options.clone(), plans) {
         Err(RunnerError::NoCluster(error)) => {
             Ok(Err(format!("there is no cluster to run on: {}\n  help: {cure}", describe(&error.into()))))
         }

@@ -15,6 +15,8 @@ use recoup_clusters::{existing::KubeconfigOptions, select::ClusterOption};
 use recoup_engine::{Settings, TRIES};
 use recoup_runner::{Consent, Existing, Options, RunnerError, new_seed};
 
+use crate::input::user_file;
+
 /// What applies where no variable says otherwise.
 #[derive(Clone, Debug)]
 pub struct Defaults {
@@ -112,7 +114,9 @@ pub fn options(
         ..Consent::default()
     };
     let upgrade_to = read("RECOUP_UPGRADE_TO");
-    Ok(Options { settings, cluster, existing, consent, upgrade_to, ..Options::default() })
+    let app = read("RECOUP_APP").map(|file| user_file::application(Path::new(&file))).transpose()?;
+    let add_nodes = switch("RECOUP_ADD_NODES")? == Some(true);
+    Ok(Options { settings, cluster, existing, consent, upgrade_to, app, add_nodes, ..Options::default() })
 }
 
 /// An error of the runner, with advice that names variables instead of options.

@@ -49,7 +49,8 @@ impl Live {
         let (options, ignore_busy) =
             (environment::options(defaults, this_program)?, environment::ignores_busy()?);
         let plans = options.prepare(plans.to_vec()).map_err(environment::reworded)?;
-        let chosen = choose(&options, &plans.first().context("there is no experiment")?.profile)?;
+        anyhow::ensure!(!plans.is_empty(), "there is no experiment");
+        let chosen = choose(&options, &plans)?;
         let (settings, built_in) = (options.settings, defaults.built_in);
         Ok(Live { settings, ignore_busy, built_in, chosen, plans, active_run: None, tested: false })
     }

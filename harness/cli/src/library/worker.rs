@@ -83,7 +83,9 @@ fn prepare(options: &Options, plan: Plan) -> Result<Prepared, Error> {
 /// The run, and a plan without steps that stands for its cluster.
 fn start(options: &Options, profile: &str, undone: UndoneSteps) -> Result<(ActiveRun, Prepared), Error> {
     let stand_in = prepare(options, Plan { profile: profile.to_owned(), ..Plan::default() })?;
-    let runner = choose(options, profile).map_err(|error| Error::of_run(&error))?.map_err(Error::Run)?;
+    let runner = choose(options, std::slice::from_ref(&stand_in))
+        .map_err(|error| Error::of_run(&error))?
+        .map_err(Error::Run)?;
     if let Some(warning) = runner.selected().warning() {
         terminal().say(&warning);
     }

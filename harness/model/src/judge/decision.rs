@@ -6,10 +6,11 @@ use super::{
     precondition::{nodes_changed, unsteady},
 };
 use crate::{
-    analysis::timeline::Timeline,
+    analysis::{outage::outages, timeline::Timeline},
     faults::Effect,
     plan::Plan,
-    result::{AssertionResult, Bystander, ExperimentResult, Kind, MachineUse, Party, Reason, Verdict},
+    result::{AssertionResult, Bystander, Cause, ExperimentResult, Kind, MachineUse, Party, Reason, Verdict},
+    time::Span,
 };
 
 /// The results of all conditions, each with its party.
@@ -55,7 +56,8 @@ pub(super) fn decide(
     let plan = &timeline.plan;
     let conditions = Conditions::of(result, plan);
     let starved = contention.filter(|contention| contention.lasting);
-    for doubt in &mut doubts {
+    // An unsteady application may have kept the fault from the cluster.
+    for doubt in doubts.iter_mut().filter(|_| timeline.fault().is_some()) {
         doubt.ground.party = parties::of_doubt(plan, &doubt.ground.topic);
     }
     if doubts.is_empty() {
@@ -101,6 +103,9 @@ fn without_doubt(conditions: &Conditions, timeline: &Timeline, starved: Option<&
         }
         health.text.extend(starved.map(|contention| format!("; {}", contention.description)));
         reasons.push(health);
+    }
+    if !reasons.iter().any(|one| one.ground.party == Some(Party::Application)) {
+        reasons.extend(unrecovered(timeline));
     }
     // If none of a party's own conditions could be tested, the experiment shows nothing about it.
     let is_untested = |party: Option<Party>| {
@@ -148,6 +153,20 @@ fn besides(mut finding: Reason) -> Reason {
     finding.ground.verdict = Verdict::Inconclusive;
     finding.text.insert_str(0, "besides, ");
     finding
+}
+
+/// A stream of the application that failed until observation ended. No assertion has objected, and yet that is no pass.
+fn unrecovered(timeline: &Timeline) -> Option<Reason> {
+    let app = timeline.plan.app.as_ref()?;
+    timeline.series.iter().filter(|series| app.declares(&series.stream.name)).find_map(|series| {
+        let (name, last) = (&series.stream.name, outages(&series.attempts).pop().filter(|one| one.to.is_none())?);
+        let length = Span(last.length(timeline.ended()));
+        let text = format!(
+            "the stream {name} had failed for {length} when observation ended; a `gap` assertion says how long it may"
+        );
+        let reason = Kind::Gap.of(name).reason(Verdict::Inconclusive, Some(Cause::Finding), text);
+        (length > timeline.plan.stable).then(|| reason.against(Some(Party::Application)))
+    })
 }
 
 fn unhealthy(timeline: &Timeline) -> Option<Reason> {

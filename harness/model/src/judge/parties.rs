@@ -10,11 +10,6 @@ fn party(plan: &Plan, is_application: impl FnOnce(&App) -> bool) -> Option<Party
     plan.app.as_ref().map(|app| if is_application(app) { Party::Application } else { Party::Cluster })
 }
 
-/// True for the name or the pattern of streams that the application declares.
-fn declares(app: &App, streams: &str) -> bool {
-    app.streams.iter().any(|name| streams.split('/').next() == Some(name))
-}
-
 pub(super) fn cluster(plan: &Plan) -> Option<Party> {
     party(plan, |_| false)
 }
@@ -28,13 +23,13 @@ pub(super) fn of_assertion(plan: &Plan, index: usize) -> Option<Party> {
 }
 
 pub(super) fn of_milestone(plan: &Plan, milestone: &Milestone) -> Option<Party> {
-    party(plan, |app| milestone.pattern().is_some_and(|pattern| declares(app, &pattern.0)))
+    party(plan, |app| milestone.pattern().is_some_and(|pattern| app.declares(&pattern.0)))
 }
 
 /// A missing precondition concerns both parties, unless it is about one of the application's streams.
 pub(super) fn of_doubt(plan: &Plan, topic: &Topic) -> Option<Party> {
     let is_stream = matches!(topic.kind, Kind::Unsteady | Kind::LostAttempts);
-    (is_stream && declares(plan.app.as_ref()?, &topic.subject)).then_some(Party::Application)
+    (is_stream && plan.app.as_ref()?.declares(&topic.subject)).then_some(Party::Application)
 }
 
 /// The verdict on each party. That of a game day is about the team.

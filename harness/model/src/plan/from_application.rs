@@ -50,7 +50,7 @@ impl ApplicationFile {
         let ApplicationSpec { setup, streams, assertions } = self.spec.clone();
         if let Some(name) = streams.keys().find(|name| plan.declared.contains_key(*name)) {
             return Err(format!(
-                "spec.streams.{name}: {} has a stream of this name too: choose another",
+                "the application has the stream {name}, and {} has a stream of this name too: rename yours",
                 plan.id
             ));
         }

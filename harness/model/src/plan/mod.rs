@@ -177,6 +177,13 @@ pub struct App {
     pub assertions: Range<usize>,
 }
 
+impl App {
+    /// True for the name or the pattern of its streams.
+    pub fn declares(&self, streams: &str) -> bool {
+        self.streams.iter().any(|name| streams.split('/').next() == Some(name))
+    }
+}
+
 /// A try that was inconclusive because of recoup or its machine, so that the experiment was retried.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]

@@ -79,3 +79,13 @@ fn failures_are_equal_whatever_was_measured_and_whichever_version_stored_them() 
         assert_eq!(Vec::from_iter(result.failures()), [Kind::Gap.of("shop")]);
     }
 }
+
+#[test]
+fn a_stream_without_an_assertion_must_still_recover() {
+    let judged = |until| {
+        let mut scenario = shop().down("shop", 15.0, until);
+        scenario.plan.assertions.pop();
+        verdicts(scenario)
+    };
+    assert_eq!([judged(25.0), judged(999.0)], [[Pass; 3], [Inconclusive, Pass, Inconclusive]]);
+}

@@ -12,7 +12,6 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail};
-use recoup_clusters::kubernetes::patch_as_kubectl;
 use recoup_engine::{
     Listener, RemoteControl, recorder::Recorder, requirements::cluster_lacks, signals::Signals,
 };
@@ -46,8 +45,9 @@ use crate::{
 const KUBECONFIG: &str = "gameday.kubeconfig";
 
 pub fn start(args: &Start) -> Result<Exit> {
-    let options = launch::options(&args.options.without_repeats()?);
-    patch_as_kubectl();
+    let mut options = launch::options(&args.options.without_repeats()?)?;
+    // The players must not see who has changed an object.
+    options.settings.field_manager = Some("kubectl-patch");
     let (runner, mut plans) =
         launch::prepare(&args.options, options, scenarios::select(&args.scenarios, args.limit)?)?;
     if runner.selected().kind.simulated() {

@@ -39,7 +39,7 @@ pub fn run(args: &args::Run) -> Result<Exit> {
         match container::replace_process(image, &args.options.runs.dir)? {}
     }
     let (plans, quick_set) = choose(args, true)?;
-    let mut options = launch::options(&args.options);
+    let mut options = launch::options(&args.options)?;
     options.consent.named_drivers = args.allow_driver;
     let (runner, plans) = launch::prepare(&args.options, options, plans)?;
     quick_set.iter().for_each(|text| say(text));

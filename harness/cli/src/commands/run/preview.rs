@@ -25,7 +25,7 @@ fn simulate(plan: &Prepared) -> Result<String> {
     let settings = Settings { runs: runs.path().to_owned(), tries: 1, ..Settings::default() };
     let runner = Runner::choose(
         Options { settings, cluster: ClusterOption::Sim, ..Options::default() },
-        &plan.profile,
+        slice::from_ref(plan),
     )?;
     let running = async {
         let mut run = runner.start(slice::from_ref(plan), Arc::new(|_| ()), None)?;

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use anyhow::{Result, bail};
 use jiff::Timestamp;
 use recoup_clusters::{ClusterError, Holder, Provider, ownership::Role};
-use recoup_engine::{heal, runtime, undo_log};
+use recoup_engine::{Settings, SharedSetup, heal, runtime, undo_log};
 use recoup_model::{objective::Ending, plan::Plan, remedy::Remedy, result::Verdict};
 use recoup_runner::Prepared;
 use tokio::time::{Instant, sleep};
@@ -34,7 +34,8 @@ const LOOK_PERIOD: Duration = Duration::from_secs(10);
 const SET_UP_TRIES: u64 = 3;
 
 pub fn watch(args: &Args) -> Result<Exit> {
-    let options = launch::options(&args.options.without_repeats()?);
+    let mut options = launch::options(&args.options.without_repeats()?)?;
+    options.settings.shared = Some(SharedSetup::default());
     // For the servers of metrics, webhook and Prometheus, whose time is real even if the cluster's is not.
     let side = runtime::real_time()?;
     let guards = Guards::new(args, side.handle().clone())?;
@@ -46,6 +47,7 @@ pub fn watch(args: &Args) -> Result<Exit> {
         .transpose()?;
     let mut plans = select(&args.suites, false)?;
     check(args, &mut plans, &guards)?;
+    check_objectives(args, &options.dry_run(plans.clone())?)?;
     let (runner, prepared) = launch::prepare(&args.options, options, plans)?;
     let (plans, settings, kind) =
         (Prepared::plans(&prepared), &runner.options().settings, runner.selected().kind);
@@ -95,7 +97,7 @@ pub fn watch(args: &Args) -> Result<Exit> {
     ended
 }
 
-/// Refuses what cannot be repeated or counted, and adds the guard's streams to every plan.
+/// Refuses what cannot be repeated, and adds the guard's streams to every plan.
 fn check(args: &Args, plans: &mut [Plan], guards: &Guards) -> Result<()> {
     let refuse = |message: String, help: &str| Err(CliError::new(Exit::Usage, message, help).into());
     if args.options.delete {
@@ -103,11 +105,6 @@ fn check(args: &Args, plans: &mut [Plan], guards: &Guards) -> Result<()> {
             "every round uses the same cluster, so there is no --delete".to_owned(),
             "delete the cluster afterwards",
         );
-    }
-    for objective in &args.objective {
-        if let Err(help) = objective.check(plans) {
-            return refuse(format!("no round would count for --objective '{objective}'"), &help);
-        }
     }
     for plan in plans {
         if plan.gameday.is_some() {
@@ -135,6 +132,13 @@ fn check(args: &Args, plans: &mut [Plan], guards: &Guards) -> Result<()> {
         }
     }
     Ok(())
+}
+
+fn check_objectives(args: &Args, plans: &[Plan]) -> Result<(), CliError> {
+    args.objective.iter().try_for_each(|objective| {
+        let message = format!("no round would count for --objective '{objective}'");
+        objective.check(plans).map_err(|help| CliError::new(Exit::Usage, message, help))
+    })
 }
 
 impl Watch<'_> {
@@ -273,10 +277,27 @@ impl Watch<'_> {
             if self.heal(provider).await?.is_some() {
                 return anyhow::Ok(false);
             }
-            for cluster in self.used.iter().filter(|_| self.settings.adopt) {
+            let (Settings { runs, adopt, .. }, has_app) = (self.settings, self.args.options.app.is_some());
+            for cluster in self.used.iter().filter(|_| *adopt || has_app) {
                 // Another replica that has the lock needs the objects.
-                let holder = Holder::this_process(Role::Heal, &self.settings.runs);
-                let Ok(_lock) = provider.lock(cluster, &holder).await else { continue };
+                let Ok(lock) = provider.lock(cluster, &Holder::this_process(Role::Heal, runs)).await else {
+                    continue;
+                };
+                if has_app && !self.args.options.keep_failed {
+                    say(&format!("cluster {cluster}: removing the application's set-up"));
+                    if let Err(error) =
+                        heal::heal_cluster(runs, provider, cluster, Some(&*lock), true, &[]).await
+                    {
+                        say(&error.to_string());
+                        return Ok(false);
+                    }
+                } else if has_app {
+                    // Its notes are among recoup's objects.
+                    continue;
+                }
+                if !adopt {
+                    continue;
+                }
                 let left = provider
                     .remove_leftover_objects(cluster)
                     .await

@@ -43,6 +43,7 @@ pub async fn manifests(args: &Args, runner: &Runner, image: &str, plans: &[Plan]
         words.extend(own.is_empty().then(|| suite.clone()));
         words.extend(own.iter().map(|file| mount(file)).collect::<Result<Vec<_>>>()?);
     }
+    words.extend(options.app.as_deref().map(&mut mount).transpose()?.map(|file| format!("--app={file}")));
     words.extend(args.guard.as_deref().map(mount).transpose()?.map(|file| format!("--guard={file}")));
     words.extend(arguments(args));
     let secrets = [("RECOUP_WEBHOOK", &args.webhook), ("RECOUP_PROMETHEUS", &args.prometheus)];
