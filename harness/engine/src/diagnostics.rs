@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use recoup_clusters::application::{Collected, Component, Log};
 use recoup_model::{
     action::Process,
-    plan::Plan,
+    plan::ResolvedPlan,
     result::{Change, Diagnostics, Excerpt, ExperimentResult},
 };
 use tokio::time::timeout;
@@ -28,7 +28,11 @@ const PROCESSES: [Process; 7] = [
 const MOST_COMPONENTS: usize = 24;
 
 /// Collects and writes them; none if there is nothing to keep. A failure here changes no verdict.
-pub(crate) async fn keep(context: &Context, plan: &Plan, result: &ExperimentResult) -> Option<Diagnostics> {
+pub(crate) async fn keep(
+    context: &Context,
+    plan: &ResolvedPlan,
+    result: &ExperimentResult,
+) -> Option<Diagnostics> {
     let (recorder, components) = (&context.recorder, components(plan, result));
     let Ok(collected) = timeout(LIMIT, context.application.get()?.collect(&components)).await else {
         recorder.note("no logs were kept, because the cluster did not answer in time");
@@ -56,7 +60,7 @@ pub(crate) async fn keep(context: &Context, plan: &Plan, result: &ExperimentResu
 }
 
 /// The components that the faults have hit, and those of unexpected bystanders.
-fn components(plan: &Plan, result: &ExperimentResult) -> Vec<Component> {
+fn components(plan: &ResolvedPlan, result: &ExperimentResult) -> Vec<Component> {
     let mut all: BTreeSet<(&str, &str)> = BTreeSet::new();
     for fault in &result.faults {
         let Some(step) = plan.steps.get((fault.step as usize).wrapping_sub(1)) else { continue };

@@ -19,7 +19,7 @@ use recoup_model::{
     faults::{Effect, LONGEST_GRACE, Rebuild, Step},
     judge::{LiveJudge, judge},
     plan::{
-        Plan, majority,
+        EarlierTry, Plan, ResolvedPlan, majority,
         predict::{predict, unpredicted},
         requirements::requirements,
         room::lack_of_room,
@@ -82,6 +82,7 @@ const LOOK_PERIOD: Duration = Duration::from_millis(500);
 pub async fn run(
     context: &Context,
     plan: &Plan,
+    earlier: &[EarlierTry],
     provider: &dyn Provider,
     shared: &SharedSetup,
 ) -> Result<ExperimentResult, EngineError> {
@@ -107,7 +108,8 @@ pub async fn run(
     };
     recorder.begin_experiment();
     let control_planes = cluster.fingerprint().with_role(NodeRole::ControlPlane).count();
-    let mut plan = plan.for_control_planes(control_planes);
+    let mut plan =
+        ResolvedPlan { earlier: earlier.to_vec(), ..plan.for_control_planes(control_planes).into() };
     // Nodes and probes share the machine: on two processors, three control planes at the full rate leave nothing idle.
     if cluster.fingerprint().provider.shares_machine()
         && (cluster.fingerprint().cpus as usize) < control_planes
@@ -180,7 +182,7 @@ pub async fn run(
 
 /// Keeps the logs of an experiment that will not pass, before its set-up is removed; and the set-up too, if the user has
 /// asked for that.
-async fn examine(context: &Context, plan: &Plan, is_aborted: bool) -> Option<Diagnostics> {
+async fn examine(context: &Context, plan: &ResolvedPlan, is_aborted: bool) -> Option<Diagnostics> {
     let application = context.application.get().filter(|_| !context.is_game)?;
     let mut records = context.recorder.experiment();
     // The snapshots to compare them with are yet to be taken.
@@ -297,7 +299,7 @@ fn record_settings(context: &Context, configuration: &Configuration) {
 /// Everything from the first health check to the last. Sets `is_surveyed` once the nodes' first snapshots are recorded.
 async fn measure(
     context: &Context,
-    plan: &Plan,
+    plan: &ResolvedPlan,
     configuration: &Configuration,
     fixture: Fixture,
     snapshots: Option<Snapshots>,
@@ -393,7 +395,7 @@ async fn record_containers(context: &Context, stage: Stage) {
 }
 
 /// Baseline, steps and recovery, in a task of their own: a panic is an error, and everything is still undone.
-async fn inject_and_recover(context: Context, plan: Plan) -> Result<(), ExperimentError> {
+async fn inject_and_recover(context: Context, plan: ResolvedPlan) -> Result<(), ExperimentError> {
     let mut task = JoinSet::new();
     let running = async move {
         // Without a fault, the experiment is about the disturbances.
@@ -424,7 +426,7 @@ async fn inject_and_recover(context: Context, plan: Plan) -> Result<(), Experime
 
 /// Probes without faults until a whole baseline was undisturbed; false if none was within [`STEADY_LIMIT`]. After a
 /// disturbed one, baselines are twice as long: a cluster that is disturbed again and again has quiet moments, too.
-async fn reach_steady_state(context: &Context, plan: &Plan) -> bool {
+async fn reach_steady_state(context: &Context, plan: &ResolvedPlan) -> bool {
     let recorder = &context.recorder;
     let length = |round: u32| plan.baseline.0 * if round == 1 { 1 } else { 2 };
     let deadline = Instant::now() + STEADY_LIMIT.max(length(1) + 2 * length(2));
@@ -459,7 +461,7 @@ async fn reach_steady_state(context: &Context, plan: &Plan) -> bool {
 
 /// Waits for the last undo, which may come early, and then until every milestone is reached or `observe` is over.
 /// `observe` does not count while pods are terminating.
-async fn recover(context: &Context, plan: &Plan) -> Result<(), ExperimentError> {
+async fn recover(context: &Context, plan: &ResolvedPlan) -> Result<(), ExperimentError> {
     // An observation is over with its last `wait`.
     if !plan.steps.iter().any(Step::is_fault) {
         return Ok(());

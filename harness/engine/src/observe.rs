@@ -9,7 +9,7 @@ use std::{
 use recoup_clusters::Observer;
 use recoup_model::{
     judge::LiveJudge,
-    plan::Plan,
+    plan::ResolvedPlan,
     record::event::{Event, Phase},
     result::RunResult,
 };
@@ -31,13 +31,13 @@ const KEPT: Duration = Duration::from_secs(10);
 /// If the record cannot be written or read.
 pub async fn observe(
     observer: Arc<dyn Observer>,
-    plan: &Plan,
+    plan: &ResolvedPlan,
     notes: Vec<String>,
     runs: &Path,
     listener: Listener,
     until: impl AsyncFnOnce(&Recorder),
 ) -> Result<(PathBuf, RunResult), EngineError> {
-    let (dir, recorder) = start_record(runs, 0, std::slice::from_ref(plan), listener)?;
+    let (dir, recorder) = start_record(runs, 0, std::slice::from_ref(&plan.input), listener)?;
     let fingerprint = Box::new(observer.fingerprint().clone());
     recorder.record(Event::ClusterReady { fingerprint, created: false, configuration: None });
     recorder.record(Event::ExperimentStarted { plan: Box::new(plan.clone()) });

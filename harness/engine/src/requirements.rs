@@ -3,7 +3,7 @@
 use recoup_clusters::{Cluster, Fixture, Profile};
 use recoup_model::{
     cluster::{observation::Observation, topology::ProviderKind},
-    plan::{Plan, requirements::requirements},
+    plan::{Plan, ResolvedPlan, requirements::requirements},
     streams::StreamSpec,
 };
 
@@ -67,7 +67,11 @@ pub fn cluster_lacks(plan: &Plan, cluster: &dyn Cluster) -> Vec<String> {
 }
 
 /// Why a declared stream cannot be sent from the workers, once the fixture is in place.
-pub(crate) fn unobserved_stream(plan: &Plan, cluster: &dyn Cluster, fixture: &Fixture) -> Option<String> {
+pub(crate) fn unobserved_stream(
+    plan: &ResolvedPlan,
+    cluster: &dyn Cluster,
+    fixture: &Fixture,
+) -> Option<String> {
     let is_observed = |name: &String| {
         let mut all = plan.streams.iter().map(|stream| &stream.observation);
         all.any(|one| {

@@ -487,17 +487,18 @@ impl Session {
     /// If the record cannot be written, the run was cancelled, or there is no usable cluster.
     pub async fn experiment(&mut self, plan: &Plan) -> Result<ExperimentResult, EngineError> {
         let mut plan = Plan { profile: self.settings.profile(&plan.profile), ..plan.clone() };
+        let mut earlier = Vec::new();
         loop {
-            let result = self.try_experiment(&plan).await?;
+            let result = self.try_experiment(&plan, &earlier).await?;
             let (started, reasons, seen) = (result.started, result.reasons.clone(), result.seen());
-            plan.earlier.push(EarlierTry { started, reasons, seen });
+            earlier.push(EarlierTry { started, reasons, seen });
             let healthy = self.recorder.experiment().iter().any(
                 |record| matches!(&record.event, Event::Health { stage: Stage::After, problems } if problems.is_empty()),
             );
             if let Some(check) = &mut plan.regression {
                 check.suspects.extend(result.suspect.clone());
             }
-            let spoiled_tries = plan.earlier.len() - plan.suspects();
+            let spoiled_tries = earlier.len() - plan.suspects();
             let may_retry = result.suspect.is_some() || spoiled_tries < self.settings.tries as usize;
             if !may_retry || !result.spoiled() || !healthy || self.kept.is_some() {
                 return Ok(result);
@@ -513,7 +514,11 @@ impl Session {
         }
     }
 
-    async fn try_experiment(&mut self, plan: &Plan) -> Result<ExperimentResult, EngineError> {
+    async fn try_experiment(
+        &mut self,
+        plan: &Plan,
+        earlier: &[EarlierTry],
+    ) -> Result<ExperimentResult, EngineError> {
         let cluster = self.cluster(&plan.profile).await?;
         self.check_pod_network(plan, &*cluster).await?;
         // The lock is lost if a node restarts or its connection breaks.
@@ -532,7 +537,7 @@ impl Session {
                 context.recreated.push(delete.object.clone());
             }
         }
-        let result = experiment::run(&context, plan, &*self.provider, &self.shared).await;
+        let result = experiment::run(&context, plan, earlier, &*self.provider, &self.shared).await;
         if context.has_kept.get().is_some() {
             self.kept = Some((plan.id.clone(), self.heal_command(context.cluster.fingerprint())));
         }

@@ -15,7 +15,7 @@ use recoup_model::{
         timeline::Timeline,
     },
     cluster::observation::{Conn, Endpoint, Freshness, Observation},
-    plan::{Plan, builtin::builtin},
+    plan::{ResolvedPlan, builtin::builtin},
     probes::Stream,
 };
 use tokio::{runtime::Runtime, sync::mpsc, task::JoinSet, time::sleep};
@@ -48,12 +48,11 @@ pub struct Measured {
 }
 
 /// A placeholder plan; only its streams are used.
-fn plan(streams: Vec<Stream>) -> Result<Plan> {
+fn plan(streams: Vec<Stream>) -> Result<ResolvedPlan> {
     let plans = builtin()?;
     let mut plan = plans.into_iter().next().context("no suite is built in")?;
     plan.id = "bench".into();
-    plan.streams = streams;
-    Ok(plan)
+    Ok(ResolvedPlan { streams, ..plan.into() })
 }
 
 /// A read through one server.
@@ -63,7 +62,7 @@ pub fn read(name: &str, conn: Conn) -> Observation {
 
 /// Running probes, recorded and read back as in a real run.
 pub struct Probing {
-    plan: Plan,
+    plan: ResolvedPlan,
     observer: Arc<dyn Observer>,
     recorder: Recorder,
     probes: JoinSet<()>,

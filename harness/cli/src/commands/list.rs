@@ -35,7 +35,7 @@ pub fn list(args: &args::List) -> Result<()> {
     for variants in plans.chunk_by(|one, next| one.hypothesis == next.hypothesis) {
         for plan in variants {
             let smoke = if plan.smoke { ", quick set" } else { "" };
-            let least = about(duration(plan).0);
+            let least = about(duration(&plan.clone().into()).0);
             text += &format!("{} (profile {}{smoke}, at least {least})\n", plan.id, plan.profile);
         }
         text += &format!("    {}\n", join_lines(&variants[0].hypothesis));

@@ -21,8 +21,8 @@ use recoup_model::{
     },
     figure::count,
     plan::{
-        Plan,
-        predict::{DEFAULT_MINOR, Prediction, predict, unpredicted},
+        ResolvedPlan,
+        predict::{DEFAULT_MINOR, Prediction, unpredicted},
         requirements::requirements,
     },
     remedy::Remedy,
@@ -85,10 +85,10 @@ pub fn plan(args::Plan { run, output }: &args::Plan) -> Result<()> {
         let source = &sources[&*plan.profile];
         let settings = with_flags(&source.settings, &plan.flags);
         let plan = plan.for_control_planes(settings.control_planes as usize);
-        (Plan { predictions: predict(&plan, &settings), ..plan }, settings, source.cluster.as_deref())
+        (ResolvedPlan::predicted(plan, &settings), settings, source.cluster.as_deref())
     });
     if *output == args::Format::Json {
-        let plans: Vec<Plan> = predicted.map(|(plan, ..)| plan).collect();
+        let plans: Vec<_> = predicted.map(|(plan, ..)| plan).collect();
         return print(&format!("{:#}\n", serde_json::to_value(plans)?));
     }
     let (mut described, mut blocks) = (Vec::new(), Vec::new());
@@ -240,7 +240,7 @@ fn with_budget(milestone: &Milestone, Prediction { low, high, .. }: &Prediction)
 }
 
 fn describe_plan(
-    plan: &Plan,
+    plan: &ResolvedPlan,
     profile: Profile,
     settings: &Configuration,
     cluster: Option<&dyn Cluster>,

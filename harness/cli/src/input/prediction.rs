@@ -5,18 +5,15 @@ use recoup_clusters::Profile;
 use recoup_model::{
     action::StaticPod,
     cluster::configuration::{Configuration, Setting, names},
-    plan::{
-        Plan,
-        predict::{DEFAULT_MINOR, predict},
-    },
+    plan::{Plan, ResolvedPlan, predict::DEFAULT_MINOR},
     suite::Flags,
     time::Span,
 };
 
 /// The experiment with predictions from the documented defaults.
-pub fn predict_from_defaults(plan: &Plan) -> Result<Plan> {
+pub fn predict_from_defaults(plan: &Plan) -> Result<ResolvedPlan> {
     let settings = with_flags(&Profile::load(&plan.profile)?.configuration(DEFAULT_MINOR), &plan.flags);
-    Ok(Plan { predictions: predict(plan, &settings), ..plan.clone() })
+    Ok(ResolvedPlan::predicted(plan.clone(), &settings))
 }
 
 /// The settings with an experiment's own flags, as a run would read them.

@@ -6,7 +6,7 @@ use anyhow::{Result, bail};
 use recoup_model::{
     action::StaticPod,
     figure::count,
-    plan::{Plan, predict::Prediction, shard::Shard},
+    plan::{Plan, ResolvedPlan, predict::Prediction, shard::Shard},
 };
 
 use crate::{
@@ -45,7 +45,7 @@ pub fn take(shard: Shard, mut plans: Vec<Plan>) -> Result<Vec<Plan>> {
 
 /// How long an experiment with predictions usually takes. Recoveries end near the beginning of their predicted intervals,
 /// and procedures take about twice their shortest time.
-fn expected_duration(plan: &Plan) -> Duration {
+fn expected_duration(plan: &ResolvedPlan) -> Duration {
     let shortest = duration(plan).0 * if plan.steps.iter().any(is_procedure) { 2 } else { 1 };
     let latest =
         |bound: fn(&Prediction) -> Duration| plan.predictions.values().map(bound).max().unwrap_or_default();

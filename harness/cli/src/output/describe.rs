@@ -5,7 +5,7 @@ use std::time::Duration;
 use recoup_model::{
     faults::Step,
     figure,
-    plan::Plan,
+    plan::{Plan, ResolvedPlan},
     suite::{Assertion, MeshChange, Milestone, Side, When, Window, Within},
     time::Span,
 };
@@ -136,7 +136,7 @@ pub fn assertion(assertion: &Assertion) -> String {
 
 /// The shortest and the longest duration of an experiment: everything recovers at once, or something never does. Does not
 /// include the setup, the health checks, the wait for a steady state, and retries.
-pub fn duration(plan: &Plan) -> (Duration, Duration) {
+pub fn duration(plan: &ResolvedPlan) -> (Duration, Duration) {
     let mut begins = Duration::ZERO;
     let (mut soonest, mut over) = (Duration::ZERO, Duration::ZERO);
     for step in &plan.steps {
@@ -157,7 +157,7 @@ pub fn is_procedure(step: &Step) -> bool {
 }
 
 /// The sum of these experiments' durations, as in `95 s to 4 min`.
-pub fn durations(plans: &[Plan]) -> String {
+pub fn durations(plans: &[ResolvedPlan]) -> String {
     let (least, most): (Vec<Duration>, Vec<Duration>) = plans.iter().map(duration).unzip();
     format!("{} to {}", about(least.iter().sum()), about(most.iter().sum()))
 }

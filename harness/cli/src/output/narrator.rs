@@ -9,7 +9,7 @@ use recoup_model::{
     analysis::outage_detector::{Edge, OpenOutage, OutageDetector},
     cluster::observation::{Failure, NodeState, Observed, holder_node},
     figure::{self, count},
-    plan::Plan,
+    plan::ResolvedPlan,
     record::event::{Event, Phase, Record, Sample, Stage, WatchEvent},
     result::Verdict,
     streams::is_declared,
@@ -31,7 +31,7 @@ pub struct Narrator {
     number: usize,
     /// The number of trials of each experiment.
     trials: HashMap<String, u32>,
-    plan: Option<Box<Plan>>,
+    plan: Option<Box<ResolvedPlan>>,
     phase: Option<(Phase, Offset)>,
     now: Offset,
     outages: BTreeMap<String, OutageDetector>,
@@ -167,7 +167,7 @@ impl Narrator {
         }
     }
 
-    fn begin_experiment(&mut self, plan: &Plan) -> Vec<String> {
+    fn begin_experiment(&mut self, plan: &ResolvedPlan) -> Vec<String> {
         self.number += usize::from(plan.earlier.is_empty());
         let title = self.title(&plan.id, plan.trial);
         let line = match plan.earlier.len() {

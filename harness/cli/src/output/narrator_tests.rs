@@ -7,18 +7,18 @@ use recoup_model::{
 
 use super::*;
 
-fn plan() -> Plan {
+fn plan() -> ResolvedPlan {
     let rate = Rate { period: Span::millis(100), timeout: Span::seconds(1), slow: None };
     let write = Observation::ApiWrite { via: Endpoint::Lb, conn: Conn::Reused };
     let lease = Observation::Lease { name: "kube-scheduler".into() };
-    Plan {
-        id: "scheduler/lease-expiry/kill".into(),
+    ResolvedPlan {
+        input: recoup_model::plan::Plan { id: "scheduler/lease-expiry/kill".into(), ..Default::default() },
         streams: vec![
             Stream::new(write, rate),
             Stream::new(lease, rate),
             Stream::new(Observation::Nodes, rate),
         ],
-        ..Plan::default()
+        ..ResolvedPlan::default()
     }
 }
 

@@ -8,7 +8,7 @@ use recoup_model::{
     await_process::ProcessChange,
     cluster::observation::{Observation, Observed, PodState},
     faults::{Effect, Site, Step},
-    plan::Plan,
+    plan::ResolvedPlan,
     record::event::Event,
 };
 use tokio::time::sleep;
@@ -39,7 +39,7 @@ pub enum Next {
 #[tracing::instrument(name = "step", skip_all, fields(number = number, key = step.key()))]
 pub async fn begin(
     context: &Context,
-    plan: &Plan,
+    plan: &ResolvedPlan,
     number: u32,
     step: &Step,
 ) -> Result<Next, ExperimentError> {

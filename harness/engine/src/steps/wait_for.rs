@@ -5,7 +5,7 @@ use std::time::Duration;
 use recoup_model::{
     faults::{Fault as _, WaitFor},
     judge::LiveJudge,
-    plan::Plan,
+    plan::ResolvedPlan,
     record::event::Event,
 };
 use tokio::time::{Instant, sleep};
@@ -15,7 +15,7 @@ use crate::context::Context;
 
 const PERIOD: Duration = Duration::from_millis(250);
 
-pub(super) async fn wait(context: &Context, plan: &Plan, step: u32, wanted: &WaitFor) -> Next {
+pub(super) async fn wait(context: &Context, plan: &ResolvedPlan, step: u32, wanted: &WaitFor) -> Next {
     let recorder = &context.recorder;
     context.begin_step(step, "waitFor", &[], wanted.describe(""));
     let (began, deadline) = (recorder.clock().now(), Instant::now() + wanted.within.0 + plan.stable.0);

@@ -2,7 +2,6 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-pub use super::series::Series;
 use super::{
     application::History,
     leftovers,
@@ -19,7 +18,7 @@ use crate::{
     },
     faults::{Effect, Step, counts},
     maintenance::Task,
-    plan::Plan,
+    plan::ResolvedPlan,
     record::{
         event::{ComponentWrite, Event, Phase, Record, RouteTime, SlowRequests, Stage, WatchEvent},
         load_slice::Slice,
@@ -29,6 +28,8 @@ use crate::{
     suite::Pattern,
     time::{Offset, Span},
 };
+
+pub use super::series::Series;
 
 /// The answers of a series: when each was requested, when it arrived, and what it says.
 pub(crate) fn answers(series: &Series) -> impl DoubleEndedIterator<Item = (Offset, Offset, &Observed)> {
@@ -115,7 +116,7 @@ type ReadBack = BTreeMap<String, BTreeMap<u64, u64>>;
 /// The records of one experiment.
 #[derive(Clone, Debug, Default)]
 pub struct Timeline {
-    pub(crate) plan: Plan,
+    pub(crate) plan: ResolvedPlan,
     pub(crate) nodes: Vec<String>,
     pub(crate) control_planes: Vec<String>,
     /// All nodes with their roles.
@@ -178,7 +179,7 @@ pub struct Timeline {
 
 impl Timeline {
     /// An experiment without records.
-    pub fn new(plan: &Plan, fingerprint: &Fingerprint) -> Timeline {
+    pub fn new(plan: &ResolvedPlan, fingerprint: &Fingerprint) -> Timeline {
         Timeline {
             plan: plan.clone(),
             nodes: fingerprint.nodes.iter().map(|node| node.name.clone()).collect(),

@@ -31,7 +31,7 @@ use crate::{
         topology::Fingerprint,
     },
     faults::{Effect, Step},
-    plan::{Plan, regression::Layout},
+    plan::{ResolvedPlan, regression::Layout},
     record::event::{Event, Record},
     result::{
         AssertionResult, ExperimentResult, FaultWindow, Kind, LoadResult, StreamResult, Topic, Verdict,
@@ -42,7 +42,7 @@ use crate::{
 };
 
 /// Judges an experiment from its records. The same records always give the same result.
-pub fn judge(plan: &Plan, fingerprint: &Fingerprint, records: &[Record]) -> ExperimentResult {
+pub fn judge(plan: &ResolvedPlan, fingerprint: &Fingerprint, records: &[Record]) -> ExperimentResult {
     let mut live = LiveJudge::new(plan, fingerprint);
     records.iter().for_each(|record| live.push(record));
     live.result()
@@ -64,7 +64,7 @@ pub struct LiveJudge {
 
 impl LiveJudge {
     /// An experiment without records.
-    pub fn new(plan: &Plan, fingerprint: &Fingerprint) -> LiveJudge {
+    pub fn new(plan: &ResolvedPlan, fingerprint: &Fingerprint) -> LiveJudge {
         LiveJudge {
             timeline: Timeline::new(plan, fingerprint),
             simulated: fingerprint.provider.simulated(),

@@ -1,4 +1,4 @@
-//! Plans: validated experiments, resolved against a cluster. They are part of the record, so that it can be judged by itself.
+//! Plans: validated experiments. A plan is only input, and [`ResolvedPlan`] has what a run adds to it.
 
 mod application;
 mod bounds;
@@ -12,24 +12,26 @@ mod milestones;
 pub mod predict;
 pub mod regression;
 pub mod requirements;
+mod resolved;
 pub mod room;
 pub mod shard;
 
-use std::{collections::BTreeMap, ops::Range};
+pub use resolved::{EarlierTry, ResolvedPlan};
 
-use schemars::JsonSchema;
+use std::ops::Range;
+
 use serde::{Deserialize, Serialize};
 
 use crate::{
     action::KubeProxyMode,
-    cluster::{observation::Observation, safeguard::Safeguard},
+    cluster::observation::Observation,
     defaults::{is_one, number},
     faults::{Apply, Count, ManifestFault, Rebuild, Step, Upgrade},
-    plan::{predict::Prediction, regression::RegressionCheck},
-    probes::{ProbeSpecs, Stream},
+    plan::regression::RegressionCheck,
+    probes::ProbeSpecs,
     streams::Streams,
-    suite::{Assertion, Expected, Flags, GameDay, Milestone, SetupStep, Within, WorkloadSpec},
-    time::{Offset, Span},
+    suite::{Assertion, Expected, Flags, GameDay, Milestone, SetupStep, WorkloadSpec},
+    time::Span,
 };
 
 /// A variant of an experiment, ready to run.
@@ -43,9 +45,6 @@ pub struct Plan {
     /// Number of the trial, from 1.
     #[serde(default = "number::<1>", skip_serializing_if = "is_one")]
     pub trial: u32,
-    /// Earlier tries that were inconclusive because of recoup or its machine.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub earlier: Vec<EarlierTry>,
     pub smoke: bool,
     pub profile: String,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -54,7 +53,7 @@ pub struct Plan {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub app: Option<App>,
     pub workload: WorkloadSpec,
-    /// Changes to the default probes; `streams` has the result.
+    /// Changes to the default probes.
     #[serde(default)]
     pub probes: ProbeSpecs,
     /// The suite's `streams`.
@@ -80,32 +79,9 @@ pub struct Plan {
     /// None in older records, where bystanders do not affect the verdict.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expects: Option<Vec<Expected>>,
-    /// Predictions by milestone. Empty until the plan is resolved against a cluster.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub predictions: BTreeMap<String, Prediction>,
-    /// For how long the holder of each Lease may continue without renewing it. Empty until the plan is resolved against a
-    /// cluster.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub grace: BTreeMap<String, Span>,
-    /// The safeguards that the cluster lacks. Empty until the plan is resolved against a cluster.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub lacks: Vec<Safeguard>,
-    /// The probes; samples refer to them by index. Empty until the plan is resolved against a cluster.
-    pub streams: Vec<Stream>,
 }
 
 impl Plan {
-    /// Converts a plan from a record of that format. Up to format 6, `staticPod` moved the manifest aside.
-    pub(crate) fn as_of(&self, format: u32) -> Plan {
-        let mut plan = self.clone();
-        for step in plan.steps.iter_mut().filter(|_| format <= 6) {
-            if let Step::StaticPod(fault) = step {
-                *step = Step::ManifestRemoved(ManifestFault(fault.clone()));
-            }
-        }
-        plan
-    }
-
     /// The plan for a cluster with this number of control planes: each `count: majority` becomes a number.
     pub fn for_control_planes(&self, number: usize) -> Plan {
         let mut plan = self.clone();
@@ -154,13 +130,6 @@ impl Plan {
     pub fn lacks_release(&self) -> bool {
         self.steps.iter().any(|step| matches!(step, Step::Upgrade(Upgrade { to: None, .. })))
     }
-
-    /// Maximum observation after the last undo: `observe`, or longer if a prediction needs it.
-    pub fn observed(&self) -> Span {
-        let predicted = self.milestones.iter().filter(|m| m.within == Some(Within::Predicted));
-        let latest = predicted.filter_map(|m| self.predictions.get(&m.name)).map(|p| p.high).max();
-        self.observe.max(Span(latest.unwrap_or_default().0 + self.stable.0))
-    }
 }
 
 /// The parts of a plan that come from a file of `kind: Application`.
@@ -182,18 +151,4 @@ impl App {
     pub fn declares(&self, streams: &str) -> bool {
         self.streams.iter().any(|name| streams.split('/').next() == Some(name))
     }
-}
-
-/// A try that was inconclusive because of recoup or its machine, so that the experiment was retried.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[schemars(rename = "EarlierAttempt")]
-pub struct EarlierTry {
-    /// When it began.
-    pub started: Offset,
-    /// Why it was inconclusive; each a sentence.
-    pub reasons: Vec<String>,
-    /// Violations that the try observed nevertheless ([`crate::result::ExperimentResult::seen`]).
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub seen: Vec<String>,
 }

@@ -15,7 +15,7 @@ use crate::{
         observation::{ContainerState, Endpoint, Failure, Observed},
         topology::Fingerprint,
     },
-    plan::{Plan, shard::Shard},
+    plan::{ResolvedPlan, shard::Shard},
     result::{Diagnostics, ExperimentResult, RemarkKind},
     time::{Offset, Span},
 };
@@ -77,7 +77,7 @@ pub enum Event {
         configuration: Option<Box<Configuration>>,
     },
     /// An experiment begins. The plan includes its streams.
-    ExperimentStarted { plan: Box<Plan> },
+    ExperimentStarted { plan: Box<ResolvedPlan> },
     /// An experiment was skipped.
     ExperimentSkipped { id: String, hypothesis: String, reason: String },
     /// A health check of the cluster. It is healthy if there are no problems.

@@ -10,7 +10,7 @@ use recoup_model::{
     },
     faults::{Effect, Step},
     judge::{LiveJudge, judge},
-    plan::{Plan, from_suite::load},
+    plan::{Plan, ResolvedPlan, from_suite::load},
     probes::Stream,
     record::event::{Event, Phase, Record, Sample, Stage},
     result::ExperimentResult,
@@ -60,7 +60,7 @@ type Took = Box<dyn Fn(u64, f64) -> f64>;
 
 /// An experiment with a fault at second 10, which is observed until `ends`.
 pub struct Scenario {
-    pub plan: Plan,
+    pub plan: ResolvedPlan,
     pub target: String,
     /// Other targets of the same fault.
     pub also: Vec<String>,
@@ -96,7 +96,10 @@ impl Scenario {
     pub fn new(step: &str, lines: &str, target: &str) -> Scenario {
         // Bystanders are judged only in tests that are about them.
         let plan = plan(step, lines);
-        let plan = Plan { expects: None, streams: plan.probes.streams(&cluster().nodes, &[]), ..plan };
+        let plan = ResolvedPlan {
+            streams: plan.probes.streams(&cluster().nodes, &[]),
+            ..Plan { expects: None, ..plan }.into()
+        };
         Scenario {
             plan,
             target: target.into(),

@@ -20,7 +20,7 @@ const LINES: &str = "  streams: {shop: {http: {service: shop/web, port: 80}}}
 fn under(step: &str, target: &str) -> Scenario {
     let mut scenario = Scenario::new(step, LINES, target);
     let plan = &mut scenario.plan;
-    plan.streams.extend(streams(&plan.declared, &cluster().nodes, &[]));
+    plan.streams.extend(streams(&plan.input.declared, &cluster().nodes, &[]));
     plan.app = Some(App { streams: vec!["shop".into()], assertions: 1..2, ..App::default() });
     scenario
 }

@@ -40,7 +40,7 @@ fn happens() -> impl Strategy<Value = Happens> {
 
 const WRITES: usize = 80;
 
-static STORY: LazyLock<(Vec<Record>, recoup_model::plan::Plan)> = LazyLock::new(|| {
+static STORY: LazyLock<(Vec<Record>, recoup_model::plan::ResolvedPlan)> = LazyLock::new(|| {
     let lines = "  assertions:\n    - gap: {of: workload/pod/*, max: 5s}\n  probes: {workload: {period: 1s}}";
     let step = "signal: {process: kube-scheduler, on: controlPlane, signal: KILL}";
     let mut scenario = Scenario::new(step, lines, "cp1").answering("api/write/lb", |_, n, _| {

@@ -24,7 +24,7 @@ use recoup_model::{
     },
     faults::Step,
     judge::judge,
-    plan::{Plan, builtin::builtin, predict::predict},
+    plan::{Plan, ResolvedPlan, builtin::builtin, predict::predict},
     probes::Stream,
     record::event::{Event, Record, Sample},
     result::ExperimentResult,
@@ -104,13 +104,13 @@ fn samples(rows: &Rows, period: i64) -> Vec<Record> {
 static TODAY: LazyLock<Vec<Plan>> = LazyLock::new(|| builtin().unwrap());
 
 /// The experiment of a file, with the current conditions, and its records.
-pub fn recorded(path: &Path) -> (Plan, Fingerprint, Vec<Record>) {
+pub fn recorded(path: &Path) -> (ResolvedPlan, Fingerprint, Vec<Record>) {
     let text = fs::read_to_string(path).unwrap();
     let mut lines = text.lines();
     let head: Head = serde_json::from_str(lines.next().unwrap()).unwrap();
     let today = TODAY.iter().find(|plan| plan.id == head.id).cloned();
     let today = today.unwrap_or_else(|| panic!("there is no experiment {} any more", head.id));
-    let mut plan = Plan { steps: head.steps, streams: head.streams, ..today };
+    let mut plan = ResolvedPlan { streams: head.streams, ..Plan { steps: head.steps, ..today }.into() };
     plan.assertions.retain(|one| match one {
         Assertion::NoLostWrites(_) => false,
         // A recording has only the metrics that decided when it was made.

@@ -9,7 +9,7 @@ use recoup_clusters::existing::{self, KubeconfigOptions, ObservationOptions, Obs
 use recoup_engine::{EngineError, observe, recorder::Recorder, runtime::real_time, signals::Signals};
 use recoup_model::{
     cluster::observation::Observation,
-    plan::Plan,
+    plan::{Plan, ResolvedPlan},
     probes::{Rate, Stream},
     record::{credentials::hide_in_urls, event::Event},
     result::Verdict,
@@ -164,7 +164,7 @@ async fn clean_up(cluster: &Observed, signals: &Signals) {
 }
 
 /// An experiment that breaks nothing.
-fn plan(streams: Vec<Stream>, declared: Streams, budgets: &[Budget]) -> Plan {
+fn plan(streams: Vec<Stream>, declared: Streams, budgets: &[Budget]) -> ResolvedPlan {
     let hypothesis = if budgets.is_empty() {
         "No budget was given (--max-outage, --budgets): the figures are for information, and nothing was judged."
     } else {
@@ -183,7 +183,10 @@ fn plan(streams: Vec<Stream>, declared: Streams, budgets: &[Budget]) -> Plan {
     });
     let assertions = gaps.map(Assertion::Gap).collect();
     let (id, hypothesis) = (ID.into(), hypothesis.into());
-    Plan { id, hypothesis, trial: 1, assertions, declared, streams, ..Plan::default() }
+    ResolvedPlan {
+        streams,
+        ..Plan { id, hypothesis, trial: 1, assertions, declared, ..Plan::default() }.into()
+    }
 }
 
 fn matches_any(pattern: &Pattern, streams: &[Stream]) -> bool {
@@ -191,7 +194,7 @@ fn matches_any(pattern: &Pattern, streams: &[Stream]) -> bool {
 }
 
 /// The first budget that applies to no stream.
-fn unmatched_budget(plan: &Plan) -> Option<CliError> {
+fn unmatched_budget(plan: &ResolvedPlan) -> Option<CliError> {
     let names: Vec<&str> = plan.streams.iter().map(|stream| stream.name.as_str()).collect();
     let unmatched = plan.assertions.iter().find_map(|assertion| match assertion {
         Assertion::Gap(Gap { of, .. }) if !matches_any(of, &plan.streams) => Some(of),
@@ -203,7 +206,7 @@ fn unmatched_budget(plan: &Plan) -> Option<CliError> {
 }
 
 /// The error if a URL has no stream, because its server rejects the request.
-fn unmeasured_url(plan: &Plan, urls: &[String]) -> Option<CliError> {
+fn unmeasured_url(plan: &ResolvedPlan, urls: &[String]) -> Option<CliError> {
     let measured = plan.streams.iter().filter(|stream| matches!(stream.observation, Observation::Url { .. }));
     let help = "the line with NOT TESTABLE says why; give a URL that answers with a success or a redirect";
     (measured.count() < urls.len()).then(|| CliError::new(Exit::Usage, "a --url cannot be measured", help))

@@ -65,8 +65,8 @@ pub fn choose(args: &args::Run, narrows: bool) -> Result<(Vec<Plan>, Option<Stri
     let mut quick_set = None;
     // The quick set needs access to the nodes, which --disrupt alone does not give.
     if narrows && !args.all && !smoke && args.options.disrupt.is_none() {
-        let predicted: Vec<Plan> = plans.iter().map(predict_from_defaults).collect::<Result<_>>()?;
-        let quick: Vec<Plan> = predicted.iter().filter(|plan| plan.smoke).cloned().collect();
+        let predicted: Vec<_> = plans.iter().map(predict_from_defaults).collect::<Result<_>>()?;
+        let quick: Vec<_> = predicted.iter().filter(|plan| plan.smoke).cloned().collect();
         plans.retain(|plan| plan.smoke);
         quick_set = Some(format!(
             "the quick set has {}, and takes {} on a real cluster that is ready; --all runs all {}, and takes {}",
