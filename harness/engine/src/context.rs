@@ -26,14 +26,16 @@ use tracing::Instrument as _;
 
 use crate::{
     error::ExperimentError,
-    in_flight::{ANSWER_LIMIT, InFlight, answer_limit},
     perform::{BRIEFLY, insist, perform},
-    probes::Latest,
-    recorder::Recorder,
+    probing::probes::Latest,
+    record::recorder::Recorder,
     remote::RemoteControl,
     sync::lock,
-    undo::in_order,
-    undo_log::{DISK_LIMIT, Entry, SETUP, Scope, UndoLog},
+    undo::{
+        in_flight::{ANSWER_LIMIT, InFlight, answer_limit},
+        order::in_order,
+        undo_log::{DISK_LIMIT, Entry, SETUP, Scope, UndoLog},
+    },
 };
 
 /// A cluster may still be recovering from the previous experiment, and the restart back-off of a killed static pod

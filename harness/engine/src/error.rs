@@ -5,7 +5,7 @@ use std::{io, path::PathBuf};
 use recoup_clusters::ClusterError;
 use recoup_model::remedy::Remedy;
 
-use crate::{reader::ReadError, undo_log::UndoLogError};
+use crate::{record::reader::ReadError, undo::undo_log::UndoLogError};
 
 /// Why a run ends early.
 #[derive(Debug, thiserror::Error)]

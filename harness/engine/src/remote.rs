@@ -4,7 +4,7 @@ use recoup_model::record::event::Event;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use crate::recorder::Recorder;
+use crate::record::recorder::Recorder;
 
 /// Controls one try of an experiment from outside. Clones share it.
 #[derive(Clone, Default)]

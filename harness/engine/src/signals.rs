@@ -15,10 +15,12 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    EngineError,
-    in_flight::InFlight,
+    error::EngineError,
     sync::lock,
-    undo_log::{Entry, State},
+    undo::{
+        in_flight::InFlight,
+        undo_log::{Entry, State},
+    },
 };
 
 /// Waits for a future until the run is cancelled.

@@ -22,7 +22,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use super::tally::Tally;
-use crate::recorder::Clock;
+use crate::record::recorder::Clock;
 
 /// The maximum number of requests in flight. Further requests are counted as unsent. This allows 1,000 requests a
 /// second if every answer takes 10 s.

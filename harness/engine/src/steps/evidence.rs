@@ -14,7 +14,7 @@ use recoup_model::{
 };
 use tokio::time::{Instant, sleep};
 
-use crate::{context::StepContext, perform::perform, sync::lock, undo_log::SETUP};
+use crate::{context::StepContext, perform::perform, sync::lock, undo::undo_log::SETUP};
 
 /// Time between the first two readings; it doubles up to [`LONGEST_PERIOD`]. Each reading starts a process on the node, and
 /// many of them would disturb the measurement. (For processes that start or end, the node itself waits.)

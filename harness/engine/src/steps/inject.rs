@@ -15,7 +15,7 @@ use crate::{
     context::{Context, StepContext},
     error::ExperimentError,
     perform::{BRIEFLY, insist, is_unanswered, perform},
-    undo_log::SETUP,
+    undo::undo_log::SETUP,
 };
 
 /// What a fault hit on one node.

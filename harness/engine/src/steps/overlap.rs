@@ -13,7 +13,7 @@ use recoup_model::{
 use crate::{
     context::Context,
     perform::{PATIENTLY, insist},
-    undo_log::Entry,
+    undo::undo_log::Entry,
 };
 
 /// The object of an undo, and its uid if that is known.

@@ -12,7 +12,7 @@ use super::{Next, undo::PendingUndo};
 use crate::{
     context::{Context, StepContext},
     error::ExperimentError,
-    undo_log::SETUP,
+    undo::undo_log::SETUP,
 };
 
 /// Carries out the phases until one lacks its evidence. What was begun is then undone, and later steps are left out.

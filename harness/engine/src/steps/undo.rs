@@ -11,7 +11,9 @@ use recoup_model::{
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::{evidence::Expected, overlap};
-use crate::{context::StepContext, error::ExperimentError, perform::perform, sync::lock, undo_log::Entry};
+use crate::{
+    context::StepContext, error::ExperimentError, perform::perform, sync::lock, undo::undo_log::Entry,
+};
 
 /// How long before the end of a fault the last readings begin, so that the undo is on time: a reading is a
 /// `docker exec` of 0.1 to 0.3 s.

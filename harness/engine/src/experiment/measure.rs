@@ -1,0 +1,217 @@
+//! The measured part of an experiment: baseline, faults and recovery.
+
+use std::{sync::Arc, time::Duration};
+
+use recoup_clusters::{Fixture, Observer};
+use recoup_model::{
+    action::Capability,
+    cluster::configuration::Configuration,
+    faults::{LONGEST_GRACE, Step},
+    judge::LiveJudge,
+    plan::{ResolvedPlan, majority, requirements::requirements, room::lack_of_room},
+    record::event::{Event, Phase, Stage},
+};
+use tokio::{
+    task::JoinSet,
+    time::{Instant, sleep},
+};
+use tracing::Instrument as _;
+
+use super::{
+    checks::{check_afterwards, check_health, list_members, record_containers},
+    gameday,
+    leftovers::{self, Snapshots, take_snapshots},
+    requirements::unobserved_stream,
+};
+use crate::{
+    context::Context,
+    error::{EngineError, ExperimentError},
+    probing::{application::Tracker, overhead, probes, watchers::Watchers},
+    record::writer::FLUSH_PERIOD,
+    setup,
+    signals::unless_cancelled,
+    steps::{self, Next},
+};
+
+/// How long to wait for a steady state: an etcd whose leader was killed, or a machine with other work, may take minutes.
+/// Without a steady state nothing is broken, since no conclusion would be possible.
+const STEADY_LIMIT: Duration = Duration::from_secs(180);
+const LOOK_PERIOD: Duration = Duration::from_millis(500);
+
+/// Everything from the first health check to the last. Sets `is_surveyed` once the nodes' first snapshots are recorded.
+pub(super) async fn measure(
+    context: &Context,
+    plan: &ResolvedPlan,
+    configuration: &Configuration,
+    fixture: Fixture,
+    snapshots: Option<Snapshots>,
+    is_surveyed: &mut bool,
+) -> Result<(), ExperimentError> {
+    let Context { cluster, recorder, cancel, .. } = context;
+    if let Some(reason) = unobserved_stream(plan, &**cluster, &fixture) {
+        recorder.record(Event::RequirementUnmet { reason });
+        return Ok(());
+    }
+    for (finding, remedy) in fixture.preconditions {
+        recorder.record(Event::Precondition { finding, remedy });
+    }
+    if !unless_cancelled(cancel, check_health(context, Stage::Before)).await? {
+        return Ok(());
+    }
+    if requirements(plan).workload {
+        let closed = unless_cancelled(cancel, cluster.closed_workers()).await?;
+        if let Some(reason) = lack_of_room(plan, &cluster.fingerprint().nodes, &closed) {
+            recorder.record(Event::RequirementUnmet { reason });
+            return Ok(());
+        }
+    }
+    if cluster.capabilities().contains(&Capability::EtcdAccess) {
+        let members = unless_cancelled(cancel, list_members(context)).await?;
+        let has_majority = majority::fits(&members, plan, &cluster.fingerprint().nodes);
+        recorder.record(Event::MembersListed(members));
+        if !has_majority {
+            return Ok(());
+        }
+    }
+    unless_cancelled(cancel, setup::keep_fields(context, plan)).await??;
+    unless_cancelled(cancel, cluster.declare(&plan.declared, &plan.streams)).await??;
+    let snapshots = match snapshots {
+        Some(snapshots) => snapshots,
+        None => unless_cancelled(cancel, take_snapshots(cluster)).await?,
+    };
+    leftovers::record(recorder, Stage::Before, snapshots)?;
+    unless_cancelled(cancel, record_containers(context, Stage::Before)).await?;
+    let tracker = unless_cancelled(cancel, Tracker::start(context)).await?;
+    *is_surveyed = true;
+    let watchers = Watchers::start(&plan.streams, cluster, recorder);
+    let observer: Arc<dyn Observer> = cluster.clone();
+    let mut probes = probes::start(&plan.streams, &observer, recorder, context.latest.clone());
+    let _processors = overhead::watch_machine(cluster, recorder);
+    let _background = context.stop_on_drop();
+    let injected = tokio::select! {
+        ended = inject_and_recover(context.clone(), plan.clone()) => ended,
+        // As often as samples are written anyway: each check ends a block of the file.
+        error = recorder.wait_for_write_error(FLUSH_PERIOD, || ()) => Err(error.into()),
+        () = cancel.cancelled() => Err(EngineError::Interrupted.into()),
+    };
+    context.stop_background().await;
+    let problems = context.undo_all().await;
+    probes.shutdown().await;
+    problems.into_iter().for_each(|problem| recorder.note(problem));
+    recorder.record(Event::PhaseStarted { phase: Phase::Cleanup });
+    if injected.is_ok() {
+        cancel.run_until_cancelled(watchers.catch_up()).await;
+    }
+    watchers.stop().await;
+    injected?;
+    unless_cancelled(cancel, check_afterwards(context, plan, configuration, tracker)).await?
+}
+
+/// Baseline, steps and recovery, in a task of their own: a panic is an error, and everything is still undone.
+async fn inject_and_recover(context: Context, plan: ResolvedPlan) -> Result<(), ExperimentError> {
+    let mut task = JoinSet::new();
+    let running = async move {
+        // Without a fault, the experiment is about the disturbances.
+        if !reach_steady_state(&context, &plan).await && plan.steps.iter().any(Step::is_fault) {
+            return Ok(());
+        }
+        // Another run may use the cluster by now, if this machine was asleep.
+        if let Some(lock) = &context.lock {
+            lock.renew().await?;
+        }
+        steps::read_ahead(&context, &plan.steps).await;
+        context.recorder.record(Event::PhaseStarted { phase: Phase::Fault });
+        for (number, step) in (1..).zip(&plan.steps) {
+            if steps::begin(&context, &plan, number, step).await? == Next::Recovery {
+                break;
+            }
+        }
+        let _remote = context
+            .remote
+            .as_ref()
+            .map(|remote| remote.hand_over(context.reached.clone(), context.recorder.clone()));
+        recover(&context, &plan).await
+    };
+    task.spawn(running.in_current_span());
+    let ended = task.join_next().await.unwrap_or(Ok(Ok(())));
+    ended.unwrap_or_else(|error| Err(ExperimentError::Panicked(error.to_string())))
+}
+
+/// Probes without faults until a whole baseline was undisturbed; false if none was within [`STEADY_LIMIT`]. After a
+/// disturbed one, baselines are twice as long: a cluster that is disturbed again and again has quiet moments, too.
+async fn reach_steady_state(context: &Context, plan: &ResolvedPlan) -> bool {
+    let recorder = &context.recorder;
+    let length = |round: u32| plan.baseline.0 * if round == 1 { 1 } else { 2 };
+    let deadline = Instant::now() + STEADY_LIMIT.max(length(1) + 2 * length(2));
+    let mut before = Vec::new();
+    for round in 1.. {
+        recorder.record(Event::PhaseStarted { phase: Phase::Baseline });
+        sleep(length(round)).await;
+        let mut live = LiveJudge::new(plan, context.cluster.fingerprint());
+        recorder.experiment().iter().for_each(|record| live.push(record));
+        let mut disturbances = live.disturbances();
+        // The kubelet's event may have been delayed by an earlier experiment's fault.
+        disturbances.extend(context.cluster.stopping_containers().await);
+        if disturbances.is_empty() {
+            if round > 1 {
+                let before = before.join("; ");
+                recorder.note(format!(
+                    "baseline {round} was in a steady state, the previous one was not: {before}"
+                ));
+            }
+            // What has restarted since the first list did so without the fault.
+            record_containers(context, Stage::Before).await;
+            return true;
+        }
+        if Instant::now() + length(round + 1) > deadline {
+            break;
+        }
+        recorder.progress(format!("the baseline begins again: {}", disturbances.join("; ")));
+        before = disturbances;
+    }
+    false
+}
+
+/// Waits for the last undo, which may come early, and then until every milestone is reached or `observe` is over.
+/// `observe` does not count while pods are terminating.
+async fn recover(context: &Context, plan: &ResolvedPlan) -> Result<(), ExperimentError> {
+    // An observation is over with its last `wait`.
+    if !plan.steps.iter().any(Step::is_fault) {
+        return Ok(());
+    }
+    let recorder = &context.recorder;
+    let longest = plan.steps.iter().filter_map(Step::duration).max().unwrap_or_default();
+    let mut background = std::pin::pin!(context.join_background());
+    let mut deadline = Instant::now() + longest.0 + plan.observed().0;
+    let mut live = LiveJudge::new(plan, context.cluster.fingerprint());
+    let latest = deadline + LONGEST_GRACE;
+    let mut pushed = 0;
+    let mut undone = false;
+    loop {
+        tokio::select! {
+            ended = &mut background, if !undone => {
+                ended?;
+                undone = true;
+                recorder.record(Event::PhaseStarted { phase: Phase::Recovery });
+                deadline = deadline.min(Instant::now() + plan.observed().0);
+            }
+            () = sleep(LOOK_PERIOD) => {}
+        }
+        let new = recorder.experiment_from(pushed);
+        pushed += new.len();
+        new.iter().for_each(|record| live.push(record));
+        if !undone && !context.reached.is_cancelled() && live.reached(recorder.clock().now()) {
+            recorder.note("the faults end before their time, because every milestone until then was reached");
+            context.reached.cancel();
+        }
+        if context.is_game && !undone && !context.reached.is_cancelled() {
+            gameday::end_if_over(context, &live).await;
+        }
+        if live.has_terminating_pods() {
+            deadline = deadline.max(latest.min(Instant::now() + plan.observed().0));
+        }
+        if (undone && live.settled(recorder.clock().now())) || Instant::now() >= deadline {
+            return Ok(());
+        }
+    }
+}

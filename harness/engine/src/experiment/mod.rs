@@ -1,0 +1,15 @@
+//! One try of an experiment, phase by phase.
+
+pub(crate) mod audit;
+pub(crate) mod checks;
+pub(crate) mod diagnostics;
+pub(crate) mod gameday;
+pub(crate) mod hashes;
+pub(crate) mod leftovers;
+pub(crate) mod measure;
+pub(crate) mod prepare;
+pub mod requirements;
+pub(crate) mod run;
+pub(crate) mod set_up_failures;
+
+pub(crate) use run::run;

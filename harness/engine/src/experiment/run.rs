@@ -1,0 +1,156 @@
+//! One experiment, phase by phase: preparation, baseline, faults, recovery, undo, final checks.
+
+use recoup_clusters::{ClusterError, Provider};
+use recoup_model::{
+    cluster::topology::NodeRole,
+    faults::Rebuild,
+    judge::judge,
+    plan::{
+        EarlierTry, Plan, ResolvedPlan,
+        predict::{predict, unpredicted},
+    },
+    record::event::{Event, Phase},
+    result::{Diagnostics, ExperimentResult, Verdict},
+    streams,
+};
+
+use super::{
+    audit,
+    checks::record_last_snapshots,
+    diagnostics,
+    measure::measure,
+    prepare::{Prepared, prepare, record_settings},
+    set_up_failures::is_plain,
+};
+use crate::{
+    context::Context,
+    error::{EngineError, ExperimentError},
+    setup::{self, flags, shared::SharedSetup},
+    signals::unless_cancelled,
+    steps,
+};
+
+/// Runs and judges one experiment. However it ends, every fault is undone and every flag restored before it returns.
+///
+/// # Errors
+/// [`EngineError::Interrupted`], a record that cannot be written, or [`ClusterError::Blocked`].
+#[tracing::instrument(name = "experiment", skip_all, fields(id = plan.id, trial = plan.trial))]
+pub async fn run(
+    context: &Context,
+    plan: &Plan,
+    earlier: &[EarlierTry],
+    provider: &dyn Provider,
+    shared: &SharedSetup,
+) -> Result<ExperimentResult, EngineError> {
+    let Context { cluster, recorder, cancel, .. } = context;
+    recorder.progress(format!("{}: preparing the workload", plan.id));
+    let _deadlines = flags::extend_deadlines(context);
+    let mut plan = plan.clone();
+    let Prepared { backoffs, configuration, refused, ready } =
+        match unless_cancelled(cancel, prepare(context, &mut plan, provider, shared)).await {
+            Ok(prepared) => prepared,
+            Err(interrupted) => {
+                if let Err(error) = setup::remove(context).await {
+                    recorder.note(error.to_string());
+                }
+                return Err(interrupted);
+            }
+        };
+    let ready = match ready {
+        Err(ExperimentError::Cluster(error @ ClusterError::Blocked { .. })) if is_plain(&plan) => {
+            return Err(error.into());
+        }
+        ready => ready,
+    };
+    recorder.begin_experiment();
+    let control_planes = cluster.fingerprint().with_role(NodeRole::ControlPlane).count();
+    let mut plan =
+        ResolvedPlan { earlier: earlier.to_vec(), ..plan.for_control_planes(control_planes).into() };
+    // Nodes and probes share the machine: on two processors, three control planes at the full rate leave nothing idle.
+    if cluster.fingerprint().provider.shares_machine()
+        && (cluster.fingerprint().cpus as usize) < control_planes
+    {
+        plan.probes = plan.probes.halved();
+    }
+    let unrouted = ready.as_ref().map(|(fixture, _)| fixture.unrouted.clone()).unwrap_or_default();
+    plan.streams = plan.probes.streams(&cluster.fingerprint().nodes, &unrouted);
+    plan.streams.retain(|stream| cluster.observes(&stream.observation));
+    plan.streams.extend(streams::streams(&plan.declared, &cluster.fingerprint().nodes, &unrouted));
+    plan.baseline = plan.probes.baseline(plan.baseline, &cluster.fingerprint().nodes);
+    plan.predictions = predict(&plan, &configuration);
+    plan.grace = audit::grace(&configuration);
+    plan.lacks.clone_from(&configuration.lacks);
+    recorder.record(Event::ExperimentStarted { plan: Box::new(plan.clone()) });
+    for warning in &configuration.warnings {
+        recorder.note(warning.clone());
+    }
+    for (milestone, why) in unpredicted(&plan, &configuration) {
+        recorder.note(format!("{milestone}: no interval is predicted: {why}"));
+    }
+    for (pod, args) in &plan.flags {
+        let flags = flags::describe_flags(*pod, args);
+        recorder.note(format!("on every control plane during the experiment: {flags}"));
+    }
+    recorder.record(Event::PhaseStarted { phase: Phase::Setup });
+    for (finding, remedy) in backoffs {
+        recorder.record(Event::Precondition { finding, remedy });
+    }
+    let mut is_surveyed = false;
+    let outcome = match (refused, ready) {
+        (Some(members), _) => {
+            recorder.record(Event::MembersListed(members));
+            Ok(())
+        }
+        (None, Ok((fixture, snapshots))) => {
+            measure(context, &plan, &configuration, fixture, snapshots, &mut is_surveyed).await
+        }
+        (None, Err(error)) => Err(error),
+    };
+    let diagnostics = examine(context, &plan, outcome.is_err()).await;
+    let mut outcome = outcome.and(setup::remove(context).await);
+    if is_surveyed {
+        // Last, when nothing changes any more.
+        outcome = outcome.and(record_last_snapshots(context).await);
+    }
+    if let Err(error) = &outcome {
+        let reason = error.to_string();
+        recorder.record(Event::ExperimentAborted { id: plan.id.clone(), reason });
+    }
+    let mut result = judge(&plan, cluster.fingerprint(), &recorder.experiment());
+    recorder.record(Event::ExperimentFinished { result: Box::new(result.clone()) });
+    if let Some(diagnostics) = diagnostics {
+        result.diagnostics = Some(diagnostics.clone());
+        recorder.record(Event::Diagnosed { diagnostics: Box::new(diagnostics) });
+    }
+    recorder.end_experiment();
+    shared.note(&plan, &result);
+    if plan.rebuilds() == Some(Rebuild::Reusable) && result.verdict == Verdict::Pass {
+        steps::trust(context).await;
+    }
+    if !plan.flags.is_empty() {
+        record_settings(context, cluster.configuration());
+    }
+    match outcome {
+        Err(ExperimentError::Run(error)) => Err(error),
+        _ => recorder.sync().await.map(|()| result),
+    }
+}
+
+/// Keeps the logs of an experiment that will not pass, before its set-up is removed; and the set-up too, if the user has
+/// asked for that.
+async fn examine(context: &Context, plan: &ResolvedPlan, is_aborted: bool) -> Option<Diagnostics> {
+    let application = context.application.get().filter(|_| !context.is_game)?;
+    let mut records = context.recorder.experiment();
+    // The snapshots to compare them with are yet to be taken.
+    records.retain(|record| !matches!(record.event, Event::SnapshotTaken { .. }));
+    let result = judge(plan, context.cluster.fingerprint(), &records);
+    let mut kept = None;
+    if is_aborted || result.verdict >= Verdict::Inconclusive {
+        kept = context.cancel.run_until_cancelled(diagnostics::keep(context, plan, &result)).await.flatten();
+        if context.keeps_failed && result.suspect.is_none() && !context.cancel.is_cancelled() {
+            setup::leave_in_place(context).await;
+        }
+    }
+    application.release_logs().await;
+    kept
+}

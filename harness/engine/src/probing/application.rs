@@ -1,0 +1,112 @@
+//! Records the state of the user's application during an experiment, and waits for it afterwards.
+
+use std::{sync::Arc, time::Duration};
+
+use futures::future::join;
+use recoup_clusters::{application::Application, kubernetes::is_refusal};
+use recoup_model::{
+    analysis::application::History,
+    cluster::application::{ApplicationPod, ApplicationState},
+    record::event::Event,
+};
+use tokio::{sync::mpsc, task::JoinSet, time::sleep};
+
+use crate::{context::Context, record::recorder::Recorder};
+
+/// The time between two readings, for every [`PODS`] pods.
+const PERIOD: Duration = Duration::from_secs(1);
+const PODS: usize = 50;
+/// The least time between two savings of logs, each of which costs a node some CPU time.
+const SAVE_PERIOD: Duration = Duration::from_secs(4);
+
+/// Records each change of the application until it is dropped.
+pub(crate) struct Tracker(JoinSet<((), ())>);
+
+struct Readings {
+    application: Arc<dyn Application>,
+    recorder: Recorder,
+    last: ApplicationState,
+    is_unseen: bool,
+}
+
+impl Readings {
+    /// Reads the state, and records it if it is new. Returns the pods that may have changed.
+    async fn next(&mut self) -> Vec<ApplicationPod> {
+        let state = self.application.state().await;
+        let was_unseen = std::mem::replace(&mut self.is_unseen, state.is_err());
+        match state {
+            Ok(state) => {
+                let changed =
+                    state.pods.iter().filter(|pod| !self.last.pods.contains(pod)).cloned().collect();
+                if was_unseen || state != self.last {
+                    self.last.clone_from(&state);
+                    self.recorder.record(Event::ApplicationSeen { state });
+                }
+                changed
+            }
+            Err(failure) => {
+                if !was_unseen {
+                    self.recorder.record(Event::ApplicationUnseen {
+                        forbidden: is_refusal(&failure),
+                        why: failure.message,
+                    });
+                }
+                self.last.pods.clone()
+            }
+        }
+    }
+}
+
+impl Tracker {
+    /// Records the first state. None if the experiment has no application.
+    pub(crate) async fn start(context: &Context) -> Option<Tracker> {
+        // The players of a game day may change anything.
+        let application = Arc::clone(context.application.get().filter(|_| !context.is_game)?);
+        application.hold_logs().await;
+        let (recorder, last) = (context.recorder.clone(), ApplicationState::default());
+        let mut readings =
+            Readings { application: Arc::clone(&application), recorder, last, is_unseen: false };
+        readings.next().await;
+        if readings.last.parts.is_empty() && !readings.is_unseen {
+            return None;
+        }
+        let (changed, mut to_save) = mpsc::unbounded_channel();
+        let reading = async move {
+            loop {
+                sleep(PERIOD.mul_f64((1 + readings.last.pods.len() / PODS) as f64)).await;
+                readings.next().await.into_iter().for_each(|pod| drop(changed.send(pod)));
+            }
+        };
+        let saving = async move {
+            let mut pods: Vec<ApplicationPod> = Vec::new();
+            while to_save.recv_many(&mut pods, usize::MAX).await > 0 {
+                pods.sort_by(|a, b| a.uid.cmp(&b.uid));
+                pods.dedup_by(|a, b| a.uid == b.uid);
+                application.save_logs(&std::mem::take(&mut pods)).await;
+                sleep(SAVE_PERIOD).await;
+            }
+        };
+        let mut task = JoinSet::new();
+        task.spawn(join(reading, saving));
+        Some(Tracker(task))
+    }
+
+    /// Waits until the application is whole, or will not be. On a cluster that is not healthy, that is pointless.
+    pub(crate) async fn finish(mut self, recorder: &Recorder, is_healthy: bool) {
+        let (since, mut history, mut read) = (recorder.clock().now(), History::default(), 0);
+        for round in 0.. {
+            let new = recorder.experiment_from(read);
+            read += new.len();
+            new.iter().for_each(|record| history.push(record));
+            if !is_healthy || history.is_decided(since, recorder.clock().now()) {
+                break;
+            }
+            if round == 3 {
+                recorder.progress("waiting until the application is whole again".to_owned());
+            }
+            sleep(PERIOD).await;
+        }
+        self.0.shutdown().await;
+        recorder.record(Event::ApplicationChecked);
+    }
+}

@@ -1,0 +1,97 @@
+//! Records the CPU time and memory of the harness, and the CPU use of the cluster's machine.
+
+use std::{fmt::Display, sync::Arc, time::Duration};
+
+use recoup_clusters::Cluster;
+use recoup_model::record::{event::Event, processors::Processors};
+use tokio::{
+    task::JoinSet,
+    time::{MissedTickBehavior, interval, sleep},
+};
+
+use crate::record::recorder::Recorder;
+
+/// Time between two readings.
+const PERIOD: Duration = Duration::from_secs(5);
+
+/// The resources that a process has used.
+#[derive(Clone, Copy, Debug)]
+pub struct Used {
+    /// CPU time since its start, in milliseconds.
+    pub cpu_ms: u64,
+    /// CPU time of its children that have ended, in milliseconds.
+    pub children_ms: u64,
+    /// Resident memory, in KiB.
+    pub rss_kib: u64,
+}
+
+/// Records this process' CPU time and memory until the returned task is dropped. Does nothing without /proc.
+pub(crate) fn watch(recorder: &Recorder) -> JoinSet<()> {
+    let mut tasks = JoinSet::new();
+    let recorder = recorder.clone();
+    tasks.spawn(async move {
+        while let Some(Used { cpu_ms, rss_kib, .. }) = used() {
+            recorder.record(Event::Overhead { cpu_ms, rss_kib });
+            sleep(PERIOD).await;
+        }
+    });
+    tasks
+}
+
+/// Records the CPU use of the nodes' machine until the returned task is dropped. Does nothing if it is unavailable.
+pub(crate) fn watch_machine(cluster: &Arc<dyn Cluster>, recorder: &Recorder) -> JoinSet<()> {
+    let mut tasks = JoinSet::new();
+    let (cluster, recorder) = (Arc::clone(cluster), recorder.clone());
+    // The simulation runs on virtual time, so this process' CPU time is meaningless there.
+    let simulated = cluster.fingerprint().provider.simulated();
+    tasks.spawn(async move {
+        let mut ticks = interval(PERIOD);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            ticks.tick().await;
+            match cluster.processors().await {
+                Ok(Some(processors)) => {
+                    let own = used().filter(|_| !simulated);
+                    let harness_ms = own.map_or(0, |used| used.cpu_ms + used.children_ms);
+                    recorder.record(Event::Processors(Processors { harness_ms, ..processors }));
+                }
+                Ok(None) => return,
+                // The next reading covers the time since the last one.
+                Err(error) => tracing::debug!(%error, "the machine's CPU use could not be read"),
+            }
+        }
+    });
+    tasks
+}
+
+/// What this process has used so far; none without /proc.
+pub fn used() -> Option<Used> {
+    used_by("self")
+}
+
+/// Like [`used`], for the process with this PID; also `None` if it has exited.
+pub fn used_by(process: impl Display) -> Option<Used> {
+    let status = std::fs::read_to_string(format!("/proc/{process}/status")).ok()?;
+    let rss = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
+    let rss_kib = rss.trim().trim_end_matches("kB").trim().parse().ok()?;
+    let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
+    // The fields after the program's name, which is in parentheses and may contain anything. Four of them are user and
+    // system time, then the same of the children.
+    let fields = stat.rsplit_once(')')?.1.split_whitespace().skip(11).take(4);
+    let ticks: Vec<u64> = fields.map_while(|field| field.parse().ok()).collect();
+    let [user, system, children_user, children_system] = ticks.try_into().ok()?;
+    // Linux reports hundredths of a second on every architecture (USER_HZ).
+    let (cpu_ms, children_ms) = ((user + system) * 10, (children_user + children_system) * 10);
+    Some(Used { cpu_ms, children_ms, rss_kib })
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reads_what_this_process_uses() {
+        let Some(Used { rss_kib, .. }) = used() else { panic!("nothing was read") };
+        assert!((1_000..10_000_000).contains(&rss_kib), "{rss_kib} KiB");
+    }
+}

@@ -1,0 +1,240 @@
+//! How a session gets, locks and heals its clusters.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use recoup_clusters::{
+    Attempt, Cluster, ClusterCreation, ClusterError, ClusterLock, Holder, Profile, Provider, ownership::Role,
+};
+use recoup_model::{
+    cluster::{
+        observation::{Observation, Observed},
+        topology::Fingerprint,
+    },
+    plan::Plan,
+    record::event::Event,
+    remedy::Remedy,
+};
+
+use super::state::{KnownCluster, Session};
+use crate::{
+    error::EngineError,
+    experiment::{leftovers::find_remaining_leftovers, set_up_failures::SetUpFailures},
+    signals::unless_cancelled,
+    undo::{
+        heal::{self, heal_cluster},
+        undo_log::UndoLog,
+    },
+};
+
+/// Time between two attempts to lock a cluster that is being created.
+const LOCK_PERIOD: Duration = Duration::from_millis(500);
+const LIST_LIMIT: Duration = Duration::from_secs(5);
+
+impl Session {
+    /// The cluster of a profile, created or adopted on the first call. Faults left by dead runs are undone first.
+    pub async fn cluster(&mut self, profile: &str) -> Result<Arc<dyn Cluster>, EngineError> {
+        let profile = &*self.settings.profile(profile);
+        self.set_up_failures_of(profile).check()?;
+        if self.current.as_deref() != Some(profile) {
+            self.remove_shared().await;
+        }
+        self.notice_changed_nodes(profile).await;
+        let known = self.clusters.get(profile).filter(|known| !known.reconnect);
+        let (cluster, created) = match known.map(|known| Arc::clone(&known.handle)) {
+            Some(cluster) if self.current.as_deref() == Some(profile) => return Ok(cluster),
+            Some(cluster) => (cluster, false),
+            None => self
+                .obtain(profile)
+                .await
+                .inspect_err(|error| self.set_up_failures_of(profile).note_error(error))?,
+        };
+        let leftovers = self.clusters.get(profile).and_then(|known| known.leftovers.clone());
+        if let Some(snapshots) = leftovers.filter(|_| !created) {
+            let checking = find_remaining_leftovers(&cluster, snapshots);
+            let left = unless_cancelled(&self.settings.cancel, checking).await?;
+            if !left.is_empty() {
+                let remedy = self.describe_remedy(cluster.fingerprint());
+                let (cluster, what) = (cluster.fingerprint().cluster.clone(), left.join("; "));
+                return Err(ClusterError::LeftBehind { cluster, what, remedy }.into());
+            }
+        }
+        let nodes = self.list_nodes(&cluster).await;
+        let known = KnownCluster { handle: Arc::clone(&cluster), reconnect: false, nodes, leftovers: None };
+        self.clusters.insert(profile.to_owned(), known);
+        self.current = Some(profile.to_owned());
+        let fingerprint = Box::new(cluster.fingerprint().clone());
+        let configuration = Some(Box::new(cluster.configuration().clone()));
+        self.recorder.record(Event::ClusterReady { fingerprint, created, configuration });
+        Ok(cluster)
+    }
+
+    /// The profile that is used where a suite names this one.
+    pub(super) fn profile(&mut self, named: &str) -> Result<Profile, ClusterError> {
+        let name = self.settings.profile(named);
+        let profile = self.profiles.remove(&name).map_or_else(|| self.settings.load_profile(&name), Ok)?;
+        self.profiles.insert(name, profile.clone());
+        Ok(profile)
+    }
+
+    /// Ends the run if the user's pod network is missing: the workload would wait for Ready nodes in vain.
+    pub(super) async fn check_pod_network(
+        &mut self,
+        plan: &Plan,
+        cluster: &dyn Cluster,
+    ) -> Result<(), ClusterError> {
+        if !plan.setup.is_empty() || !self.profile(&plan.profile)?.has_own_pod_network() {
+            return Ok(());
+        }
+        let attempt = Attempt { number: 0, timeout: LIST_LIMIT };
+        match cluster.observe(&Observation::Nodes, attempt).await {
+            Ok(Observed::Nodes(nodes)) if nodes.iter().all(|node| node.ready != "True") => {
+                let what = format!("cluster {} has no pod network", cluster.fingerprint().cluster);
+                let file = &plan.profile;
+                let why = format!(
+                    "{file} sets disableDefaultCNI, so apply a CNI plugin with `setup:` in the suite or with --setup FILE"
+                );
+                Err(ClusterError::Blocked { what, why })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn set_up_failures_of(&mut self, profile: &str) -> &mut SetUpFailures {
+        self.set_up_failures.entry(profile.to_owned()).or_default()
+    }
+
+    /// Marks the cluster for reconnection if nodes have joined or left.
+    async fn notice_changed_nodes(&mut self, profile: &str) {
+        let Some(known) = self.clusters.get(profile).filter(|known| !known.reconnect) else { return };
+        let (Some(before), Some(now)) = (&known.nodes, self.list_nodes(&known.handle).await) else { return };
+        let joined = now.difference(before).map(|node| format!("{node} has joined"));
+        let changes: Vec<String> =
+            joined.chain(before.difference(&now).map(|node| format!("{node} has left"))).collect();
+        if changes.is_empty() {
+            return;
+        }
+        self.recorder.note(format!("the cluster's nodes have changed: {}", changes.join(", ")));
+        if let Some(known) = self.clusters.get_mut(profile) {
+            known.reconnect = true;
+        }
+    }
+
+    /// Lists the nodes of an adopted cluster through its API; `None` for other clusters or if the request fails.
+    async fn list_nodes(&self, cluster: &Arc<dyn Cluster>) -> Option<BTreeSet<String>> {
+        if !self.settings.adopt {
+            return None;
+        }
+        let attempt = Attempt { number: 0, timeout: LIST_LIMIT };
+        match cluster.observe(&Observation::Nodes, attempt).await {
+            Ok(Observed::Nodes(nodes)) => Some(nodes.into_iter().map(|node| node.name).collect()),
+            _ => None,
+        }
+    }
+
+    pub(super) fn heal_command(&self, cluster: &Fingerprint) -> Remedy {
+        if cluster.provider.needs_context() {
+            Remedy::HealContext(cluster.cluster.clone())
+        } else {
+            Remedy::heal_run(&self.dir)
+        }
+    }
+
+    /// Advice for a cluster with leftovers. Only clusters that recoup created may be deleted.
+    fn describe_remedy(&self, cluster: &Fingerprint) -> String {
+        let heal = self.heal_command(cluster);
+        if cluster.provider.needs_context() || cluster.profile.is_empty() {
+            format!("heal it (`{heal}`)")
+        } else {
+            format!("heal it (`{heal}`), or delete it (`{}`)", Remedy::cluster_down(&cluster.cluster))
+        }
+    }
+
+    /// Locks, heals and connects to the cluster of a profile, or creates it; true if it was created.
+    async fn obtain(&mut self, profile: &str) -> Result<(Arc<dyn Cluster>, bool), EngineError> {
+        let profile = self.profile(profile)?;
+        let mut wanted = self.settings.request(profile);
+        let (undo_log, kind, delete) = (self.undo_log.clone(), self.provider.kind(), self.settings.delete);
+        let token = ClusterCreation::unique_token(&self.undo_log.run());
+        let noted = token.clone();
+        wanted.creation = ClusterCreation::new(token, move |cluster| {
+            let (undo_log, token) = (undo_log.clone(), noted.clone());
+            async move {
+                let path = format!("{cluster} is not created, because it could not be recorded");
+                let creation =
+                    move |undo_log: &UndoLog| undo_log.begin_creation(kind, &cluster, &token, delete);
+                let written = undo_log.write_within_limit(creation).await;
+                written.map_err(|error| ClusterError::File { path, source: std::io::Error::other(error) })
+            }
+        });
+        self.undo_the_rest().await;
+        self.check_undone()?;
+        let cancel = self.settings.cancel.clone();
+        let name = &wanted.name;
+        unless_cancelled(&cancel, self.lock(name)).await??;
+        let mut lock = self.locks.get(name).cloned();
+        let own = self.shared.entries();
+        let healing =
+            heal_cluster(&self.settings.runs, &*self.provider, name, lock.as_deref(), wanted.adopt, &own);
+        for message in unless_cancelled(&cancel, healing).await?? {
+            self.recorder.note(message);
+        }
+        let recorder = self.recorder.clone();
+        let progress = move |message: String| recorder.progress(message);
+        let holder = Holder::this_process(Role::Run, &self.dir);
+        let obtaining = async {
+            tokio::select! {
+                obtained = self.provider.obtain(&wanted, &progress) => obtained,
+                refused = keep_locked(&*self.provider, name, &holder, &mut lock) => Err(refused),
+            }
+        };
+        let obtained = unless_cancelled(&cancel, obtaining).await;
+        self.locks.extend(lock.map(|lock| (name.clone(), lock)));
+        let (cluster, created) = obtained??;
+        if created {
+            let name = name.clone();
+            self.undo_log.write_within_limit(move |undo_log| undo_log.made(&name)).await?;
+        }
+        // The cluster may have been created since the last attempt to lock it.
+        unless_cancelled(&cancel, self.lock(name)).await??;
+        Ok((cluster, created))
+    }
+
+    /// Takes or renews a cluster's lock. Does nothing if there is no such cluster yet.
+    pub(super) async fn lock(&mut self, cluster: &str) -> Result<(), EngineError> {
+        if let Some(lock) = self.locks.get(cluster) {
+            if lock.is_held() {
+                return Ok(());
+            }
+            match lock.renew().await {
+                Err(ClusterError::NoSuchCluster(_)) => drop(self.locks.remove(cluster)),
+                renewed => return Ok(renewed?),
+            }
+        }
+        let holder = Holder::this_process(Role::Run, &self.dir);
+        let lock = heal::lock(&*self.provider, cluster, &holder).await?;
+        self.locks.extend(lock.map(|lock| (cluster.to_owned(), lock)));
+        Ok(())
+    }
+}
+
+/// Locks a cluster while it is being created, as soon as it has nodes, and again if it is created again. Ends only if
+/// another process holds the lock.
+async fn keep_locked(
+    provider: &dyn Provider,
+    cluster: &str,
+    holder: &Holder,
+    lock: &mut Option<Arc<dyn ClusterLock>>,
+) -> ClusterError {
+    loop {
+        let taken = match lock {
+            Some(lock) if lock.is_held() => Ok(()),
+            Some(lock) => lock.renew().await,
+            None => provider.lock(cluster, holder).await.map(|taken| *lock = Some(taken)),
+        };
+        // A process that is healing the cluster releases the lock soon.
+        if let Err(error @ ClusterError::InUse { briefly: false, .. }) = taken {
+            return error;
+        }
+        tokio::time::sleep(LOCK_PERIOD).await;
+    }
+}

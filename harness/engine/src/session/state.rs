@@ -1,0 +1,223 @@
+//! The state of a run, from its start to its end.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::{Path, PathBuf},
+    process::Command,
+    sync::Arc,
+};
+
+use recoup_clusters::{Cluster, Profile, Provider};
+use recoup_model::{
+    analysis::leftovers::ByNode, plan::Plan, record::event::Event, remedy::Remedy, result::RunResult,
+};
+use tokio::task::JoinSet;
+
+use super::{
+    settings::Settings,
+    teardown::{Locks, Teardown},
+};
+use crate::{
+    context::Context,
+    error::EngineError,
+    experiment::set_up_failures::SetUpFailures,
+    probing::overhead,
+    record::{
+        directory::start_record,
+        reader::read_results,
+        recorder::{Listener, Recorder},
+    },
+    remote::RemoteControl,
+    setup::shared::SharedSetup,
+    signals::PendingUndos,
+    undo::{
+        in_flight::{AbortOnDrop, InFlight},
+        order::undo_all,
+        reaper::Reaper,
+        undo_log::{Scope, UndoLog},
+    },
+};
+
+/// A run in progress.
+pub struct Session {
+    pub(super) settings: Settings,
+    pub(super) provider: Arc<dyn Provider>,
+    pub(super) dir: PathBuf,
+    pub(super) recorder: Recorder,
+    pub(super) undo_log: UndoLog,
+    /// As they were first read: a kind configuration may be edited during the run.
+    pub(super) profiles: BTreeMap<String, Profile>,
+    /// By profile.
+    pub(super) clusters: BTreeMap<String, KnownCluster>,
+    /// By profile.
+    pub(super) set_up_failures: BTreeMap<String, SetUpFailures>,
+    pub(super) locks: Locks,
+    /// The profile of the cluster that was recorded most recently.
+    pub(super) current: Option<String>,
+    /// The experiment whose set-up stays in place, and the command that removes it.
+    pub(super) kept: Option<(String, Remedy)>,
+    /// Set while a program controls the experiment.
+    pub(super) remote: Option<RemoteControl>,
+    pub(super) shared: SharedSetup,
+    pub(super) overhead: JoinSet<()>,
+    pub(super) reaper: Option<Reaper>,
+    pub(super) in_flight: AbortOnDrop,
+}
+
+/// A cluster that this run has used.
+pub(super) struct KnownCluster {
+    pub(super) handle: Arc<dyn Cluster>,
+    /// The last experiment was inconclusive, or nodes have joined or left, so the next one connects again.
+    pub(super) reconnect: bool,
+    /// The cluster's nodes at the time of connecting; only for clusters that others may change.
+    pub(super) nodes: Option<BTreeSet<String>>,
+    /// Node snapshots around an experiment that left something behind.
+    pub(super) leftovers: Option<ByNode>,
+}
+
+impl Session {
+    /// Creates the run's directory and begins its record.
+    pub fn start(
+        settings: Settings,
+        provider: Arc<dyn Provider>,
+        experiments: &[Plan],
+        listener: Listener,
+    ) -> Result<Session, EngineError> {
+        experiments
+            .iter()
+            .try_for_each(|plan| recoup_clusters::kubernetes::check_local_inputs(&plan.declared))?;
+        let (dir, recorder) = start_record(&settings.runs, settings.seed, experiments, listener)?;
+        let undo_log = UndoLog::open(&dir)?;
+        let (mut overhead, mut reaper) = (JoinSet::new(), None);
+        // Under virtual time, this process' CPU time means nothing.
+        if !provider.kind().simulated() {
+            overhead = overhead::watch(&recorder);
+            reaper =
+                settings.reaper.as_ref().and_then(|command| start_reaper(command(&dir), &dir, &recorder));
+        }
+        Ok(Session {
+            shared: settings.shared.clone().unwrap_or_default(),
+            remote: None,
+            settings,
+            provider,
+            dir,
+            recorder,
+            undo_log,
+            profiles: BTreeMap::new(),
+            clusters: BTreeMap::new(),
+            set_up_failures: BTreeMap::new(),
+            locks: Locks::new(),
+            current: None,
+            kept: None,
+            overhead,
+            reaper,
+            in_flight: AbortOnDrop(InFlight::default()),
+        })
+    }
+
+    /// The pending undos, which are printed on a repeated Ctrl-C.
+    pub fn undoing(&self) -> PendingUndos {
+        PendingUndos { undo_log: Arc::clone(&self.undo_log.state), in_flight: self.in_flight.0.clone() }
+    }
+
+    /// The run's recorder, for events that come from outside while an experiment runs.
+    pub fn recorder(&self) -> Recorder {
+        self.recorder.clone()
+    }
+
+    /// The run's directory.
+    pub fn dir(&self) -> &Path {
+        &self.dir
+    }
+
+    pub(super) fn context(&self, cluster: Arc<dyn Cluster>, seed: u64) -> Context {
+        let lock = self.locks.get(&cluster.fingerprint().cluster).cloned();
+        let (recorder, undo_log) = (self.recorder.clone(), self.undo_log.clone());
+        Context::new(
+            cluster,
+            lock,
+            recorder,
+            undo_log,
+            self.settings.cancel.clone(),
+            self.in_flight.0.clone(),
+            seed,
+        )
+    }
+
+    /// Removes the shared set-up from the cluster that was used last.
+    pub(super) async fn remove_shared(&self) {
+        let Some(known) = self.current.as_ref().and_then(|profile| self.clusters.get(profile)) else {
+            return;
+        };
+        if let Err(error) = self.shared.remove(&self.context(Arc::clone(&known.handle), 0)).await {
+            self.recorder.note(error.to_string());
+            self.undo_the_rest().await;
+        }
+    }
+
+    /// Retries the undos that failed during the experiment, with a fresh connection to the nodes: a node may be gone,
+    /// or Docker may have restarted.
+    pub(super) async fn undo_the_rest(&self) {
+        let in_flight = &self.in_flight.0;
+        in_flight.settle().await;
+        let mut pending = self.undo_log.pending_in(..Scope::Session);
+        // An undo must not overtake its change. Skipped entries are undone before the cluster is next used.
+        pending.retain(|entry| !in_flight.is_changing(&entry.node, entry.step));
+        let may_change = in_flight.may_change();
+        for (entry, outcome) in undo_all(Some(&self.undo_log), &*self.provider, pending, may_change).await {
+            let how = match outcome {
+                Ok(true) => "undone at the second try".to_owned(),
+                Ok(false) => "nothing is left to undo".to_owned(),
+                Err(error) => format!("the second try to undo it failed, too: {error}"),
+            };
+            self.recorder.note(format!("{entry}: {how}"));
+        }
+        if self.undo_log.pending_in(..Scope::Session).is_empty() {
+            in_flight.forget_lost();
+        }
+    }
+
+    pub(super) fn check_undone(&self) -> Result<(), EngineError> {
+        match self.undo_log.pending_in(..Scope::Session).len() {
+            0 => Ok(()),
+            left => Err(EngineError::Unhealed { left, dir: self.dir.clone() }),
+        }
+    }
+
+    /// Ends the run, whatever its outcome: completes the record and reads the results from it. Cluster cleanup is left
+    /// to the [`Teardown`], so that reports can be written first.
+    ///
+    /// The results are an error if the record cannot be written or read, or faults could not be undone.
+    pub async fn finish(mut self) -> (Result<RunResult, EngineError>, Teardown) {
+        if self.settings.shared.is_none()
+            || self.kept.is_some()
+            || !self.shared.hand_over(&self.undo_log).await
+        {
+            self.remove_shared().await;
+        }
+        self.overhead.abort_all();
+        let interrupted = self.settings.cancel.is_cancelled();
+        self.recorder.record(Event::RunFinished { interrupted });
+        let synced = self.recorder.sync().await.and_then(|()| self.check_undone());
+        let results = synced.and_then(|()| Ok(read_results(&self.dir)?));
+        let clusters = self.clusters.into_values().map(|known| known.handle).collect();
+        let Session { undo_log, provider, reaper, locks, kept, .. } = self;
+        (
+            results,
+            Teardown { undo_log, provider, reaper, clusters, locks, keeps_objects: kept.is_some(), kept },
+        )
+    }
+}
+
+/// Starts the reaper. Without one, the nodes' own deadlines and `recoup heal` still clean up after a killed run.
+fn start_reaper(command: Command, dir: &Path, recorder: &Recorder) -> Option<Reaper> {
+    let started = Reaper::start(command, dir);
+    if let Err(error) = &started {
+        recorder.note(format!(
+            "the reaper could not be started ({error}): if this process is killed, the nodes undo its faults after \
+             their deadlines, and `{}` undoes the rest",
+            Remedy::heal_run(dir)
+        ));
+    }
+    started.ok()
+}

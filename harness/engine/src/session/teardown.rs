@@ -1,0 +1,115 @@
+//! The end of a run: its clusters are deleted or kept, and its reaper is dismissed.
+
+use std::{collections::BTreeMap, future::Future, sync::Arc};
+
+use recoup_clusters::{Cluster, ClusterError, ClusterLock, Discarded, Progress, Provider};
+use recoup_model::remedy::Remedy;
+
+use crate::{
+    error::EngineError,
+    undo::{reaper::Reaper, undo_log::UndoLog},
+};
+
+/// The locks that a run holds until its end, by cluster.
+pub(crate) type Locks = BTreeMap<String, Arc<dyn ClusterLock>>;
+
+/// The cleanup after [`crate::Session::finish`]. The reaper keeps watching until [`Teardown::tear_down`] succeeds.
+pub struct Teardown {
+    pub(crate) undo_log: UndoLog,
+    pub(crate) provider: Arc<dyn Provider>,
+    pub(crate) reaper: Option<Reaper>,
+    /// Held until the end, so that nobody uses a cluster that is about to be deleted.
+    pub(crate) locks: Locks,
+    /// All clusters that the run has used.
+    pub(crate) clusters: Vec<Arc<dyn Cluster>>,
+    pub(crate) keeps_objects: bool,
+    /// The experiment whose set-up stays in place, and the command that removes it.
+    pub(crate) kept: Option<(String, Remedy)>,
+}
+
+impl Teardown {
+    /// Leaves recoup's own objects in the clusters, for a run that follows soon.
+    #[must_use]
+    pub fn keeping_objects(self) -> Teardown {
+        Teardown { keeps_objects: true, ..self }
+    }
+
+    /// Removes the run's objects from clusters that recoup did not create, deletes its own clusters if they are
+    /// unfinished or not to be kept, and dismisses the reaper. If undos are pending, or once `called_off` completes,
+    /// the remaining work is left to the reaper. Returns what happened to each cluster that the run created, by name.
+    ///
+    /// # Errors
+    /// If a cluster cannot be deleted; [`EngineError::Interrupted`] if the teardown was called off.
+    pub async fn tear_down(
+        self,
+        progress: Progress<'_>,
+        called_off: impl Future<Output = ()> + Send,
+    ) -> Result<Vec<(String, Discarded)>, EngineError> {
+        if let Some((id, heal)) = &self.kept {
+            progress(format!("the set-up of {id} stays in place until the next run; to remove it: {heal}"));
+        }
+        if !self.undo_log.pending().is_empty() {
+            return Ok(Vec::new());
+        }
+        let mut called_off = std::pin::pin!(called_off);
+        let withdrawing = async {
+            if self.keeps_objects {
+                return;
+            }
+            for cluster in &self.clusters {
+                let name = &cluster.fingerprint().cluster;
+                // If another run has taken over the cluster, it needs its objects, which have the same names.
+                if let Some(lock) = self.locks.get(name)
+                    && let Err(error @ (ClusterError::InUse { .. } | ClusterError::Missing { .. })) =
+                        lock.renew().await
+                {
+                    progress(format!("cluster {name}: recoup's objects stay: {error}"));
+                    continue;
+                }
+                for left in cluster.remove_own_objects().await {
+                    progress(format!("cluster {name}: {left}"));
+                }
+            }
+            for (name, lock) in &self.locks {
+                if !self.clusters.iter().any(|cluster| cluster.fingerprint().cluster == *name) {
+                    lock.clean_up().await;
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            () = withdrawing => {}
+            () = &mut called_off => {
+                progress("objects of this run may be left in clusters that recoup did not create".to_owned());
+                return Err(EngineError::Interrupted);
+            }
+        }
+        let mut settled = Vec::new();
+        for made in self.undo_log.clusters() {
+            let name = made.cluster;
+            let discarding = async {
+                if made.whole && !made.delete {
+                    return Ok(Discarded::Complete);
+                }
+                self.provider.discard(&name, &made.token, made.delete, progress).await
+            };
+            let discarded = tokio::select! {
+                biased;
+                discarded = discarding => discarded?,
+                () = &mut called_off => {
+                    let down = Remedy::cluster_down(&name);
+                    let who = if self.reaper.is_some() { "the run's reaper" } else { "nobody" };
+                    progress(format!("cluster {name} is not deleted yet: {who} will do it, or run: {down}"));
+                    return Err(EngineError::Interrupted);
+                }
+            };
+            settled.push((name.clone(), discarded));
+            self.undo_log.write_within_limit(move |undo_log| undo_log.settled(&name)).await?;
+        }
+        if let Some(Err(error)) = self.reaper.map(Reaper::dismiss) {
+            tracing::warn!(%error, "the reaper ended before the run did");
+        }
+        drop(self.locks);
+        Ok(settled)
+    }
+}

@@ -1,0 +1,197 @@
+//! How a session runs an experiment: it skips it, or tries it until the result counts.
+
+use std::time::Duration;
+
+use recoup_model::{
+    acceptance::LEFT_OUT,
+    faults::Step,
+    plan::{EarlierTry, Plan},
+    record::event::{Event, Stage},
+    result::{ExperimentResult, Verdict},
+    trials::repetition::trial_seed,
+};
+
+use super::state::Session;
+use crate::{
+    error::EngineError,
+    experiment::{
+        self,
+        leftovers::find_last_leftovers,
+        requirements::{cluster_lacks, profile_lacks},
+    },
+    remote::RemoteControl,
+    signals::unless_cancelled,
+};
+
+/// How long a controlled experiment waits for the cluster to recover from what came before it.
+const RECOVERY_LIMIT: Duration = Duration::from_secs(150);
+const HEALTH_PERIOD: Duration = Duration::from_millis(500);
+
+impl Session {
+    /// Runs an experiment. If the cluster lacks something that it needs, skips it and returns what is missing.
+    ///
+    /// # Errors
+    /// As [`Session::experiment`].
+    pub async fn run_or_skip(
+        &mut self,
+        plan: &Plan,
+    ) -> Result<Result<ExperimentResult, String>, EngineError> {
+        if let Some((id, _)) = &self.kept {
+            let reason =
+                format!("{LEFT_OUT}, which --keep-failed implies: the set-up of {id} stays in place");
+            self.skip(plan, &reason);
+            return Ok(Err(reason));
+        }
+        let mut lacks = Vec::new();
+        // The profile says nothing about the nodes of an adopted cluster.
+        if !self.settings.adopt {
+            let profile = self.profile(&plan.profile)?;
+            lacks = profile_lacks(plan, &profile);
+            lacks.extend(self.provider.lacks(&profile));
+        }
+        if plan.lacks_release() {
+            lacks.push("it needs a release to upgrade to (--upgrade-to, or RECOUP_UPGRADE_TO)".to_owned());
+        }
+        if lacks.is_empty() {
+            lacks = cluster_lacks(plan, self.cluster(&plan.profile).await?.as_ref());
+        }
+        if lacks.is_empty() {
+            let result = self.experiment(plan).await?;
+            if result.verdict != Verdict::Skipped {
+                return Ok(Ok(result));
+            }
+            let unmet = self.recorder.experiment().into_iter().find_map(|record| match record.event {
+                Event::RequirementUnmet { reason } => Some(reason),
+                _ => None,
+            });
+            return Ok(unmet.map_or(Ok(result), Err));
+        }
+        let lacks = lacks.join("; ");
+        self.skip(plan, &lacks);
+        Ok(Err(lacks))
+    }
+
+    /// As [`Session::run_or_skip`], under remote control. [`crate::Settings::tries`] must be 1: a second try would inject
+    /// faults that the caller does not know of.
+    ///
+    /// # Errors
+    /// As [`Session::experiment`]; [`EngineError::Interrupted`] if it was aborted.
+    pub async fn run_controlled(
+        &mut self,
+        plan: &Plan,
+        remote: RemoteControl,
+    ) -> Result<Result<ExperimentResult, String>, EngineError> {
+        // An aborted experiment has undone its faults, but has not waited for the recovery.
+        let cluster = self.cluster(&plan.profile).await?;
+        let recovering = async {
+            while !cluster.health().await.is_empty() {
+                tokio::time::sleep(HEALTH_PERIOD).await;
+            }
+        };
+        // If the cluster stays unhealthy, the experiment's own check says so.
+        unless_cancelled(&remote.abort, tokio::time::timeout(RECOVERY_LIMIT, recovering)).await?.ok();
+        self.remote = Some(remote);
+        let ran = self.run_or_skip(plan).await;
+        self.remote = None;
+        ran
+    }
+
+    /// Runs and judges one experiment. Retries it if recoup or its machine made it inconclusive, and while it is
+    /// slower than its baseline and that is not confirmed. An error in the harness makes the result inconclusive.
+    ///
+    /// # Errors
+    /// If the record cannot be written, the run was cancelled, or there is no usable cluster.
+    pub async fn experiment(&mut self, plan: &Plan) -> Result<ExperimentResult, EngineError> {
+        let mut plan = Plan { profile: self.settings.profile(&plan.profile), ..plan.clone() };
+        let mut earlier = Vec::new();
+        loop {
+            let result = self.try_experiment(&plan, &earlier).await?;
+            let (started, reasons, seen) = (result.started, result.reasons.clone(), result.seen());
+            earlier.push(EarlierTry { started, reasons, seen });
+            let healthy = self.recorder.experiment().iter().any(
+                |record| matches!(&record.event, Event::Health { stage: Stage::After, problems } if problems.is_empty()),
+            );
+            if let Some(check) = &mut plan.regression {
+                check.suspects.extend(result.suspect.clone());
+            }
+            let spoiled_tries = earlier.len() - plan.suspects();
+            let may_retry = result.suspect.is_some() || spoiled_tries < self.settings.tries as usize;
+            if !may_retry || !result.spoiled() || !healthy || self.kept.is_some() {
+                return Ok(result);
+            }
+            match self.cluster(&plan.profile).await {
+                Ok(_) => {}
+                Err(EngineError::Cluster(error)) => {
+                    self.recorder.note(format!("{} is not retried: {error}", plan.id));
+                    return Ok(result);
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    async fn try_experiment(
+        &mut self,
+        plan: &Plan,
+        earlier: &[EarlierTry],
+    ) -> Result<ExperimentResult, EngineError> {
+        let cluster = self.cluster(&plan.profile).await?;
+        self.check_pod_network(plan, &*cluster).await?;
+        // The lock is lost if a node restarts or its connection breaks.
+        let cancel = self.settings.cancel.clone();
+        unless_cancelled(&cancel, self.lock(&cluster.fingerprint().cluster)).await??;
+        // A try that confirms a suspect makes its own choices.
+        let seed = trial_seed(self.settings.seed, &plan.id, plan.trial).wrapping_add(plan.suspects() as u64);
+        let mut context = self.context(cluster, seed);
+        if let Some(remote) = &self.remote {
+            (context.cancel, context.remote) = (remote.abort.clone(), Some(remote.clone()));
+        }
+        context.is_game = plan.gameday.is_some();
+        context.keeps_failed = self.settings.keep_failed;
+        for step in &plan.steps {
+            if let Step::Delete(delete) = step {
+                context.recreated.push(delete.object.clone());
+            }
+        }
+        let result = experiment::run(&context, plan, earlier, &*self.provider, &self.shared).await;
+        if context.has_kept.get().is_some() {
+            self.kept = Some((plan.id.clone(), self.heal_command(context.cluster.fingerprint())));
+        }
+        let failures = self.set_up_failures.entry(plan.profile.clone()).or_default();
+        match &result {
+            Ok(_) => failures.note_experiment(plan, &self.recorder.experiment()),
+            Err(error) => failures.note_error(error),
+        }
+        self.undo_the_rest().await;
+        if result.as_ref().is_ok_and(|result| result.verdict == Verdict::Inconclusive)
+            && let Some(known) = self.clusters.get_mut(&plan.profile)
+        {
+            known.reconnect = true;
+            known.leftovers = find_last_leftovers(&self.recorder);
+        }
+        // The provider replaces a cluster that is still marked as in doubt.
+        if plan.rebuilds().is_some()
+            && let Some(known) = self.clusters.get_mut(&plan.profile)
+        {
+            known.reconnect = true;
+        }
+        result
+    }
+
+    /// Records that an experiment is skipped.
+    pub fn skip(&mut self, plan: &Plan, reason: &str) {
+        let (id, hypothesis, reason) = (plan.id.clone(), plan.hypothesis.clone(), reason.to_owned());
+        self.recorder.record(Event::ExperimentSkipped { id, hypothesis, reason });
+    }
+
+    /// Records the error that ended a try of an experiment. If that one has no result, it is inconclusive, and
+    /// so is every later one that the run does not carry out.
+    pub fn give_up(&mut self, plan: &Plan, error: &EngineError) {
+        // The last line of the record says so.
+        if !matches!(error, EngineError::Interrupted) {
+            // The error itself is reported in full, once.
+            let reason = error.to_string().lines().next().unwrap_or_default().to_owned();
+            self.recorder.record(Event::ExperimentAborted { id: plan.id.clone(), reason });
+        }
+    }
+}

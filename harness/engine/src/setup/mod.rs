@@ -1,0 +1,8 @@
+//! What is put in place before a baseline, and removed afterwards.
+
+pub(crate) mod backoff;
+pub(crate) mod flags;
+pub(crate) mod objects;
+pub(crate) mod shared;
+
+pub(crate) use objects::{keep_fields, leave_in_place, put, remove};

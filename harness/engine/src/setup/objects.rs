@@ -1,0 +1,139 @@
+//! An experiment's set-up: the user's images and objects.
+
+use std::{pin::pin, time::Duration};
+
+use recoup_clusters::ClusterError;
+use recoup_model::{
+    actions::{Action, ApiAction},
+    faults::{Apply, KeepField},
+    plan::Plan,
+    suite::SetupStep,
+    time::Span,
+};
+use tokio::time::timeout;
+
+use super::flags;
+use crate::{
+    context::Context,
+    error::ExperimentError,
+    perform::insist,
+    steps::put_in_place,
+    undo::{
+        order::in_order,
+        undo_log::{Entry, Scope},
+    },
+};
+
+const ROLLOUT_LIMIT: Span = Span::seconds(150);
+/// The shortest time between two lines of progress.
+const PROGRESS_PERIOD: Duration = Duration::from_secs(3);
+
+/// Puts the set-up in place, step by step. It comes before everything that needs pods, which it may give their network.
+pub(crate) async fn put(context: &Context, of: &str, steps: &[SetupStep]) -> Result<(), ExperimentError> {
+    for step in steps {
+        context.recorder.progress(format!("{of}: set-up: {}", step.describe()));
+        let done = match step {
+            SetupStep::LoadImage(image) => load_image(context, image).await,
+            SetupStep::Apply(apply) => install(context, apply).await,
+        };
+        done.map_err(ExperimentError::in_setup)?;
+    }
+    Ok(())
+}
+
+/// Registers the undo for each field that a `reconcile` stream will change.
+pub(crate) async fn keep_fields(context: &Context, plan: &Plan) -> Result<(), ExperimentError> {
+    for (object, field) in plan.changed_fields() {
+        put_in_place(context, &KeepField { object, field }).await.map_err(ExperimentError::in_setup)?;
+    }
+    Ok(())
+}
+
+/// Says every few seconds what the work is waiting for, if that has changed.
+pub(crate) async fn with_progress<T>(
+    context: &Context,
+    activity: impl Fn() -> Option<String>,
+    work: impl Future<Output = T>,
+) -> T {
+    let (mut work, mut said) = (pin!(work), None);
+    loop {
+        if let Ok(done) = timeout(PROGRESS_PERIOD, &mut work).await {
+            return done;
+        }
+        if let Some(now) = activity().filter(|now| Some(now) != said.as_ref()) {
+            context.recorder.progress(format!("set-up: {now}"));
+            said = Some(now);
+        }
+    }
+}
+
+async fn install(context: &Context, apply: &Apply) -> Result<(), ExperimentError> {
+    let Context { cluster, recorder, undo_log, .. } = context;
+    for hook in apply.left_out() {
+        recorder.progress(format!("set-up: {hook} is left out: it is a Helm hook that no installation runs"));
+    }
+    with_progress(context, || cluster.activity(), put_in_place(context, apply)).await?;
+    let Some(wanted) = apply.release() else { return Ok(()) };
+    let uninstalls = |undo: &Action| matches!(undo, Action::Api(ApiAction::Uninstall { release, .. }) if *release == wanted);
+    if !undo_log.pending().iter().any(|entry| uninstalls(&entry.undo)) {
+        recorder.progress(format!(
+            "set-up: {wanted} was applied as manifests, not by Helm: some of its objects exist already, or need a CRD \
+             from its templates"
+        ));
+    }
+    Ok(())
+}
+
+async fn load_image(context: &Context, image: &str) -> Result<(), ExperimentError> {
+    let copying = || Some(format!("copying the image {image} into the nodes"));
+    if !with_progress(context, copying, context.cluster.load_image(image)).await? {
+        context
+            .recorder
+            .progress(format!("recoup cannot copy {image} into these nodes: they must have it, or pull it"));
+    }
+    Ok(())
+}
+
+/// Undoes what has the scope of the experiment: changed flags, and then objects.
+///
+/// # Errors
+/// The first undo that failed, after all others were tried. It stays in the undo log.
+pub(crate) async fn remove(context: &Context) -> Result<(), ExperimentError> {
+    // Before the undo log is read: an undo that is being registered is not in it yet.
+    context.in_flight.settle().await;
+    let restored = flags::restore(context).await;
+    let entries = context.undo_log.pending_in(Scope::Experiment..Scope::Session);
+    let undone = in_order(entries, |entry, is_api_away| undo_change(context, entry, is_api_away)).await;
+    let removed = undone.into_iter().try_for_each(|(_, outcome)| outcome.map(drop));
+    restored.and(removed.map_err(|error| ExperimentError::from(error).in_setup()))
+}
+
+/// Undoes a change to an object. Pods that are restarted for that are waited for, unless the run is cancelled.
+async fn undo_change(context: &Context, entry: Entry, is_api_away: bool) -> Result<bool, ClusterError> {
+    let Context { cluster, undo_log, in_flight, cancel, .. } = context;
+    let (Action::Api(undo), false) = (&entry.undo, is_api_away) else { return Ok(false) };
+    let undoing = in_flight.undo(cluster, undo_log, &entry, None);
+    let changed = with_progress(context, || cluster.activity(), undoing).await?;
+    if let (ApiAction::Restore { object, change, .. }, true) = (undo, changed)
+        && !change.after["spec"]["template"].is_null()
+    {
+        let ready = ApiAction::AwaitReady { objects: vec![object.clone()], within: ROLLOUT_LIMIT };
+        cancel.run_until_cancelled(insist(&**cluster, &ready, Duration::ZERO)).await.transpose()?;
+    }
+    Ok(changed)
+}
+
+/// Takes the removal of the set-up out of the undo log. Its notes stay on the cluster, for `recoup heal` or the next run.
+pub(crate) async fn leave_in_place(context: &Context) {
+    context.in_flight.settle().await;
+    for entry in context.undo_log.pending_in(Scope::Experiment..) {
+        let is_removal =
+            matches!(&entry.undo, Action::Api(undo) if !matches!(undo, ApiAction::Restore { .. }));
+        if is_removal {
+            context.has_kept.get_or_init(|| ());
+            if let Err(error) = context.undo_log.write_within_limit(move |log| log.done(entry.id)).await {
+                context.recorder.note(format!("the set-up may not stay in place: {error}"));
+            }
+        }
+    }
+}

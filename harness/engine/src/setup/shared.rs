@@ -1,0 +1,201 @@
+//! The set-up of an application that experiments share. It is installed once, and again only if it is broken.
+
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use recoup_clusters::application::Application;
+use recoup_model::{
+    actions::ApiAction,
+    cluster::{
+        application::{self, ApplicationState},
+        objects::ObjectRef,
+    },
+    plan::Plan,
+    result::{ExperimentResult, StreamResult, Verdict},
+    suite::SetupStep,
+};
+use tokio::time::{Instant, sleep};
+
+use super::objects;
+use crate::{
+    context::Context,
+    error::ExperimentError,
+    perform::{PATIENTLY, insist},
+    sync::lock,
+    undo::undo_log::{Entry, Scope, UndoLog},
+};
+
+/// Pods with a readiness probe are not ready for one of its periods after their kubelet's restart.
+const WHOLE_LIMIT: Duration = Duration::from_secs(45);
+const PERIOD: Duration = Duration::from_secs(1);
+
+/// The application that is installed, if any. Clones share it.
+#[derive(Clone, Default)]
+pub struct SharedSetup(Arc<Mutex<Option<Installation>>>);
+
+#[derive(Clone)]
+struct Installation {
+    name: String,
+    cluster: String,
+    steps: Vec<SetupStep>,
+    /// What removes it, latest first.
+    entries: Vec<Entry>,
+    /// No undo log has the entries, only the notes on the cluster.
+    is_handed_over: bool,
+    /// With its state after the installation.
+    whole: Option<(Arc<dyn Application>, ApplicationState)>,
+    aimed_at: BTreeSet<ObjectRef>,
+    /// What the last experiment has left broken.
+    damage: Option<String>,
+    /// The nodes on which its containers restarted in the last experiment, each with one of them.
+    restarted: Vec<(String, String)>,
+}
+
+impl SharedSetup {
+    /// The undos that remove it.
+    pub fn entries(&self) -> Vec<Entry> {
+        lock(&self.0).iter().flat_map(|installed| installed.entries.clone()).collect()
+    }
+
+    /// The nodes whose kubelets would delay its next restart, which a new installation would not suffer.
+    pub(crate) fn restarted(&self) -> Vec<(String, String)> {
+        lock(&self.0).iter().flat_map(|installed| installed.restarted.clone()).collect()
+    }
+
+    /// Makes sure that the cluster has the plan's application, whole, and no other.
+    pub(crate) async fn provide(&self, context: &Context, plan: &Plan) -> Result<(), ExperimentError> {
+        self.take_over(context).await?;
+        let Some(app) = &plan.app else { return self.remove(context).await };
+        let installed =
+            lock(&self.0).clone().filter(|one| one.name == app.name && one.steps == plan.shared_setup());
+        if let Some(installed) = installed {
+            let Some(why) = installed.problem(context).await? else {
+                context.aimed_at.get_or_init(|| installed.aimed_at);
+                return Ok(());
+            };
+            if installed.entries.is_empty() {
+                return Err(ExperimentError::Setup(format!(
+                    "{} is broken, and recoup did not install it: {why}",
+                    app.name
+                )));
+            }
+            context.recorder.progress(format!("{} is installed again, because {why}", app.name));
+        }
+        self.remove(context).await?;
+        // Until it is complete, it has the scope of the experiment, which removes it after an error.
+        objects::put(context, &app.name, plan.shared_setup()).await?;
+        let whole = read(context, plan.app_scope()).await;
+        let clients = read(context, plan.app_clients()).await.map(|(_, state)| state).unwrap_or_default();
+        let aimed_at = whole.as_ref().map(|(_, state)| state.main_parts(&clients)).unwrap_or_default();
+        context.undo_log.set_scope(Scope::Session);
+        *lock(&self.0) = Some(Installation {
+            name: app.name.clone(),
+            cluster: context.cluster.fingerprint().cluster.clone(),
+            steps: plan.shared_setup().to_vec(),
+            entries: context.undo_log.pending_in(Scope::Session..),
+            is_handed_over: false,
+            whole,
+            aimed_at: context.aimed_at.get_or_init(|| aimed_at).clone(),
+            damage: None,
+            restarted: Vec::new(),
+        });
+        Ok(())
+    }
+
+    /// Takes in what an experiment has done to it.
+    pub(crate) fn note(&self, plan: &Plan, result: &ExperimentResult) {
+        let (Some(installed), Some(app)) = (&mut *lock(&self.0), &plan.app) else { return };
+        // Pods may be ready and do nothing. Without a fault, any outage is the application's own.
+        let is_down = |stream: &&StreamResult| {
+            app.declares(&stream.name)
+                && stream.outages.iter().any(|outage| outage.to.is_none() || result.faults.is_empty())
+        };
+        let down = result
+            .streams
+            .iter()
+            .find(is_down)
+            .map(|stream| format!("its stream {} still failed", stream.name));
+        let unwhole = result.application.as_ref().filter(|own| own.whole.verdict == Verdict::Fail);
+        let damage = down.or(unwhole.map(|_| "it was not whole".to_owned()));
+        // What recoup cannot install again may have recovered by the next baseline.
+        let damage = damage.filter(|_| !installed.entries.is_empty());
+        installed.damage = damage.map(|what| format!("{what} at the end of {}", plan.id));
+        let pods = result.application.iter().flat_map(|own| &own.pods);
+        let restarted = pods.filter(|pod| pod.restarts > 0 && installed.damage.is_none());
+        installed.restarted =
+            restarted.map(|pod| (pod.node.clone(), format!("{} has restarted", pod.name))).collect();
+    }
+
+    /// Removes it from the cluster, if this session's undo log has it.
+    pub(crate) async fn remove(&self, context: &Context) -> Result<(), ExperimentError> {
+        let Some(Installation { name, .. }) = lock(&self.0).take() else { return Ok(()) };
+        if !context.undo_log.pending_in(Scope::Session..).is_empty() {
+            context.recorder.progress(format!("{name}: removing the set-up"));
+        }
+        context.undo_log.set_scope(Scope::Experiment);
+        objects::remove(context).await
+    }
+
+    /// Takes it out of the undo log of a session that ends; false if that failed. Its notes stay on the cluster, so
+    /// `recoup heal` or another run removes it.
+    pub(crate) async fn hand_over(&self, undo_log: &UndoLog) -> bool {
+        lock(&self.0).iter_mut().for_each(|installed| installed.is_handed_over = true);
+        let write =
+            |log: &UndoLog| log.pending_in(Scope::Session..).iter().try_for_each(|entry| log.done(entry.id));
+        undo_log.write_within_limit(write).await.is_ok()
+    }
+
+    /// Puts what an earlier session has handed over into this one's undo log.
+    async fn take_over(&self, context: &Context) -> Result<(), ExperimentError> {
+        let handed = lock(&self.0).take_if(|installed| installed.is_handed_over);
+        let Some(installed) = handed.filter(|one| one.cluster == context.cluster.fingerprint().cluster)
+        else {
+            return Ok(());
+        };
+        let entries = installed.entries.clone();
+        let write = |log: &UndoLog| entries.into_iter().rev().try_for_each(|entry| log.adopt(entry));
+        context.undo_log.write_within_limit(write).await?;
+        context.undo_log.set_scope(Scope::Session);
+        *lock(&self.0) = Some(Installation { is_handed_over: false, ..installed });
+        Ok(())
+    }
+}
+
+impl Installation {
+    /// Why the next experiment cannot use it.
+    async fn problem(&self, context: &Context) -> Result<Option<String>, ExperimentError> {
+        if self.damage.is_some() {
+            return Ok(self.damage.clone());
+        }
+        let notes = insist(&*context.cluster, &ApiAction::Notes, PATIENTLY).await?.notes;
+        let is_noted = |entry: &Entry| notes.iter().any(|(id, _)| entry.deadline.as_ref() == Some(id));
+        if !self.entries.iter().all(is_noted) {
+            return Ok(Some("it was removed, or its cluster was replaced".to_owned()));
+        }
+        let Some((application, whole)) = &self.whole else { return Ok(None) };
+        let deadline = Instant::now() + WHOLE_LIMIT;
+        loop {
+            let problem = match application.state().await {
+                Ok(now) => now.less_than(whole),
+                Err(failure) => Some(format!("its pods cannot be read: {failure}")),
+            };
+            if problem.is_none() || Instant::now() >= deadline {
+                return Ok(problem);
+            }
+            sleep(PERIOD).await;
+        }
+    }
+}
+
+/// None if the pods cannot be read, which the experiment reports.
+async fn read(
+    context: &Context,
+    scope: application::Scope,
+) -> Option<(Arc<dyn Application>, ApplicationState)> {
+    let application = context.cluster.application(scope)?;
+    let state = application.state().await.ok()?;
+    Some((application, state))
+}

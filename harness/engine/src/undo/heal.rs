@@ -1,0 +1,385 @@
+//! Undoes the faults of dead runs, as listed in their undo logs and on the clusters. What is on nodes
+//! is undone first, and without the Kubernetes API.
+
+use std::{collections::BTreeSet, fmt, path::Path, sync::Arc, time::Duration};
+
+use recoup_clusters::{
+    ClusterError, ClusterLock, Discarded, Holder, Progress, Provider,
+    ownership::{NotedUndo, Role},
+};
+use recoup_model::{
+    actions::{Action, ApiAction, ApiNote},
+    cluster::topology::ProviderKind,
+};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use super::{
+    order::{IN_FLIGHT, undo_all},
+    restored,
+    undo_log::{self, CreatedCluster, Entry, UndoLog, Unreadable},
+};
+use crate::{
+    error::EngineError,
+    perform::{PATIENTLY, insist},
+};
+
+/// If an undo log is unchanged for this long, its run has no commands in flight: Docker commands time out after 30 s.
+const STALE: Duration = Duration::from_secs(60);
+/// How long to wait for a lock whose holder is only cleaning up after a killed run, which takes at most 15 s.
+const BRIEF_LIMIT: Duration = Duration::from_secs(30);
+/// How long to wait for any other lock: a dead process may hold it until the kernel has closed its connections.
+const DEATH_LIMIT: Duration = Duration::from_secs(2);
+/// Providers time out after a minute when deleting a cluster. This limit is for a provider that hangs.
+const DISCARD_LIMIT: Duration = Duration::from_secs(90);
+
+/// One undo or deletion that a killed run left to do.
+#[derive(Debug)]
+pub struct Healed {
+    /// The run that left it.
+    pub run: String,
+    /// A description of the work, with its node or cluster.
+    pub what: String,
+    /// True if something was changed, false if nothing was left to do, or why it failed.
+    pub outcome: Result<bool, ClusterError>,
+}
+
+impl fmt::Display for Healed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.outcome {
+            Ok(true) => write!(f, "{}: undone", self.what),
+            Ok(false) => write!(f, "{}: nothing was left to undo", self.what),
+            Err(error) => write!(f, "{}: NOT UNDONE: {error}", self.what),
+        }
+    }
+}
+
+/// What [`heal`] did and what it left alone.
+#[derive(Debug, Default)]
+pub struct Report {
+    /// Everything that was left to do.
+    pub healed: Vec<Healed>,
+    /// For each cluster that was skipped, a message about the process that uses it.
+    pub in_use: Vec<String>,
+    /// For each cluster whose API did not say what is noted in it, a message.
+    pub unchecked: Vec<String>,
+    /// Undo logs that this version cannot read.
+    pub unreadable: Vec<Unreadable>,
+}
+
+/// Takes a cluster's lock; `None` if there is no such cluster. Waits if the holder is only undoing faults or is dying.
+///
+/// # Errors
+/// [`ClusterError::InUse`], or if the cluster's nodes do not answer.
+pub async fn lock(
+    provider: &dyn Provider,
+    cluster: &str,
+    holder: &Holder,
+) -> Result<Option<Arc<dyn ClusterLock>>, ClusterError> {
+    let began = Instant::now();
+    loop {
+        match provider.lock(cluster, holder).await {
+            Ok(lock) => return Ok(Some(lock)),
+            Err(ClusterError::NoSuchCluster(_)) => return Ok(None),
+            Err(ClusterError::InUse { briefly, .. })
+                if began.elapsed() < if briefly { BRIEF_LIMIT } else { DEATH_LIMIT } =>
+            {
+                sleep(IN_FLIGHT / 10).await;
+            }
+            Err(error) => return Err(error),
+        }
+    }
+}
+
+/// Undoes what dead runs left on all clusters of this provider, whichever directory they ran from, and deletes clusters
+/// that they left unfinished. Clusters that are in use are left alone, and so are those without a trace of recoup.
+///
+/// # Errors
+/// If an undo log cannot be read, or the provider does not answer. An unreachable node is reported in the result.
+pub async fn heal(runs: &Path, provider: &dyn Provider) -> Result<Report, EngineError> {
+    let found = undo_log::find(runs)?;
+    let holder = Holder::this_process(Role::Heal, runs);
+    let (mut clusters, mut healed, mut in_use) = (BTreeSet::new(), Vec::new(), Vec::new());
+    for listed in provider.list().await? {
+        match provider.has_traces(&listed.name).await {
+            Ok(true) => drop(clusters.insert(listed.name)),
+            Ok(false) | Err(ClusterError::NoSuchCluster(_)) => {}
+            Err(error) => healed.push(unknown_run(&listed.name, error)),
+        }
+    }
+    let undo_logs = found.unhealed.iter().flat_map(|(_, undo_log)| undo_log.open_clusters());
+    clusters.extend(undo_logs.filter(|(kind, _)| *kind == provider.kind()).map(|(_, cluster)| cluster));
+    let mut unchecked = Vec::new();
+    let is_existing = provider.kind().needs_context();
+    for cluster in clusters {
+        let held = match lock(provider, &cluster, &holder).await {
+            Ok(held) => held,
+            Err(error @ ClusterError::InUse { .. }) => {
+                in_use.push(error.to_string());
+                continue;
+            }
+            // This lock needs the API, which may be down until the undo logs' undos are done. Nothing else is touched.
+            Err(error) if is_existing && !matches!(error, ClusterError::Missing { .. }) => {
+                healed.push(unknown_run(&cluster, error));
+                None
+            }
+            // It is not known whether another run uses the cluster.
+            Err(error) => {
+                healed.push(unknown_run(&cluster, error));
+                continue;
+            }
+        };
+        let restored = restored::pending(&found.unhealed, provider, &cluster).await;
+        let done =
+            heal_locked(&found.unhealed, provider, &cluster, held.as_deref(), false, &[], &mut unchecked)
+                .await?;
+        // recoup's objects include the lock of a run that may be active, and the agents and notes that the next try needs.
+        let needs_objects = (is_existing && held.is_none()) || done.iter().any(|one| one.outcome.is_err());
+        healed.extend(done);
+        if !needs_objects {
+            for (object, error) in restored::unready(provider, &cluster, restored).await {
+                let (run, what) = ("a killed run".to_owned(), format!("the fault on {object}"));
+                healed.push(Healed { run, what, outcome: Err(error) });
+            }
+            healed.extend(remove_objects(provider, &cluster).await);
+        }
+    }
+    Ok(Report { healed, in_use, unchecked, unreadable: found.unreadable })
+}
+
+/// Like [`heal`] for one cluster, called by the run that holds its lock. An `adopted` cluster is never deleted, even if
+/// an earlier run planned to delete it. Returns a message for each undo and for each ignored undo log. The notes
+/// of the `own` entries stay.
+///
+/// # Errors
+/// If an undo fails, or an undo log that may list this cluster cannot be read. Do not use the cluster then.
+pub async fn heal_cluster(
+    runs: &Path,
+    provider: &dyn Provider,
+    cluster: &str,
+    held: Option<&dyn ClusterLock>,
+    adopted: bool,
+    own: &[Entry],
+) -> Result<Vec<String>, EngineError> {
+    let found = undo_log::find(runs)?;
+    let mut sentences = Vec::new();
+    for unreadable in &found.unreadable {
+        unreadable.check(provider.kind(), cluster)?;
+        sentences.push(format!("ignored, because it lists nothing to undo on {cluster}: {}", unreadable.why));
+    }
+    for healed in heal_locked(&found.unhealed, provider, cluster, held, adopted, own, &mut Vec::new()).await?
+    {
+        sentences.push(format!("left by run {}: {healed}", healed.run));
+        healed.outcome?;
+    }
+    Ok(sentences)
+}
+
+/// Carries out all pending work that is listed in the undo logs and on the cluster's nodes.
+async fn heal_locked(
+    undo_logs: &[(std::path::PathBuf, UndoLog)],
+    provider: &dyn Provider,
+    cluster: &str,
+    held: Option<&dyn ClusterLock>,
+    adopted: bool,
+    own: &[Entry],
+    unchecked: &mut Vec<String>,
+) -> Result<Vec<Healed>, EngineError> {
+    let log = |message: String| tracing::info!("{message}");
+    let mut healed = Vec::new();
+    for (dir, undo_log) in undo_logs {
+        let modified = std::fs::metadata(dir.join(undo_log::FILE)).and_then(|file| file.modified());
+        let in_flight = modified.is_ok_and(|at| at.elapsed().is_ok_and(|ago| ago < STALE));
+        let is_here = |made: &CreatedCluster| made.provider == provider.kind() && made.cluster == cluster;
+        if adopted && undo_log.clusters().iter().any(is_here) {
+            settle(undo_log, Vec::new(), Some(cluster)).await;
+        }
+        healed.extend(heal_from_undo_log(undo_log, provider, cluster, in_flight, &log).await);
+    }
+    // Commands of a process that has just died may still arrive, and add to what the nodes list.
+    if let Some(free) = held.and_then(ClusterLock::free_since) {
+        sleep_until(free + IN_FLIGHT).await;
+    }
+    // Without the lock, these undos might belong to the faults of an active run.
+    if provider.kind().needs_context() && held.is_none() {
+        return Ok(healed);
+    }
+    healed.extend(heal_from_nodes(provider, cluster).await);
+    // The API may need some time after an undo on a node. If it stays away, the next experiment looks again.
+    let patience =
+        if healed.iter().any(|one| matches!(one.outcome, Ok(true))) { PATIENTLY } else { Duration::ZERO };
+    let noted = async {
+        let api = provider.objects(cluster).await?;
+        let listed = insist(&*api, &ApiAction::Notes, patience).await?;
+        Ok(heal_from_api(provider, cluster, listed.notes, own).await)
+    };
+    match noted.await {
+        Ok(undone) => healed.extend(undone),
+        Err(ClusterError::NoSuchCluster(_)) => {}
+        Err(error) => unchecked.push(format!("{cluster}: objects may be left to restore or remove: {error}")),
+    }
+    if adopted {
+        return Ok(healed);
+    }
+    for (name, token) in provider.unfinished().await?.into_iter().filter(|(name, _)| name == cluster) {
+        let outcome = provider.discard(&name, &token, false, &log).await;
+        healed.push(discarded(token, format!("incomplete cluster {name}"), outcome));
+    }
+    Ok(healed)
+}
+
+/// Does what a killed run's undo log lists for one cluster: deletes it, or undoes the faults on it.
+pub(crate) async fn heal_from_undo_log(
+    undo_log: &UndoLog,
+    provider: &dyn Provider,
+    cluster: &str,
+    in_flight: bool,
+    progress: Progress<'_>,
+) -> Vec<Healed> {
+    let run = undo_log.run();
+    let is_here = |kind: ProviderKind, name: &str| kind == provider.kind() && name == cluster;
+    let mut healed = Vec::new();
+    let mut entries = undo_log.pending();
+    entries.retain(|entry| is_here(entry.provider, &entry.cluster));
+    let made = undo_log.clusters().into_iter().find(|made| is_here(made.provider, &made.cluster));
+    if let Some(made) = made.filter(|made| made.delete || !made.whole) {
+        let discarding = provider.discard(cluster, &made.token, made.delete, progress);
+        let outcome = timeout(DISCARD_LIMIT, discarding).await.unwrap_or_else(|_| {
+            Err(ClusterError::TimedOut {
+                waited: DISCARD_LIMIT,
+                what: format!("the deletion of cluster {cluster}"),
+                last: "the provider did not answer".to_owned(),
+            })
+        });
+        let gone = match &outcome {
+            Ok(Discarded::Deleted | Discarded::Nothing) => true,
+            // Another cluster of that name never had the faults. Without a token it may be the same one.
+            Ok(Discarded::Foreign) => !made.token.is_empty(),
+            Ok(Discarded::Complete) | Err(_) => false,
+        };
+        let done = if gone { std::mem::take(&mut entries) } else { Vec::new() };
+        settle(undo_log, done, outcome.is_ok().then_some(cluster)).await;
+        let what = if made.whole { "cluster that was to be deleted" } else { "incomplete cluster" };
+        healed.push(discarded(run.clone(), format!("{what} {cluster}"), outcome));
+    }
+    for (entry, outcome) in undo_all(Some(undo_log), provider, entries, in_flight).await {
+        healed.push(Healed { run: run.clone(), what: entry.to_string(), outcome });
+    }
+    healed
+}
+
+/// Records in the undo log that these undos are done, and that a cluster was deleted or is kept.
+async fn settle(undo_log: &UndoLog, done: Vec<Entry>, cluster: Option<&str>) {
+    let cluster = cluster.map(str::to_owned);
+    let write = move |undo_log: &UndoLog| {
+        let done = done.iter().map(|entry| undo_log.done(entry.id));
+        // Apply all updates, even if one write fails.
+        done.chain(cluster.map(|cluster| undo_log.settled(&cluster))).fold(Ok(()), Result::and)
+    };
+    if let Err(error) = undo_log.write_within_limit(write).await {
+        tracing::warn!(%error, "the undo log could not be updated");
+    }
+}
+
+fn discarded(run: String, what: String, outcome: Result<Discarded, ClusterError>) -> Healed {
+    let why = match &outcome {
+        Ok(Discarded::Complete) => " (it is complete, and is kept)",
+        Ok(Discarded::Foreign) => " (the cluster of that name was not created by that run, and is kept)",
+        _ => "",
+    };
+    let outcome = outcome.map(|what| what == Discarded::Deleted);
+    Healed { run, what: format!("{what}{why}"), outcome }
+}
+
+/// The entry for a cluster that may have faults that no undo log lists.
+fn unknown_run(cluster: &str, error: ClusterError) -> Healed {
+    let (run, what) = ("an unknown run".to_owned(), format!("faults on cluster {cluster}"));
+    Healed { run, what, outcome: Err(error) }
+}
+
+/// An undo that is noted on a cluster, for runs whose undo log is gone or in another directory.
+struct Noted {
+    id: String,
+    /// Empty for a note in the API.
+    node: String,
+    /// With its step; none if this version cannot read it.
+    undo: Option<(u32, Action)>,
+}
+
+/// Undoes what a cluster's nodes list.
+async fn heal_from_nodes(provider: &dyn Provider, cluster: &str) -> Vec<Healed> {
+    let noted = |NotedUndo { node, id, note }| Noted {
+        id,
+        node,
+        undo: note.map(|note| (note.step, note.undo.into())),
+    };
+    match provider.noted_undos(cluster).await {
+        Ok(undos) => undo_noted(provider, cluster, undos.into_iter().map(noted).collect()).await,
+        Err(ClusterError::NoSuchCluster(_)) => Vec::new(),
+        Err(error) => vec![unknown_run(cluster, error)],
+    }
+}
+
+/// Undoes what is noted in a cluster's API, except the entries of the caller, who holds the cluster's lock.
+pub(crate) async fn heal_from_api(
+    provider: &dyn Provider,
+    cluster: &str,
+    mut notes: Vec<(String, Option<ApiNote>)>,
+    own: &[Entry],
+) -> Vec<Healed> {
+    notes.retain(|(id, _)| own.iter().all(|entry| entry.deadline.as_ref() != Some(id)));
+    let noted = notes.into_iter().map(|(id, note)| {
+        let undo = note.filter(|note| note.undo.is_undo()).map(|note| (note.step, note.undo.into()));
+        Noted { id, node: String::new(), undo }
+    });
+    undo_noted(provider, cluster, noted.collect()).await
+}
+
+async fn undo_noted(provider: &dyn Provider, cluster: &str, mut notes: Vec<Noted>) -> Vec<Healed> {
+    // The run, and the number of its entry.
+    let split = |id: &str| {
+        let (run, number) = id.rsplit_once('-').unwrap_or((id, ""));
+        (run.to_owned(), number.parse::<u64>().ok())
+    };
+    notes.sort_by_key(|note| std::cmp::Reverse(split(&note.id)));
+    let (mut healed, mut entries) = (Vec::new(), Vec::new());
+    for (id, Noted { id: name, node, undo }) in (1..).zip(notes) {
+        let Some((step, undo)) = undo else {
+            let place = if node.is_empty() { "in".to_owned() } else { format!("on {node} of") };
+            let what = format!("undo {name} {place} {cluster}");
+            let missing =
+                format!("the {what} was written by another version of recoup, which must carry it out");
+            let remedy = "heal the cluster with that version".to_owned();
+            healed.push(Healed {
+                run: split(&name).0,
+                what,
+                outcome: Err(ClusterError::Missing { missing, remedy }),
+            });
+            continue;
+        };
+        let (provider, cluster) = (provider.kind(), cluster.to_owned());
+        entries.push(Entry { id, provider, cluster, node, step, undo, deadline: Some(name) });
+    }
+    // It is unknown when these runs died, so commands may still be in flight.
+    for (entry, outcome) in undo_all(None, provider, entries, true).await {
+        let (run, _) = split(entry.deadline.as_deref().unwrap_or_default());
+        healed.push(Healed { run, what: entry.to_string(), outcome });
+    }
+    healed
+}
+
+/// Removes the objects that a killed run left in a cluster that recoup did not create. Only for [`heal`]: a run needs
+/// these objects, and removes them when it ends.
+async fn remove_objects(provider: &dyn Provider, cluster: &str) -> Option<Healed> {
+    let outcome = match provider.remove_leftover_objects(cluster).await {
+        Ok(None) | Err(ClusterError::NoSuchCluster(_)) => return None,
+        Ok(Some(left)) if left.is_empty() => Ok(true),
+        Ok(Some(left)) => Err(ClusterError::Command {
+            command: format!("removing recoup's objects from {cluster}"),
+            status: "not all are gone".to_owned(),
+            output: left.join("; "),
+        }),
+        Err(error) => Err(error),
+    };
+    let what = format!("recoup's objects in {cluster}, which recoup did not create");
+    Some(Healed { run: "a killed run".to_owned(), what, outcome })
+}

@@ -1,0 +1,8 @@
+//! The undo log, and everything that carries out its undos: a live run, its reaper and `recoup heal`.
+
+pub mod heal;
+pub(crate) mod in_flight;
+pub(crate) mod order;
+pub mod reaper;
+pub(crate) mod restored;
+pub mod undo_log;

@@ -1,0 +1,206 @@
+//! The order of undos, and their repetition for runs that are dead or have lost contact with a node.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use futures::future::join_all;
+use recoup_clusters::{ClusterError, Nodes, Objects, Provider, driver};
+use recoup_model::actions::{Action, ApiAction, DriverCommand};
+use tokio::{
+    sync::OnceCell,
+    time::{Instant, sleep},
+};
+
+use super::undo_log::{Entry, SETUP, UndoLog};
+use crate::perform::{PATIENTLY, insist, is_unanswered};
+
+/// A command that a dead harness has sent may still be on its way to the node, so undos are repeated after this long.
+/// A `docker exec` takes 0.1 s, and seconds on a busy machine.
+pub(crate) const IN_FLIGHT: Duration = Duration::from_secs(3);
+/// The maximum number of passes, each of which undoes what has arrived since the one before.
+pub(crate) const PASSES: u32 = 4;
+
+/// Carries out undos and notes them in the undo log: those of steps first, on all nodes at once and latest first on each.
+/// Flags are restored after them, because that restarts static pods that the undo of a step may need. Returns for each
+/// undo whether it changed something, or why it failed.
+///
+/// If `in_flight` is set, commands may still arrive, so undos are repeated until a pass changes nothing.
+pub(crate) async fn undo_all(
+    undo_log: Option<&UndoLog>,
+    provider: &dyn Provider,
+    entries: Vec<Entry>,
+    in_flight: bool,
+) -> Vec<(Entry, Result<bool, ClusterError>)> {
+    let began = Instant::now();
+    let (setup, steps): (Vec<Entry>, Vec<Entry>) = entries.into_iter().partition(|entry| entry.step == SETUP);
+    let mut finished = Vec::new();
+    for entries in [steps, setup] {
+        let mut outcomes = undo_once(provider, &entries, |_| !in_flight).await;
+        // Entries that still changed something in the last pass.
+        let mut still_changing: BTreeSet<u64> = BTreeSet::new();
+        let (mut passes, mut limit) = (1, PASSES);
+        while in_flight && !entries.is_empty() && passes < limit {
+            sleep(IN_FLIGHT.saturating_sub(began.elapsed()).max(IN_FLIGHT / 3)).await;
+            let again = undo_once(provider, &entries, |changed| !changed).await;
+            passes += 1;
+            let changed = again.iter().filter(|(_, outcome)| matches!(outcome, Ok(true)));
+            still_changing = changed.map(|(id, _)| *id).collect();
+            // A node that was reached only in the last pass gets another one.
+            if passes == limit && still_changing.iter().any(|id| matches!(outcomes.get(id), Some(Err(_)))) {
+                limit += 1;
+            }
+            let settled = again.values().all(|outcome| matches!(outcome, Ok(false)));
+            for (id, outcome) in again {
+                let before = matches!(outcomes.get(&id), Some(Ok(true)));
+                outcomes.insert(id, outcome.map(|changed| changed || before));
+            }
+            if settled {
+                break;
+            }
+        }
+        for entry in entries {
+            let Some(mut outcome) = outcomes.remove(&entry.id) else { continue };
+            if still_changing.contains(&entry.id) {
+                outcome = Err(unsettled(&entry.undo, &entry.node));
+            }
+            if outcome.is_ok()
+                && let Some(undo_log) = undo_log
+                && let Err(error) = undo_log.write_within_limit(move |undo_log| undo_log.done(entry.id)).await
+            {
+                tracing::warn!(%error, "an undo was carried out but could not be recorded");
+            }
+            finished.push((entry, outcome));
+        }
+    }
+    finished
+}
+
+/// The error for an undo that still changes something after [`PASSES`] passes.
+pub(crate) fn unsettled(undo: &Action, node: &str) -> ClusterError {
+    ClusterError::TimedOut {
+        waited: IN_FLIGHT * (PASSES - 1),
+        what: format!("{} to find nothing left to undo", undo.name_on(node)),
+        last: "the last attempt still undid something, so commands sent before may still arrive".to_owned(),
+    }
+}
+
+/// Carries out each undo once. `is_final` decides, given whether the undo changed something, if it was the last one
+/// needed. Only then is the node's deadline cleared: until then it is the safety net in case this process dies too.
+async fn undo_once(
+    provider: &dyn Provider,
+    entries: &[Entry],
+    is_final: impl Fn(bool) -> bool,
+) -> BTreeMap<u64, Result<bool, ClusterError>> {
+    let mut clusters = BTreeMap::new();
+    for Entry { cluster, .. } in entries {
+        clusters.insert(cluster, Access { provider, cluster, nodes: OnceCell::new(), api: OnceCell::new() });
+    }
+    let (clusters, is_final) = (&clusters, &is_final);
+    let undo = |entry: Entry, is_api_away| async move {
+        let patience = if is_api_away { Duration::ZERO } else { PATIENTLY };
+        match clusters[&entry.cluster].undo(&entry, patience, is_final).await {
+            // The fault is gone if its node is.
+            Err(ClusterError::NoSuchCluster(_) | ClusterError::NoSuchNode(_)) => Ok(false),
+            outcome => outcome,
+        }
+    };
+    in_order(entries.to_vec(), undo).await.into_iter().map(|(entry, outcome)| (entry.id, outcome)).collect()
+}
+
+/// Carries out undos, which are listed latest first: those of each node, of the API and of a driver one after the other,
+/// and these lanes at once. `undo` is told whether the API has left an earlier one unanswered.
+pub(crate) async fn in_order<F: Future<Output = Result<bool, ClusterError>>>(
+    entries: Vec<Entry>,
+    undo: impl Fn(Entry, bool) -> F,
+) -> Vec<(Entry, Result<bool, ClusterError>)> {
+    let mut lanes: BTreeMap<_, Vec<Entry>> = BTreeMap::new();
+    for entry in entries {
+        lanes.entry((entry.cluster.clone(), entry.lane())).or_default().push(entry);
+    }
+    let undo = &undo;
+    let lanes = lanes.into_values().map(|entries| async move {
+        let (mut outcomes, mut is_api_away) = (Vec::new(), false);
+        for entry in entries {
+            let outcome = undo(entry.clone(), is_api_away).await;
+            is_api_away |= outcome.as_ref().is_err_and(is_unanswered);
+            outcomes.push((entry, outcome));
+        }
+        outcomes
+    });
+    join_all(lanes).await.into_iter().flatten().collect()
+}
+
+/// The ways into a cluster, each opened when an undo first needs it.
+struct Access<'a> {
+    provider: &'a dyn Provider,
+    cluster: &'a str,
+    nodes: OnceCell<Arc<dyn Nodes>>,
+    api: OnceCell<Arc<dyn Objects>>,
+}
+
+impl Access<'_> {
+    async fn undo(
+        &self,
+        entry: &Entry,
+        patience: Duration,
+        is_final: impl Fn(bool) -> bool,
+    ) -> Result<bool, ClusterError> {
+        // Somebody else's file must not use an undo's rights for anything else.
+        let (is_undo, former) = match &entry.undo {
+            Action::Node(undo) => (true, ApiAction::in_place_of(undo)),
+            Action::Api(undo) => (undo.is_undo(), None),
+            Action::Driver(operation) => (operation.command == DriverCommand::Undo, None),
+        };
+        if !is_undo {
+            let missing = format!("{entry} is listed as an undo, but would start or query an operation");
+            let remedy = "recoup writes no such entry; remove it".to_owned();
+            return Err(ClusterError::Missing { missing, remedy });
+        }
+        let mut changed = false;
+        for action in
+            former.map_or_else(|| vec![entry.undo.clone()], |all| all.into_iter().map(Action::Api).collect())
+        {
+            changed |= self.perform(entry, &action, patience).await?;
+        }
+        if let Some(clearing) = entry.clearing().filter(|_| is_final(changed)) {
+            self.perform(entry, &clearing, patience).await?;
+        }
+        Ok(changed)
+    }
+
+    async fn perform(
+        &self,
+        entry: &Entry,
+        action: &Action,
+        patience: Duration,
+    ) -> Result<bool, ClusterError> {
+        let Access { provider, cluster, nodes, api } = self;
+        let unreached = |what: &str, error| match error {
+            ClusterError::NoSuchCluster(_) => error,
+            error => {
+                let status = format!("{what} could not be reached");
+                ClusterError::Command { command: entry.to_string(), status, output: error.to_string() }
+            }
+        };
+        match action {
+            Action::Node(action) => {
+                let nodes = nodes.get_or_try_init(|| provider.nodes(cluster)).await;
+                Ok(nodes
+                    .map_err(|error| unreached("the nodes", error))?
+                    .act(&entry.node, action)
+                    .await?
+                    .changed)
+            }
+            Action::Api(action) => {
+                let api = api.get_or_try_init(|| provider.objects(cluster)).await;
+                Ok(insist(&**api.map_err(|error| unreached("the API", error))?, action, patience)
+                    .await?
+                    .changed)
+            }
+            Action::Driver(action) => Ok(driver::operate(action).await?.changed),
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! The reaper's own side: waits for the end of the run, and cleans up if the run was killed.
+
+use std::{
+    fs::OpenOptions,
+    io::{Read, Write},
+    path::Path,
+    sync::Arc,
+    time::Duration,
+};
+
+use futures::future::join_all;
+use recoup_clusters::{ClusterError, Holder, Provider, ownership::Role};
+use recoup_model::{cluster::topology::ProviderKind, time::Span};
+use tokio::{
+    signal::unix::{SignalKind, signal},
+    time::{Instant, sleep, timeout},
+};
+
+use super::{END, WATCHING};
+use crate::undo::{
+    heal::{heal_from_undo_log, lock},
+    undo_log::{UndoLog, UndoLogError},
+};
+
+/// The reaper's log in the run's directory.
+pub const LOG: &str = "reaper.log";
+
+/// The kernel closes a dead process' files one by one, so the undo log may still be locked after the pipe has closed.
+const UNDO_LOG_LIMIT: Duration = Duration::from_secs(5);
+/// A cluster whose nodes do not answer for this long is healed without its lock.
+const LOCK_LIMIT: Duration = Duration::from_secs(40);
+/// While Docker does not answer (it may be restarting), the reaper tries again. No attempt begins after this long.
+const RETRY_LIMIT: Duration = Duration::from_secs(300);
+const RETRY_PERIOD: Duration = Duration::from_secs(2);
+
+/// Watches a run: reports readiness to `out`, reads `from` to its end, and cleans up if the run was killed. Returns the
+/// number of cleanup tasks left for `recoup heal`. Ignores SIGINT, SIGTERM, SIGHUP and SIGQUIT.
+pub async fn watch(
+    dir: &Path,
+    mut from: impl Read + Send + 'static,
+    mut out: impl Write,
+    provider: impl Fn(ProviderKind) -> Arc<dyn Provider>,
+) -> Result<usize, UndoLogError> {
+    ignore_signals();
+    let log = |message: &str| {
+        let line = format!("{} {message}\n", jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%S%.3fZ"));
+        // A failure to write the log must not stop the reaper.
+        let file = OpenOptions::new().create(true).append(true).open(dir.join(LOG));
+        file.and_then(|mut file| file.write_all(line.as_bytes())).ok();
+    };
+    log(&format!("watching (process {})", std::process::id()));
+    // If the harness does not receive this line, it kills the reaper.
+    out.write_all(WATCHING.as_bytes()).and_then(|()| out.flush()).ok();
+    let reading = move || {
+        let mut heard = Vec::new();
+        // A read error counts as a missing final message.
+        from.read_to_end(&mut heard).ok();
+        heard
+    };
+    if tokio::task::spawn_blocking(reading).await.unwrap_or_default() == END.as_bytes() {
+        log("the run ended normally");
+        return Ok(0);
+    }
+    log("the run ended without undoing its faults");
+    let ended = reap(dir, provider, &|message| log(&message)).await;
+    match &ended {
+        Ok(left) => log(&format!("done; {left} left")),
+        Err(error) => log(&format!("failed: {error}")),
+    }
+    ended
+}
+
+/// Carries out the pending work in a killed run's undo log. Returns the number of tasks that could not be done.
+pub async fn reap(
+    dir: &Path,
+    provider: impl Fn(ProviderKind) -> Arc<dyn Provider>,
+    tell: &(dyn Fn(String) + Send + Sync),
+) -> Result<usize, UndoLogError> {
+    let began = Instant::now();
+    let undo_log = loop {
+        match UndoLog::open(dir) {
+            Err(UndoLogError::Busy(_)) if began.elapsed() < UNDO_LOG_LIMIT => {
+                sleep(Duration::from_millis(20)).await
+            }
+            opened => break opened?,
+        }
+    };
+    let deadline = Instant::now() + RETRY_LIMIT;
+    let holder = Holder::this_process(Role::Reaper, dir);
+    loop {
+        let clusters = undo_log.open_clusters();
+        let reaping = clusters.iter().map(|(kind, cluster)| {
+            let provider = provider(*kind);
+            let (undo_log, holder) = (&undo_log, &holder);
+            async move { reap_cluster(undo_log, &*provider, cluster, holder, tell).await }
+        });
+        let left: usize = join_all(reaping).await.into_iter().sum();
+        if left == 0 || Instant::now() >= deadline {
+            return Ok(left);
+        }
+        tell(format!("{left} left; next attempt in {}", Span(RETRY_PERIOD)));
+        sleep(RETRY_PERIOD).await;
+    }
+}
+
+/// Returns the number of tasks that could not be done.
+async fn reap_cluster(
+    undo_log: &UndoLog,
+    provider: &dyn Provider,
+    cluster: &str,
+    holder: &Holder,
+    tell: &(dyn Fn(String) + Send + Sync),
+) -> usize {
+    let _lock = match timeout(LOCK_LIMIT, lock(provider, cluster, holder)).await {
+        Ok(Ok(lock)) => lock,
+        // A run that has started since heals the cluster itself.
+        Ok(Err(error @ ClusterError::InUse { .. })) => {
+            tell(error.to_string());
+            return 1;
+        }
+        Ok(Err(error)) => {
+            tell(format!("{cluster} could not be locked: {error}"));
+            None
+        }
+        Err(_) => {
+            tell(format!("{cluster} could not be locked: no answer"));
+            None
+        }
+    };
+    let healed = heal_from_undo_log(undo_log, provider, cluster, true, tell).await;
+    healed.iter().for_each(|healed| tell(healed.to_string()));
+    healed.iter().filter(|healed| healed.outcome.is_err()).count()
+}
+
+/// A signal to the whole process group of the harness must not end the reaper as well. SIGKILL still does.
+fn ignore_signals() {
+    for kind in [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup(), SignalKind::quit()] {
+        // Once tokio handles a signal, its default action stays disabled for the life of the process.
+        if let Err(error) = signal(kind) {
+            tracing::warn!(%error, "a signal cannot be ignored");
+        }
+    }
+}
