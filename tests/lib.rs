@@ -11,5 +11,5 @@ use recoup::internal::Defaults;
 #[must_use]
 pub fn defaults() -> Defaults {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
-    Defaults { runs: here.parent().unwrap_or(here).join("recoup-runs"), built_in: true }
+    Defaults { runs: here.parent().unwrap_or(here).join("recoup-runs"), built_in: true, app: None }
 }

@@ -1,6 +1,7 @@
 //! Chaos experiments on a Kubernetes cluster, as tests of your own crate. docs/library.md is the guide.
 //!
 //! - [`test_suites`] makes a test of each experiment in a folder of suite files.
+//! - [`test_app`] puts your application under built-in experiments.
 //! - [`Cluster`] is for tests with assertions of their own: it has a [`kube::Client`], and injects the faults of an
 //!   [`Experiment`].
 //!
@@ -21,7 +22,7 @@ mod input;
 mod library;
 mod output;
 
-pub use library::{Cluster, Error, Experiment, Fault, Outcome, Reaper, test_suites};
+pub use library::{Cluster, Error, Experiment, Fault, Outcome, Reaper, test_app, test_suites};
 pub use recoup_clusters::cluster::{k8s_openapi, kube};
 pub use recoup_model::{
     faults::{self, Step},

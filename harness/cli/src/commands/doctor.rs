@@ -75,7 +75,9 @@ async fn find_certificates(args: &args::Doctor, by_kubeconfig: bool) -> Result<V
         let options = KubeconfigOptions { file: args.kubeconfig.clone(), context: args.context.clone() };
         return Ok(read_certificates(&options).await?);
     }
-    let source = read_cluster(args.adopt.as_ref(), &args.creation, ProviderKind::Kind, "ha").await?;
+    let source =
+        read_cluster(args.adopt.as_ref(), &args.creation, ProviderKind::Kind, args.creation.wanted("ha")?)
+            .await?;
     Ok(source.settings.certificates)
 }
 

@@ -63,8 +63,7 @@ mod tests {
 
     #[test]
     fn six_shards_have_every_experiment_once_and_the_longest_is_near_the_mean() {
-        let mut all: Vec<Plan> =
-            builtin().unwrap().iter().map(|plan| predict_from_defaults(plan).unwrap()).collect();
+        let mut all: Vec<Plan> = builtin().unwrap();
         all.retain(|plan| !plan.lacks_release());
         let shards: Vec<Vec<Plan>> =
             Shard { number: 1, of: 6 }.all().map(|shard| take(shard, all.clone()).unwrap()).collect();
@@ -74,7 +73,12 @@ mod tests {
             ids
         };
         assert_eq!(ids(&shards.concat()), ids(&all));
-        let time = |plans: &Vec<Plan>| plans.iter().map(expected_duration).sum::<Duration>();
+        let time = |plans: &Vec<Plan>| {
+            plans
+                .iter()
+                .map(|plan| expected_duration(&predict_from_defaults(plan).unwrap()))
+                .sum::<Duration>()
+        };
         let longest = shards.iter().map(time).max().unwrap();
         assert!(longest <= (time(&all) / 6).mul_f64(1.05), "{longest:?} of {:?}", time(&all));
     }

@@ -25,12 +25,14 @@ pub struct Defaults {
     /// The experiments are recoup's own. Then the quick set runs by default, an experiment may be skipped, the
     /// simulation stands in for a missing cluster, and a new cluster is deleted at the end.
     pub built_in: bool,
+    /// The file of the application.
+    pub app: Option<PathBuf>,
 }
 
 impl Defaults {
     /// For the tests of a user's crate, which cargo runs in its directory.
     pub(super) fn of_users() -> Defaults {
-        Defaults { runs: "recoup-runs".into(), built_in: false }
+        Defaults { runs: "recoup-runs".into(), built_in: false, app: None }
     }
 }
 
@@ -114,7 +116,8 @@ pub fn options(
         ..Consent::default()
     };
     let upgrade_to = read("RECOUP_UPGRADE_TO");
-    let app = read("RECOUP_APP").map(|file| user_file::application(Path::new(&file))).transpose()?;
+    let app = read("RECOUP_APP").map(PathBuf::from).or_else(|| defaults.app.clone());
+    let app = app.as_deref().map(user_file::application).transpose()?;
     let add_nodes = switch("RECOUP_ADD_NODES")? == Some(true);
     Ok(Options { settings, cluster, existing, consent, upgrade_to, app, add_nodes, ..Options::default() })
 }

@@ -20,4 +20,4 @@ pub use fault::Fault;
 pub use live::{Ended, Live};
 pub use outcome::{Outcome, explain};
 pub use reaper::{Reaper, reap_if_asked};
-pub use suites::{test_plans, test_suites};
+pub use suites::{test_app, test_plans, test_suites};

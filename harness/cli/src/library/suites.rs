@@ -14,7 +14,7 @@ use super::{Defaults, Ended, Live, environment, error::describe, reap_if_asked};
 use crate::{
     input::{
         baseline,
-        select::{load_files, require_suite_files},
+        select::{load_files, require_suite_files, select},
     },
     output::{tell, terminal::terminal},
 };
@@ -50,6 +50,24 @@ pub fn test_suites(dir: impl AsRef<Path>) -> ExitCode {
         Ok(plans)
     };
     test_plans(load, &Defaults::of_users())
+}
+
+/// Puts the application of a file under experiments, and runs each as a test. They are named as for `recoup run`, and
+/// none means the quick set. Everything else is as with [`test_suites`].
+///
+/// ```no_run
+/// fn main() -> std::process::ExitCode {
+///     recoup::test_app("tests/shop.yaml", &["etcd/leader-loss", "etcd/quorum-loss"])
+/// }
+/// ```
+pub fn test_app(file: impl AsRef<Path>, experiments: &[&str]) -> ExitCode {
+    let load = || {
+        let mut plans =
+            select(&Vec::from_iter(experiments.iter().map(ToString::to_string)), experiments.is_empty())?;
+        plans.sort_by(|a, b| a.profile.cmp(&b.profile));
+        Ok(plans)
+    };
+    test_plans(load, &Defaults { app: Some(file.as_ref().to_owned()), ..Defaults::of_users() })
 }
 
 /// Runs the plans that `load` returns as tests.

@@ -217,7 +217,7 @@ mod tests {
     fn the_time_limit_for_creating_services_is_not_their_shortest_duration() {
         let plans = builtin().unwrap();
         let plan = plans.iter().find(|plan| plan.id == "kube-proxy/many-services/one-endpoint").unwrap();
-        assert_eq!(durations(std::slice::from_ref(plan)), "2 min to 11 min");
+        assert_eq!(durations(&[plan.clone().into()]), "2 min to 11 min");
     }
 
     #[test]
@@ -228,7 +228,7 @@ mod tests {
             observe: Span::seconds(observe),
             ..Plan::default()
         };
-        assert_eq!(durations(&[seconds(10, 3, 60), seconds(20, 5, 100)]), "38 s to 3 min");
+        assert_eq!(durations(&[seconds(10, 3, 60).into(), seconds(20, 5, 100).into()]), "38 s to 3 min");
         let about = |s| about(Duration::from_secs(s));
         assert_eq!(about(95), "95 s");
         assert_eq!(about(240), "4 min");
