@@ -33,9 +33,11 @@ fn main() -> io::Result<()> {
     if host.contains("-linux-") && host.starts_with(&arch) {
         targets.insert(0, (&host, &[]));
     }
+    // Beside the folders of all build scripts, so that checks, lints and builds with other features share one agent.
+    let shared = out.ancestors().find(|folder| folder.ends_with("build")).unwrap_or(&out).join("recoup-node");
     let mut failures = Vec::new();
     for (target, flags) in targets {
-        match compile(&root, &out.join("target"), target, flags) {
+        match compile(&root, &shared, target, flags) {
             Ok(program) => {
                 fs::copy(program, out.join("recoup-node"))?;
                 return Ok(());
