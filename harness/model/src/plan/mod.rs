@@ -18,7 +18,7 @@ pub mod shard;
 
 pub use resolved::{EarlierTry, ResolvedPlan};
 
-use std::ops::Range;
+use std::{collections::BTreeMap, ops::Range};
 
 use serde::{Deserialize, Serialize};
 
