@@ -1,6 +1,8 @@
-//! The errors of the async API.
+//! The errors of the async API, and the outcomes that are errors.
 
-use std::fmt;
+use std::{fmt, time::Duration};
+
+use recoup_model::result::{Measure, Verdict};
 
 use super::Outcome;
 use crate::output::with_program;
@@ -45,6 +47,37 @@ impl Error {
     /// The thread of the cluster does not answer.
     pub(super) fn ended() -> Error {
         Error::Run("recoup's thread has panicked; the run's reaper undoes its faults".to_owned())
+    }
+}
+
+impl Outcome {
+    /// Returns itself if the verdict is Pass.
+    ///
+    /// # Errors
+    /// [`Error::NotPassed`] otherwise.
+    pub fn passed(self) -> Result<Outcome, Error> {
+        if self.verdict() == Verdict::Pass { Ok(self) } else { Err(Error::NotPassed(self)) }
+    }
+
+    /// The time until the milestone of that name. [`Outcome::result`] has its bounds.
+    ///
+    /// # Errors
+    /// [`Error::NotMeasured`] if there is no such milestone, if it was not reached or not seen, or if the experiment or
+    /// the milestone is inconclusive.
+    pub fn milestone(&self, name: &str) -> Result<Duration, Error> {
+        let all = &self.result.milestones;
+        let why = match all.iter().find(|one| one.milestone.name == name) {
+            None => {
+                let names: Vec<&str> = all.iter().map(|one| one.milestone.name.as_str()).collect();
+                format!("the experiment's milestones are {names:?}")
+            }
+            Some(one) if [self.verdict(), one.verdict].contains(&Verdict::Inconclusive) => self.to_string(),
+            Some(one) => match one.measure {
+                Measure::Measured { value, .. } => return Ok(value.0),
+                other => format!("{other}: {}", one.detail),
+            },
+        };
+        Err(Error::NotMeasured { name: name.to_owned(), why })
     }
 }
 

@@ -3,13 +3,10 @@
 use std::{
     fmt,
     path::{Path, PathBuf},
-    time::Duration,
 };
 
-use recoup_model::result::{ExperimentResult, Measure, Verdict};
+use recoup_model::result::{ExperimentResult, Verdict};
 use recoup_report::printable;
-
-use super::Error;
 
 /// The verdict and the measurements of an experiment. Its `Display` shows all of them.
 #[derive(Clone, Debug)]
@@ -23,35 +20,6 @@ impl Outcome {
     /// The verdict on the budgets, assertions, invariants and bystanders.
     pub fn verdict(&self) -> Verdict {
         self.result.verdict
-    }
-
-    /// Returns itself if the verdict is Pass.
-    ///
-    /// # Errors
-    /// [`Error::NotPassed`] otherwise.
-    pub fn passed(self) -> Result<Outcome, Error> {
-        if self.verdict() == Verdict::Pass { Ok(self) } else { Err(Error::NotPassed(self)) }
-    }
-
-    /// The time until the milestone of that name. [`Outcome::result`] has its bounds.
-    ///
-    /// # Errors
-    /// [`Error::NotMeasured`] if there is no such milestone, if it was not reached or not seen, or if the experiment or
-    /// the milestone is inconclusive.
-    pub fn milestone(&self, name: &str) -> Result<Duration, Error> {
-        let all = &self.result.milestones;
-        let why = match all.iter().find(|one| one.milestone.name == name) {
-            None => {
-                let names: Vec<&str> = all.iter().map(|one| one.milestone.name.as_str()).collect();
-                format!("the experiment's milestones are {names:?}")
-            }
-            Some(one) if [self.verdict(), one.verdict].contains(&Verdict::Inconclusive) => self.to_string(),
-            Some(one) => match one.measure {
-                Measure::Measured { value, .. } => return Ok(value.0),
-                other => format!("{other}: {}", one.detail),
-            },
-        };
-        Err(Error::NotMeasured { name: name.to_owned(), why })
     }
 
     /// Everything that `results.json` has about the experiment.
