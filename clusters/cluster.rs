@@ -23,7 +23,8 @@ use recoup_model::{
     suite::WorkloadSpec,
 };
 
-use crate::{ClusterError, Nodes, Objects, application::Application};
+use crate::{ClusterError, Nodes, Objects, application::Application, driver::Drivers};
+
 pub use k8s_openapi;
 pub use kube;
 pub(crate) use recoup_node::LOAD_NAMESPACE;
@@ -223,9 +224,9 @@ pub trait Cluster: Observer + Nodes + Objects {
         Ok(false)
     }
 
-    /// Asks the driver of the cluster's vendor; see [`crate::driver::operate`].
+    /// Asks the driver of the cluster's vendor, if its provider allows that one.
     async fn operate(&self, action: &DriverAction) -> Result<ActionReport, ClusterError> {
-        crate::driver::operate(action).await
+        Drivers::default().operate(action).await
     }
 
     /// Creates what a request load needs in a namespace of its own, and opens its connections.

@@ -34,20 +34,8 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(30);
 const KEPT_LINES: usize = 10;
 
 /// The drivers that the user allows; by default, none. Clones share them.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Drivers(Arc<Mutex<Consent>>);
-
-impl Default for Drivers {
-    fn default() -> Drivers {
-        static CONSENT: std::sync::LazyLock<Arc<Mutex<Consent>>> = std::sync::LazyLock::new(Arc::default);
-        Drivers(Arc::clone(&CONSENT))
-    }
-}
-
-/// [`Drivers::operate`] with the drivers of this process.
-pub async fn operate(action: &DriverAction) -> Result<ActionReport, ClusterError> {
-    Drivers::default().operate(action).await
-}
 
 /// Drivers by their real paths.
 #[derive(Debug, Default)]

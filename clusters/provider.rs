@@ -11,6 +11,7 @@ use recoup_model::cluster::topology::ProviderKind;
 
 use crate::{
     Cluster, ClusterError, Nodes, Objects, Profile,
+    driver::Drivers,
     ownership::{ClusterLock, Holder, NotedUndo},
 };
 
@@ -137,6 +138,11 @@ pub struct ListedCluster {
 pub trait Provider: Send + Sync {
     /// Which provider this is.
     fn kind(&self) -> ProviderKind;
+
+    /// The drivers that may run for its clusters.
+    fn drivers(&self) -> Drivers {
+        Drivers::default()
+    }
 
     /// Checks that it can create clusters here and now. For kind: Docker answers, `kind` runs, there is a node image.
     ///

@@ -12,7 +12,7 @@ use crate::{
 /// Creates a provider. Call this within the runtime that will use it.
 pub fn provider(kind: ProviderKind) -> Arc<dyn Provider> {
     match kind {
-        ProviderKind::Kind => Arc::new(KindProvider),
+        ProviderKind::Kind => Arc::new(KindProvider::default()),
         // Without a kubeconfig: that is enough to undo provider operations.
         ProviderKind::Existing => Arc::new(ExistingProvider::default()),
         ProviderKind::Sim => Arc::new(SimProvider::default()),
@@ -90,7 +90,7 @@ pub async fn select_provider(
         let why = "a simulated cluster was requested".into();
         return Ok(SelectedProvider { kind: ProviderKind::Sim, why, fell_back: false });
     }
-    let usable = KindProvider.usable(wanted).await;
+    let usable = KindProvider::default().usable(wanted).await;
     // An existing cluster is always a real one.
     if option == ClusterOption::Auto && !wanted.adopt {
         return select_automatically(usable, is_ci::cached());

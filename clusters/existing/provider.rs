@@ -24,6 +24,7 @@ use super::{
 use crate::{
     Cluster, ClusterError, ClusterLock, ClusterRequest, Discarded, Holder, ListedCluster, Nodes, NotedUndo,
     Objects, Progress, Provider,
+    driver::Drivers,
     kubernetes::{
         client::{
             api::{REQUEST_TIMEOUT, Server},
@@ -56,6 +57,7 @@ pub struct ExistingProvider {
     kubeconfig: KubeconfigOptions,
     image: Option<String>,
     node_agent: bool,
+    drivers: Drivers,
     /// Set once the agents are started.
     agents: Arc<Mutex<Option<Arc<AgentHosts>>>>,
     /// The agents for undos, or why there are none; set by the first lookup.
@@ -69,7 +71,13 @@ impl ExistingProvider {
     /// The cluster of a context. `image` is the workload's, which the cluster's nodes can pull; without one there is no
     /// workload. `node_agent` puts a privileged agent on every node, which needs that image.
     pub fn new(kubeconfig: KubeconfigOptions, image: Option<String>, node_agent: bool) -> ExistingProvider {
-        ExistingProvider { kubeconfig, image, node_agent, agents: Arc::default(), left: Arc::default() }
+        ExistingProvider { kubeconfig, image, node_agent, ..ExistingProvider::default() }
+    }
+
+    /// Lets these drivers run.
+    #[must_use]
+    pub fn with_drivers(self, drivers: Drivers) -> ExistingProvider {
+        ExistingProvider { drivers, ..self }
     }
 
     /// The agents on the cluster's usable nodes; starts them at the first call. None if agents
@@ -235,6 +243,10 @@ async fn read_leases(lb: &Server, configuration: &mut Configuration) {
 
 #[async_trait]
 impl Provider for ExistingProvider {
+    fn drivers(&self) -> Drivers {
+        self.drivers.clone()
+    }
+
     fn kind(&self) -> ProviderKind {
         ProviderKind::Existing
     }
@@ -256,6 +268,7 @@ impl Provider for ExistingProvider {
     ) -> Result<(Arc<dyn Cluster>, bool), ClusterError> {
         let mut cluster = self.connect(progress).await?;
         let objects = ObjectApi::new(&cluster.api.lb).with_kubeconfig(self.kubeconfig.clone());
+        cluster.drivers = self.drivers();
         cluster.objects = objects.patching_as(wanted.field_manager).into();
         check_alarms(&cluster.members).await?;
         let (ingress, unused) =

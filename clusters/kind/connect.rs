@@ -321,6 +321,7 @@ pub async fn connect(
         placed: RwLock::new(None),
         running: RwLock::default(),
         objects: Default::default(),
+        drivers: Default::default(),
         noted: Default::default(),
         schedule_pod: RwLock::default(),
     })

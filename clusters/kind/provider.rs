@@ -28,6 +28,7 @@ use super::{
 use crate::{
     Cluster, ClusterError, ClusterLock, ClusterRequest, Discarded, Holder, ListedCluster, Nodes, NotedUndo,
     Progress, Provider,
+    driver::Drivers,
     kubernetes::objects::{
         api::ObjectApi,
         diagnosis::check_alarms,
@@ -37,8 +38,11 @@ use crate::{
 };
 
 /// kind clusters, through the `kind` command and its Docker engine.
-#[derive(Clone, Copy, Debug)]
-pub struct KindProvider;
+#[derive(Clone, Debug, Default)]
+pub struct KindProvider {
+    /// See [`Provider::drivers`].
+    pub drivers: Drivers,
+}
 
 /// The administrator of the cluster of that name.
 struct Administrator(String);
@@ -65,6 +69,10 @@ enum Existing {
 
 #[async_trait]
 impl Provider for KindProvider {
+    fn drivers(&self) -> Drivers {
+        self.drivers.clone()
+    }
+
     fn kind(&self) -> ProviderKind {
         ProviderKind::Kind
     }
@@ -139,6 +147,7 @@ impl Provider for KindProvider {
         let profile = if wanted.adopt { "" } else { &*wanted.profile.name };
         let class = wanted.ingress_class.as_deref();
         let mut cluster = connect::connect(docker, &wanted.name, profile, &image, &version, class).await?;
+        cluster.drivers = self.drivers();
         cluster.objects = ObjectApi::new(&cluster.api.lb)
             .with_kubeconfig(Administrator(wanted.name.clone()))
             .patching_as(wanted.field_manager)

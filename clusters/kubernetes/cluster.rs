@@ -5,7 +5,7 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 use async_trait::async_trait;
 use recoup_model::{
     action::{ActionReport, Capability, NodeAction},
-    actions::{ApiAction, ApiReport},
+    actions::{ApiAction, ApiReport, DriverAction},
     cluster::{
         application::Scope,
         configuration::Configuration,
@@ -28,8 +28,10 @@ use super::{
     },
     etcd::list_members,
     load::requests::ApiLoad,
-    objects::api::{ObjectApi, refusal},
-    objects::states::running_containers,
+    objects::{
+        api::{ObjectApi, refusal},
+        states::running_containers,
+    },
     observe::{watch, writes},
     state::KubernetesCluster,
 };
@@ -89,6 +91,10 @@ impl Observer for KubernetesCluster {
 
 #[async_trait]
 impl Cluster for KubernetesCluster {
+    async fn operate(&self, action: &DriverAction) -> Result<ActionReport, ClusterError> {
+        self.drivers.operate(action).await
+    }
+
     fn capabilities(&self) -> &[Capability] {
         &self.capabilities
     }

@@ -66,6 +66,7 @@ pub fn cluster(api: &str, own: bool) -> KubernetesCluster {
         placed: RwLock::new(None),
         running: RwLock::default(),
         objects: Default::default(),
+        drivers: Default::default(),
         noted: Default::default(),
         schedule_pod: RwLock::default(),
     }

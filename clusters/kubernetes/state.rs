@@ -35,7 +35,7 @@ use super::{
         manifests::{Image, NAMESPACE, PORT},
     },
 };
-use crate::ClusterError;
+use crate::{ClusterError, driver::Drivers};
 
 /// The workload as the last fixture left it.
 pub struct DeployedWorkload {
@@ -54,6 +54,8 @@ pub struct KubernetesCluster {
     pub hosts: Option<Arc<dyn Hosts>>,
     /// recoup created the cluster. In other clusters, only recoup's own objects are ever deleted.
     pub own: bool,
+    /// Those of its provider.
+    pub drivers: Drivers,
     /// Found by trial.
     pub capabilities: Vec<Capability>,
     pub fingerprint: Fingerprint,
@@ -95,6 +97,7 @@ impl KubernetesCluster {
         Ok(KubernetesCluster {
             hosts: None,
             own: false,
+            drivers: Drivers::default(),
             capabilities: Vec::new(),
             configuration: Configuration::documented(parse_minor(&fingerprint.kubernetes), planes),
             fingerprint,

@@ -82,7 +82,7 @@ fn wanted() -> ClusterRequest {
 
 /// Obtains the cluster, and prints the progress.
 async fn obtain() {
-    let obtained = KindProvider.obtain(&wanted(), &|message| println!("{message}")).await;
+    let obtained = KindProvider::default().obtain(&wanted(), &|message| println!("{message}")).await;
     println!("{}", obtained.map(drop).expect_err("nothing can be created"));
 }
 
@@ -118,7 +118,7 @@ async fn what_the_machine_has_too_little_of_is_reported_before_a_cluster_is_crea
 #[tokio::test]
 async fn an_adopted_cluster_is_usable_although_a_node_is_down() {
     if env::var_os("LAB").is_some() {
-        let usable = KindProvider.usable(&ClusterRequest { adopt: true, ..wanted() }).await;
+        let usable = KindProvider::default().usable(&ClusterRequest { adopt: true, ..wanted() }).await;
         return println!("usable: {usable:?}");
     }
     let test = "an_adopted_cluster_is_usable_although_a_node_is_down";

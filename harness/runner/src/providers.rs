@@ -10,6 +10,8 @@ use recoup_clusters::{
     Provider,
     driver::Drivers,
     existing::{ExistingProvider, KubeconfigOptions},
+    kind::KindProvider,
+    sim::SimProvider,
 };
 use recoup_engine::{EngineError, reaper, runtime};
 use recoup_model::cluster::topology::ProviderKind;
@@ -35,11 +37,14 @@ impl Existing {
 }
 
 /// Creates a provider. Connections belong to a runtime, so call this in the one that uses it.
-pub fn provider(kind: ProviderKind, existing: &Existing, _drivers: &Drivers) -> Arc<dyn Provider> {
+pub fn provider(kind: ProviderKind, existing: &Existing, drivers: &Drivers) -> Arc<dyn Provider> {
     let Existing { kubeconfig, image, node_agent } = existing.clone();
     match kind {
-        ProviderKind::Existing => Arc::new(ExistingProvider::new(kubeconfig, image, node_agent)),
-        kind => recoup_clusters::select::provider(kind),
+        ProviderKind::Existing => {
+            Arc::new(ExistingProvider::new(kubeconfig, image, node_agent).with_drivers(drivers.clone()))
+        }
+        ProviderKind::Kind => Arc::new(KindProvider { drivers: drivers.clone() }),
+        ProviderKind::Sim => Arc::new(SimProvider::default()),
     }
 }
 

@@ -102,7 +102,7 @@ pub fn run(name: &str, args: &args::Accuracy, busy: bool, rows: &mut Rows) -> Re
 }
 
 async fn cluster(name: &str) -> Result<Arc<dyn Cluster>> {
-    let provider = KindProvider;
+    let provider = KindProvider::default();
     // Never create a cluster here: an unknown name is probably a typo.
     let listed = provider.list().await?.into_iter().find(|listed| listed.name == name);
     let profile = listed.and_then(|listed| listed.profile).with_context(|| {

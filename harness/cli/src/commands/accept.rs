@@ -17,12 +17,12 @@ use recoup_model::{
     result::{RunResult, Verdict},
     suite::yaml::SuiteError,
 };
-use recoup_report::{answers_terminal, html_with_answers, json, junit, readme};
+use recoup_report::{Redactor, answers_terminal, html_with_answers, json, junit, readme};
 
 use super::launch;
 use crate::{
     args,
-    commands::{redact::Redactor, run::run_plans},
+    commands::run::run_plans,
     exit::{CliError, Exit},
     input::{select::load_files, user_file},
     output::{print, terminal::terminal},

@@ -142,6 +142,7 @@ mod tests {
         let mut options = of_run(&[]);
         options.consent.named_drivers = true;
         options.prepare(plans()).unwrap();
+        assert!(of_run(&[]).prepare(plans()).is_err(), "another run has no such consent");
         let command = options.settings.reaper.unwrap()(Path::new("run"));
         let parsed = args::Cli::parse_from(std::iter::once(command.get_program()).chain(command.get_args()));
         let args::Command::Reap(reap) = parsed.command else { panic!("{parsed:?}") };

@@ -18,7 +18,6 @@ mod observe;
 mod permissions;
 mod plan;
 mod reap;
-mod redact;
 mod report;
 mod run;
 mod shell;

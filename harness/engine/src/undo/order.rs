@@ -7,7 +7,7 @@ use std::{
 };
 
 use futures::future::join_all;
-use recoup_clusters::{ClusterError, Nodes, Objects, Provider, driver};
+use recoup_clusters::{ClusterError, Nodes, Objects, Provider};
 use recoup_model::actions::{Action, ApiAction, DriverCommand};
 use tokio::{
     sync::OnceCell,
@@ -200,7 +200,7 @@ impl Access<'_> {
                     .await?
                     .changed)
             }
-            Action::Driver(action) => Ok(driver::operate(action).await?.changed),
+            Action::Driver(action) => Ok(provider.drivers().operate(action).await?.changed),
         }
     }
 }

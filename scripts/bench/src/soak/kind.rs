@@ -116,7 +116,7 @@ fn ms(value: Option<u64>) -> String {
 
 /// Connects to an existing cluster. A soak never creates or replaces one.
 async fn connect(name: &str) -> Result<(KindProvider, Arc<dyn Cluster>)> {
-    let provider = KindProvider;
+    let provider = KindProvider::default();
     let listed = provider.list().await?;
     let one = listed
         .into_iter()
