@@ -6,7 +6,7 @@ use clap::Parser;
 use super::{
     accuracy,
     args::{Accuracy, Delay, Http, Load, Mesh, Overhead},
-    delay, http, mesh, open_loop, overhead, peers, serve, soak,
+    baseline, delay, http, mesh, open_loop, overhead, peers, serve, soak,
 };
 
 /// Measures recoup itself.
@@ -17,6 +17,8 @@ pub enum Bench {
     Accuracy(Accuracy),
     /// Measure the CPU time and memory of the harness at different probe rates.
     Overhead(Overhead),
+    /// Measure the CPU time that the probes of a baseline add to a kind cluster at rest, recoup included.
+    Baseline(baseline::Args),
     /// Measure what a suite's HTTP streams cost, and compare their outages with a stopwatch in the server.
     Http(Http),
     /// Measure the cost per node of the `mesh` probe, with different numbers of simulated nodes.
@@ -53,13 +55,19 @@ impl Bench {
             !cfg!(debug_assertions)
                 || matches!(
                     self,
-                    Bench::Soak(_) | Bench::Peers(_) | Bench::Mesh(_) | Bench::Http(_) | Bench::Serve { .. }
+                    Bench::Soak(_)
+                        | Bench::Baseline(_)
+                        | Bench::Peers(_)
+                        | Bench::Mesh(_)
+                        | Bench::Http(_)
+                        | Bench::Serve { .. }
                 ),
             "a debug build gives misleading results: use `cargo recoup-bench`"
         );
         match self {
             Bench::Accuracy(args) => accuracy::run(args),
             Bench::Overhead(args) => overhead::run(args),
+            Bench::Baseline(args) => baseline::run(args),
             Bench::Http(args) => http::run(args),
             Bench::Mesh(args) => mesh::run(args),
             Bench::Delay(args) => delay::run(args),

@@ -6,6 +6,7 @@
 
 mod accuracy;
 mod args;
+mod baseline;
 mod cell;
 mod cluster;
 mod command;

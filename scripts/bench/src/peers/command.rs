@@ -44,6 +44,9 @@ pub struct Args {
     /// That of PowerfulSeal [default: it is left out].
     #[arg(long)]
     pub(super) powerfulseal: Option<PathBuf>,
+    /// Compare only the outages and the cost of recoup and Chaos Toolkit at the same period.
+    #[arg(long)]
+    only_cost: bool,
     /// Output directory for peers.md, peers.json, and the output of every run.
     #[arg(long, default_value = "target/bench")]
     out: PathBuf,
@@ -92,9 +95,11 @@ pub fn run(args: &Args) -> Result<()> {
     let dir = tempfile::Builder::new().prefix("peers-").tempdir_in(path::absolute(&args.out)?)?.keep();
     let shop = Shop::deploy(&args.cluster, secret.path())?;
     let bench = Bench { args, gate: Gate::open(&runtime, shop.address()?)?, shop, dir };
-    let verdicts = bench.verdicts()?;
-    let tools = [Tool::Recoup, Tool::ChaosToolkit(Some(1.0)), Tool::ChaosToolkit(Some(0.1))];
-    let noticed: Vec<Noticed> = tools.into_iter().map(|tool| bench.noticed(tool)).collect::<Result<_>>()?;
+    let verdicts = if args.only_cost { Vec::new() } else { bench.verdicts()? };
+    let slower = (!args.only_cost).then_some(Tool::ChaosToolkit(Some(1.0)));
+    let tools = [Some(Tool::Recoup), slower, Some(Tool::ChaosToolkit(Some(0.1)))];
+    let noticed: Vec<Noticed> =
+        tools.into_iter().flatten().map(|tool| bench.noticed(tool)).collect::<Result<_>>()?;
     let json = serde_json::json!({ "machine": machine, "verdicts": verdicts, "lengthsMs": LENGTHS, "noticed": noticed });
     write(&args.out, "peers", &markdown(&machine, &verdicts, &noticed)?, &format!("{json:#}"))?;
     let is_right = |one: &Verdict| one.outcome.verdict == if one.is_broken { "fail" } else { "pass" };

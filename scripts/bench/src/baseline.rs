@@ -1,0 +1,124 @@
+//! `baseline`: the CPU time that probing adds to a machine with a kind cluster at rest, for any version of recoup.
+
+use std::{
+    fmt::Write as _,
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+    thread,
+    time::Duration,
+};
+
+use anyhow::{Context as _, Result, bail};
+use recoup_clusters::kind::processors::total;
+use recoup_engine::reader::Records;
+use recoup_model::{
+    record::{
+        event::{Event, Phase},
+        processors::Processors,
+    },
+    time::Offset,
+};
+use serde::Serialize;
+
+use crate::{machine::Machine, table::write};
+
+/// The machine is measured for this long before a run, and after it: a multiple of the kubelets' period of 10 s.
+const REST: Duration = Duration::from_secs(20);
+/// The cluster is at rest this long after a run.
+const SETTLE: Duration = Duration::from_secs(5);
+/// A reading that is due at the end of the baseline is recorded within this time.
+const LATE: Duration = Duration::from_millis(500);
+
+/// Arguments of `baseline`.
+#[derive(clap::Args, Clone, Debug)]
+pub struct Args {
+    /// The programs to compare. Each uses the cluster that an earlier `recoup run` has kept; nothing else may run.
+    #[arg(required = true)]
+    recoup: Vec<PathBuf>,
+    /// The id or the file of one experiment [default: a cordon after a baseline of 30 s].
+    #[arg(long)]
+    experiment: Option<PathBuf>,
+    /// Output directory for baseline.md and baseline.json.
+    #[arg(long, default_value = "target/bench")]
+    out: PathBuf,
+}
+
+/// Busy cores of the whole machine, and of recoup's process.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Row<'a> {
+    recoup: &'a Path,
+    at_rest: f64,
+    probed: f64,
+    own: f64,
+}
+
+/// Measures each program, and writes the table.
+///
+/// # Errors
+/// If a run has no baseline with readings of the machine.
+pub fn run(args: &Args) -> Result<()> {
+    let machine = Machine::read();
+    let mut text = format!("# Cost of a baseline\n\n{}. In cores:\n\n", machine.describe());
+    text += "| program | at rest | in the baseline | added | by recoup's process |\n| --- | ---: | ---: | ---: | ---: |\n";
+    let (mut before, mut rows) = (at_rest()?, Vec::new());
+    for recoup in &args.recoup {
+        let [probed, own] = measure(recoup, args).with_context(|| recoup.display().to_string())?;
+        thread::sleep(SETTLE);
+        let after = at_rest()?;
+        let at_rest = after.midpoint(std::mem::replace(&mut before, after));
+        let (name, added) = (recoup.display(), probed - at_rest);
+        writeln!(text, "| {name} | {at_rest:.2} | {probed:.2} | {added:.2} | {own:.3} |")?;
+        rows.push(Row { recoup, at_rest, probed, own });
+    }
+    let json = serde_json::json!({ "machine": machine, "rows": rows });
+    write(&args.out, "baseline", &text, &format!("{json:#}"))
+}
+
+fn cores(from_ms: u64, to_ms: u64, time: Duration) -> f64 {
+    Duration::from_millis(to_ms.saturating_sub(from_ms)).div_duration_f64(time)
+}
+
+fn at_rest() -> Result<f64> {
+    let busy = || total().map(|all| all.busy_ms).context("the machine's CPU use can be read on Linux only");
+    let before = busy()?;
+    thread::sleep(REST);
+    Ok(cores(before, busy()?, REST))
+}
+
+/// The busy cores of the machine and of recoup in a baseline. The verdict does not matter.
+fn measure(recoup: &Path, args: &Args) -> Result<[f64; 2]> {
+    // It is kept, because `recoup heal` needs the undo log of a run that ends badly.
+    fs::create_dir_all(&args.out).with_context(|| args.out.display().to_string())?;
+    let dir = tempfile::Builder::new().prefix("baseline-").tempdir_in(&args.out)?.keep();
+    let (cordon, runs) = (dir.join("cordon.yaml"), dir.join("runs"));
+    fs::write(&cordon, include_str!("baseline.yaml"))?;
+    let experiment = args.experiment.as_ref().unwrap_or(&cordon);
+    let options = ["run", "--cluster", "kind", "--retries", "0", "--runs"];
+    let status = Command::new(recoup).args(options).arg(&runs).arg(experiment).status()?;
+    let run =
+        fs::read_dir(runs).into_iter().flatten().flatten().map(|entry| entry.path()).find(|one| one.is_dir());
+    let readings = readings(&run.with_context(|| format!("it has left no record ({status})"))?)?;
+    let [(from, first), .., (to, last)] = readings[..] else {
+        bail!("its baseline lacks two readings of the machine, which come every 5 s ({status})");
+    };
+    let time = to.since(from);
+    Ok([cores(first.busy_ms, last.busy_ms, time), cores(first.harness_ms, last.harness_ms, time)])
+}
+
+/// The readings of the machine from the start of the probes to the first fault.
+fn readings(run: &Path) -> Result<Vec<(Offset, Processors)>> {
+    let (mut all, mut end) = (Vec::new(), Offset(u64::MAX));
+    for record in Records::open(run)? {
+        let record = record?;
+        match record.event {
+            Event::Processors(reading) if record.at <= end => all.push((record.at, reading)),
+            Event::PhaseStarted { phase: Phase::Fault | Phase::Cleanup } => {
+                end = end.min(record.at.plus(LATE))
+            }
+            _ => {}
+        }
+    }
+    Ok(all)
+}
