@@ -97,17 +97,11 @@ pub async fn run(context: &Context, plan: &Plan) -> Result<ExperimentResult, Eng
     recorder.begin_experiment();
     let control_planes = cluster.fingerprint().with_role(NodeRole::ControlPlane).count();
     let mut plan = plan.for_control_planes(control_planes);
-    // Nodes and probes share the machine: on two processors, three control planes at the full rate leave nothing idle.
-    if cluster.fingerprint().provider.shares_machine()
-        && (cluster.fingerprint().cpus as usize) < control_planes
-    {
-        plan.probes = plan.probes.halved();
-    }
     let unrouted = ready.as_ref().map(|(fixture, _)| fixture.unrouted.clone()).unwrap_or_default();
-    plan.streams = plan.probes.streams(&cluster.fingerprint().nodes, &unrouted);
+    let processors = cluster.fingerprint().provider.shares_machine().then_some(cluster.fingerprint().cpus);
+    plan.resolve_probes(&cluster.fingerprint().nodes, &unrouted, processors);
     plan.streams.retain(|stream| cluster.observes(&stream.observation));
     plan.streams.extend(streams::streams(&plan.declared, &cluster.fingerprint().nodes, &unrouted));
-    plan.baseline = plan.probes.baseline(plan.baseline, &cluster.fingerprint().nodes);
     plan.predictions = predict(&plan, &configuration);
     plan.grace = audit::grace(&configuration);
     plan.lacks.clone_from(&configuration.lacks);

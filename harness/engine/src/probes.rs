@@ -1,8 +1,14 @@
-//! Runs every stream's probes on a fixed schedule and records their answers.
+//! Runs every stream's probes on its schedule and records their answers.
+
+mod schedule;
+mod stalls;
 
 use std::{
     collections::HashMap,
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
@@ -15,17 +21,17 @@ use recoup_model::{
 };
 use tokio::{
     task::JoinSet,
-    time::{Instant, sleep_until, timeout},
+    time::{Instant, timeout},
 };
 
+use self::{
+    schedule::{Alarm, Schedule},
+    stalls::StallWatch,
+};
 use crate::{recorder::Recorder, sync::lock};
 
 /// An attempt that exceeds its timeout by this much is stopped.
 const GRACE: Duration = Duration::from_millis(250);
-
-/// Time between two checks that this process itself is running, and the delay that counts as a stall: half of the shortest
-/// useful period of a probe.
-const BEAT: Duration = Duration::from_millis(5);
 
 /// The last good answer of each stream, by its name. Targets are chosen from them while the API is down.
 #[derive(Clone, Default)]
@@ -59,40 +65,25 @@ pub fn start(
     latest: Latest,
 ) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
-    let begin = Instant::now();
+    let stalls = Arc::<StallWatch>::default();
     // A simulated clock stops while this process does.
     if !observer.fingerprint().provider.simulated() {
-        tasks.spawn(watch_stalls(recorder.clone()));
+        tasks.spawn(Arc::clone(&stalls).run(recorder.clone()));
     }
-    for (index, stream) in (0_u32..).zip(streams) {
+    for ((index, stream), schedule) in (0_u32..).zip(streams).zip(Schedule::of_all(streams)) {
         let probe = Arc::new(Probe {
             index,
             stream: stream.clone(),
             observer: Arc::clone(observer),
             recorder: recorder.clone(),
             latest: latest.clone(),
+            alarm: schedule.alarm.clone(),
+            stalls: Arc::clone(&stalls),
+            is_blind: AtomicBool::new(false),
         });
-        tasks.spawn(probe.run(begin + phase(index, stream.rate.period.0)));
+        tasks.spawn(probe.run(schedule));
     }
     tasks
-}
-
-/// Records when this process was not running, so that answers could not be read.
-async fn watch_stalls(recorder: Recorder) {
-    let clock = recorder.clock();
-    loop {
-        let due = Instant::now() + BEAT;
-        sleep_until(due).await;
-        if due.elapsed() > BEAT {
-            let to = clock.now();
-            recorder.record(Event::Stalled { from: clock.offset(due), to });
-        }
-    }
-}
-
-/// A stream's offset within its period. Multiples of the golden ratio, modulo 1, spread any number of streams evenly.
-fn phase(index: u32, period: Duration) -> Duration {
-    period.mul_f64((f64::from(index) * 0.618_033_988_75).fract())
 }
 
 struct Probe {
@@ -101,20 +92,23 @@ struct Probe {
     observer: Arc<dyn Observer>,
     recorder: Recorder,
     latest: Latest,
+    alarm: Alarm,
+    stalls: Arc<StallWatch>,
+    /// The last attempt that has ended did not get as far as its target.
+    is_blind: AtomicBool,
 }
 
 impl Probe {
     /// Attempts start on time, even if earlier ones have not ended. Only a long operation on one object waits until the
     /// last one has ended.
-    async fn run(self: Arc<Self>, mut due: Instant) {
+    async fn run(self: Arc<Self>, mut schedule: Schedule) {
         let mut under_way = JoinSet::new();
         for number in 0.. {
-            sleep_until(due).await;
+            let due = schedule.next().await;
             let attempt = Arc::clone(&self).attempt(number, due);
-            due += self.stream.rate.period.0;
             if self.stream.observation.is_sequential() {
                 attempt.await;
-                due = due.max(Instant::now());
+                schedule.skip_missed();
             } else {
                 while under_way.try_join_next().is_some() {}
                 under_way.spawn(attempt);
@@ -124,6 +118,7 @@ impl Probe {
 
     async fn attempt(self: Arc<Self>, number: u64, due: Instant) {
         let clock = self.recorder.clock();
+        let _watched = self.stalls.begin_attempt();
         let sent = clock.now();
         let limit = self.stream.rate.timeout.0;
         let attempt = Attempt { number, timeout: limit };
@@ -137,6 +132,13 @@ impl Probe {
             self.recorder.record(Event::Resent { stream: self.index });
         }
         let answer = answer.unwrap_or_else(|_| Err(Failure::new(FailureClass::Timeout, "no answer in time")));
+        let is_lost = answer.as_ref().is_err_and(|failure| failure.class == FailureClass::Observer);
+        self.is_blind.store(is_lost, Relaxed);
+        // A lost attempt counts too: it must not be a large share of a slow stream's few.
+        if (answer.is_err() || done.since(sent) > self.stream.rate.patience()) && !self.stream.reads_metrics()
+        {
+            self.alarm.raise();
+        }
         let record = |observed, failure| {
             let sample = Sample { stream: self.index, due, sent, done, observed, failure };
             self.recorder.record(Event::Sample(sample));
@@ -165,7 +167,10 @@ impl Drop for CutOff<'_> {
         if done.since(self.sent) < rate.patience() {
             return;
         }
-        let failure = Some(Failure::new(FailureClass::Timeout, "no answer yet when observation ended"));
+        // It most likely hangs where the one before did. An operation has run for too long to tell.
+        let is_lost = probe.is_blind.load(Relaxed) && !probe.stream.observation.is_sequential();
+        let class = if is_lost { FailureClass::Observer } else { FailureClass::Timeout };
+        let failure = Some(Failure::new(class, "no answer yet when observation ended"));
         let sample =
             Sample { stream: probe.index, due: self.due, sent: self.sent, done, observed: None, failure };
         probe.recorder.record(Event::Sample(sample));
@@ -174,27 +179,55 @@ impl Drop for CutOff<'_> {
 
 #[cfg(test)]
 mod tests {
+    use recoup_model::{
+        cluster::{observation::Observation, topology::Fingerprint},
+        probes::Rate,
+        time::Span,
+    };
+    use serde_json::json;
+    use tokio::time::sleep;
+
     use super::*;
     use crate::recorder::Clock;
 
-    #[tokio::test]
-    async fn a_stall_of_this_process_is_recorded() {
-        let dir = tempfile::tempdir().unwrap();
-        let recorder =
-            Recorder::create(&dir.path().join("events.jsonl"), Clock::start(), Arc::new(|_| {})).unwrap();
-        recorder.begin_experiment();
-        let beating = tokio::spawn(watch_stalls(recorder.clone()));
-        tokio::time::sleep(BEAT * 4).await;
-        let from = recorder.clock().now();
-        std::thread::sleep(Duration::from_millis(200));
-        let to = recorder.clock().now();
-        tokio::time::sleep(BEAT * 4).await;
-        beating.abort();
-        let stalls = recorder.experiment().into_iter().filter_map(|record| match record.event {
-            Event::Stalled { from, to } => Some((from, to)),
-            _ => None,
+    /// Every attempt hangs until its timeout, and fails with this class.
+    struct Hanging(Fingerprint, FailureClass);
+
+    #[async_trait::async_trait]
+    impl Observer for Hanging {
+        fn fingerprint(&self) -> &Fingerprint {
+            &self.0
+        }
+
+        async fn observe(&self, _: &Observation, attempt: Attempt) -> Result<Observed, Failure> {
+            sleep(attempt.timeout).await;
+            Err(Failure::new(self.1, "it hangs"))
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_prober_that_hangs_when_observation_ends_is_no_outage_of_its_target() {
+        let cluster = json!({
+            "provider": "sim", "cluster": "", "instance": "", "profile": "", "kubernetes": "", "etcd": "", "runtime": "",
+            "kind": "", "loadBalancer": "", "image": "", "kernel": "", "cpus": 2, "nodes": [],
         });
-        let held = |(began, ended): &(Offset, Offset)| *began <= from.plus(BEAT) && *ended >= to;
-        assert!(stalls.clone().any(|stall| held(&stall)), "{:?}", stalls.collect::<Vec<_>>());
+        let rate = Rate { period: Span::seconds(1), timeout: Span::seconds(3), slow: Some(Span::seconds(1)) };
+        for class in [FailureClass::Observer, FailureClass::Timeout] {
+            let dir = tempfile::tempdir().unwrap();
+            let recorder =
+                Recorder::create(&dir.path().join("events"), Clock::start(), Arc::new(|_| {})).unwrap();
+            let observer: Arc<dyn Observer> =
+                Arc::new(Hanging(serde_json::from_value(cluster.clone()).unwrap(), class));
+            let mut probes =
+                start(&[Stream::new(Observation::Pods, rate)], &observer, &recorder, Latest::default());
+            sleep(Duration::from_millis(3500)).await;
+            probes.shutdown().await;
+            sleep(GRACE).await;
+            let classes = recorder.experiment().into_iter().filter_map(|record| match record.event {
+                Event::Sample(sample) => Some(sample.failure?.class),
+                _ => None,
+            });
+            assert_eq!(classes.collect::<Vec<_>>(), [class; 3]);
+        }
     }
 }

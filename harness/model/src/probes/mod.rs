@@ -14,6 +14,7 @@ mod metrics;
 mod new_connections;
 mod node_leases;
 mod nodes;
+mod pace;
 mod probe;
 mod read_back;
 mod scheduling;
@@ -112,7 +113,7 @@ impl ProbeSpecs {
 
     /// The same probes at half the rate, for a machine with few processors. Slow probes and periods that the suite sets
     /// stay as they are.
-    pub fn halved(&self) -> ProbeSpecs {
+    fn halved(&self) -> ProbeSpecs {
         self.map(|probe, spec| {
             let halved = (probe.rate.period < SLOW).then(|| Span(probe.rate.period.0 * 2));
             RateSpec { period: spec.period.or(halved), ..spec }
@@ -126,10 +127,14 @@ impl ProbeSpecs {
 
     /// The key and rate of the probe that has this stream or pattern; those of `nodes` if no single probe has it.
     pub(crate) fn find(&self, stream: &str) -> (&'static str, Option<Rate>) {
+        let (probe, spec) = self.probe_of(stream);
+        (probe.key, probe.rate_with(spec))
+    }
+
+    fn probe_of(&self, stream: &str) -> (&'static Probe, RateSpec) {
         let name: Vec<&str> = stream.split('/').collect();
         let found = self.all().into_iter().find(|(probe, _)| (probe.has_stream)(&name));
-        let (probe, spec) = found.unwrap_or((&nodes::PROBE, self.nodes));
-        (probe.key, probe.rate_with(spec))
+        found.unwrap_or((&nodes::PROBE, self.nodes))
     }
 }
 

@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    action::StaticPod,
     cluster::{
         observation::{Endpoint, Observation},
         topology::{Node, NodeRole},
@@ -127,11 +128,38 @@ pub struct Stream {
     pub name: String,
     pub observation: Observation,
     pub rate: Rate,
+    /// For a slow stream, its shorter period while a stream with the same [`Stream::subject`] fails.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub period_in_outage: Option<Span>,
 }
 
 impl Stream {
     /// The stream of an observation.
     pub fn new(observation: Observation, rate: Rate) -> Stream {
-        Stream { name: observation.stream(), observation, rate }
+        Stream { name: observation.stream(), observation, rate, period_in_outage: None }
+    }
+
+    /// Its period at the full rate.
+    pub fn shortest_period(&self) -> Span {
+        self.period_in_outage.unwrap_or(self.rate.period)
+    }
+
+    /// True if it reads a component's metrics. Its failures are missing data, not outages.
+    pub fn reads_metrics(&self) -> bool {
+        matches!(self.observation, Observation::Metrics { .. })
+    }
+
+    /// A key that the streams to one API server or etcd member have in common. Any other stream has its own.
+    pub fn subject(&self) -> String {
+        match &self.observation {
+            Observation::ApiRead { via, .. }
+            | Observation::ApiWrite { via, .. }
+            | Observation::ApiReadBack { via } => {
+                format!("api/{via}")
+            }
+            Observation::Metrics { component: StaticPod::KubeApiserver, node } => format!("api/{node}"),
+            Observation::EtcdStatus { member } | Observation::EtcdPut { member } => format!("etcd/{member}"),
+            _ => self.name.clone(),
+        }
     }
 }

@@ -92,10 +92,11 @@ pub(crate) fn restarts(timeline: &Timeline) -> Vec<(StaticPod, &str, Offset)> {
 /// A reading is overdue this long after its period.
 const LATE: Duration = Duration::from_secs(1);
 
-/// True if every instance that was ever read has been read since that moment, or a reading is overdue.
+/// True if every instance that was ever read has been read since that moment, or a reading at the full rate would be
+/// overdue.
 pub(crate) fn read_since(timeline: &Timeline, moment: Offset, now: Offset) -> bool {
     instances(timeline).all(|(.., series)| {
-        now >= moment.plus(series.stream.rate.period.0 + LATE)
+        now >= moment.plus(series.stream.shortest_period().0 + LATE)
             || readings(series).last().is_none_or(|(last, _)| *last >= moment)
     })
 }

@@ -1,0 +1,103 @@
+//! When the attempts of a stream are due. A slow stream has its full rate while what it asks is failing.
+
+use std::{collections::HashMap, time::Duration};
+
+use recoup_model::probes::Stream;
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep_until, timeout_at},
+};
+
+/// The full rate lasts this long after a failure, so that a relapse is timed as exactly, and metrics are read again.
+const WATCHFUL: Duration = Duration::from_secs(6);
+
+/// The last failure of the streams with one [`Stream::subject`].
+#[derive(Clone, Default)]
+pub(super) struct Alarm(watch::Sender<Option<Instant>>);
+
+impl Alarm {
+    pub fn raise(&self) {
+        self.0.send_replace(Some(Instant::now()));
+    }
+}
+
+/// The schedule of one stream.
+pub(super) struct Schedule {
+    pub alarm: Alarm,
+    period: Duration,
+    shortest: Duration,
+    /// When the next attempt is due without an alarm, and with one.
+    due: Instant,
+    earliest: Instant,
+}
+
+impl Schedule {
+    /// The schedules from now on. Multiples of the golden ratio, modulo 1, spread any number of streams evenly over their
+    /// periods.
+    pub fn of_all(streams: &[Stream]) -> Vec<Schedule> {
+        let (now, mut alarms) = (Instant::now(), HashMap::<String, Alarm>::new());
+        let each = (0_u32..).zip(streams).map(|(index, stream)| {
+            let (period, shortest) = (stream.rate.period.0, stream.shortest_period().0);
+            let phase = (f64::from(index) * 0.618_033_988_75).fract();
+            // The period of metrics may be longer than the baseline, which needs a reading.
+            let first = if stream.reads_metrics() { shortest } else { period };
+            let (due, earliest) = (now + first.mul_f64(phase), now + shortest.mul_f64(phase));
+            Schedule {
+                alarm: alarms.entry(stream.subject()).or_default().clone(),
+                period,
+                shortest,
+                due,
+                earliest,
+            }
+        });
+        each.collect()
+    }
+
+    /// Waits until the next attempt is due, and returns that moment.
+    pub async fn next(&mut self) -> Instant {
+        let (mut due, earliest) = (self.due, self.earliest);
+        if earliest < due {
+            let mut failures = self.alarm.0.subscribe();
+            let is_recent = |failed: &Option<Instant>| failed.is_some_and(|at| at + WATCHFUL > earliest);
+            if let Ok(Ok(failed)) = timeout_at(due, failures.wait_for(is_recent)).await {
+                due = failed.unwrap_or(earliest).clamp(earliest, due);
+            }
+        }
+        sleep_until(due).await;
+        (self.due, self.earliest) = (due + self.period, due + self.shortest);
+        due
+    }
+
+    /// Leaves out the attempts that are overdue, except for one.
+    pub fn skip_missed(&mut self) {
+        let now = Instant::now();
+        (self.due, self.earliest) = (self.due.max(now), self.earliest.max(now));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use recoup_model::{cluster::observation::Observation, probes::Rate, time::Span};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_stream_has_its_full_rate_for_a_while_after_its_own_member_has_failed() {
+        let rate = Rate { period: Span::seconds(5), ..Rate::default() };
+        let status = |member: &str| Observation::EtcdStatus { member: member.into() };
+        let streams = [Observation::EtcdPut { member: "a".into() }, status("a"), status("b")]
+            .map(|one| Stream { period_in_outage: Some(Span::seconds(2)), ..Stream::new(one, rate) });
+        let (began, mut all) = (Instant::now(), Schedule::of_all(&streams));
+        for (index, second) in [(2, 1), (1, 8)] {
+            let alarm = all[index].alarm.clone();
+            tokio::spawn(async move {
+                tokio::time::sleep(Duration::from_secs(second)).await;
+                alarm.raise();
+            });
+        }
+        for second in [0, 5, 8, 10, 12, 17, 22] {
+            let due = all[0].next().await;
+            assert_eq!([due - began, began.elapsed()].map(|time| time.as_secs()), [second; 2]);
+        }
+    }
+}

@@ -1,0 +1,255 @@
+//! How often each stream asks: at its probe's full rate if the verdict needs that, and otherwise slowly until it fails.
+
+use crate::{
+    action::{Process, StaticPod},
+    cluster::{
+        observation::{Conn, Endpoint, Freshness, Observation, Route},
+        topology::{Node, NodeRole},
+    },
+    faults::{Effect, KillPods, Step, Target},
+    plan::Plan,
+    probes::{RateSpec, Stream},
+    suite::{Assertion, Milestone, Pattern},
+    time::Span,
+};
+
+/// For what a fault may disturb. A request that hangs has failed within the 2 s that the evidence of a lost quorum leaves
+/// out, and the start of an outage is known to half a second.
+const EXPOSED: Span = Span::seconds(1);
+/// For states of bystanders. The invariant of leadership needs an answer about each Lease every 5 s.
+const STATE: Span = Span::seconds(2);
+/// For what leaves a lasting trace, or is asked by another stream as well.
+const BACKGROUND: Span = Span::seconds(5);
+/// For the megabytes of an API server's metrics.
+const METRICS: Span = Span::seconds(30);
+
+impl Plan {
+    /// Sets the probes' streams and the baseline for a cluster. `unrouted` are workers whose route to the Service does not
+    /// work, and `processors` those that the nodes share with recoup, if they do.
+    pub fn resolve_probes(&mut self, nodes: &[Node], unrouted: &[String], processors: Option<u32>) {
+        let written = self.probes;
+        let control_planes = nodes.iter().filter(|node| node.role == NodeRole::ControlPlane).count();
+        // On two processors, three control planes at the full rate leave nothing idle.
+        if processors.is_some_and(|number| (number as usize) < control_planes) {
+            self.probes = written.halved();
+        }
+        self.baseline = self.probes.baseline(self.baseline, nodes);
+        let mut streams = self.probes.streams(nodes, unrouted);
+        let needs = Needs { plan: self, nodes };
+        if !needs.everything() {
+            let unchanged =
+                streams.iter_mut().filter(|one| written.probe_of(&one.name).1 == RateSpec::default());
+            unchanged.for_each(|stream| needs.slow_down(stream));
+        }
+        self.streams = streams;
+    }
+}
+
+/// What a plan needs to see of a cluster. Its targets are not chosen yet, so every node may be one.
+struct Needs<'a> {
+    plan: &'a Plan,
+    nodes: &'a [Node],
+}
+
+impl Needs<'_> {
+    /// True if anything may happen, or if the probes are also the load under which a shortage or a metric shows.
+    fn everything(&self) -> bool {
+        use Effect::{EtcdFull, Impaired, Operation, Short};
+        self.plan.gameday.is_some()
+            || self.asserts(|one| matches!(one, Assertion::MetricMoves(_)))
+            || self.causes(|one| matches!(one, Operation | Short { .. } | Impaired { .. } | EtcdFull))
+    }
+
+    fn slow_down(&self, stream: &mut Stream) {
+        let Some(mut period) = self.slow_period(&stream.observation) else { return };
+        if !stream.reads_metrics() {
+            period = period.min(Span(self.plan.baseline.0 / 2));
+        }
+        if period > stream.rate.period && !self.names(&stream.name) {
+            stream.period_in_outage = Some(std::mem::replace(&mut stream.rate.period, period));
+        }
+    }
+
+    /// The period that is enough for evidence, invariants and bystanders; none if they need the full rate.
+    fn slow_period(&self, observation: &Observation) -> Option<Span> {
+        let is_exposed = self.exposes_api();
+        let unless = |is_needed: bool, period: Span| (!is_needed).then_some(period);
+        let exposed_or = |period: Span| if is_exposed { EXPOSED } else { period };
+        let counts_writes = self.asserts(|one| matches!(one, Assertion::NoLostWrites(_)));
+        let writes = exposed_or(if counts_writes { STATE } else { BACKGROUND });
+        match observation {
+            // Reports give its outage as that of the API.
+            Observation::ApiWrite { via: Endpoint::Lb, .. } => unless(is_exposed, EXPOSED),
+            Observation::ApiWrite { .. } => Some(writes),
+            // The writes just before a member fails are those that it may lose.
+            Observation::EtcdPut { .. } => unless(self.silences(Process::Etcd), writes),
+            // The cheapest request to an API server: evidence of its silence, and an alarm for its other streams.
+            Observation::ApiRead { via: Endpoint::Node(_), conn: Conn::Reused, from: Freshness::Cache } => {
+                unless(self.silences(Process::KubeApiserver), STATE)
+            }
+            Observation::ApiRead { via: Endpoint::Lb, .. } => Some(exposed_or(BACKGROUND)),
+            Observation::ApiRead { .. } => Some(BACKGROUND),
+            Observation::ApiReadBack { .. } => Some(exposed_or(BACKGROUND)),
+            Observation::EtcdStatus { .. } => {
+                let has_role = self.aims_at(|on| matches!(on, Target::RaftLeader | Target::RaftFollower));
+                unless(has_role || self.silences(Process::Etcd), STATE)
+            }
+            Observation::Lease { name } => {
+                let has_role = self.aims_at(|on| matches!(on, Target::LeaseHolder(lease) if lease == name));
+                unless(has_role || self.on_control_plane(|one| one.hits(name)), exposed_or(STATE))
+            }
+            Observation::NodeLease { .. } => unless(self.hits(Process::Kubelet), BACKGROUND),
+            Observation::Health { component, .. } => unless(self.hits(component.process()), STATE),
+            // A node may be not ready for a moment only, and that leaves no trace.
+            Observation::Nodes => {
+                unless(self.hits(Process::Kubelet) || self.hits(Process::KubeControllerManager), EXPOSED)
+            }
+            Observation::Pods => unless(self.involves_workload(), BACKGROUND),
+            Observation::Workload { to: Route::Service, .. } => unless(self.involves_workload(), EXPOSED),
+            // Metrics also show when a component has restarted. Only an API server's restart always raises an alarm.
+            Observation::Metrics { component: StaticPod::KubeApiserver, .. } => {
+                let is_loaded = self.causes(|one| *one == Effect::RequestLoad);
+                unless(is_loaded || self.silences(Process::KubeApiserver), METRICS)
+            }
+            // Requests to the pod on a node show whether the whole node has stalled. Other probes run on demand.
+            _ => None,
+        }
+    }
+
+    /// True if a milestone or an assertion may select the stream. `noLostWrites` measures no time.
+    fn names(&self, stream: &str) -> bool {
+        let asserted = self.plan.assertions.iter().filter(|one| !matches!(one, Assertion::NoLostWrites(_)));
+        let timed = self.plan.milestones.iter().filter_map(Milestone::pattern);
+        let in_name = self.nodes.iter().filter(|node| stream.contains(&node.name));
+        let targets: Vec<String> = in_name.map(|node| node.name.clone()).collect();
+        let mut patterns = timed.chain(asserted.flat_map(Assertion::patterns));
+        patterns.any(|pattern| Pattern(pattern.0.replace("@others", "@target")).fits(stream, &targets, &[]))
+    }
+
+    /// True unless every fault is known to leave API servers and etcd alone.
+    fn exposes_api(&self) -> bool {
+        use Effect::{ContainerEnds, Cordoned, Drained, PodUnready, PodsEnd, PodsHang};
+        self.on_control_plane(|effect| match effect.process() {
+            Some(process) => matches!(process, Process::Etcd | Process::KubeApiserver),
+            None => !matches!(effect, ContainerEnds | PodUnready | PodsEnd | PodsHang | Cordoned | Drained),
+        })
+    }
+
+    /// True if steps act on the workload's pods or routes, or assertions read them without naming their streams.
+    fn involves_workload(&self) -> bool {
+        use Assertion::{Balance, Growth, NoReplacementDuringFault};
+        let deletes =
+            |step: &Step| matches!(step, Step::DeletePods(_) | Step::KillPods(KillPods { of: None, .. }));
+        self.plan.steps.iter().any(deletes)
+            || self.causes(|one| matches!(one, Effect::ContainerEnds | Effect::PodUnready | Effect::Drained))
+            || [Process::Kubelet, Process::KubeProxy, Process::Containerd]
+                .into_iter()
+                .any(|one| self.hits(one))
+            || self.aims_at(|on| matches!(on, Target::WorkloadNode | Target::WorkloadZone))
+            || self.asserts(|one| matches!(one, Balance(_) | Growth(_) | NoReplacementDuringFault(_)))
+            || self.plan.probes.mesh().is_some()
+    }
+
+    /// True if a fault takes a component of the control plane by surprise. A procedure has evidence of its own.
+    fn silences(&self, process: Process) -> bool {
+        self.on_control_plane(|one| one.hits(process.program()) && !matches!(one, Effect::Maintained { .. }))
+    }
+
+    fn hits(&self, process: Process) -> bool {
+        self.causes(|one| one.hits(process.program()))
+    }
+
+    fn on_control_plane(&self, effect: impl Fn(&Effect) -> bool) -> bool {
+        let is_on_worker = |step: &Step| matches!(step.on(), Some(Target::Worker | Target::WorkloadNode));
+        self.plan.steps.iter().any(|step| !is_on_worker(step) && step.has(&effect))
+    }
+
+    fn causes(&self, effect: impl Fn(&Effect) -> bool) -> bool {
+        self.plan.steps.iter().any(|step| step.has(&effect))
+    }
+
+    fn aims_at(&self, target: impl Fn(&Target) -> bool) -> bool {
+        self.plan.steps.iter().filter_map(Step::on).any(target)
+    }
+
+    fn asserts(&self, assertion: impl Fn(&Assertion) -> bool) -> bool {
+        self.plan.assertions.iter().any(assertion)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::{builtin::builtin, from_suite::load};
+
+    const CORDON: &str = "cordon: {on: worker, for: 3s}";
+
+    fn nodes() -> [Node; 5] {
+        ["cp1", "cp2", "cp3", "w1", "w2"].map(|name| {
+            let role = if name.starts_with("cp") { NodeRole::ControlPlane } else { NodeRole::Worker };
+            Node { name: name.into(), role, zone: None, address: [10, 0, 0, 1].into() }
+        })
+    }
+
+    /// The period of a stream in milliseconds, on two processors. `fields` end with a comma.
+    fn period(fields: &str, step: &str, stream: &str) -> u128 {
+        let suite = format!(
+            "apiVersion: recoup/v1\nkind: Experiment\nmetadata: {{name: a/b}}\n\
+             spec: {{hypothesis: h, profile: ha, {fields} assertions: [{{gap: {{of: api/read/@others/new, max: 3s}}}}], \
+             variants: [{{name: v, steps: [{{{step}}}]}}]}}"
+        );
+        let mut plan = load("a.yaml", &suite).unwrap().remove(0);
+        plan.resolve_probes(&nodes(), &[], Some(2));
+        plan.streams.iter().find(|one| one.name == stream).unwrap().rate.period.0.as_millis()
+    }
+
+    #[test]
+    fn every_milestone_of_the_built_in_experiments_has_the_full_rate() {
+        let names = nodes().map(|node| node.name);
+        for mut plan in builtin().unwrap() {
+            let full = plan.probes.streams(&nodes(), &[]);
+            plan.resolve_probes(&nodes(), &[], None);
+            assert_eq!(plan.streams.len(), full.len());
+            for (stream, full) in plan.streams.iter().zip(&full) {
+                assert_eq!(stream.shortest_period(), full.rate.period);
+                let mut patterns = plan.milestones.iter().filter_map(Milestone::pattern);
+                if patterns.any(|one| one.fits(&full.name, &names, &[]) || one.fits(&full.name, &[], &names))
+                {
+                    assert_eq!(stream, full, "{}", plan.id);
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_stream_has_the_full_rate_only_if_it_is_evidence() {
+        let stop = |what| format!("signal: {{process: {what}, signal: STOP, for: 30s}}");
+        for (what, stream, full, slow) in [
+            ("kubelet, on: raftLeader", "etcd/status/cp2", 500, 2000),
+            ("kubelet, on: {leaseHolder: kube-scheduler}", "lease/kube-scheduler", 400, 2000),
+            ("kubelet, on: worker", "nodelease/w1", 1000, 5000),
+            ("kube-proxy, on: worker", "health/kube-proxy/w2", 400, 2000),
+            ("etcd, on: controlPlane", "etcd/put/cp3", 500, 5000),
+            ("kube-apiserver, on: controlPlane", "api/cached/cp1/reused", 500, 2000),
+        ] {
+            assert_eq!(
+                [period("", &stop(what), stream), period("", CORDON, stream)],
+                [full, slow],
+                "{stream}"
+            );
+        }
+    }
+
+    #[test]
+    fn what_a_suite_asserts_or_sets_is_kept() {
+        assert_eq!(period("", CORDON, "api/read/cp2/new"), 1000);
+        assert_eq!(period("", CORDON, "api/read/lb/new"), 5000);
+        assert_eq!(period("probes: {etcd: {period: 100ms}},", CORDON, "etcd/put/cp1"), 100);
+        assert_eq!(period("probes: {etcd: {enabled: true}},", CORDON, "etcd/put/cp1"), 500);
+    }
+
+    #[test]
+    fn a_short_baseline_has_two_attempts_of_a_slow_stream() {
+        assert_eq!(period("baseline: 4s,", CORDON, "pods"), 2000);
+    }
+}
