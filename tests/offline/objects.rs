@@ -7,7 +7,7 @@ use recoup_clusters::Objects;
 use recoup_engine::{heal::heal, undo_log};
 use recoup_model::{
     actions::{ApiAction, ApiReport, Pod},
-    cluster::observation::{Failure, FailureCause, FailureClass, PodState},
+    cluster::observation::{Failure, FailureCause, PodState},
     plan::{Plan, from_suite::load},
     record::event::Event,
     result::{ExperimentResult, Verdict},
