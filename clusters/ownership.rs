@@ -144,16 +144,6 @@ impl NotedUndo {
         let id = name.strip_suffix(".json")?.to_owned();
         Some(NotedUndo { node: node.to_owned(), id, note: serde_json::from_slice(text).ok() })
     }
-
-    /// The number of its undo log entry: later ones are undone first.
-    pub fn number(&self) -> u64 {
-        self.id.rsplit('-').next().and_then(|number| number.parse().ok()).unwrap_or_default()
-    }
-
-    /// The run that noted it.
-    pub fn run(&self) -> &str {
-        self.id.rsplit_once('-').map_or(self.id.as_str(), |(run, _)| run)
-    }
 }
 
 #[cfg(test)]
@@ -188,11 +178,5 @@ mod tests {
         child.wait().unwrap();
         assert_eq!(Holder { scope: "another machine".into(), pid, ..holder.clone() }.is_dead(), None);
         assert_eq!(Holder { scope: String::new(), pid, ..holder }.is_dead(), None);
-    }
-
-    #[test]
-    fn a_note_is_ordered_by_the_number_of_its_entry() {
-        let undo = NotedUndo { node: "n".into(), id: "20260131T120000Z-42-10".into(), note: None };
-        assert_eq!((undo.number(), undo.run()), (10, "20260131T120000Z-42"));
     }
 }

@@ -221,7 +221,7 @@ mod tests {
     fn notes_are_read_except_half_written_ones_and_those_of_other_versions_are_named() {
         let written = serde_json::to_vec(&Note::new(2, &NodeAction::Unpause)).unwrap();
         let undo = NotedUndo::read("n", "run-7.json", &written).unwrap();
-        assert_eq!((undo.id.as_str(), undo.number()), ("run-7", 7));
+        assert_eq!(undo.id, "run-7");
         assert_eq!(undo.note.map(|note| (note.step, note.undo)), Some((2, NodeAction::Unpause)));
         let later = br#"{"recoup": "9.0", "step": 1, "undo": {"do": "unknown"}}"#;
         assert_eq!(NotedUndo::read("n", "run-8.json", later).unwrap().note, None);

@@ -248,7 +248,10 @@ async fn pending_undos_are_read_from_a_paused_node_and_keep_the_agent_there() {
         let undos = undos.expect("read");
         let [one] = &undos[..] else { panic!("{undos:?}") };
         let note = one.note.clone().expect("of this version");
-        assert_eq!((one.node.as_str(), one.number(), note.step, note.undo), (node.as_str(), 3, 2, undo));
+        assert_eq!(
+            (one.node.as_str(), one.id.ends_with("-3"), note.step, note.undo),
+            (node.as_str(), true, 2, undo)
+        );
         assert_eq!(agents(), "", "no undo is pending any more");
     }
     let lock = provider.lock(name, &Holder::this_process(Role::Run, Path::new("."))).await.expect("free");

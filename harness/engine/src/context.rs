@@ -8,7 +8,7 @@ use std::{
 };
 
 use rand::{Rng, SeedableRng, rngs::StdRng, seq::SliceRandom};
-use recoup_clusters::{Cluster, ClusterError, ClusterLock, application::Application};
+use recoup_clusters::{Cluster, ClusterError, ClusterLock, Poll, application::Application};
 use recoup_model::{
     action::ActionReport,
     actions::{Action, ApiAction, ApiReport, Outcome},
@@ -17,10 +17,7 @@ use recoup_model::{
     record::event::Event,
     trials::seed::step_seed,
 };
-use tokio::{
-    task::JoinSet,
-    time::{Instant, sleep},
-};
+use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument as _;
 
@@ -153,14 +150,13 @@ impl Context {
 
     /// Waits for a limited time until the cluster is healthy. Returns the remaining problems.
     pub async fn wait_until_healthy(&self) -> Vec<String> {
-        let began = Instant::now();
+        let poll = Poll::new(HEALTH_PERIOD, HEALTHY_WITHIN);
         loop {
             let problems = self.cluster.health().await;
             let limit = if self.cancel.is_cancelled() { HEALTHY_WITHIN_CANCELLED } else { HEALTHY_WITHIN };
-            if problems.is_empty() || began.elapsed() >= limit {
+            if problems.is_empty() || !poll.at_most(limit).again().await {
                 return problems;
             }
-            sleep(HEALTH_PERIOD).await;
         }
     }
 

@@ -2,9 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
-use recoup_clusters::{Cluster, ClusterError, Objects, kubernetes::is_refusal};
+use recoup_clusters::{Cluster, ClusterError, Objects, Poll, kubernetes::is_refusal};
 use recoup_model::actions::{Action, ApiAction, ApiReport, Outcome};
-use tokio::time::{Instant, sleep};
 
 /// For how long a read before an injection, or a note, waits for an API that does not answer.
 pub(crate) const BRIEFLY: Duration = Duration::from_secs(10);
@@ -32,16 +31,8 @@ pub(crate) async fn insist(
     action: &ApiAction,
     limit: Duration,
 ) -> Result<ApiReport, ClusterError> {
-    let deadline = Instant::now() + limit;
-    loop {
-        match api.request(action).await {
-            Ok(report) => return Ok(report),
-            Err(failure) if is_refusal(&failure) || Instant::now() >= deadline => {
-                return Err(ClusterError::Api { doing: action.name(), failure });
-            }
-            Err(_) => sleep(PERIOD).await,
-        }
-    }
+    let answer = Poll::new(PERIOD, limit).retry(|| api.request(action), is_refusal).await;
+    answer.map_err(|failure| ClusterError::Api { doing: action.name(), failure })
 }
 
 /// True if the API has not answered, so that the next request would wait in vain as well.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use recoup_clusters::Poll;
 use recoup_model::{
     action::ProcessId,
     await_process::ProcessChange,
@@ -53,7 +54,7 @@ pub(super) async fn check_health(context: &Context, stage: Stage) -> bool {
 /// Reads etcd's member list. Tries again while it cannot be read or the member of a node refuses connections.
 pub(super) async fn list_members(context: &Context) -> Membership {
     let cluster = &context.cluster;
-    let deadline = Instant::now() + MEMBERS_LIMIT;
+    let poll = Poll::new(Duration::from_secs(1), MEMBERS_LIMIT);
     let is_node = |name: &str| cluster.fingerprint().nodes.iter().any(|node| node.name == name);
     loop {
         let listed = match cluster.etcd_members().await {
@@ -61,10 +62,9 @@ pub(super) async fn list_members(context: &Context) -> Membership {
             Err(failure) => Membership { members: Vec::new(), failure: Some(failure) },
         };
         let starting = listed.members.iter().any(|m| m.reachable == Some(false) && is_node(&m.name));
-        if !(starting || listed.failure.is_some()) || Instant::now() >= deadline {
+        if !(starting || listed.failure.is_some()) || !poll.again().await {
             return listed;
         }
-        sleep(Duration::from_secs(1)).await;
     }
 }
 

@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::future::join_all;
-use recoup_clusters::{Attempt, Cluster};
+use recoup_clusters::{Attempt, Cluster, Poll};
 use recoup_model::{
     action::{Capability, NodeAction, Unit},
     cluster::observation::{Observation, Observed},
@@ -26,17 +26,13 @@ pub(crate) async fn clear(
     in_flight: &InFlight,
     known: Vec<(String, String)>,
 ) -> Vec<(String, String)> {
-    let began = Instant::now();
-    let delayed = loop {
-        match cluster.in_backoff().await {
-            Ok(delayed) => break delayed,
-            // The cluster may still be recovering from the previous experiment.
-            Err(_) if began.elapsed() < LIMIT => sleep(PERIOD).await,
-            // The health check comes next and says what is wrong.
-            Err(failure) => {
-                let finding = format!("it is not known whether a kubelet would delay restarts: {failure}");
-                return vec![(finding, "nothing was done about it".into())];
-            }
+    // The cluster may still be recovering from the previous experiment.
+    let delayed = match Poll::new(PERIOD, LIMIT).retry(|| cluster.in_backoff(), |_| false).await {
+        Ok(delayed) => delayed,
+        // The health check comes next and says what is wrong.
+        Err(failure) => {
+            let finding = format!("it is not known whether a kubelet would delay restarts: {failure}");
+            return vec![(finding, "nothing was done about it".into())];
         }
     };
     let can_restart = cluster.capabilities().contains(&Capability::Systemd);

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use recoup_clusters::application::Application;
+use recoup_clusters::{Poll, application::Application};
 use recoup_model::{
     actions::ApiAction,
     cluster::{
@@ -17,7 +17,6 @@ use recoup_model::{
     result::{ExperimentResult, StreamResult, Verdict},
     suite::SetupStep,
 };
-use tokio::time::{Instant, sleep};
 
 use super::objects;
 use crate::{
@@ -176,16 +175,15 @@ impl Installation {
             return Ok(Some("it was removed, or its cluster was replaced".to_owned()));
         }
         let Some((application, whole)) = &self.whole else { return Ok(None) };
-        let deadline = Instant::now() + WHOLE_LIMIT;
+        let poll = Poll::new(PERIOD, WHOLE_LIMIT);
         loop {
             let problem = match application.state().await {
                 Ok(now) => now.less_than(whole),
                 Err(failure) => Some(format!("its pods cannot be read: {failure}")),
             };
-            if problem.is_none() || Instant::now() >= deadline {
+            if problem.is_none() || !poll.again().await {
                 return Ok(problem);
             }
-            sleep(PERIOD).await;
         }
     }
 }
