@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use recoup_clusters::{ClusterError, ClusterRequest, Profile};
+use recoup_clusters::{ClusterError, ClusterRequest, Profile, ProfileError};
 use recoup_model::{plan::Plan, suite};
 use tokio_util::sync::CancellationToken;
 
@@ -68,7 +68,7 @@ impl Settings {
     }
 
     /// Loads the profile that is used where a suite names this one, with its added nodes.
-    pub fn load_profile(&self, named: &str) -> Result<Profile, ClusterError> {
+    pub fn load_profile(&self, named: &str) -> Result<Profile, ProfileError> {
         let profile = Profile::load(&self.profile(named))?;
         let plans =
             self.nodes_for.iter().filter(|plan| !self.adopt && self.profile(&plan.profile) == profile.name);

@@ -1,23 +1,45 @@
 //! When the attempts of a stream are due. A slow stream has its full rate while what it asks is failing.
 
-use std::{collections::HashMap, time::Duration};
+use std::{
+    collections::HashMap,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use recoup_model::probes::Stream;
 use tokio::{
-    sync::watch,
+    sync::Notify,
     time::{Instant, sleep_until, timeout_at},
 };
+
+use crate::sync::lock;
 
 /// The full rate lasts this long after a failure, so that a relapse is timed as exactly, and metrics are read again.
 const WATCHFUL: Duration = Duration::from_secs(6);
 
 /// The last failure of the streams with one [`Stream::subject`].
+/// A `watch` channel would wake the streams in a random order, and a simulated run must follow from its seed.
 #[derive(Clone, Default)]
-pub(super) struct Alarm(watch::Sender<Option<Instant>>);
+pub(super) struct Alarm {
+    last: Arc<Mutex<Option<Instant>>>,
+    raised: Arc<Notify>,
+}
 
 impl Alarm {
     pub fn raise(&self) {
-        self.0.send_replace(Some(Instant::now()));
+        *lock(&self.last) = Some(Instant::now());
+        self.raised.notify_waiters();
+    }
+
+    /// Waits for a failure that is still recent at this moment, and returns its time.
+    async fn recent_at(&self, moment: Instant) -> Instant {
+        loop {
+            let raised = self.raised.notified();
+            if let Some(at) = lock(&self.last).filter(|at| *at + WATCHFUL > moment) {
+                return at;
+            }
+            raised.await;
+        }
     }
 }
 
@@ -56,12 +78,10 @@ impl Schedule {
     /// Waits until the next attempt is due, and returns that moment.
     pub async fn next(&mut self) -> Instant {
         let (mut due, earliest) = (self.due, self.earliest);
-        if earliest < due {
-            let mut failures = self.alarm.0.subscribe();
-            let is_recent = |failed: &Option<Instant>| failed.is_some_and(|at| at + WATCHFUL > earliest);
-            if let Ok(Ok(failed)) = timeout_at(due, failures.wait_for(is_recent)).await {
-                due = failed.unwrap_or(earliest).clamp(earliest, due);
-            }
+        if earliest < due
+            && let Ok(failed) = timeout_at(due, self.alarm.recent_at(earliest)).await
+        {
+            due = failed.clamp(earliest, due);
         }
         sleep_until(due).await;
         (self.due, self.earliest) = (due + self.period, due + self.shortest);
