@@ -93,3 +93,9 @@ impl ClusterError {
         self
     }
 }
+
+/// For `map_err`: turns the failure of a preparation step, which is not a probe sample, into an error.
+pub(crate) fn while_doing(doing: impl Into<String>) -> impl FnOnce(Failure) -> ClusterError {
+    let doing = doing.into();
+    move |failure| ClusterError::Kubernetes { doing, source: Box::new(failure) }
+}

@@ -21,10 +21,10 @@ use tokio::time::Instant;
 use crate::{
     ClusterError, Nodes, NotedUndo,
     agent::{self, hash},
+    error::while_doing,
     kubernetes::{
         client::{
             api::{REQUEST_TIMEOUT, Server},
-            failure::while_doing,
             http::{Http1Client, parse},
             tls::trust,
         },

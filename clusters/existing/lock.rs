@@ -24,10 +24,10 @@ use tokio::{
 
 use crate::{
     ClusterError, ClusterLock, Holder, docker,
+    error::while_doing,
     kubernetes::{
         client::{
             api::{REQUEST_TIMEOUT, Server},
-            failure::while_doing,
             http::{Call, MERGE, parse},
         },
         objects::namespace,

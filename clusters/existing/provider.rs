@@ -25,11 +25,9 @@ use crate::{
     Cluster, ClusterError, ClusterLock, ClusterRequest, Discarded, Holder, ListedCluster, Nodes, NotedUndo,
     Objects, Progress, Provider,
     driver::Drivers,
+    error::while_doing,
     kubernetes::{
-        client::{
-            api::{REQUEST_TIMEOUT, Server},
-            failure::while_doing,
-        },
+        client::api::{REQUEST_TIMEOUT, Server},
         host::Hosts,
         objects::{
             api::ObjectApi,

@@ -40,10 +40,10 @@ use super::{
 };
 use crate::{
     AuditedWrite, ClusterError, Nodes,
+    error::while_doing,
     kubernetes::{
         client::{
             api::{API_PORT, Api, REQUEST_TIMEOUT, Server},
-            failure::while_doing,
             tls::read_kubeconfig,
         },
         etcd::Member,

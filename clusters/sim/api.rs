@@ -5,10 +5,13 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 use recoup_model::{
     action::{Process, StaticPod},
-    cluster::observation::{
-        Conn, Endpoint, Failure, FailureClass, Freshness, NodeState, Observation, Observed, PodState, SLOTS,
+    cluster::{
+        metrics::STARTED,
+        observation::{
+            Conn, Endpoint, Failure, FailureClass, Freshness, NodeState, Observation, Observed, PodState,
+            SLOTS,
+        },
     },
-    record::exposition::STARTED,
 };
 
 use super::{

@@ -1,19 +1,18 @@
 //! Every probe is answered, writes can be read back, and an unknown node does not count as an outage.
 
+use std::time::Duration;
+
+use recoup_clusters::{Attempt, Cluster, Fixture};
 use recoup_model::{
     action::{Capability, StaticPod},
     cluster::{
         membership::{Membership, findings},
-        metrics,
+        metrics::{self, STARTED},
         observation::{Conn, Endpoint, FailureClass, Observation, Observed, SLOTS, holder_node},
         topology::NodeRole,
     },
     probes::{ProbeSpecs, RateSpec},
-    record::exposition,
 };
-use std::time::Duration;
-
-use recoup_clusters::{Attempt, Cluster, Fixture};
 
 use crate::until;
 
@@ -92,13 +91,13 @@ pub async fn every_probe_is_answered(cluster: &dyn Cluster, fixture: &Fixture) {
                 println!("{}: {} numbers, without {missing:?}", stream.name, values.len());
                 let always = match component {
                     // The simulation has no other metrics.
-                    _ if fingerprint.provider.simulated() => [exposition::STARTED; 2],
+                    _ if fingerprint.provider.simulated() => [STARTED; 2],
                     StaticPod::Etcd => ["leaderChanges", "walFsync"],
                     StaticPod::KubeApiserver => ["readDuration", "leaseRenewals"],
                     StaticPod::KubeControllerManager => ["leading", "started"],
                     StaticPod::KubeScheduler => ["leading", "pendingPods"],
                 };
-                always.into_iter().all(there) && there(exposition::STARTED) && values.len() <= 60
+                always.into_iter().all(there) && there(STARTED) && values.len() <= 60
             }
             _ => false,
         };

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use super::{
     failure::{observer, timed_out},
     h2_connection::H2Connection,
-    http::{AGENT, Call, Http1Client, parse, parse_base, read, successful},
+    http::{AGENT, Call, Http1Client, parse, read, successful},
     resend::once_more,
     retry_after::{Patience, told_to_wait},
 };
@@ -198,6 +198,14 @@ impl Api {
     pub fn in_turn(&self, turn: u64) -> &Server {
         self.servers.get(turn as usize % self.servers.len().max(1)).unwrap_or(&self.lb)
     }
+}
+
+/// A URL without path.
+pub fn parse_base(text: &str) -> Result<Uri, ClusterError> {
+    text.parse().map_err(|error: hyper::http::uri::InvalidUri| ClusterError::Kubernetes {
+        doing: format!("make a client for {text}"),
+        source: error.into(),
+    })
 }
 
 #[cfg(test)]

@@ -16,7 +16,8 @@ use tokio::{
 };
 
 use super::{
-    http::{Call, Http1Client, parse_base, read, successful},
+    api::parse_base,
+    http::{Call, Http1Client, read, successful},
     tls::trust,
 };
 use crate::kubernetes::{example::server, noting_resends};

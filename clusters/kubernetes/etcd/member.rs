@@ -22,9 +22,10 @@ use super::{
 };
 use crate::{
     ClusterError, ReadBack,
+    error::while_doing,
     kubernetes::{
         client::{
-            failure::{observer, timed_out, while_doing},
+            failure::{observer, timed_out},
             tls::client_tls,
         },
         host::API_SERVER_MANIFEST,

@@ -23,12 +23,12 @@ use super::services::ApiServices;
 use crate::{
     ClusterError, LOAD_SETUP_TIMEOUT, LoadRequest, LoadSettings, LoadTarget, ServiceTarget,
     cluster::LOAD_NAMESPACE,
+    error::while_doing,
     kubernetes::{
         client::{
-            api::{Api, REQUEST_TIMEOUT},
-            failure::while_doing,
+            api::{Api, REQUEST_TIMEOUT, parse_base},
             h2_connection::H2Connection,
-            http::{Call, JSON, MERGE, parse_base, read, successful},
+            http::{Call, JSON, MERGE, read, successful},
             resend::once_more,
         },
         objects::namespace,

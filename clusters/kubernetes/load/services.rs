@@ -31,11 +31,9 @@ use tokio::time::{Instant, interval, sleep};
 use crate::{
     ClusterError, LOAD_SETUP_TIMEOUT, ServiceTarget,
     cluster::LOAD_NAMESPACE,
+    error::while_doing,
     kubernetes::{
-        client::{
-            api::{REQUEST_TIMEOUT, Server},
-            failure::while_doing,
-        },
+        client::api::{REQUEST_TIMEOUT, Server},
         objects::{states::parse_minor, waiting::wait_for},
         observe::node_prober::NodeProber,
         state::{KubernetesCluster, parse_address},

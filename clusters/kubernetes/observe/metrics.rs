@@ -15,8 +15,8 @@ use recoup_model::{
         observation::{Failure, FailureClass, Observed},
         topology::Node,
     },
-    record::exposition::Reader,
 };
+use recoup_transport::exposition::Reader;
 use rustls::ClientConfig;
 use tokio::time::timeout;
 
@@ -24,9 +24,9 @@ use crate::{
     ClusterError,
     kubernetes::{
         client::{
-            api::API_PORT,
+            api::{API_PORT, parse_base},
             failure::{from_transport, observer, timed_out},
-            http::{Call, Http1Client, parse_base, successful},
+            http::{Call, Http1Client, successful},
             tls::trust_anybody,
         },
         etcd::Member,

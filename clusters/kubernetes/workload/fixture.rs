@@ -26,8 +26,9 @@ use super::{
 };
 use crate::{
     ClusterError, Fixture,
+    error::while_doing,
     kubernetes::{
-        client::{api::REQUEST_TIMEOUT, failure::while_doing, http::Call},
+        client::{api::REQUEST_TIMEOUT, http::Call},
         objects::{
             diagnosis::Diagnosis,
             namespace,

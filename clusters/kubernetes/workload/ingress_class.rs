@@ -5,11 +5,9 @@ use recoup_node::INGRESS_CLASS;
 
 use crate::{
     ClusterError,
+    error::while_doing,
     kubernetes::{
-        client::{
-            api::{REQUEST_TIMEOUT, Server},
-            failure::while_doing,
-        },
+        client::api::{REQUEST_TIMEOUT, Server},
         objects::states::name,
     },
 };

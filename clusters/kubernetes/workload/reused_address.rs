@@ -16,8 +16,9 @@ use tokio::time::Instant;
 use super::manifests::{self, OTHER, PORT, core, workload_pods};
 use crate::{
     ClusterError,
+    error::while_doing,
     kubernetes::{
-        client::{api::REQUEST_TIMEOUT, failure::while_doing},
+        client::api::REQUEST_TIMEOUT,
         objects::{
             states::{deleting, idle, name, pod_state},
             waiting::{Waiting, wait_for},

@@ -18,11 +18,9 @@ use tokio::time::{Instant, sleep};
 use super::manifests::{self, NAMESPACE, RENEWED, core, pods_in, workload_pods};
 use crate::{
     ClusterError, Fixture, Nodes as _,
+    error::while_doing,
     kubernetes::{
-        client::{
-            api::{REQUEST_TIMEOUT, Server},
-            failure::while_doing,
-        },
+        client::api::{REQUEST_TIMEOUT, Server},
         objects::{
             states::{deleting, idle, name},
             waiting::wait_for,

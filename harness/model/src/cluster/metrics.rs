@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::{action::StaticPod, figure};
 
+/// The key of the process's start time, in microseconds since 1970. It shows restarts, after which counters begin at zero.
+pub const STARTED: &str = "started";
+
 /// How a series is evaluated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {

@@ -2,7 +2,7 @@
 
 pub mod credentials;
 pub mod event;
-pub mod exposition;
 pub mod histogram;
 pub mod load_slice;
 pub mod processors;
+pub mod reading;

@@ -3,8 +3,11 @@
 use std::collections::BTreeMap;
 
 use recoup_model::{
-    cluster::observation::{FailureClass, Observed},
-    record::exposition::{STARTED, condense},
+    cluster::{
+        metrics::STARTED,
+        observation::{FailureClass, Observed},
+    },
+    record::reading::condense,
     result::{AssertionResult, ExperimentResult, Statistic, Verdict},
 };
 

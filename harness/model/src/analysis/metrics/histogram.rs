@@ -11,7 +11,7 @@ pub(crate) struct Histogram {
 }
 
 impl Histogram {
-    /// The histogram of that name in a reading, as [`crate::record::exposition::condense`] wrote it.
+    /// The histogram of that name in a reading, as [`crate::record::reading::condense`] wrote it.
     pub(crate) fn read(values: &Values, name: &str) -> Option<Histogram> {
         let value = |part: &str| values.get(&format!("{name}/{part}")).copied().map(from_millionths);
         let prefix = format!("{name}/le/");
@@ -81,7 +81,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::record::exposition::condense;
+    use crate::record::reading::condense;
 
     fn histogram(count: f64, sum: f64, buckets: &[(f64, f64)]) -> Histogram {
         let mut values = BTreeMap::new();

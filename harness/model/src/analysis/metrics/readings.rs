@@ -5,8 +5,10 @@ use std::{collections::BTreeMap, time::Duration};
 use crate::{
     action::StaticPod,
     analysis::timeline::{Series, Timeline, answers},
-    cluster::observation::{Observation, Observed},
-    record::exposition::STARTED,
+    cluster::{
+        metrics::STARTED,
+        observation::{Observation, Observed},
+    },
     time::Offset,
 };
 

@@ -6,6 +6,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use futures::future::BoxFuture;
 use http_body_util::{BodyExt, Full};
 use hyper::{
     Response, Uri,
@@ -54,8 +55,8 @@ impl H2Connection {
     }
 
     /// Opens the connection, so that the first request does not wait for it.
-    pub async fn connect(&self) -> Result<(), Failure> {
-        self.sender().await.map(drop)
+    pub fn connect(&self) -> BoxFuture<'_, Result<(), Failure>> {
+        Box::pin(async move { self.sender().await.map(drop) })
     }
 
     /// Lets in-flight requests finish on the open connection. The next request opens a new one.
@@ -91,23 +92,27 @@ impl H2Connection {
     ///
     /// # Errors
     /// Why there was none; a connection that broke meanwhile is a reset.
-    pub async fn send(&self, call: Call) -> Result<Response<Incoming>, Failure> {
-        let request = call.request(&self.base, self.agent)?;
-        let answer = self.sender().await?.send_request(request).await.map_err(from_transport);
-        // The server is closing this connection.
-        if answer.as_ref().is_err_and(had_no_effect) {
-            self.disconnect().await;
-        }
-        answer
+    pub fn send(&self, call: Call) -> BoxFuture<'_, Result<Response<Incoming>, Failure>> {
+        Box::pin(async move {
+            let request = call.request(&self.base, self.agent)?;
+            let answer = self.sender().await?.send_request(request).await.map_err(from_transport);
+            // The server is closing this connection.
+            if answer.as_ref().is_err_and(had_no_effect) {
+                self.disconnect().await;
+            }
+            answer
+        })
     }
 
     /// Sends a request as [`once_more`] does, and waits for the end of a successful answer without keeping it.
-    pub async fn exchange_and_discard(&self, call: Call) -> Result<(), Failure> {
-        let mut body = successful(once_more(|| self.send(call.clone())).await?).await?;
-        while let Some(frame) = body.frame().await {
-            frame.map_err(from_transport)?;
-        }
-        Ok(())
+    pub fn exchange_and_discard(&self, call: Call) -> BoxFuture<'_, Result<(), Failure>> {
+        Box::pin(async move {
+            let mut body = successful(once_more(|| self.send(call.clone())).await?).await?;
+            while let Some(frame) = body.frame().await {
+                frame.map_err(from_transport)?;
+            }
+            Ok(())
+        })
     }
 }
 

@@ -11,7 +11,6 @@ use recoup_model::{
 };
 
 use super::resend::proof_of_no_effect;
-use crate::ClusterError;
 
 /// The failure of a request without answer.
 pub fn from_transport(error: impl Error + 'static) -> Failure {
@@ -152,12 +151,6 @@ pub fn observer(message: impl std::fmt::Display) -> Failure {
 /// The failure of a stream whose settings do not fit the cluster or this machine. Its message is kept whole.
 pub fn unfit(message: impl std::fmt::Display) -> Failure {
     Failure::whole(FailureClass::Rejected, message)
-}
-
-/// For `map_err`: turns the failure of a preparation step, which is not a probe sample, into an error.
-pub fn while_doing(doing: impl Into<String>) -> impl FnOnce(Failure) -> ClusterError {
-    let doing = doing.into();
-    move |failure| ClusterError::Kubernetes { doing, source: Box::new(failure) }
 }
 
 #[cfg(test)]

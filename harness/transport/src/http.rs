@@ -2,6 +2,7 @@
 
 use std::{fmt::Display, net::SocketAddr, time::Duration};
 
+use futures::future::BoxFuture;
 use http_body_util::{BodyExt, Full};
 use hyper::{
     Method, Request, Response, Uri,
@@ -20,7 +21,6 @@ use serde_json::Value;
 use tokio::time::timeout;
 
 use super::failure::{from_status, from_transport, observer, timed_out};
-use crate::ClusterError;
 
 /// The `User-Agent` of probes.
 pub const AGENT: &str = "recoup";
@@ -40,9 +40,11 @@ pub const METADATA_LIST: &str =
 /// One request, without address and time limit.
 #[derive(Clone, Debug)]
 pub struct Call {
+    /// Its method.
     pub method: Method,
     /// Path and query.
     pub path: String,
+    /// The media types that the answer may have.
     pub accept: &'static str,
     /// With its media type.
     pub body: Option<(&'static str, Bytes)>,
@@ -53,6 +55,7 @@ pub struct Call {
 }
 
 impl Call {
+    /// A GET request.
     pub fn get(path: impl Into<String>) -> Call {
         Call { method: Method::GET, path: path.into(), accept: JSON, body: None, user: None, headers: &[] }
     }
@@ -62,14 +65,17 @@ impl Call {
         Call { method: Method::DELETE, accept: METADATA_ONLY, ..Call::get(path) }
     }
 
+    /// A POST request with a JSON body.
     pub fn post(path: impl Into<String>, body: &Value) -> Call {
         Call { method: Method::POST, body: Some((JSON, body.to_string().into())), ..Call::get(path) }
     }
 
+    /// A PATCH request with a body of this media type.
     pub fn patch(path: impl Into<String>, content: &'static str, body: impl Into<Bytes>) -> Call {
         Call { method: Method::PATCH, body: Some((content, body.into())), ..Call::get(path) }
     }
 
+    /// The same, asking for other media types.
     pub fn accept(self, accept: &'static str) -> Call {
         Call { accept, ..self }
     }
@@ -96,14 +102,6 @@ impl Call {
     }
 }
 
-/// A URL without path.
-pub fn parse_base(text: &str) -> Result<Uri, ClusterError> {
-    text.parse().map_err(|error: hyper::http::uri::InvalidUri| ClusterError::Kubernetes {
-        doing: format!("make a client for {text}"),
-        source: error.into(),
-    })
-}
-
 /// The host, without the brackets that an IPv6 address has in a URL, and the port.
 pub fn host_and_port(url: &Uri) -> (&str, u16) {
     let usual = if url.scheme_str() == Some("http") { 80 } else { 443 };
@@ -128,10 +126,11 @@ pub async fn successful(answer: Response<Incoming>) -> Result<Incoming, Failure>
 }
 
 /// The whole of a body.
-pub async fn read(body: Incoming) -> Result<Bytes, Failure> {
-    Ok(body.collect().await.map_err(from_transport)?.to_bytes())
+pub fn read(body: Incoming) -> BoxFuture<'static, Result<Bytes, Failure>> {
+    Box::pin(async move { Ok(body.collect().await.map_err(from_transport)?.to_bytes()) })
 }
 
+/// Reads a JSON body.
 pub fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Failure> {
     serde_json::from_slice(body).map_err(|error| Failure::new(FailureClass::Malformed, error))
 }
@@ -170,15 +169,22 @@ impl Http1Client {
     }
 
     /// Sends a request once and waits for the head of its answer, whatever its status.
-    pub async fn send(&self, request: Request<Full<Bytes>>) -> Result<Response<Incoming>, Failure> {
-        self.0.request(request).await.map_err(from_transport)
+    pub fn send(&self, request: Request<Full<Bytes>>) -> BoxFuture<'_, Result<Response<Incoming>, Failure>> {
+        Box::pin(async move { self.0.request(request).await.map_err(from_transport) })
     }
 
     /// The body of a successful answer of a server without TLS, within `limit`.
-    pub async fn get(&self, server: SocketAddr, path: &str, limit: Duration) -> Result<Bytes, Failure> {
-        let base = parse_base(&format!("http://{server}")).map_err(observer)?;
-        let request = Call::get(path).request(&base, AGENT)?;
-        let exchange = async { read(successful(self.send(request).await?).await?).await };
-        timeout(limit, exchange).await.map_err(|_| timed_out(limit))?
+    pub fn get<'a>(
+        &'a self,
+        server: SocketAddr,
+        path: &'a str,
+        limit: Duration,
+    ) -> BoxFuture<'a, Result<Bytes, Failure>> {
+        Box::pin(async move {
+            let base = format!("http://{server}").parse().map_err(observer)?;
+            let request = Call::get(path).request(&base, AGENT)?;
+            let exchange = async { read(successful(self.send(request).await?).await?).await };
+            timeout(limit, exchange).await.map_err(|_| timed_out(limit))?
+        })
     }
 }

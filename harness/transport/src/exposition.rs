@@ -2,20 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use crate::{
+use recoup_model::{
     action::StaticPod,
-    cluster::metrics::{Kind, Metric, Source, of},
+    cluster::metrics::{Kind, Metric, STARTED, Source, of},
+    record::reading::{condense, put},
 };
 
-/// The key of the process's start time, in microseconds since 1970. It shows restarts, after which counters begin at zero.
-pub const STARTED: &str = "started";
-
-/// Its series, which every component written in Go has.
+/// The series of [`STARTED`], which every component written in Go has.
 const START_TIME: &str = "process_start_time_seconds";
-
-/// Minimum ratio of two bounds of a histogram that are kept. It is enough to see a change by a factor of 2, and keeps a
-/// reading below 60 numbers.
-const APART: f64 = 1.9;
 
 /// Longer lines are never needed.
 const LONGEST: usize = 16 * 1024;
@@ -194,36 +188,6 @@ fn next_label<'a>(labels: &mut &'a str) -> Option<(&'a str, &'a str)> {
 /// The value after the labels; a timestamp may follow.
 fn number(rest: &str) -> Option<f64> {
     rest.split_ascii_whitespace().next()?.parse().ok().filter(|value: &f64| value.is_finite())
-}
-
-fn put(values: &mut BTreeMap<String, i64>, key: String, value: f64) {
-    let millionths = (value * 1e6).round() as i64;
-    values.insert(key, millionths);
-}
-
-/// Adds a histogram to a reading: its count, its sum in seconds, and the observations up to each bound (sorted). Bounds that are
-/// too close to each other are left out, as are all but the last bound without observations, and all after the first bound
-/// with all observations.
-pub fn condense(
-    name: &str,
-    count: f64,
-    sum: f64,
-    buckets: Vec<(f64, f64)>,
-    values: &mut BTreeMap<String, i64>,
-) {
-    put(values, format!("{name}/count"), count);
-    put(values, format!("{name}/sum"), sum);
-    let mut kept: Vec<(f64, f64)> = Vec::new();
-    for (bound, below) in buckets {
-        if kept.last().is_none_or(|(last, _)| bound >= last * APART) {
-            kept.push((bound, below));
-        }
-    }
-    let first = kept.iter().take_while(|(_, below)| *below <= 0.0).count().saturating_sub(1);
-    let full = kept.iter().position(|(_, below)| *below >= count).unwrap_or(kept.len());
-    for (bound, below) in kept.into_iter().take(full + 1).skip(first) {
-        put(values, format!("{name}/le/{bound}"), below);
-    }
 }
 
 #[cfg(test)]
