@@ -66,6 +66,9 @@ impl Interceptor for Shop {
         let mut report = ApiReport::of_change(true);
         match action {
             ApiAction::Find { .. } | ApiAction::AwaitReady { .. } => report.found.namespaced = Some(true),
+            ApiAction::Create { .. } if self.story().starts_with('!') => {
+                return Err(Failure::answered(403, "denied"));
+            }
             ApiAction::Create { .. } => self.add('+'),
             ApiAction::Remove { .. } if self.story().ends_with('-') => report.changed = false,
             ApiAction::Remove { .. } => self.add('-'),
@@ -134,6 +137,17 @@ async fn it_is_installed_again_if_it_breaks_in_an_experiment_or_after_it() {
         let verdicts = Vec::from_iter(running.await.unwrap().run.experiments.iter().map(|one| one.verdict));
         assert_eq!((verdicts, &*shop.story()), (vec![first, Verdict::Pass], "+!-+-"));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_run_ends_if_it_cannot_be_installed_twice() {
+    let (lab, shop, plan) = shop();
+    shop.add('!');
+    let ran = lab.run(&[plan.clone(), plan.clone(), plan], 1).await.unwrap().experiments;
+    assert!(
+        matches!(&ran[..], [Ok(_), Ok(_), Err(error)] if error.to_string().contains("denied")),
+        "{ran:?}"
+    );
 }
 
 #[tokio::test(start_paused = true)]

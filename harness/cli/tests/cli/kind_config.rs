@@ -73,3 +73,20 @@ fn two_configurations_cannot_share_a_name() {
         run_recoup(dir.path(), &["run", "--cluster", "sim", "etcd/leader-loss", "my/suite.yaml"]);
     assert!(code == 2 && err.contains("`name: recoup-ha` names one cluster"), "{err}");
 }
+
+#[test]
+fn a_plan_shows_added_nodes_and_the_application() {
+    let dir = project("nodes: [{}]");
+    let app = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/web-app/app.yaml");
+    let plan = |more: &[&str]| {
+        run_recoup(
+            dir.path(),
+            &[&["plan", "etcd/leader-loss/kill", "--kind-config", "my/kind.yaml"], more].concat(),
+        )
+        .1
+    };
+    let (small, large) = (plan(&[]), plan(&["--add-nodes", "--app", app]));
+    assert!(small.contains("SKIPPED") && small.contains("--add-nodes"), "{small}");
+    assert!(large.contains("3 control planes, 1 worker") && !large.contains("SKIPPED"), "{large}");
+    assert!(large.contains("no outage of shop is longer than 1 s"), "{large}");
+}

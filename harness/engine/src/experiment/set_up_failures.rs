@@ -12,11 +12,14 @@ use crate::error::EngineError;
 /// Between two experiments, recoup connects again, and replaces a cluster of its own whose nodes are not ready.
 const IN_A_ROW: u32 = 2;
 
-/// Whether an experiment needs only what all need. One with an Ingress, a node port or other settings may fail to be set up
+/// Whether an experiment needs only what all need, such as their application. One with an Ingress, a node port or other settings may fail to be set up
 /// for reasons of its own, which must not end the run.
 pub(crate) fn is_plain(plan: &Plan) -> bool {
     let is_exposed = plan.workload.ingress.is_some() || plan.workload.routing == Routing::External;
-    !is_exposed && plan.setup.is_empty() && plan.flags.is_empty() && plan.kube_proxy_mode.is_none()
+    !is_exposed
+        && plan.setup == plan.shared_setup()
+        && plan.flags.is_empty()
+        && plan.kube_proxy_mode.is_none()
 }
 
 /// The failures to set up experiments on one cluster.

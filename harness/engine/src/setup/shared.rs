@@ -121,7 +121,8 @@ impl SharedSetup {
         let damage = down.or(unwhole.map(|_| "it was not whole".to_owned()));
         // What recoup cannot install again may have recovered by the next baseline.
         let damage = damage.filter(|_| !installed.entries.is_empty());
-        installed.damage = damage.map(|what| format!("{what} at the end of {}", plan.id));
+        installed.damage =
+            installed.damage.take().or(damage.map(|what| format!("{what} at the end of {}", plan.id)));
         let pods = result.application.iter().flat_map(|own| &own.pods);
         let restarted = pods.filter(|pod| pod.restarts > 0 && installed.damage.is_none());
         installed.restarted =
