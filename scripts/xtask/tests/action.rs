@@ -104,7 +104,9 @@ fn every_line_of_an_input_counts() {
     assert_eq!(own, "run|--cluster|kind|--runs|recoup-runs|--kind-config|my ci/kind.yaml|");
     let part = step(&[("BASELINE", "ci/baseline.yaml"), ("SHARD", "2/6\n")], 0, &["pass"]).1;
     assert_eq!(part, "run|--cluster|kind|--runs|recoup-runs|--baseline|ci/baseline.yaml|--shard|2/6|");
-    for several in [("KUBERNETES", "1.35\n1.36\n"), ("FAIL_ON", "fail\ninconclusive")] {
+    let app = step(&[("APP", "my ci/shop.yaml\n"), ("ADD_NODES", "true")], 0, &["pass"]).1;
+    assert_eq!(app, "run|--cluster|kind|--runs|recoup-runs|--add-nodes|--app|my ci/shop.yaml|");
+    for several in [("ADD_NODES", "yes"), ("KUBERNETES", "1.35\n1.36\n"), ("FAIL_ON", "fail\ninconclusive")] {
         assert_eq!(step(&[several], 0, &["pass"]), (Some(2), String::new()), "{several:?}");
     }
 }
