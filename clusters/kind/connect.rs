@@ -167,11 +167,15 @@ async fn open_member(docker: &Docker, node: &Container) -> Result<Member, Cluste
     Member::open(&node.name, node.address, read).await
 }
 
-/// The API as the cluster's administrator reaches it from here, through the load balancer if there is one.
-pub async fn open_api(docker: &Docker, cluster: &str) -> Result<(Server, ClientConfig), ClusterError> {
+/// The API, through the load balancer if there is one, and the probers, as the cluster's administrator reaches them.
+pub async fn open_api(
+    docker: &Docker,
+    cluster: &str,
+) -> Result<(Server, ClientConfig, NodeProber), ClusterError> {
     let in_network = network::join(docker).await?;
-    let (url, tls) = read_kubeconfig(&Kind::default().kubeconfig(cluster, in_network).await?)?;
-    Ok((Server::new(Endpoint::Lb, &url, &tls)?, tls))
+    let kubeconfig = Kind::default().kubeconfig(cluster, in_network).await?;
+    let (url, tls) = read_kubeconfig(&kubeconfig)?;
+    Ok((Server::new(Endpoint::Lb, &url, &tls)?, tls, NodeProber::of_administrator(&kubeconfig)?))
 }
 
 /// The same as the settings of a `kube::Client`.
@@ -195,7 +199,7 @@ pub async fn connect(
     kind_version: &str,
     ingress_class: Option<&str>,
 ) -> Result<KubernetesCluster, ClusterError> {
-    let (lb, tls) = open_api(&docker, cluster).await?;
+    let (lb, tls, prober) = open_api(&docker, cluster).await?;
     let kind_nodes = KindNodes::connect(docker.clone(), cluster).await?;
     let mut listed: Vec<KubernetesNode> =
         lb.list("/api/v1/nodes", REQUEST_TIMEOUT).await.map_err(while_doing("list its nodes"))?;
@@ -313,7 +317,7 @@ pub async fn connect(
         tls: Some(tls),
         members,
         meters,
-        prober: NodeProber::new()?,
+        prober: if owned { prober } else { NodeProber::new()? },
         observer: Default::default(),
         image: Some(Image { name, pulled: false }),
         ingress,

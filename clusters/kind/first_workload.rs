@@ -41,14 +41,14 @@ pub async fn begin(docker: &Docker, cluster: &str) -> Result<(Server, Vec<Manife
     let loads: Vec<_> = nodes(&containers).map(|node| archive.load(docker, &node.name)).collect();
     try_join_all(loads).await?;
 
+    let (lb, _, prober) = open_api(docker, cluster).await?;
     let image = Image { name: archive.name, pulled: false };
     let has_workers = nodes(&containers).any(|node| node.role == Some(NodeRole::Worker));
     let (probers, workload) = (apps("daemonsets", PROBER), WorkloadSpec::default());
-    let (mut first, others): (Vec<_>, Vec<_>) = manifests::all(&image, &workload, has_workers, &[])
+    let (mut first, others): (Vec<_>, Vec<_>) = manifests::all(&image, &prober, &workload, has_workers, &[])
         .into_iter()
         .partition(|manifest| manifest.path == probers);
     first.insert(0, namespace::manifest(NAMESPACE));
-    let (lb, _) = open_api(docker, cluster).await?;
     apply(&lb, &first).await?;
     Ok((lb, others))
 }

@@ -242,7 +242,7 @@ impl Provider for KindProvider {
         if docker.containers(cluster).await?.is_empty() {
             return Err(ClusterError::NoSuchCluster(cluster.to_owned()));
         }
-        let (lb, _) = connect::open_api(&docker, cluster).await?;
+        let (lb, ..) = connect::open_api(&docker, cluster).await?;
         Ok(Arc::new(ObjectApi::new(&lb).with_kubeconfig(Administrator(cluster.to_owned()))))
     }
 

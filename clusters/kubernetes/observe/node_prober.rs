@@ -2,7 +2,7 @@
 
 use std::{
     net::{IpAddr, SocketAddr},
-    sync::LazyLock,
+    sync::{Arc, LazyLock},
     time::{Duration, Instant},
 };
 
@@ -35,7 +35,7 @@ const LATE: Duration = Duration::from_millis(200);
 /// failure: the node was starved outside of the route and the pod. A failed request counts however late it is reported.
 const DETOUR: Duration = Duration::from_millis(500);
 
-/// The token without which probers and the workload relay no request: a new one in every process.
+/// The token on clusters that recoup did not create: a new one in every process.
 static TOKEN: LazyLock<String> = LazyLock::new(new_secret);
 
 /// 256 random bits in hexadecimal digits.
@@ -53,17 +53,34 @@ pub struct Identity {
 
 /// A client of all probers.
 #[derive(Clone)]
-pub struct NodeProber(Http1Client);
+pub struct NodeProber {
+    client: Http1Client,
+    /// Without it, probers and the workload relay no request.
+    token: Arc<str>,
+}
 
 impl NodeProber {
     /// A client that keeps its connections to them.
     pub fn new() -> Result<NodeProber, ClusterError> {
-        Ok(NodeProber(Http1Client::persistent(trust(Vec::new())?, Some(Duration::from_secs(1)))))
+        let client = Http1Client::persistent(trust(Vec::new())?, Some(Duration::from_secs(1)));
+        Ok(NodeProber { client, token: TOKEN.as_str().into() })
     }
 
-    /// What probers and the workload need in the variable [`recoup_node::TOKEN_HASH`] to serve this process.
-    pub fn token_hash() -> String {
-        hash_token(&TOKEN)
+    /// The same with a token that follows from the administrator's kubeconfig, and does not reveal its key. It is the same
+    /// in every run, so the pods of a kept cluster need not be replaced.
+    pub(crate) fn of_administrator(kubeconfig: &str) -> Result<NodeProber, ClusterError> {
+        let token = crate::agent::hash(format!("prober\n{kubeconfig}").as_bytes()).into();
+        Ok(NodeProber { token, ..NodeProber::new()? })
+    }
+
+    /// What probers and the workload need in the variable [`recoup_node::TOKEN_HASH`] to serve it.
+    pub fn token_hash(&self) -> String {
+        hash_token(&self.token)
+    }
+
+    /// The path and query of a request to a prober, with its token and its own time limit.
+    fn with_limit(&self, query: &str, limit: Duration) -> String {
+        format!("{query}&timeoutMs={}&token={}", (limit * 9 / 10).as_millis(), self.token)
     }
 
     /// Sends GET `path` to `target` from the node at `from`, and returns an answer of 2xx.
@@ -93,9 +110,9 @@ impl NodeProber {
     }
 
     async fn ask(&self, from: IpAddr, query: &str, limit: Duration) -> Result<Fetched, Failure> {
-        let (server, request) = (SocketAddr::new(from, PROBER_PORT), with_limit(query, limit));
+        let (server, request) = (SocketAddr::new(from, PROBER_PORT), self.with_limit(query, limit));
         let asked = Instant::now();
-        let answer = self.0.get(server, &request, limit + LATE).await;
+        let answer = self.client.get(server, &request, limit + LATE).await;
         read_report(from, answer.and_then(|body| parse(&body)), asked)
     }
 
@@ -127,7 +144,7 @@ impl NodeProber {
         limit: Duration,
     ) -> Result<TcpStream, Failure> {
         let request =
-            format!("GET {} HTTP/1.1\r\n\r\n", with_limit(&format!("/tunnel?addr={target}"), limit));
+            format!("GET {} HTTP/1.1\r\n\r\n", self.with_limit(&format!("/tunnel?addr={target}"), limit));
         let asked = Instant::now();
         let opening = async {
             let mut stream = TcpStream::connect((from, PROBER_PORT)).await?;
@@ -162,7 +179,11 @@ impl NodeProber {
     /// # Errors
     /// The observer's failure.
     pub async fn check_alive(&self, from: IpAddr) -> Result<(), Failure> {
-        self.0.get(SocketAddr::new(from, PROBER_PORT), "/", LATE).await.map(drop).map_err(by_prober(from))
+        self.client
+            .get(SocketAddr::new(from, PROBER_PORT), "/", LATE)
+            .await
+            .map(drop)
+            .map_err(by_prober(from))
     }
 
     /// Sends GET `/` to `target` from a `pod` of the workload, which runs on the node at `from`.
@@ -219,11 +240,6 @@ impl NodeProber {
             .await
             .map(drop)
     }
-}
-
-/// The path and query of a request to a prober, with its token and its own time limit.
-fn with_limit(query: &str, limit: Duration) -> String {
-    format!("{query}&timeoutMs={}&token={}", (limit * 9 / 10).as_millis(), *TOKEN)
 }
 
 /// For `map_err`: blames the prober.

@@ -113,7 +113,7 @@ impl KubernetesCluster {
             wait_for_answer(what, deadline, || lb.delete(&path, REQUEST_TIMEOUT)).await?;
         }
         let taints = self.read_taints().await;
-        let mut manifests = manifests::all(image, workload, self.has_workers(), &taints);
+        let mut manifests = manifests::all(image, &self.prober, workload, self.has_workers(), &taints);
         manifests.retain(|one| without_probers.is_none() || one.path != apps("daemonsets", PROBER));
         // With a single worker, the budget would stop its drain forever.
         if self.hosts.is_none() && self.fingerprint.with_role(NodeRole::Worker).nth(1).is_some() {

@@ -148,13 +148,22 @@ pub fn probe() -> Manifest {
 }
 
 /// All objects. The workload's pods stay off control planes if there are `workers`, and tolerate these `taints`.
-pub fn all(image: &Image, workload: &WorkloadSpec, workers: bool, taints: &[String]) -> Vec<Manifest> {
+pub fn all(
+    image: &Image,
+    prober: &NodeProber,
+    workload: &WorkloadSpec,
+    workers: bool,
+    taints: &[String],
+) -> Vec<Manifest> {
     let none = WorkloadSpec { replicas: 0, ..WorkloadSpec::default() };
+    let mut serving = deployment(WORKLOAD, image, workload, workers, taints);
+    let server = &mut serving.object["spec"]["template"]["spec"]["containers"][0];
+    *server = with_token(server.take(), prober);
     vec![
         probe(),
         service(WORKLOAD, workload.routing),
-        daemon_set(PROBER, with_token(container("prober", PROBER, image))),
-        deployment(WORKLOAD, image, workload, workers, taints),
+        daemon_set(PROBER, with_token(container("prober", PROBER, image), prober)),
+        serving,
         deployment(CONVERGE, image, &none, workers, taints),
     ]
 }
@@ -278,7 +287,6 @@ fn deployment(
 ) -> Manifest {
     let mut pod = pod_spec(name, image, workers, taints, workload.toleration_seconds);
     if name == WORKLOAD {
-        pod["containers"][0] = with_token(pod["containers"][0].take());
         pod["containers"][0]["readinessProbe"] =
             json!({ "httpGet": { "path": "/", "port": PORT }, "periodSeconds": 1 });
         // Preferred, not required: a replacement must fit on the remaining worker.
@@ -373,10 +381,10 @@ fn pod_spec(
     spec
 }
 
-/// Lets a container relay this process's requests. The manifest has only the token's hash, so it needs no Secret.
-fn with_token(mut container: Value) -> Value {
+/// Lets a container relay this client's requests. The manifest has only the token's hash, so it needs no Secret.
+fn with_token(mut container: Value, prober: &NodeProber) -> Value {
     if let Some(variables) = container["env"].as_array_mut() {
-        variables.push(json!({ "name": TOKEN_HASH, "value": NodeProber::token_hash() }));
+        variables.push(json!({ "name": TOKEN_HASH, "value": prober.token_hash() }));
     }
     container
 }
@@ -451,7 +459,7 @@ mod tests {
         for (kubernetes, version) in
             [("v1.20.2", "policy/v1beta1"), ("v1.33.1", "policy/v1"), ("unknown", "policy/v1")]
         {
-            let mut manifests = all(&image, &WorkloadSpec::default(), true, &[]);
+            let mut manifests = all(&image, &NodeProber::new().unwrap(), &WorkloadSpec::default(), true, &[]);
             prepare_for_drains(&mut manifests, kubernetes);
             let budget = manifests.pop().unwrap();
             assert!(budget.path.starts_with(&format!("/apis/{version}/")), "{}", budget.path);
@@ -466,7 +474,7 @@ mod tests {
     #[test]
     fn no_pod_gets_a_sidecar() {
         let image = Image { name: "image".into(), pulled: true };
-        let mut objects = all(&image, &WorkloadSpec::default(), true, &[]);
+        let mut objects = all(&image, &NodeProber::new().unwrap(), &WorkloadSpec::default(), true, &[]);
         objects.push(agents(&image, "1"));
         let templates =
             objects.iter().map(|one| &one.object["spec"]["template"]).filter(|one| one.is_object());

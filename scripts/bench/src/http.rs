@@ -154,7 +154,7 @@ fn measure(args: &args::Http) -> Result<(Vec<Cost>, Vec<Compared>)> {
     let program = dir.path().join("recoup-node");
     install(&program)?;
     let mut command = Command::new(&program);
-    command.arg("prober").env("HOST_IP", PROBER.to_string()).env(TOKEN_HASH, NodeProber::token_hash());
+    command.arg("prober").env("HOST_IP", PROBER.to_string()).env(TOKEN_HASH, NodeProber::new()?.token_hash());
     let prober = Running(command.stdin(Stdio::null()).spawn()?);
     let (harness, servers) = (real_time()?, real_time()?);
     let measured = harness.block_on(async {

@@ -64,10 +64,11 @@ fn measure(count: u8, period: Span, length: Duration) -> Result<f64> {
     let dir = tempfile::tempdir()?;
     let program = dir.path().join("recoup-node");
     install(&program)?;
+    let token_hash = NodeProber::new()?.token_hash();
     let start = |mode: &str, node: &str| {
         let mut command = Command::new(&program);
         command.arg(mode).env("HOST_IP", node).env("NODE_NAME", node).stdin(Stdio::null());
-        command.env(TOKEN_HASH, NodeProber::token_hash());
+        command.env(TOKEN_HASH, &token_hash);
         command.spawn().map(Running)
     };
     let pods = [start("serve", "")?];
