@@ -136,7 +136,7 @@ jobs:
         with: {persist-credentials: false}
       - run: cargo build --locked
 
-  # The ways to install recoup of docs/where-it-runs.md that need a build.
+  # The ways to install recoup of docs/start/install.md that need a build.
   install:
     runs-on: ubuntu-24.04
     timeout-minutes: 60

@@ -1,4 +1,4 @@
-# The node agent against real kernels (docs/kernel-test.md), and the build on a system that is not Linux.
+# The node agent against real kernels (docs/internals/kernel-test.md), and the build on a system that is not Linux.
 name: kernel
 on:
   push:

@@ -1,5 +1,5 @@
 # recoup with kind and Docker's command, for machines on which only containers reach the nodes' addresses:
-# docs/where-it-runs.md. To build it, in the root of the repository:
+# docs/start/install.md. To build it, in the root of the repository:
 #   docker build --tag recoup --file scripts/container/Dockerfile .
 FROM rust:1.95-trixie AS build
 # kind runs Docker's command. The timer that wakes a paused node is a shell script, which BusyBox runs.

@@ -1,5 +1,5 @@
 # Questions that a customer asks about a managed Kubernetes service. The first one needs only a kubeconfig; `needs`
-# says what else the others need (docs/acceptance.md). The product is an example: copy this file, and fill in yours.
+# says what else the others need (docs/guides/acceptance.md). The product is an example: copy this file, and fill in yours.
 apiVersion: recoup/v1
 kind: Acceptance
 metadata: {name: managed}

@@ -24,7 +24,7 @@ pub fn advise(foreign: &str) -> String {
     let machine = agent::machine(foreign);
     format!(
         "`{}` writes an image for {}. For {foreign}, set {} to the program recoup-node of the release archive \
-         recoup-{machine}-linux.tar.gz, save the image again, and push it under a new tag (docs/disrupt.md)",
+         recoup-{machine}-linux.tar.gz, save the image again, and push it under a new tag (docs/guides/disrupt.md)",
         Remedy::ImageSave,
         agent::architecture(),
         agent::OVERRIDE

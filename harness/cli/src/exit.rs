@@ -196,10 +196,12 @@ fn find_help(cause: &(dyn Error + 'static)) -> Option<String> {
         return advice_on_refusal(error);
     }
     if cause.is::<SuiteError>() {
-        return Some("docs/reference.md lists every field; nothing was run".to_owned());
+        return Some("docs/reference/fields.md lists every field; nothing was run".to_owned());
     }
     if let Some(ProfileError::File(_)) = cause.downcast_ref() {
-        return Some("docs/your-cluster.md describes kind configurations; nothing was created".to_owned());
+        return Some(
+            "docs/guides/your-cluster.md describes kind configurations; nothing was created".to_owned(),
+        );
     }
     let (doctor, simulate) = (Remedy::Doctor, Remedy::Run(RunOn::Simulation));
     if let Some(error) = cause.downcast_ref::<ClusterError>() {
@@ -237,7 +239,7 @@ fn find_help(cause: &(dyn Error + 'static)) -> Option<String> {
         }
         ReadError::Empty(_) => "the run was killed before its first event",
         ReadError::File(..) => "give a run's directory, as in recoup-runs/20260131T120000Z-42, or its name",
-        ReadError::LongLine(..) | ReadError::Large(..) => "docs/reference.md lists the limits",
+        ReadError::LongLine(..) | ReadError::Large(..) => "docs/reference/fields.md lists the limits",
         ReadError::Inconsistent(..) => "the beginning of the record is missing, or it was edited by hand",
     };
     Some(help.to_owned())

@@ -1,4 +1,4 @@
-//! Chaos experiments on a Kubernetes cluster, as tests of your own crate. docs/library.md is the guide.
+//! Chaos experiments on a Kubernetes cluster, as tests of your own crate. docs/guides/library.md is the guide.
 //!
 //! - [`test_suites`] makes a test of each experiment in a folder of suite files.
 //! - [`test_app`] puts your application under built-in experiments.

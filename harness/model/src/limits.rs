@@ -1,4 +1,4 @@
-//! The limits within which files of others are read. `docs/reference.md` lists them from [`all`].
+//! The limits within which files of others are read. `docs/reference/fields.md` lists them from [`all`].
 
 use crate::{
     figure,

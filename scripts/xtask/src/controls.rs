@@ -32,7 +32,7 @@ struct Expect {
     on_kind: Option<Verdict>,
 }
 
-/// One row per control, by name. Links are relative to docs/.
+/// One row per control, by name. Links are relative to a folder in docs/.
 ///
 /// # Errors
 /// If a control's file is invalid, or the saved results cannot be read or name an unknown control.
@@ -70,7 +70,7 @@ fn row(name: &str, Spec { why, experiment, on, expect }: Spec, real: BTreeMap<St
     // Every `cargo test` asserts the results on the simulation.
     let caught: Vec<String> =
         on.contains(&ProviderKind::Sim).then(|| "sim".to_owned()).into_iter().chain(kind).collect();
-    vec![format!("[{name}](../suites/controls/{name}.yaml)"), why, experiment, due, caught.join(", ")]
+    vec![format!("[{name}](../../suites/controls/{name}.yaml)"), why, experiment, due, caught.join(", ")]
 }
 
 #[cfg(test)]

@@ -27,12 +27,12 @@ pub fn run(root: &Path, check: bool) -> Result<()> {
     // Each generated block by the file that contains it.
     let blocks = [
         ("README.md", "experiments", areas(&plans)),
-        ("docs/experiments.md", "suites", suites(&plans)),
-        ("docs/experiments.md", "times", times(&plans)),
-        ("docs/controls.md", "controls", controls::rows(root)?),
-        ("docs/exit-codes.md", "exit codes", table(&["code", "meaning"], codes)),
+        ("docs/reference/experiments.md", "suites", suites(&plans)),
+        ("docs/reference/experiments.md", "times", times(&plans)),
+        ("docs/internals/controls.md", "controls", controls::rows(root)?),
+        ("docs/reference/exit-codes.md", "exit codes", table(&["code", "meaning"], codes)),
     ];
-    let mut pages = BTreeMap::from([("docs/reference.md", reference::page()?)]);
+    let mut pages = BTreeMap::from([("docs/reference/fields.md", reference::page()?)]);
     for (path, name, block) in blocks {
         // A page may have several blocks.
         let old = pages.remove(path).map_or_else(|| read(path), Ok)?;
@@ -82,14 +82,14 @@ fn areas(plans: &[Plan]) -> String {
     table(&["area", "experiments"], rows)
 }
 
-/// One row per experiment with its variants; those in the quick set are marked. Links are relative to docs/.
+/// One row per experiment with its variants; those in the quick set are marked. Links are relative to a folder in docs/.
 fn suites(plans: &[Plan]) -> String {
     let variant = |plan: &&Plan| {
         let variant = plan.id.splitn(3, '/').nth(2).unwrap_or("default");
         if plan.smoke { format!("**{variant}**") } else { variant.to_owned() }
     };
     let rows = experiments(plans).into_iter().map(|(name, variants)| {
-        let file = format!("[{name}](../suites/{name}.yaml)");
+        let file = format!("[{name}](../../suites/{name}.yaml)");
         let Plan { profile, hypothesis, .. } = variants[0];
         let variants: Vec<String> = variants.iter().map(variant).collect();
         vec![file, profile.clone(), variants.join(", "), hypothesis.clone()]
@@ -138,7 +138,7 @@ mod tests {
 
     #[test]
     fn the_documented_example_is_a_suite() {
-        const PAGE: &str = "docs/writing-experiments.md";
+        const PAGE: &str = "docs/guides/writing-experiments.md";
         let page = fs::read_to_string(crate::root().unwrap().join(PAGE)).unwrap();
         let (_, rest) = page.split_once("```yaml\n").unwrap();
         let (example, _) = rest.split_once("```").unwrap();

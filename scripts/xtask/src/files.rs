@@ -123,7 +123,10 @@ mod tests {
         assert!(breaches("README.md", &"x".repeat(README_BYTES)).is_empty());
         // Bytes, not characters.
         assert_eq!(breaches("README.md", &"é".repeat(README_BYTES / 2 + 1)).len(), 1);
-        assert!(breaches("docs/accuracy.md", &"x".repeat(README_BYTES + 1)).is_empty(), "only the README");
+        assert!(
+            breaches("docs/reference/figures.md", &"x".repeat(README_BYTES + 1)).is_empty(),
+            "only the README"
+        );
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! `docs/reference.md`: every keyword of a suite file, from its doc comment; and the table of exit codes.
+//! `docs/reference/fields.md`: every keyword of a suite file, from its doc comment; and the table of exit codes.
 
 use std::fmt::Write as _;
 

@@ -51,7 +51,11 @@ pub fn accept(args: &args::Accept) -> Result<Exit> {
     }
     let (text, folder) = read_file(&args.file)?;
     let file = acceptance::load(&args.file, &text).map_err(|error| {
-        CliError::new(Exit::Usage, error.to_string(), "docs/acceptance.md lists the fields; nothing was run")
+        CliError::new(
+            Exit::Usage,
+            error.to_string(),
+            "docs/guides/acceptance.md lists the fields; nothing was run",
+        )
     })?;
     let known = known_plans(&file, folder.as_deref())?;
     let plans = choose_plans(&args.file, &file, &known)?;
@@ -300,9 +304,9 @@ mod tests {
 
     #[test]
     fn the_example_in_the_documentation_is_valid() {
-        let guide = include_str!("../../../../docs/acceptance.md");
+        let guide = include_str!("../../../../docs/guides/acceptance.md");
         let example = guide.split("```yaml\n").nth(1).unwrap().split("```").next().unwrap();
-        acceptance::load("docs/acceptance.md", example).unwrap_or_else(|error| panic!("{error}"));
+        acceptance::load("docs/guides/acceptance.md", example).unwrap_or_else(|error| panic!("{error}"));
     }
 
     #[test]

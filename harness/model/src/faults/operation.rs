@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// `operation:` asks the cluster's vendor for something that only it can do, as a failover of etcd. The vendor's driver
-/// carries it out (docs/acceptance.md).
+/// carries it out (docs/guides/acceptance.md).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Operation {

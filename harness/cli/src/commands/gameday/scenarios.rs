@@ -56,7 +56,7 @@ pub fn select(named: &[String], limit: Option<Span>) -> Result<Vec<Plan>> {
         bail!(CliError::new(
             Exit::Usage,
             message,
-            "give its variant the field `gameday`: see docs/gameday.md"
+            "give its variant the field `gameday`: see docs/guides/gameday.md"
         ));
     }
     let Some(limit) = limit else { return Ok(plans) };

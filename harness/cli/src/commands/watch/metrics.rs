@@ -1,4 +1,4 @@
-//! The Prometheus metrics of a watch. docs/watch.md lists them.
+//! The Prometheus metrics of a watch. docs/guides/watch.md lists them.
 
 use std::sync::Arc;
 
@@ -147,9 +147,9 @@ mod tests {
         metrics.show(&State::default(), &plans, &["99% over 1h".parse().unwrap()], 0);
         let served = metrics.streams.text();
         let users = [
-            include_str!("../../../../../docs/grafana.json"),
-            include_str!("../../../../../docs/alerts.yaml"),
-            include_str!("../../../../../docs/watch.md"),
+            include_str!("../../../../../docs/guides/grafana.json"),
+            include_str!("../../../../../docs/guides/alerts.yaml"),
+            include_str!("../../../../../docs/guides/watch.md"),
         ];
         for text in users {
             let end = |c: char| !c.is_ascii_lowercase() && c != '_';
