@@ -8,7 +8,7 @@ use recoup_clusters::existing::KubeconfigOptions;
 use recoup_model::{plan::shard::Shard, time::Span, trials::versions::is_version};
 
 use super::{
-    gameday,
+    gameday, help,
     options::{ClusterArgs, KindConfig, RunOptions, Runs},
     watch,
 };
@@ -30,6 +30,7 @@ use crate::exit;
 ///     recoup run etcd/leader-loss    # do it
 #[derive(Debug, Parser)]
 #[command(name = "recoup", version, verbatim_doc_comment, after_help = exit::HELP, arg_required_else_help = true)]
+#[command(help_template = help::template())]
 pub struct Cli {
     #[command(subcommand)]
     pub command: Command,
@@ -59,7 +60,7 @@ pub enum Command {
     /// Translate experiments of PowerfulSeal, Chaos Toolkit or krkn into a suite. Runs nothing.
     #[command(after_help = IMPORT_HELP)]
     Import(Import),
-    /// Let a team find and mend a secret fault, and measure how long that takes.
+    /// Let a team find and fix a secret fault, and measure how long that takes.
     #[command(subcommand)]
     Gameday(gameday::Command),
     /// Print a Kubernetes manifest with the permissions that `recoup observe` needs.
@@ -89,7 +90,8 @@ pub enum Command {
     Doctor(Doctor),
     /// Undo the faults that killed runs have left on their clusters.
     ///
-    /// This works while the Kubernetes API is down. Clusters that a run is using are left alone.
+    /// On kind, faults on nodes are undone even while the Kubernetes API is down; objects need the API. Clusters that a
+    /// run is using are left alone.
     Heal(Heal),
     /// Compute the results of a recorded run again, and show which ones change.
     ///

@@ -3,6 +3,7 @@
 mod cli;
 pub mod former;
 pub mod gameday;
+mod help;
 pub mod hours;
 mod options;
 #[cfg(test)]
