@@ -127,6 +127,15 @@ fn times(plans: &[Plan]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::process::Command;
+
+    use recoup_model::{
+        acceptance,
+        plan::from_suite,
+        suite::{ApplicationFile, yaml::SuiteError},
+        trials::baseline::Baseline,
+    };
+
     use super::*;
 
     /// Stale generated parts are found where developers look first: in `cargo test`.
@@ -136,14 +145,31 @@ mod tests {
         run(&crate::root().unwrap(), !update).expect("run the tests once with UPDATE_DOCS=1");
     }
 
+    /// Loads a file of any kind.
+    fn load(page: &str, text: &str) -> Result<(), SuiteError> {
+        match text.lines().find_map(|line| line.strip_prefix("kind: ")) {
+            Some("Application") => ApplicationFile::load(page, text).map(drop),
+            Some("Acceptance") => acceptance::load(page, text).map(drop),
+            Some("Baseline") => Baseline::parse(page, text).map(drop),
+            _ => from_suite::load(page, text).map(drop),
+        }
+    }
+
     #[test]
-    fn the_documented_example_is_a_suite() {
-        const PAGE: &str = "docs/guides/writing-experiments.md";
-        let page = fs::read_to_string(crate::root().unwrap().join(PAGE)).unwrap();
-        let (_, rest) = page.split_once("```yaml\n").unwrap();
-        let (example, _) = rest.split_once("```").unwrap();
-        let plans = recoup_model::plan::from_suite::load(PAGE, example).unwrap_or_else(|e| panic!("{e}"));
-        assert_eq!(plans.len(), 1);
+    fn every_complete_file_in_the_documentation_loads() {
+        let root = crate::root().unwrap();
+        let git = ["ls-files", "--cached", "--others", "--exclude-standard", "-z", "*.md"];
+        let pages = crate::output(Command::new("git").current_dir(&root).args(git)).unwrap();
+        let mut loaded = 0;
+        for page in pages.split('\0').filter(|page| root.join(page).is_file()) {
+            let text = fs::read_to_string(root.join(page)).unwrap();
+            let blocks = text.split("```yaml\n").skip(1).filter_map(|rest| rest.split("```").next());
+            for block in blocks.filter(|block| block.contains("apiVersion: recoup/v1")) {
+                load(page, block).unwrap_or_else(|error| panic!("{error}\n{block}"));
+                loaded += 1;
+            }
+        }
+        assert!(loaded >= 5, "only {loaded} files were found");
     }
 
     #[test]
