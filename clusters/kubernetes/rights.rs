@@ -75,8 +75,10 @@ impl Rights {
         }
         let mut created = BTreeSet::new();
         for Named { object, part, verbs, role } in named {
-            let unknown =
-                |failure| ClusterError::Api { doing: format!("find the rights for {object}"), failure };
+            let unknown = |failure| ClusterError::Api {
+                doing: format!("find the RBAC permissions for {object}"),
+                failure,
+            };
             let found = api.resource_of(&object.kind).await.map_err(unknown)?;
             let resource = format!("{}{part}.{}", found.plural, found.group);
             let namespace = object.namespace.as_deref().filter(|_| found.namespaced);

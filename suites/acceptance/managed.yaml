@@ -44,7 +44,7 @@ spec:
     - question: Can a slow etcd member be seen in metrics?
       level: should
       experiments: [etcd/slow-member/follower]
-      needs: control-plane nodes that the API lists, and the right to run privileged pods on them (--node-agent)
+      needs: control-plane nodes that the API lists, and permission to run privileged pods on them (--node-agent)
     - question: Do pods start within Kubernetes' service level of 5 s?
       level: should
       experiments: [slo/pod-start]
@@ -60,18 +60,18 @@ spec:
     - question: Are pods replaced when the kubelet of their node stops?
       level: should
       experiments: [kubelet/down]
-      needs: the right to run privileged pods on the nodes (--node-agent)
+      needs: permission to run privileged pods on the nodes (--node-agent)
     - question: Do running applications keep serving when a node's container runtime or kube-proxy stops?
       level: should
       experiments: [runtime/containerd-down, kube-proxy/down]
-      needs: the right to run privileged pods on the nodes (--node-agent)
+      needs: permission to run privileged pods on the nodes (--node-agent)
     - question: Does the control plane keep working when an admission webhook or an aggregated API does not answer?
       level: should
       experiments: [admission/webhook-down, apiserver/aggregated-api-down]
-      needs: the right to create webhook configurations and APIServices, and recoup's own pods (--workload-image)
+      needs: permission to create webhook configurations and APIServices, and recoup's own pods (--workload-image)
     - question: Do names resolve while a pod of the cluster's DNS is replaced?
       level: should
       experiments: [dns/pod-loss]
       needs: >-
-        the right to delete pods in kube-system, recoup's own pods (--workload-image), and a machine for recoup that
+        permission to delete pods in kube-system, recoup's own pods (--workload-image), and a machine for recoup that
         reaches the nodes' addresses

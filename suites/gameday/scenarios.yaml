@@ -3,7 +3,7 @@ apiVersion: recoup/v1
 kind: Experiment
 metadata: {name: gameday/built-in}
 spec:
-  hypothesis: The team finds and mends the fault before the time is up.
+  hypothesis: The team finds and fixes the fault before the time is up.
   profile: single
   # All scenarios measure the same, so that recoup's own requests give none away. Half an hour needs low rates.
   probes:

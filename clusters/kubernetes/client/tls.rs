@@ -75,7 +75,7 @@ pub fn trust_this_machine() -> Result<ClientConfig, ClusterError> {
     let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
     let builder = builder.with_safe_default_protocol_versions().map_err(unusable)?.with_native_roots();
     let builder = builder.map_err(|_| ClusterError::Missing {
-        missing: "this machine has no certificates of authorities".to_owned(),
+        missing: "this machine has no CA certificates".to_owned(),
         remedy: "install them, or name a file in SSL_CERT_FILE or in the stream's tls.ca".to_owned(),
     })?;
     let mut tls = builder.with_no_client_auth();

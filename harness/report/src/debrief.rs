@@ -18,9 +18,9 @@ pub fn stopwatch(length: Duration) -> String {
 /// What the verdict says about the team.
 pub(crate) fn headline(verdict: Verdict, debrief: &Debrief) -> &'static str {
     match (verdict, debrief.repaired) {
-        (Verdict::Pass, _) => "the team mended the cluster",
-        (Verdict::Fail, Some(_)) => "the team mended the cluster, but broke a guarantee",
-        (Verdict::Fail, None) => "the team did not mend the cluster",
+        (Verdict::Pass, _) => "the team fixed the cluster",
+        (Verdict::Fail, Some(_)) => "the team fixed the cluster, but broke a guarantee",
+        (Verdict::Fail, None) => "the team did not fix the cluster",
         (Verdict::Inconclusive | Verdict::Skipped, _) => "the game was not played to its end",
     }
 }

@@ -518,7 +518,7 @@ fn application(experiment: &ExperimentResult) -> Vec<String> {
 pub(crate) fn cures(experiment: &ExperimentResult) -> impl Iterator<Item = String> {
     experiment.cures.iter().flat_map(|Cure { outage, setting, experiment }| {
         [
-            format!("cure for {outage}: {setting}"),
+            format!("fix for {outage}: {setting}"),
             format!("to see its effect: {}", Remedy::RunHardened(experiment.clone())),
         ]
     })

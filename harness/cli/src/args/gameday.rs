@@ -7,9 +7,9 @@ use super::options::{RunOptions, Runs, hidden};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Inject a secret fault, print its symptom, and measure until the team has mended it.
+    /// Inject a secret fault, print its symptom, and measure until the team has fixed it.
     #[command(
-        after_help = "The exit code is 0 if the team has mended the cluster, 1 if it has not, and otherwise as for `run`."
+        after_help = "The exit code is 0 if the team has fixed the cluster, 1 if it has not, and otherwise as for `run`."
     )]
     Start(Box<Start>),
     /// Note what the team has found. The first word may be `noticed` or `diagnosed`, whose times the debrief shows.

@@ -72,7 +72,7 @@ pub struct LoadStep {
     /// A rate that grows in steps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ramp: Option<Ramp>,
-    /// Number of kept connections, spread over the API servers (default 12).
+    /// Number of keep-alive connections, spread over the API servers (default 12).
     #[serde(default = "number::<12>")]
     pub connections: u32,
     /// Size of each object (default 1Ki).
@@ -81,7 +81,7 @@ pub struct LoadStep {
     /// Number of permanent objects (default 32).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub objects: Option<u32>,
-    /// The user whom the requests impersonate (default: none; they are the administrator's). It needs its own rights.
+    /// The user whom the requests impersonate (default: none; they are the administrator's). It needs its own RBAC roles.
     #[serde(default, rename = "as", skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
     /// The API servers must refuse some of the requests with 429. Otherwise the load was no flood, and the experiment is

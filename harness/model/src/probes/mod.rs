@@ -59,7 +59,7 @@ macro_rules! probes {
 }
 
 probes! {
-    /// Reads (from etcd and from the cache) and writes on kept connections, to each API server and to the load balancer.
+    /// Reads (from etcd and from the cache) and writes on keep-alive connections, to each API server and to the load balancer.
     api,
     /// Reads of the last acknowledged write, from each API server and the load balancer, which must never be stale.
     read_back,
@@ -75,8 +75,8 @@ probes! {
     node_leases,
     /// The workload, requested from each worker: the pod on it, and the Service.
     workload,
-    /// The workload, requested from each worker through the ingress controller: on new connections, on a kept HTTP
-    /// connection, and by pings on a kept WebSocket (off by default). It needs `ingress` in the workload.
+    /// The workload, requested from each worker through the ingress controller: on new connections, on a keep-alive HTTP
+    /// connection, and by pings on an open WebSocket (off by default). It needs `ingress` in the workload.
     ingress,
     /// Health checks of kubelet and kube-proxy on every worker.
     health,

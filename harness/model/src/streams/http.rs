@@ -111,11 +111,11 @@ pub struct Secret {
     pub prefix: String,
 }
 
-/// The certificate that an HTTPS server must have. By default, this machine's authorities must have signed it.
+/// The certificate that an HTTPS server must have. By default, this machine's CAs must have signed it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Tls {
-    /// A PEM file with the authorities to trust instead.
+    /// A PEM file with the CAs to trust instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca: Option<String>,
     /// The name that it must be for (default: the URL's host, `NAME.NAMESPACE.svc` of a Service, a pod's address).

@@ -101,7 +101,7 @@ kinds! {
     http: Http,
     /// Looks up a full name in the cluster's DNS, from each worker.
     dns: Dns,
-    /// Opens a TCP connection, or exchanges bytes on a new or a kept one.
+    /// Opens a TCP connection, or exchanges bytes on a new or a keep-alive one.
     tcp: Tcp,
     /// Asks a gRPC server for its health.
     grpc: Grpc,

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::{ExperimentSpec, Variant, When, yaml::Findings};
 use crate::faults::Step;
 
-/// A scenario: people find and mend the variant's faults. Its milestones name the streams that stand for the users.
+/// A scenario: people find and fix the variant's faults. Its milestones name the streams that stand for the users.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct GameDay {
@@ -17,7 +17,7 @@ pub struct GameDay {
     pub hints: Vec<String>,
     /// What the fault was, for the debrief.
     pub cause: String,
-    /// How it can be mended, for the debrief.
+    /// How it can be fixed, for the debrief.
     pub repair: String,
 }
 
