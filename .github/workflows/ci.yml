@@ -38,7 +38,7 @@ jobs:
       - run: cargo xtask check
       - run: cargo xtask docs --check
       - name: shell scripts
-        run: shellcheck scripts/setup scripts/protoc scripts/release scripts/kernel-test/* scripts/github-run .ci/run examples/run examples/*/build-image
+        run: shellcheck scripts/book scripts/setup scripts/protoc scripts/release scripts/kernel-test/* scripts/github-run .ci/run examples/run examples/*/build-image
       - name: workflows
         run: go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
       - name: the checksums of kind are those of its release
@@ -163,6 +163,22 @@ jobs:
           cargo check --all-targets
       - name: the container image
         run: recoup run --in-container --cluster sim
+
+  book:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    env:
+      MDBOOK: "0.5.2"
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: {persist-credentials: false}
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
+      - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
+        with:
+          path: ~/.cargo/bin/mdbook
+          key: mdbook-${{ env.MDBOOK }}-${{ runner.os }}
+      - run: command -v mdbook || cargo install --locked "mdbook@$MDBOOK"
+      - run: scripts/book
 
   deny:
     runs-on: ubuntu-24.04

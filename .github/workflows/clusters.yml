@@ -1,5 +1,5 @@
 # One job per Kubernetes version and shard, and one table of all in the summary. live.yml and nightly.yml call it, and so
-# may other repositories: see docs/guides/regressions.md.
+# may other repositories: see docs/guides/ci.md.
 name: clusters
 on:
   workflow_call:

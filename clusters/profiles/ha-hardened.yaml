@@ -1,4 +1,4 @@
-# As ha, with the settings that shorten outages. docs/guides/hardening.md has the gain and the cost of each.
+# As ha, with the settings that shorten outages. docs/guides/incidents.md has the gain and the cost of each.
 name: ha-hardened
 apiServer:
   etcd-servers: ALL_MEMBERS

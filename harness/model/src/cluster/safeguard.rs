@@ -1,4 +1,4 @@
-//! Settings that shorten outages, and that kubeadm does not make. docs/guides/hardening.md has their gains and costs.
+//! Settings that shorten outages, and that kubeadm does not make. docs/guides/incidents.md has their gains and costs.
 
 use serde::{Deserialize, Serialize};
 
