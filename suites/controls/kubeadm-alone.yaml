@@ -3,7 +3,7 @@ apiVersion: recoup/v1
 kind: Control
 metadata: {name: controls/kubeadm-alone}
 spec:
-  why: Kept connections hang on an API server whose etcd member kubeadm restarts.
+  why: Keep-alive connections hang on an API server whose etcd member kubeadm restarts.
   experiment: upgrade/control-plane/unsafe
   on: [kind]
   defect: unsafe
