@@ -12,6 +12,7 @@ use crate::{
     await_process::{ProcessWait, WaitReport},
     impairment::{DelayMethod, EtcdSpace, Limit, Limited, SlowRule, Slowed},
     maintenance::{Condition, Task},
+    relay::{Reissue, Reissued, RelaySettings},
     time::Span,
 };
 
@@ -276,6 +277,12 @@ pub enum NodeAction {
     InContainer { container: String, action: Box<NodeAction> },
     /// A task of a maintenance procedure.
     Maintain { task: Task },
+    /// Signs a copy of a certificate for the key of recoup's proxy. Nothing stays on the node.
+    CertificateReissue(Reissue),
+    /// Starts the relay that leads API clients to recoup's proxy.
+    RelayStart(RelaySettings),
+    /// Removes the relay and its rules.
+    RelayStop,
 }
 
 impl NodeAction {
@@ -334,6 +341,9 @@ impl NodeAction {
             NodeAction::InspectContainers { .. } => "reading the processes of containers".into(),
             NodeAction::InContainer { action, .. } => format!("{} in a pod", action.name()),
             NodeAction::Maintain { task } => task.name().into(),
+            NodeAction::CertificateReissue(_) => "signing a certificate for the proxy".into(),
+            NodeAction::RelayStart(_) => "starting the relay of API connections".into(),
+            NodeAction::RelayStop => "stopping the relay of API connections".into(),
         }
     }
 
@@ -412,6 +422,9 @@ pub struct ActionReport {
     /// What a task of a procedure has found.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub condition: Option<Condition>,
+    /// The result of `CertificateReissue`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reissued: Option<Reissued>,
 }
 
 /// kube-proxy's work since it started, from its own metrics.

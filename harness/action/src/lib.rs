@@ -10,5 +10,6 @@ pub mod maintenance;
 mod process;
 pub mod quantity;
 pub mod random;
+pub mod relay;
 pub mod snapshot;
 pub mod time;

@@ -4,6 +4,7 @@
 //! next one contains the settings as JSON. The answer is JSON on stdout, an error is a sentence on stderr.
 
 pub mod pod_command;
+pub mod relay_protocol;
 
 use std::collections::BTreeMap;
 

@@ -5,7 +5,8 @@
 //! `try MEANS` tests that. `serve`, `prober` and `agent` are the workload, its prober and this agent as a service, in
 //! containers. `ingress MODE` is a stand-in for an ingress controller, in the image of a proxy, into which
 //! `install PATH` copies this program. Answers are written to stdout as JSON; an error is a sentence on stderr with
-//! exit status 1. `exec` runs commands in pods, one for each line of stdin.
+//! exit status 1. `exec` runs commands in pods, one for each line of stdin. `relay JSON` leads the
+//! connections of API clients to recoup's proxy.
 
 mod cgroup;
 mod delay;
@@ -17,6 +18,8 @@ mod node;
 mod ops;
 mod packet_filter;
 mod process;
+mod relay;
+mod sockets;
 mod sys;
 mod workload;
 
@@ -34,7 +37,7 @@ fn main() -> ExitCode {
     let result = run(&node, &arguments);
     // These run while another agent process still needs the program.
     let services =
-        ["delay", "hold", "try", "exec", "serve", "prober", "agent", "enter", "ingress", "install"];
+        ["delay", "hold", "relay", "try", "exec", "serve", "prober", "agent", "enter", "ingress", "install"];
     if !arguments.first().is_some_and(|command| services.contains(command)) {
         node.clean_up();
     }
@@ -67,6 +70,7 @@ fn run(node: &Node, arguments: &[&str]) -> Result<String> {
         ["try", means] => ops::slow_network::test_means(node, means)?,
         // `hold` is its name in release 0.1.0.
         ["delay" | "hold", settings] => delay::run(parse(settings)?).map_err(|error| error.to_string())?,
+        ["relay", settings] => relay::run(node, parse(settings)?)?,
         ["exec"] => exec::serve(node)?,
         ["serve"] => workload::serve_workload()?,
         ["prober"] => workload::serve_prober()?,
@@ -76,7 +80,7 @@ fn run(node: &Node, arguments: &[&str]) -> Result<String> {
         ["ingress", mode] => ingress::serve(mode)?,
         _ => {
             let commands = "act|capabilities|settings|audit|lock|undo|try|delay|serve|prober|agent|enter|install|\
-                            ingress|exec";
+                            ingress|exec|relay";
             return Err(format!("usage: recoup-node {commands} [SETTINGS]"));
         }
     }

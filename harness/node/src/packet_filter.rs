@@ -5,6 +5,8 @@ use std::{collections::BTreeSet, fmt::Display, net::IpAddr};
 
 use crate::node::{Node, Result};
 
+/// The port of most API servers. A rule that names it is meant for the API.
+pub const API_PORT: u16 = 6443;
 /// A comment of `xt_comment` holds 255 characters.
 const MAX_TAG: usize = 200;
 /// The tool for IPv4, without which nothing can be filtered.

@@ -1,4 +1,4 @@
-//! The few calls of the C library that the standard library lacks: signals, priority, netlink sockets, and waiting with a
+//! The few calls of the C library that the standard library lacks: signals, priority, sockets, and waiting with a
 //! precision of microseconds. All unsafe code of recoup is here.
 #![expect(unsafe_code, reason = "the standard library neither sends signals nor has netlink sockets")]
 
@@ -9,6 +9,7 @@ use std::{
 };
 
 pub use queue::{open_queue_socket, raise_priority, wait_readable};
+pub use tcp::{connect_with_mark, ignore_packets, original_destination, reset_on_close, shut_down_socket};
 
 fn check(result: c_int) -> io::Result<c_int> {
     if result < 0 { Err(io::Error::last_os_error()) } else { Ok(result) }
@@ -19,6 +20,14 @@ pub fn send_signal(pid: u32, number: c_int) -> io::Result<()> {
     let pid = c_int::try_from(pid).map_err(io::Error::other)?;
     // SAFETY: no memory is passed.
     check(unsafe { libc::kill(pid, number) }).map(drop)
+}
+
+/// Sets an option of a socket.
+#[cfg(target_os = "linux")]
+fn set_option<T>(socket: &impl std::os::fd::AsRawFd, level: c_int, name: c_int, value: &T) -> io::Result<()> {
+    let (value, length) = (std::ptr::from_ref(value).cast(), size_of::<T>() as libc::socklen_t);
+    // SAFETY: the value lives through the call and has the length that is passed.
+    check(unsafe { libc::setsockopt(socket.as_raw_fd(), level, name, value, length) }).map(drop)
 }
 
 static TERMINATED: AtomicBool = AtomicBool::new(false);
@@ -50,7 +59,7 @@ mod queue {
         time::Duration,
     };
 
-    use super::check;
+    use super::{check, set_option};
 
     /// Room for what arrives while the program is not scheduled: a message takes about 1 KiB of it.
     const RECEIVE_BUFFER: c_int = 32 << 20;
@@ -62,11 +71,7 @@ mod queue {
         let fd = check(unsafe { libc::socket(libc::AF_NETLINK, kind, libc::NETLINK_NETFILTER) })?;
         // SAFETY: the descriptor was created a moment ago, and nobody else owns it.
         let socket = unsafe { File::from_raw_fd(fd) };
-        let set = |level, name, value: c_int| {
-            let length = libc::socklen_t::try_from(size_of::<c_int>()).unwrap_or(0);
-            // SAFETY: the value lives through the call and has the length that is passed.
-            check(unsafe { libc::setsockopt(fd, level, name, (&raw const value).cast(), length) })
-        };
+        let set = |level, name, value: c_int| set_option(&socket, level, name, &value);
         // Packets that do not fit into the buffer pass without being held; reading does not fail.
         set(libc::SOL_NETLINK, libc::NETLINK_NO_ENOBUFS, 1)?;
         // Needs root; otherwise the default size has to suffice.
@@ -122,4 +127,120 @@ mod queue {
 
     /// Does nothing.
     pub fn raise_priority() {}
+}
+
+/// The calls of the relay, which only Linux has.
+#[cfg(target_os = "linux")]
+mod tcp {
+    use std::{
+        ffi::c_int,
+        fs::File,
+        io,
+        net::{IpAddr, Shutdown, SocketAddr, TcpStream},
+        os::{
+            fd::{AsRawFd as _, FromRawFd as _, OwnedFd},
+            unix::fs::MetadataExt as _,
+        },
+    };
+
+    use super::{check, set_option};
+
+    /// A `sockaddr_in` or a `sockaddr_in6`: the family, the port, and the address from byte 4 or 8.
+    type RawAddress = [u8; 28];
+
+    /// Takes the descriptor that a call has just created.
+    fn own(result: libc::c_long) -> io::Result<OwnedFd> {
+        let fd = check(result as c_int)?;
+        // SAFETY: the descriptor is new, and nobody else owns it.
+        Ok(unsafe { OwnedFd::from_raw_fd(fd) })
+    }
+
+    /// The address that a connection was meant for before the packet filter redirected it.
+    pub fn original_destination(stream: &TcpStream) -> io::Result<SocketAddr> {
+        let is_v6 = stream.local_addr()?.is_ipv6();
+        let level = if is_v6 { libc::SOL_IPV6 } else { libc::SOL_IP };
+        let (mut raw, mut length) = (RawAddress::default(), size_of::<RawAddress>() as libc::socklen_t);
+        let (fd, name) = (stream.as_raw_fd(), libc::SO_ORIGINAL_DST);
+        // SAFETY: the buffer lives through the call and has the length that is passed.
+        check(unsafe { libc::getsockopt(fd, level, name, raw.as_mut_ptr().cast(), &raw mut length) })?;
+        let ip = match is_v6 {
+            true => IpAddr::from(std::array::from_fn::<u8, 16, _>(|n| raw[8 + n])),
+            false => IpAddr::from([raw[4], raw[5], raw[6], raw[7]]),
+        };
+        Ok(SocketAddr::new(ip, u16::from_be_bytes([raw[2], raw[3]])))
+    }
+
+    /// Opens a connection whose packets have this mark.
+    pub fn connect_with_mark(to: SocketAddr, mark: u32) -> io::Result<TcpStream> {
+        let family = if to.is_ipv6() { libc::AF_INET6 } else { libc::AF_INET };
+        let mut raw = RawAddress::default();
+        raw[..2].copy_from_slice(&(family as u16).to_ne_bytes());
+        raw[2..4].copy_from_slice(&to.port().to_be_bytes());
+        match to.ip() {
+            IpAddr::V4(ip) => raw[4..8].copy_from_slice(&ip.octets()),
+            IpAddr::V6(ip) => raw[8..24].copy_from_slice(&ip.octets()),
+        }
+        // SAFETY: no memory is passed.
+        let socket = own(unsafe { libc::socket(family, libc::SOCK_STREAM | libc::SOCK_CLOEXEC, 0) }.into())?;
+        set_option(&socket, libc::SOL_SOCKET, libc::SO_MARK, &mark)?;
+        // SAFETY: the address lives through the call and has the length that is passed.
+        check(unsafe {
+            libc::connect(socket.as_raw_fd(), raw.as_ptr().cast(), raw.len() as libc::socklen_t)
+        })?;
+        Ok(socket.into())
+    }
+
+    /// Closing it will reset the connection.
+    pub fn reset_on_close(stream: &TcpStream) -> io::Result<()> {
+        set_option(stream, libc::SOL_SOCKET, libc::SO_LINGER, &libc::linger { l_onoff: 1, l_linger: 0 })
+    }
+
+    /// From now on, the kernel drops the connection's packets without acknowledging them.
+    pub fn ignore_packets(stream: &TcpStream) -> io::Result<()> {
+        let mut accept_nothing = libc::sock_filter { code: libc::BPF_RET as u16, jt: 0, jf: 0, k: 0 };
+        let program = libc::sock_fprog { len: 1, filter: &raw mut accept_nothing };
+        set_option(stream, libc::SOL_SOCKET, libc::SO_ATTACH_FILTER, &program)
+    }
+
+    /// Ends a connection of another process, if this file descriptor still is the socket with that inode.
+    pub fn shut_down_socket(pid: u32, file: c_int, inode: u64) -> io::Result<()> {
+        // SAFETY: no memory is passed.
+        let process = own(unsafe { libc::syscall(libc::SYS_pidfd_open, pid, 0) })?;
+        // SAFETY: no memory is passed.
+        let copy =
+            File::from(own(unsafe { libc::syscall(libc::SYS_pidfd_getfd, process.as_raw_fd(), file, 0) })?);
+        if copy.metadata()?.ino() != inode {
+            return Ok(());
+        }
+        TcpStream::from(OwnedFd::from(copy)).shutdown(Shutdown::Both)
+    }
+}
+
+/// As for `queue`: all of these fail.
+#[cfg(not(target_os = "linux"))]
+mod tcp {
+    use std::{
+        io::{ErrorKind::Unsupported, Result},
+        net::{SocketAddr, TcpStream},
+    };
+
+    pub fn original_destination(_: &TcpStream) -> Result<SocketAddr> {
+        Err(Unsupported.into())
+    }
+
+    pub fn connect_with_mark(_: SocketAddr, _: u32) -> Result<TcpStream> {
+        Err(Unsupported.into())
+    }
+
+    pub fn reset_on_close(_: &TcpStream) -> Result<()> {
+        Err(Unsupported.into())
+    }
+
+    pub fn ignore_packets(_: &TcpStream) -> Result<()> {
+        Err(Unsupported.into())
+    }
+
+    pub fn shut_down_socket(_: u32, _: i32, _: u64) -> Result<()> {
+        Err(Unsupported.into())
+    }
 }

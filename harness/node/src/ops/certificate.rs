@@ -20,7 +20,7 @@ const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
 const END: &str = "-----END CERTIFICATE-----";
 
 /// The certificate and the key of the CA that has signed a component's certificates.
-fn authority(process: Process) -> [&'static str; 2] {
+pub(super) fn authority(process: Process) -> [&'static str; 2] {
     match process {
         Process::Etcd => ["/etc/kubernetes/pki/etcd/ca.crt", "/etc/kubernetes/pki/etcd/ca.key"],
         _ => ["/etc/kubernetes/pki/ca.crt", "/etc/kubernetes/pki/ca.key"],

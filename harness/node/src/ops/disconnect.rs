@@ -4,28 +4,21 @@
 //! control groups differ by version. So the rules name the ports of the connections that the component has opened. When
 //! it gives one up, it opens another from any port: the node's new connections to the same servers are dropped as well.
 
-use std::{
-    collections::BTreeSet,
-    fs,
-    net::{IpAddr, SocketAddr},
-};
+use std::{collections::BTreeSet, net::SocketAddr};
 
 use recoup_action::action::{ActionReport, Process};
 
 use crate::{
-    node::{Node, Result, list},
+    node::{Node, Result},
     packet_filter::RuleSet,
 };
-
-/// States of a socket in /proc/PID/net/tcp.
-const ESTABLISHED: &str = "01";
-const LISTEN: &str = "0A";
 
 /// Drops the packets, in place of an earlier rule with the same tag.
 pub fn cut(node: &Node, process: Process, tag: &str) -> Result<ActionReport> {
     let processes = node.find_component(process);
+    let connections = processes.iter().flat_map(|found| node.connections(found.id.pid));
     let connections: BTreeSet<(SocketAddr, SocketAddr)> =
-        processes.iter().flat_map(|found| find_connections(node, found.id.pid)).collect();
+        connections.map(|(_, socket)| (socket.own, socket.peer)).collect();
     if connections.is_empty() {
         return Err(format!("{process} has no connection to an API server"));
     }
@@ -43,63 +36,21 @@ pub fn cut(node: &Node, process: Process, tag: &str) -> Result<ActionReport> {
     Ok(ActionReport { processes, changed: true, ..ActionReport::default() })
 }
 
-/// The connections to other machines that a process has opened: its own address and the server's.
-fn find_connections(node: &Node, pid: u32) -> Vec<(SocketAddr, SocketAddr)> {
-    let files = list(&node.path(&format!("/proc/{pid}/fd")));
-    let files = files.iter().filter_map(|file| fs::read_link(file).ok());
-    let files: BTreeSet<String> = files.map(|link| link.display().to_string()).collect();
-    let tables = ["tcp", "tcp6"].map(|table| node.text(&format!("/proc/{pid}/net/{table}")));
-    let sockets: Vec<Socket<'_>> =
-        tables.iter().flatten().flat_map(|table| table.lines()).filter_map(parse_socket).collect();
-    let listens = |port| sockets.iter().any(|socket| socket.state == LISTEN && socket.own.port() == port);
-    let opened = sockets.iter().filter(|socket| {
-        socket.state == ESTABLISHED
-            && files.contains(&format!("socket:[{}]", socket.inode))
-            && !socket.peer.ip().is_loopback()
-            && !listens(socket.own.port())
-    });
-    opened.map(|socket| (socket.own, socket.peer)).collect()
-}
-
-struct Socket<'a> {
-    own: SocketAddr,
-    peer: SocketAddr,
-    state: &'a str,
-    inode: &'a str,
-}
-
-/// Parses a line of /proc/PID/net/tcp; none for its heading.
-fn parse_socket(line: &str) -> Option<Socket<'_>> {
-    let fields: Vec<&str> = line.split_whitespace().collect();
-    let [_, own, peer, state, _, _, _, _, _, inode, ..] = fields[..] else { return None };
-    Some(Socket { own: parse_address(own)?, peer: parse_address(peer)?, state, inode })
-}
-
-/// Parses an address and a port in hexadecimal digits. The kernel prints four bytes at a time, as a number of this
-/// machine.
-fn parse_address(text: &str) -> Option<SocketAddr> {
-    let (address, port) = text.split_once(':')?;
-    let number = |digits: &[u8]| u32::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok();
-    let numbers = address.as_bytes().chunks(8).map(number).collect::<Option<Vec<u32>>>()?;
-    let bytes: Vec<u8> = numbers.into_iter().flat_map(u32::to_ne_bytes).collect();
-    let ip = match <[u8; 4]>::try_from(&bytes[..]) {
-        Ok(v4) => IpAddr::from(v4),
-        Err(_) => IpAddr::from(<[u8; 16]>::try_from(&bytes[..]).ok()?).to_canonical(),
-    };
-    Some(SocketAddr::new(ip, u16::from_str_radix(port, 16).ok()?))
-}
-
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::symlink;
+    use std::{fs, os::unix::fs::symlink};
 
     use super::*;
-    use crate::{node::tests::Lab, packet_filter};
+    use crate::{
+        node::tests::Lab,
+        packet_filter,
+        sockets::{ESTABLISHED, LISTEN},
+    };
 
     /// A line as the kernel prints it.
-    fn line(own: ([u8; 4], u16), peer: ([u8; 4], u16), state: &str, inode: u32) -> String {
+    fn line(own: ([u8; 4], u16), peer: ([u8; 4], u16), state: u8, inode: u32) -> String {
         let address = |(ip, port): ([u8; 4], u16)| format!("{:08X}:{port:04X}", u32::from_ne_bytes(ip));
-        format!("0: {} {} {state} 00:00 00:00 00 0 0 {inode} 1", address(own), address(peer))
+        format!("0: {} {} {state:02X} 00:00 00:00 00 0 0 {inode} 1", address(own), address(peer))
     }
 
     #[test]
@@ -140,28 +91,5 @@ mod tests {
                 format!("-I OUTPUT 1 -d 172.18.0.2 -p tcp --sport 40001 --dport 6443 {end}"),
             ]
         );
-    }
-
-    #[test]
-    fn addresses_of_both_families_are_read() {
-        let bytes = |ip: &str| match ip.parse().unwrap() {
-            IpAddr::V4(ip) => ip.octets().to_vec(),
-            IpAddr::V6(ip) => ip.octets().to_vec(),
-        };
-        let print = |ip: &str| {
-            let numbers = bytes(ip)
-                .chunks(4)
-                .map(|four| u32::from_ne_bytes(four.try_into().unwrap()))
-                .collect::<Vec<_>>();
-            numbers.iter().map(|number| format!("{number:08X}")).collect::<String>() + ":192B"
-        };
-        for (ip, read) in [
-            ("fc00::7", "[fc00::7]:6443"),
-            ("::ffff:10.0.0.1", "10.0.0.1:6443"),
-            ("10.0.0.1", "10.0.0.1:6443"),
-        ] {
-            assert_eq!(parse_address(&print(ip)).unwrap().to_string(), read);
-        }
-        assert!(parse_address("local_address").is_none());
     }
 }

@@ -7,11 +7,8 @@ use recoup_action::action::{ActionReport, Direction, DropRule, Process};
 use super::settings::running_flags;
 use crate::{
     node::{Node, Result},
-    packet_filter::{RuleSet, parse_peers},
+    packet_filter::{API_PORT, RuleSet, parse_peers},
 };
-
-/// The port of most API servers. A rule that names it is meant for the API.
-const API_PORT: u16 = 6443;
 
 /// Drops packets, in place of an earlier rule with the same tag: those that the node sends and receives itself, and those
 /// that it forwards for its pods. The rules go to the head of the built-in chains, before those of kube-proxy, which accept.

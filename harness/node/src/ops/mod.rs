@@ -13,6 +13,8 @@ mod limit;
 pub mod lock;
 mod maintenance;
 mod proxy_work;
+mod reissue;
+mod relay;
 mod request_load;
 mod round_trips;
 pub mod settings;
@@ -76,6 +78,9 @@ pub fn act(node: &Node, action: &NodeAction) -> Result<ActionReport> {
         NodeAction::CertificateExpire { process } => certificate::expire(node, *process),
         NodeAction::CertificateRestore { process } => certificate::restore(node, *process),
         NodeAction::CertificateCheck { process } => Ok(certificate::check(node, *process)),
+        NodeAction::CertificateReissue(wanted) => reissue::sign(node, wanted),
+        NodeAction::RelayStart(settings) => relay::start(node, settings),
+        NodeAction::RelayStop => relay::stop(node),
         NodeAction::ReadProxyStatus => proxy_work::read(node, proxy_work::PORT),
         NodeAction::SignalContainers { containers, signal, .. } => {
             Ok(container::signal(node, containers, *signal))

@@ -131,7 +131,7 @@ fn add_processes(node: &Node, snapshot: &mut Vec<String>) {
         // recoup's other processes end by themselves.
         if node.program_of(pid).is_some_and(|name| name.starts_with(AGENT))
             && let Some(command) = node.list_items(pid, "cmdline").get(1)
-            && ["delay", "hold"].contains(&command.as_str())
+            && ["delay", "hold", "relay"].contains(&command.as_str())
         {
             snapshot.push(format!("recoup's process: recoup-node {command}"));
         }

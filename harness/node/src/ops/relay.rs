@@ -1,0 +1,46 @@
+//! Starts and stops the [relay](crate::relay).
+
+use std::{io, process::Stdio, time::Duration};
+
+use recoup_action::{
+    action::{ActionReport, ProcessId, ProcessState, Signal},
+    relay::RelaySettings,
+};
+
+use crate::{
+    node::{Node, Result, remove_with_folder, to_json},
+    relay::{PROCESS_FILE, rules},
+};
+
+const PERIOD: Duration = Duration::from_millis(10);
+
+fn process(node: &Node) -> Option<ProcessState> {
+    node.find_process(&node.read_note::<ProcessId>(PROCESS_FILE).ok()??)
+}
+
+/// Starts a relay in place of an earlier one, and waits until it listens.
+pub fn start(node: &Node, settings: &RelaySettings) -> Result<ActionReport> {
+    stop(node)?;
+    let mut child = node.start_agent(&["relay", &to_json(settings)?], Stdio::piped())?;
+    node.wait_until(|| process(node).is_some() || node.stat(child.id()).is_none(), 1000, PERIOD);
+    if process(node).is_some() {
+        return Ok(ActionReport { changed: true, ..ActionReport::default() });
+    }
+    // Fails if it has ended by itself.
+    let _ = child.kill();
+    let said = child.stderr.take().and_then(|stderr| io::read_to_string(stderr).ok()).unwrap_or_default();
+    Err(format!("the relay did not start: {}", said.trim()))
+}
+
+/// Removes the rules first, so that a client whose connection ends finds its direct way.
+pub fn stop(node: &Node) -> Result<ActionReport> {
+    let mut changed = rules(node)?.remove()?;
+    if node.signal(Signal::Kill, process(node).into_iter().collect()).changed {
+        node.wait_until(|| process(node).is_none(), 500, PERIOD);
+        // It may have been adding them.
+        rules(node)?.remove()?;
+        changed = true;
+    }
+    changed |= remove_with_folder(&node.path(PROCESS_FILE))?;
+    Ok(ActionReport { changed, ..ActionReport::default() })
+}

@@ -1,0 +1,148 @@
+//! The relay: it receives the node's new connections to API servers, and offers those of the experiment's clients to
+//! recoup's proxy. It sees only TLS records.
+//!
+//! It redirects connections only while recoup's control connection is open. When that closes, it removes its rules and
+//! exits, so the clients have their direct way back as soon as recoup has died.
+
+mod connections;
+mod owner;
+mod redirect;
+
+use std::{
+    io::{self, BufRead as _, BufReader, Read as _},
+    net::{SocketAddr, TcpListener, TcpStream},
+    sync::{Arc, mpsc},
+    thread,
+    time::Duration,
+};
+
+use recoup_action::relay::RelaySettings;
+use recoup_node::{
+    hash_token,
+    relay_protocol::{Hello, Notice, RELAY_PORT, Wants},
+};
+
+use self::connections::Connections;
+pub use self::redirect::rules;
+use crate::{
+    node::{Node, Result, remove_with_folder, to_json, write},
+    process::this_process,
+    sys,
+};
+
+/// The file with the relay's process, from when it listens.
+pub const PROCESS_FILE: &str = "/run/recoup/relay";
+/// The relay exits if recoup has not connected within this time.
+const CONTROL_LIMIT: Duration = Duration::from_secs(30);
+const HELLO_LIMIT: Duration = Duration::from_secs(5);
+const LONGEST_HELLO: usize = 512;
+/// A thread needs room for one buffer.
+const STACK: usize = 192 * 1024;
+
+/// Runs the relay until recoup's control connection closes.
+pub fn run(node: &Node, settings: RelaySettings) -> Result<()> {
+    let address = SocketAddr::new(settings.address, RELAY_PORT);
+    let listener = TcpListener::bind(address).map_err(|error| format!("{address}: {error}"))?;
+    let file = node.path(PROCESS_FILE);
+    write(&file, &to_json(&this_process())?)?;
+    let connections = Arc::new(Connections::new(node.clone(), settings));
+    let (found, control) = mpsc::channel();
+    let accepting = Arc::clone(&connections);
+    spawn(move || {
+        loop {
+            let Ok((stream, _)) = listener.accept() else {
+                // Out of file descriptors, until other connections close.
+                thread::sleep(Duration::from_millis(50));
+                continue;
+            };
+            let (connections, found) = (Arc::clone(&accepting), found.clone());
+            spawn(move || drop(sort(stream, address, &connections, &found)));
+        }
+    });
+    if let Ok(control) = control.recv_timeout(CONTROL_LIMIT) {
+        // Any error means that recoup is gone.
+        let _ = obey(node, &connections, &control);
+    }
+    rules(node)?.remove()?;
+    remove_with_folder(&file).map(drop)
+}
+
+/// If there is no room for a thread, its connection is closed.
+fn spawn(work: impl FnOnce() + Send + 'static) {
+    let _ = thread::Builder::new().stack_size(STACK).spawn(work);
+}
+
+/// Tells redirected connections from those of recoup.
+fn sort(
+    stream: TcpStream,
+    own: SocketAddr,
+    connections: &Connections,
+    control: &mpsc::Sender<TcpStream>,
+) -> io::Result<()> {
+    stream.set_nodelay(true)?;
+    if let Some(server) = sys::original_destination(&stream).ok().filter(|server| *server != own) {
+        return connections.offer(stream, server);
+    }
+    let hello = read_hello(&stream)?;
+    match hello.wants {
+        _ if hash_token(&hello.token) != connections.settings.token_hash => {}
+        Wants::Control => drop(control.send(stream)),
+        Wants::Client(id) => connections.hand_over_client(id, stream),
+        Wants::Server(id) => connections.hand_over_server(id, stream),
+    }
+    Ok(())
+}
+
+/// Reads byte by byte, because what follows the line belongs to the connection.
+fn read_hello(mut stream: &TcpStream) -> io::Result<Hello> {
+    stream.set_read_timeout(Some(HELLO_LIMIT))?;
+    let (mut line, mut byte) = (Vec::new(), [0]);
+    while byte != *b"\n" && line.len() < LONGEST_HELLO {
+        stream.read_exact(&mut byte)?;
+        line.extend(byte);
+    }
+    stream.set_read_timeout(None)?;
+    Ok(serde_json::from_slice(&line)?)
+}
+
+fn obey(node: &Node, connections: &Connections, control: &TcpStream) -> io::Result<()> {
+    connections.report_to(control.try_clone()?);
+    if let Err(why) = redirect::begin(node, &connections.settings) {
+        return connections.tell(&Notice::Refused(why));
+    }
+    connections.tell(&Notice::Ready)?;
+    for line in BufReader::new(control).lines() {
+        connections.carry_out(serde_json::from_str(&line?)?);
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write as _;
+
+    use super::*;
+    use crate::node::tests::Lab;
+
+    #[test]
+    fn only_the_holder_of_the_token_gets_control_and_nothing_after_the_hello_is_consumed() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let own = listener.local_addr().unwrap();
+        let settings = RelaySettings {
+            address: own.ip(),
+            token_hash: hash_token("right"),
+            processes: Vec::new(),
+            service: None,
+            pods: Vec::new(),
+        };
+        let connections = Connections::new(Lab::new().node, settings);
+        let (found, control) = mpsc::channel();
+        for token in ["wrong", "right"] {
+            let hello = to_json(&Hello { token: token.to_owned(), wants: Wants::Control }).unwrap();
+            write!(TcpStream::connect(own).unwrap(), "{hello}\n{token}").unwrap();
+            sort(listener.accept().unwrap().0, own, &connections, &found).unwrap();
+        }
+        let rest: Vec<String> = control.try_iter().map(|one| io::read_to_string(one).unwrap()).collect();
+        assert_eq!(rest, ["right"]);
+    }
+}

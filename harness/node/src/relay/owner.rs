@@ -1,0 +1,111 @@
+//! The process that has opened a connection, and its pod. The API may learn a new pod's address only after the pod's
+//! first request, so the node itself looks.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    net::{IpAddr, SocketAddr},
+    sync::Mutex,
+};
+
+use recoup_action::action::{Process, ProcessState};
+
+use super::connections::lock;
+use crate::node::Node;
+
+/// A process with a connection.
+pub struct Owner {
+    pid: u32,
+    /// Its file `cgroup`, which is the same for all processes of a container.
+    groups: String,
+}
+
+/// Finds owners. Reading a table of sockets takes milliseconds, so the last owner with the same address is asked first.
+#[derive(Default)]
+pub struct Owners(Mutex<BTreeMap<IpAddr, u32>>);
+
+impl Owners {
+    /// The owner of the connection between these addresses, as its client sees them.
+    pub fn find(&self, node: &Node, own: SocketAddr, peer: SocketAddr) -> Option<Owner> {
+        let network = |pid: u32| fs::read_link(node.path(&format!("/proc/{pid}/ns/net"))).ok();
+        let last = lock(&self.0).get(&own.ip()).copied();
+        let pids = || last.into_iter().chain(node.pids());
+        let mut asked = BTreeSet::new();
+        let (found, inode) = pids().find_map(|pid| {
+            let network = network(pid).filter(|one| asked.insert(one.clone()))?;
+            let socket = node.sockets(pid).into_iter().find(|one| one.own == own && one.peer == peer)?;
+            Some((network, socket.inode))
+        })?;
+        let has_it = |pid: &u32| {
+            network(*pid).as_ref() == Some(&found) && node.socket_files(*pid).contains_key(&inode)
+        };
+        let pid = pids().find(has_it)?;
+        lock(&self.0).insert(own.ip(), pid);
+        Some(Owner::of(node, pid))
+    }
+}
+
+impl Owner {
+    pub fn of(node: &Node, pid: u32) -> Owner {
+        Owner { pid, groups: node.text(&format!("/proc/{pid}/cgroup")).unwrap_or_default() }
+    }
+
+    /// The one of these components that it is.
+    pub fn process(&self, node: &Node, among: &[Process]) -> Option<Process> {
+        let program = node.program_of(self.pid).filter(|_| node.is_in_node_network(self.pid))?;
+        among.iter().copied().find(|process| process.program() == program)
+    }
+
+    /// The uid of its pod, which systemd writes with `_`. Static pods have none that the API knows.
+    pub fn pod(&self) -> Option<String> {
+        self.groups.match_indices("pod").find_map(|(at, word)| {
+            let uid = self.groups.get(at + word.len()..)?.get(..36)?.replace('_', "-");
+            let fits = |(place, c): (usize, char)| match place {
+                8 | 13 | 18 | 23 => c == '-',
+                _ => c.is_ascii_hexdigit(),
+            };
+            uid.char_indices().all(fits).then_some(uid)
+        })
+    }
+
+    /// All processes of its container; outside a pod, only itself.
+    pub fn container(&self, node: &Node) -> Vec<ProcessState> {
+        let pids = if self.pod().is_some() { node.pids() } else { vec![self.pid] };
+        let inside = pids.into_iter().filter(|pid| Owner::of(node, *pid).groups == self.groups);
+        inside.filter_map(|pid| node.process_state(pid)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{TcpListener, TcpStream};
+
+    use super::*;
+
+    #[test]
+    fn a_pod_is_found_with_either_cgroup_driver() {
+        let pod = |groups: &str| Owner { pid: 1, groups: groups.to_owned() }.pod();
+        let uid = "0f3c9a52-7b1e-4d6a-9c20-5e8f1a2b3c4d";
+        assert_eq!(pod(&format!("0::/kubepods/besteffort/pod{uid}/ab12\n")).unwrap(), uid);
+        let slice =
+            format!("0::/kubelet-kubepods-pod{}.slice/cri-containerd-ab.scope", uid.replace('-', "_"));
+        assert_eq!(pod(&slice).unwrap(), uid);
+        assert_eq!(
+            pod("0::/kubepods-pod0f3c9a527b1e4d6a9c205e8f1a2b3c4d.slice/cri-containerd-ab.scope"),
+            None
+        );
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_connection_leads_to_its_process() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let server = listener.local_addr().unwrap();
+        let client = TcpStream::connect(server).unwrap();
+        let owners = Owners::default();
+        // So that no other process of this machine is looked at.
+        lock(&owners.0).insert(server.ip(), std::process::id());
+        let found = owners.find(&Node::this(), client.local_addr().unwrap(), server);
+        assert_eq!(found.map(|owner| owner.pid), Some(std::process::id()));
+    }
+}
