@@ -30,6 +30,8 @@ pub enum ApiAction {
     Pods { of: Option<PodSelector> },
     /// Reads only: the pods of all namespaces on a node.
     PodsOn { node: String },
+    /// Reads only: the current revision of the cluster's objects.
+    Revision,
     /// Reads only: waits until objects are ready. Fails as soon as it is clear that one will not be.
     AwaitReady { objects: Vec<ObjectRef>, within: Span },
     /// Reads only: waits until objects exist and have their conditions.
@@ -182,6 +184,8 @@ pub struct ApiReport {
     pub rendered: Rendered,
     /// The pods that were listed.
     pub pods: Vec<Pod>,
+    /// The revision that was read.
+    pub revision: u64,
     /// The notes by their names; none for one that this version cannot read.
     pub notes: Vec<(String, Option<ApiNote>)>,
 }
@@ -207,6 +211,7 @@ impl ApiAction {
             ApiAction::Pods { of: Some(of) } => format!("listing {of}"),
             ApiAction::Pods { of: None } => "listing the workload's pods".into(),
             ApiAction::PodsOn { node } => format!("listing the pods on {node}"),
+            ApiAction::Revision => "reading the current revision".into(),
             ApiAction::AwaitReady { .. } => "waiting until objects are ready".into(),
             ApiAction::AwaitConditions { .. } => "waiting for the objects of `until`".into(),
             ApiAction::Render { helm, .. } => format!("reading the chart {}", helm.chart),
@@ -232,7 +237,9 @@ impl ApiAction {
 
     /// True if it changes nothing.
     pub fn only_reads(&self) -> bool {
-        use ApiAction::{AwaitConditions, AwaitReady, Find, Get, Notes, Patch, Pods, PodsOn, Render};
+        use ApiAction::{
+            AwaitConditions, AwaitReady, Find, Get, Notes, Patch, Pods, PodsOn, Render, Revision,
+        };
         matches!(
             self,
             Get { .. }
@@ -243,6 +250,7 @@ impl ApiAction {
                 | AwaitConditions { .. }
                 | Render { .. }
                 | Notes
+                | Revision
                 | Patch { dry_run: true, .. }
         )
     }

@@ -9,6 +9,8 @@ pub(crate) mod node_stall;
 pub mod observer_stall;
 pub mod outage;
 pub mod outage_detector;
+pub(crate) mod request_rows;
+pub mod requests;
 mod series;
 pub(crate) mod state_rows;
 pub(crate) mod states;

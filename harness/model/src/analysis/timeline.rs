@@ -6,6 +6,7 @@ use super::{
     application::History,
     leftovers,
     observer_stall::{Stalls, prober_node},
+    requests::Requests,
     switched_off::{self, Stop},
 };
 use crate::{
@@ -23,6 +24,7 @@ use crate::{
         event::{ComponentWrite, Event, Phase, Record, RouteTime, SlowRequests, Stage, WatchEvent},
         load_slice::Slice,
         processors::Processors,
+        request::RuleHit,
     },
     result::RemarkKind,
     suite::Pattern,
@@ -110,6 +112,13 @@ pub(crate) struct Trace {
     pub(crate) restored: Option<Offset>,
 }
 
+impl Trace {
+    /// Its target nodes, or an empty name if it has none.
+    fn sites(&self) -> Vec<String> {
+        if self.targets.is_empty() { vec![String::new()] } else { self.targets.clone() }
+    }
+}
+
 /// The highest number of a write, by stream and slot.
 type ReadBack = BTreeMap<String, BTreeMap<u64, u64>>;
 
@@ -163,7 +172,9 @@ pub struct Timeline {
     pub(crate) containers: (Option<Vec<ContainerState>>, Option<Vec<ContainerState>>),
     /// The states of the user's application.
     pub(crate) application: History,
-    /// The pods whose containers a fault has signalled.
+    /// The requests of the clients behind the proxy.
+    pub(crate) requests: Requests,
+    /// The pods whose containers a fault has signalled, or whose requests it has hit.
     pub(crate) signalled: Vec<String>,
     /// The `waitFor` step that reached its time limit. The plan has no steps after it.
     pub(crate) expired_wait: Option<u32>,
@@ -197,6 +208,7 @@ impl Timeline {
         let at = record.at;
         self.span = (self.span.0.min(at), self.span.1.max(at));
         self.application.push(record);
+        self.requests.push(record);
         leftovers::push(&mut self.snapshots, &record.event);
         match &record.event {
             Event::Sample(sample) => {
@@ -340,6 +352,14 @@ impl Timeline {
                     trace.injected.push(Injection { node, began: *sent, ended: at, done: at, processes });
                 }
             }
+            Event::RuleHit(hit) => self.add_hit(hit, at),
+            Event::RuleEnded { step } => {
+                let lasts = self.lasts(*step);
+                let trace = self.trace(*step);
+                if lasts && !trace.injected.is_empty() {
+                    trace.undone = trace.sites().into_iter().map(|node| (node, at, at)).collect();
+                }
+            }
             Event::WaitExpired { step } => {
                 self.expired_wait = Some(*step);
                 self.plan.steps.truncate(*step as usize);
@@ -352,6 +372,24 @@ impl Timeline {
                 self.trace(*step).replaced = Some(BoundedTime { low: *missing, at: *seen });
             }
             _ => {}
+        }
+    }
+
+    /// True if the step with this number has a duration.
+    fn lasts(&self, step: u32) -> bool {
+        self.plan.steps.get((step as usize).wrapping_sub(1)).is_some_and(|step| step.duration().is_some())
+    }
+
+    /// A rule with a duration is injected with its first hit, and one without with each.
+    fn add_hit(&mut self, hit: &RuleHit, at: Offset) {
+        if !hit.by.namespace.is_empty() && !self.signalled.contains(&hit.by.name) {
+            self.signalled.push(hit.by.name.clone());
+        }
+        let lasts = self.lasts(hit.step);
+        let trace = self.trace(hit.step);
+        if !lasts || trace.injected.is_empty() {
+            let injection = |node| Injection { node, began: at, ended: at, done: at, processes: Vec::new() };
+            trace.injected.extend(trace.sites().into_iter().map(injection));
         }
     }
 

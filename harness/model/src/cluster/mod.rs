@@ -1,11 +1,13 @@
 //! The cluster under test: its nodes, its settings, and the observations that probes can make.
 
 pub mod application;
+pub mod client;
 pub mod configuration;
 mod data_hash;
 pub mod membership;
 pub mod metrics;
 pub mod objects;
 pub mod observation;
+pub mod request;
 pub mod safeguard;
 pub mod topology;

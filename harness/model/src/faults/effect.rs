@@ -64,6 +64,8 @@ pub enum Effect {
     PodsHang,
     /// A component's memory is limited. It is not meant to end, so its restart counts as a bystander's.
     MemoryCapped,
+    /// Requests of a client, which may be a component, fail or are late. It may exit or lose a Lease because of that.
+    Requests { process: Option<Process> },
     /// A procedure stops or blocks a component, for as long as its tasks take.
     Maintained { process: Process },
     /// What the suite says about a step whose effects recoup cannot know.
@@ -96,6 +98,7 @@ impl Effect {
             | Effect::Disconnected { process }
             | Effect::Short { process }
             | Effect::Maintained { process } => Some(*process),
+            Effect::Requests { process } => *process,
             Effect::NodeHangs
             | Effect::NodeStops
             | Effect::ContainerEnds
@@ -129,6 +132,7 @@ impl Effect {
             | Effect::Disconnected { process }
             | Effect::Short { process }
             | Effect::Maintained { process } => process.is_named(program),
+            Effect::Requests { process } => process.is_some_and(|process| process.is_named(program)),
             Effect::Declared(Declared::MembersReplaced) => Process::Etcd.is_named(program),
             Effect::PodUnready
             | Effect::PodsEnd
@@ -177,6 +181,7 @@ impl Effect {
             | Effect::Drained
             | Effect::PodsHang
             | Effect::MemoryCapped
+            | Effect::Requests { .. }
             | Effect::Maintained { .. }
             | Effect::Declared(_) => false,
         }
@@ -205,6 +210,7 @@ impl Effect {
             | Effect::Drained
             | Effect::PodsHang
             | Effect::MemoryCapped
+            | Effect::Requests { .. }
             | Effect::Maintained { .. }
             | Effect::Declared(_) => false,
         }

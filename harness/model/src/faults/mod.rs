@@ -42,6 +42,7 @@ mod pause;
 mod procedure;
 mod proxy_mode;
 mod replace_member;
+mod requests;
 mod restore_etcd;
 mod rotate_keys;
 mod scale;
@@ -89,6 +90,7 @@ pub use pause::PauseFault;
 pub use procedure::{ProcedurePhase, Rebuild};
 pub use proxy_mode::ProxyModeChange;
 pub use replace_member::{ReplaceMember, Replacement};
+pub use requests::{Answer, Connections, Harm, Kill, NoAnswer, RequestsStep, Sender, View, WatchFault};
 pub use restore_etcd::RestoreEtcd;
 pub use rotate_keys::RotateKeys;
 pub use scale::Scale;
@@ -164,6 +166,8 @@ steps! {
     drop: Drop(DropFault),
     /// Cuts a component off from the API server while it runs.
     disconnect: Disconnect(Disconnect),
+    /// Changes what one client sees of the API.
+    requests: Requests(RequestsStep),
     /// Kills a container of the workload.
     killContainer: KillContainer(KillContainer),
     /// Deletes pods through the API, or signals their containers.
@@ -296,7 +300,7 @@ pub trait Fault: Sync {
         Vec::new()
     }
 
-    /// Its injection at a site; empty for waits and request loads, which the engine carries out by itself.
+    /// Its injection at a site; empty for waits, request loads and rules of the proxy, which the engine carries out by itself.
     ///
     /// # Errors
     /// Why there is nothing to inject it into.
@@ -356,6 +360,12 @@ impl Step {
     /// See [`Fault::on`].
     pub fn on(&self) -> Option<&Target> {
         self.fault().on()
+    }
+
+    /// The longest time from its beginning to its end: its duration and, for a rule of the proxy, the wait for a hit.
+    pub fn longest(&self) -> Span {
+        let wait = if let Step::Requests(rule) = self { rule.limit() } else { Span::default() };
+        Span(wait.0 + self.duration().unwrap_or_default().0)
     }
 
     /// See [`Fault::duration`].

@@ -9,7 +9,7 @@ use super::{
     invariants::writes,
     load, mesh, metric_changes,
     outcome::{AssertionOutcome, Judged, OUT_OF_REACH, fail, inconclusive, pass},
-    process_return, slowdown,
+    process_return, requests, slowdown,
 };
 use crate::{
     analysis::{
@@ -59,6 +59,9 @@ pub(crate) fn check(
         Assertion::Drained(settings) => drained::drained(timeline, settings),
         Assertion::Growth(settings) => growth::growth(timeline, *settings),
         Assertion::NoRetries(_) => no_retries(timeline),
+        Assertion::WatchesReturn(settings) => requests::watches_return(timeline, settings, fault.low),
+        Assertion::NoRetryStorm(settings) => requests::no_retry_storm(timeline, settings, fault.low),
+        Assertion::NoWritesWithoutLease(lease) => requests::no_writes_without_lease(timeline, lease),
     });
     let outcome = judged.unwrap_or_else(AssertionOutcome::unknown);
     // Attempts that failed while the machine was free may be too many by themselves.
@@ -92,6 +95,9 @@ fn topic(assertion: &Assertion) -> Topic {
         Assertion::Mesh(_) => Kind::Mesh.of(""),
         Assertion::Growth(_) => Kind::Growth.of(""),
         Assertion::NoRetries(_) => Kind::NoRetries.of(""),
+        Assertion::WatchesReturn(_) => Kind::WatchesReturn.of(""),
+        Assertion::NoRetryStorm(_) => Kind::NoRetryStorm.of(""),
+        Assertion::NoWritesWithoutLease(lease) => Kind::NoWritesWithoutLease.of(lease),
     }
 }
 

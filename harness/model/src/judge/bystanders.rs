@@ -99,8 +99,10 @@ impl Seen {
 
 /// True if an effect of a fault on the node matches.
 fn affected(timeline: &Timeline, node: &str, effect: impl Fn(&Effect) -> bool) -> bool {
-    timeline.faults().any(|(_, step, trace)| {
-        let is_target = |trace: &Trace| trace.targets.iter().any(|target| target == node);
+    timeline.faults().any(|(number, step, trace)| {
+        let is_hit =
+            || timeline.requests.hits.iter().any(|(_, hit)| hit.step == number && hit.by.node == node);
+        let is_target = |trace: &Trace| trace.targets.iter().any(|target| target == node) || is_hit();
         // A declared effect concerns the cluster as a whole.
         let is_declared = |one: &Effect| matches!(one, Effect::Declared(_));
         trace.is_some_and(|trace| step.has(|one| effect(one) && (is_target(trace) || is_declared(one))))

@@ -194,6 +194,7 @@ pub(crate) fn excuse(
     let late = match assertion {
         Assertion::Gap(gap) => explained(gap.max),
         Assertion::ComesBack(back) => explained(back.within),
+        Assertion::WatchesReturn(back) => explained(back.within),
         // Whether nodes reach each other at all does not depend on the machine.
         Assertion::Mesh(mesh) => mesh.expect != MeshChange::OnlyZones,
         // Even a short delay can make these fail, if it comes at the time that they are about.
@@ -211,6 +212,8 @@ pub(crate) fn excuse(
         | Assertion::NoReplacementDuringFault(_)
         | Assertion::MetricMoves(_)
         | Assertion::NoRetries(_)
+        | Assertion::NoRetryStorm(_)
+        | Assertion::NoWritesWithoutLease(_)
         | Assertion::Balance(_) => false,
     };
     if late {

@@ -14,6 +14,7 @@ use super::{
     outcome::{AssertionOutcome, Judged},
     parties,
     precondition::{decisive, membership, missing, unsteady},
+    requests::awaits_watches,
 };
 use crate::{
     analysis::{
@@ -21,6 +22,7 @@ use crate::{
         metrics::{changes::metric_moves, readings},
         milestone_time,
         outage::outages,
+        request_rows::request_rows,
         state_rows::state_rows,
         switched_off,
         timeline::{MilestoneOutcome, Series, Timeline},
@@ -100,6 +102,10 @@ impl LiveJudge {
     pub fn settled(&self, now: Offset) -> bool {
         let timeline = &self.timeline;
         let plan = &timeline.plan;
+        // Nothing that is observed from now on can lead to a verdict.
+        if timeline.requests.has_missed_rule() {
+            return true;
+        }
         if !timeline.application.is_at_rest(now) {
             return false;
         }
@@ -129,6 +135,7 @@ impl LiveJudge {
             let verdict = || assertion::check(timeline, assertion, None).verdict;
             match assertion {
                 Assertion::ComesBack(_) => verdict() != Verdict::Pass,
+                Assertion::WatchesReturn(settings) => awaits_watches(timeline, settings, now),
                 // It needs enough attempts after the recovery.
                 Assertion::Slowdown(settings) if settings.during == Window::After => {
                     verdict() == Verdict::Inconclusive
@@ -246,6 +253,7 @@ impl LiveJudge {
             diagnostics: None,
             streams: timeline.series.iter().map(|one| stream_result(timeline, one, &windows)).collect(),
             states: state_rows(timeline),
+            requests: request_rows(timeline),
             metrics: metric_moves(timeline, &windows),
             loads: load_results(timeline),
             services: service_growth(timeline),

@@ -90,6 +90,7 @@ fn longest_delay(timeline: &Timeline) -> Option<f64> {
         | Effect::Drained
         | Effect::PodsHang
         | Effect::MemoryCapped
+        | Effect::Requests { .. }
         | Effect::Maintained { .. }
         | Effect::Declared(_) => None,
     });

@@ -23,6 +23,7 @@ mod parties;
 mod precondition;
 mod process_return;
 mod regression;
+mod requests;
 pub mod run;
 mod slowdown;
 mod steps;

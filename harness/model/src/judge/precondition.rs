@@ -85,6 +85,7 @@ pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<Reason>
         );
     }
     reasons.extend(leftovers());
+    reasons.extend(super::requests::lost_relays(timeline));
     leadership(timeline, &mut reasons);
     nodes_changed(timeline, &mut reasons);
     unrouted(timeline, &mut reasons);
@@ -273,7 +274,9 @@ fn unrouted(timeline: &Timeline, reasons: &mut Vec<Reason>) {
 fn effect(timeline: &Timeline, reasons: &mut Vec<Reason>) {
     for (n, step, trace) in timeline.faults() {
         let key = step.key();
-        let Some(trace) = trace.filter(|trace| !trace.injected.is_empty()) else {
+        // The evidence of a rule without a hit says why.
+        let has_missed = timeline.requests.over.contains(&n);
+        let Some(trace) = trace.filter(|trace| has_missed || !trace.injected.is_empty()) else {
             reasons.push(Kind::NoEffect.of(key).spoiled(format!("step {n} ({key}) was not carried out")));
             continue;
         };

@@ -4,6 +4,7 @@ use super::Plan;
 use crate::{
     cluster::{
         application::Scope,
+        client::Client,
         objects::{ObjectRef, PodSelector},
     },
     faults::{Step, Target},
@@ -59,6 +60,8 @@ impl Plan {
                 .extend(apply.helm.iter().map(|helm| (apply.namespace().to_owned(), helm.release.clone())));
         }
         self.steps.iter().for_each(|step| add_step(&mut scope, step));
+        let selectors = self.proxied().into_iter().filter(|client| matches!(client, Client::Pods(_)));
+        scope.pods.extend(selectors.filter_map(Client::pods));
         self.declared.values().filter_map(StreamSpec::settings).for_each(|one| add_stream(&mut scope, one));
         scope
     }

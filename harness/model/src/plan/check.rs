@@ -287,6 +287,9 @@ pub(super) fn assertion(
             let sends = variant.steps.iter().any(|step| matches!(step, Step::SlowRequests(_)));
             found.refuse(!sends, &at, format!("the variant {:?} has no step `slowRequests`", variant.name));
         }
+        Assertion::WatchesReturn(_) | Assertion::NoRetryStorm(_) | Assertion::NoWritesWithoutLease(_) => {
+            super::clients::check_assertion(one, spec, variant, &at, found);
+        }
         Assertion::Drained(settings) => {
             let other = !settings.of.0.starts_with("workload/service/");
             found.refuse(other, format!("{at}.of"), "must select streams of workload/service");

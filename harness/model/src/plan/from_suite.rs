@@ -159,6 +159,7 @@ fn check_spec(read: &ExperimentFile, found: &mut Findings<'_>) {
     check::setup(&spec.setup, "spec", found);
     check::flags(&spec.flags, "spec.flags", found);
     suite::check(&[], &spec.expects, "spec.expects", found);
+    super::clients::check(spec, found);
     check::probes(spec, found);
     streams::check(&spec.streams, "spec.streams.", found);
     found.refuse(spec.variants.is_empty(), "spec.variants", "at least one variant is needed");
@@ -218,6 +219,7 @@ fn plan(read: &ExperimentFile, variant: &Variant) -> Plan {
         workload: variant.workload.unwrap_or(spec.workload),
         probes: spec.probes,
         declared: spec.streams.clone(),
+        clients: spec.clients.clone(),
         flags: merged_flags(&spec.flags, &variant.flags),
         kube_proxy_mode: variant.kube_proxy_mode,
         baseline: spec.baseline,

@@ -52,6 +52,7 @@ fn hits_members(plan: &Plan, index: usize, nodes: &[Node]) -> bool {
         | Effect::Drained
         | Effect::PodsHang
         | Effect::MemoryCapped
+        | Effect::Requests { .. }
         | Effect::Declared(_) => false,
     })
 }

@@ -4,6 +4,7 @@ mod application;
 mod bounds;
 pub mod builtin;
 pub mod check;
+mod clients;
 mod from_application;
 pub mod from_suite;
 pub mod load_schedule;
@@ -24,7 +25,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     action::KubeProxyMode,
-    cluster::observation::Observation,
+    cluster::{client::Client, observation::Observation},
     defaults::{is_one, number},
     faults::{Apply, Count, ManifestFault, Rebuild, Step, Upgrade},
     plan::regression::RegressionCheck,
@@ -59,6 +60,8 @@ pub struct Plan {
     /// The suite's `streams`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub declared: Streams,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub clients: Vec<Client>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub flags: Flags,
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -3,7 +3,7 @@
 use super::Plan;
 use crate::{
     action::{Capability, Process, StaticPod},
-    cluster::topology::NodeRole,
+    cluster::{observation::LEASES, topology::NodeRole},
     faults::{Effect, KillPods, Step, Target},
     figure,
     suite::{Assertion, Milestone, Pattern, Routing, When},
@@ -89,6 +89,10 @@ pub fn requirements(plan: &Plan) -> Requirements {
                 | Step::KillPods(KillPods { of: None, .. })
         ) || matches!(fault.on(), Some(Target::WorkloadNode | Target::WorkloadZone));
     }
+    for client in &plan.clients {
+        needs.capabilities.extend(client.needs());
+        needs.real = Some("the requests of API clients");
+    }
     if !plan.setup.is_empty() {
         needs.real = Some("images and objects of a set-up");
     }
@@ -157,6 +161,9 @@ pub fn requirements(plan: &Plan) -> Requirements {
         }
     }
     for assertion in &plan.assertions {
+        if matches!(assertion, Assertion::NoWritesWithoutLease(lease) if LEASES.contains(&lease.as_str())) {
+            needs.control_planes = needs.control_planes.max(2);
+        }
         // The metrics of etcd and API servers can always be read.
         if let Assertion::MetricMoves(settings) = assertion
             && matches!(settings.component, StaticPod::KubeControllerManager | StaticPod::KubeScheduler)

@@ -16,7 +16,7 @@ use crate::{
     cluster::{configuration::Configuration, safeguard::Safeguard},
     faults::{ManifestFault, Step},
     probes::Stream,
-    suite::Within,
+    suite::{Assertion, Within},
     time::{Offset, Span},
 };
 
@@ -81,10 +81,15 @@ impl ResolvedPlan {
         plan
     }
 
-    /// Maximum observation after the last undo: `observe`, or longer if a prediction needs it.
+    /// Maximum observation after the last undo: `observe`, or longer if a prediction or `watchesReturn` needs it.
     pub fn observed(&self) -> Span {
         let predicted = self.milestones.iter().filter(|m| m.within == Some(Within::Predicted));
-        let latest = predicted.filter_map(|m| self.predictions.get(&m.name)).map(|p| p.high).max();
+        let watches = self.assertions.iter().filter_map(|one| match one {
+            Assertion::WatchesReturn(settings) => Some(settings.within),
+            _ => None,
+        });
+        let latest =
+            predicted.filter_map(|m| self.predictions.get(&m.name)).map(|p| p.high).chain(watches).max();
         self.observe.max(Span(latest.unwrap_or_default().0 + self.stable.0))
     }
 }

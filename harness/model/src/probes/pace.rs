@@ -128,10 +128,13 @@ impl Needs<'_> {
 
     /// True unless every fault is known to leave API servers and etcd alone.
     fn exposes_api(&self) -> bool {
-        use Effect::{ContainerEnds, Cordoned, Drained, PodUnready, PodsEnd, PodsHang};
+        use Effect::{ContainerEnds, Cordoned, Drained, PodUnready, PodsEnd, PodsHang, Requests};
         self.on_control_plane(|effect| match effect.process() {
             Some(process) => matches!(process, Process::Etcd | Process::KubeApiserver),
-            None => !matches!(effect, ContainerEnds | PodUnready | PodsEnd | PodsHang | Cordoned | Drained),
+            None => !matches!(
+                effect,
+                ContainerEnds | PodUnready | PodsEnd | PodsHang | Cordoned | Drained | Requests { .. }
+            ),
         })
     }
 

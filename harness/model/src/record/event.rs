@@ -4,7 +4,11 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Deserializer, Serialize, de::Error};
 
-use super::{load_slice::Slice, processors::Processors};
+use super::{
+    load_slice::Slice,
+    processors::Processors,
+    request::{EndedBy, Exchange, RuleHit},
+};
 use crate::{
     action::{ActionReport, ProcessState, ProxyWork},
     actions::Action,
@@ -205,6 +209,18 @@ pub enum Event {
         services: u32,
         nodes: Vec<String>,
     },
+    /// A client behind the proxy has got the beginning of an answer, or its request has ended without one.
+    Requested(Box<Exchange>),
+    /// The watch that the exchange with this number has opened is over.
+    ClientWatchEnded { id: u64, by: EndedBy },
+    /// The rule of a `requests` step has hit something.
+    RuleHit(Box<RuleHit>),
+    /// That rule is out of the proxy.
+    RuleEnded { step: u32 },
+    /// The clients have sent more requests than a record takes. Later ones are left out.
+    RequestsOverflowed,
+    /// The relay on this node has ended before the experiment, so the clients there connect directly.
+    RelayLost { node: String },
     /// The ingress controller has given up on requests, or has answered them.
     SlowRequestsSent { step: u32, requests: SlowRequests },
     /// kube-proxy's work so far on each node that reported it. It is read before the first Service, and after the

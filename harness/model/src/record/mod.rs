@@ -6,3 +6,4 @@ pub mod histogram;
 pub mod load_slice;
 pub mod processors;
 pub mod reading;
+pub mod request;

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     AppVerdicts, ApplicationResult, AssertionResult, Bystander, Cause, Debrief, Diagnostics, Ground, Kind,
-    LoadResult, MachineUse, MetricMove, MilestoneResult, Party, Reason, ServiceGrowth, StreamResult, Topic,
-    Verdict, WindowSpan, former_reasons,
+    LoadResult, MachineUse, MetricMove, MilestoneResult, Party, Reason, RequestRow, ServiceGrowth,
+    StreamResult, Topic, Verdict, WindowSpan, former_reasons,
 };
 use crate::{
     defaults::number,
@@ -133,6 +133,9 @@ pub struct ExperimentResult {
     pub streams: Vec<StreamResult>,
     /// States over time: the raft leader, lease holders, and the nodes' Ready conditions.
     pub states: Vec<StateRow>,
+    /// The requests of the clients behind the proxy.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub requests: Vec<RequestRow>,
     /// The times before, during and after the fault.
     #[serde(default, alias = "parts", skip_serializing_if = "Vec::is_empty")]
     pub windows: Vec<WindowSpan>,

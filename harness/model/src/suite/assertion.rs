@@ -5,6 +5,7 @@ use std::fmt;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
 
+use super::request_assertion::{NoRetryStorm, WatchesReturn};
 use crate::{
     action::StaticPod,
     quantity::{Factor, Frequency},
@@ -269,6 +270,14 @@ pub enum Assertion {
     Growth(Growth),
     /// The ingress controller sends no request of a `slowRequests` step to the workload again.
     NoRetries(Nothing),
+    /// The clients behind the proxy open every watch again that a fault has ended. A replacement pod or a new leader may
+    /// do that in their place.
+    WatchesReturn(WatchesReturn),
+    /// No client behind the proxy repeats a failed request faster than a maximum.
+    NoRetryStorm(NoRetryStorm),
+    /// A client behind the proxy sends no write after another one has taken this Lease from it, except for Leases and
+    /// Events. The Lease is `NAMESPACE/NAME`, the name of a `lease` stream, `kube-controller-manager` or `kube-scheduler`.
+    NoWritesWithoutLease(String),
 }
 
 /// No settings: `{}`, or the word by itself, as in `- noLostWrites`.
@@ -471,6 +480,9 @@ impl Assertion {
             Assertion::OldProcessGone(_)
             | Assertion::ComesBack(_)
             | Assertion::Growth(_)
+            | Assertion::WatchesReturn(_)
+            | Assertion::NoRetryStorm(_)
+            | Assertion::NoWritesWithoutLease(_)
             | Assertion::NoRetries(_) => Vec::new(),
         }
     }

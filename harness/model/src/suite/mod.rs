@@ -5,6 +5,7 @@ mod assertion;
 mod expects;
 mod gameday;
 pub(crate) mod names;
+mod request_assertion;
 mod setup;
 pub mod yaml;
 
@@ -17,6 +18,7 @@ pub(crate) use expects::check;
 pub use expects::{CONTAINERS, ContainerRestarts, Expected};
 pub use gameday::GameDay;
 pub use names::beside;
+pub use request_assertion::{NoRetryStorm, WatchesReturn};
 pub use setup::SetupStep;
 
 use std::collections::BTreeMap;
@@ -26,6 +28,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     action::{KubeProxyMode, StaticPod},
+    cluster::client::Client,
     defaults::{number, seconds},
     faults::Step,
     probes::ProbeSpecs,
@@ -102,6 +105,10 @@ pub struct ExperimentSpec {
         deserialize_with = "crate::defaults::if_empty"
     )]
     pub streams: Streams,
+    /// Clients of the API whose requests are recorded, as in `[kubelet, {namespace: db}]`. Those of `requests` steps need
+    /// no entry.
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "crate::defaults::if_empty")]
+    pub clients: Vec<Client>,
     /// Flags of static pods that are changed on every control plane during the experiment, as in
     /// `kube-controller-manager: {leader-elect-lease-duration: 30s}`.
     #[serde(

@@ -20,6 +20,7 @@ mod not_run;
 mod operations;
 mod parties;
 mod regressions;
+mod requests;
 mod run;
 mod slowdown;
 mod spoiled;

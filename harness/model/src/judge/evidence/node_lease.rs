@@ -52,6 +52,7 @@ fn stops_renewal(effect: &Effect, control_plane: bool) -> bool {
         | Effect::Drained
         | Effect::PodsHang
         | Effect::MemoryCapped
+        | Effect::Requests { .. }
         | Effect::Maintained { .. }
         | Effect::Declared(_) => false,
     }

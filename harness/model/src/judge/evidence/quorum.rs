@@ -55,6 +55,7 @@ fn takes_member(effect: &Effect, control_plane: bool) -> bool {
         | Effect::Drained
         | Effect::PodsHang
         | Effect::MemoryCapped
+        | Effect::Requests { .. }
         | Effect::Maintained { .. }
         | Effect::Declared(_) => false,
     }

@@ -70,6 +70,7 @@ fn silenced(step: &Step) -> Vec<Silenced> {
         | Effect::Drained
         | Effect::PodsHang
         | Effect::MemoryCapped
+        | Effect::Requests { .. }
         | Effect::Maintained { .. }
         | Effect::Declared(_) => Vec::new(),
     };

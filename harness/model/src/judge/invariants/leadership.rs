@@ -165,6 +165,7 @@ fn last_thaw(timeline: &Timeline, matches: impl Fn(&Thaw, Option<&str>) -> bool)
             | Effect::Drained
             | Effect::PodsHang
             | Effect::MemoryCapped
+            | Effect::Requests { .. }
             | Effect::Maintained { .. }
             | Effect::Declared(_) => None,
         });

@@ -132,6 +132,7 @@ fn impact(step: &Step) -> Option<(Process, FaultImpact<'_>)> {
         | Effect::Drained
         | Effect::PodsHang
         | Effect::MemoryCapped
+        | Effect::Requests { .. }
         | Effect::Maintained { .. }
         | Effect::Declared(_) => None,
     })?;

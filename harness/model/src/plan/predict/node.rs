@@ -65,6 +65,7 @@ fn silence(context: &PredictionContext<'_>) -> Option<Silence> {
         | Effect::Drained
         | Effect::PodsHang
         | Effect::MemoryCapped
+        | Effect::Requests { .. }
         | Effect::Maintained { .. }
         | Effect::Declared(_) => None,
     })?;

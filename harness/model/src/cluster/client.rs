@@ -1,0 +1,127 @@
+//! The clients of the API that recoup can put behind its proxy.
+
+use std::fmt;
+
+use schemars::JsonSchema;
+use serde::{
+    Deserialize, Deserializer, Serialize,
+    de::{self, IntoDeserializer as _, MapAccess, Visitor, value::MapAccessDeserializer},
+};
+
+use super::objects::PodSelector;
+use crate::action::{Capability, Process};
+
+/// A client of the API: a name, or a selector of pods.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+#[serde(untagged)]
+pub enum Client {
+    /// A component of Kubernetes, or a process on this machine.
+    Named(ClientName),
+    /// These pods, also those that start during the experiment.
+    Pods(PodSelector),
+}
+
+/// A client that needs no selector.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum ClientName {
+    /// The controller-managers.
+    KubeControllerManager,
+    /// The schedulers.
+    KubeScheduler,
+    /// The kubelets.
+    Kubelet,
+    /// The kube-proxies.
+    KubeProxy,
+    /// The pods of the cluster's DNS (`k8s-app=kube-dns` in kube-system).
+    Coredns,
+    /// A process on this machine, with the client or the kubeconfig that the library has given it.
+    Local,
+}
+
+impl<'de> Deserialize<'de> for Client {
+    /// Goes by the form, so that an error is about the name or about the selector.
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Client, D::Error> {
+        struct Either;
+        impl<'de> Visitor<'de> for Either {
+            type Value = Client;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("a client, as in `kubelet` or `{namespace: db, labels: {app: pg}}`")
+            }
+
+            fn visit_str<E: de::Error>(self, name: &str) -> Result<Client, E> {
+                ClientName::deserialize(name.into_deserializer()).map(Client::Named)
+            }
+
+            fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Client, A::Error> {
+                PodSelector::deserialize(MapAccessDeserializer::new(map)).map(Client::Pods)
+            }
+        }
+        deserializer.deserialize_any(Either)
+    }
+}
+
+impl Client {
+    /// A process on this machine.
+    pub const LOCAL: Client = Client::Named(ClientName::Local);
+
+    /// The component, if a node finds it by its program.
+    pub fn process(&self) -> Option<Process> {
+        match self {
+            Client::Named(ClientName::KubeControllerManager) => Some(Process::KubeControllerManager),
+            Client::Named(ClientName::KubeScheduler) => Some(Process::KubeScheduler),
+            Client::Named(ClientName::Kubelet) => Some(Process::Kubelet),
+            Client::Named(ClientName::KubeProxy) => Some(Process::KubeProxy),
+            Client::Named(ClientName::Coredns | ClientName::Local) | Client::Pods(_) => None,
+        }
+    }
+
+    /// The pods that go through the proxy for it. Any replica may hold a Lease later, so `holderOf` is left out.
+    pub fn pods(&self) -> Option<PodSelector> {
+        match self {
+            Client::Named(ClientName::Coredns) => Some(PodSelector {
+                namespace: "kube-system".to_owned(),
+                selector: Some("k8s-app=kube-dns".to_owned()),
+                ..PodSelector::default()
+            }),
+            Client::Named(_) => None,
+            Client::Pods(pods) => {
+                let mut pods = pods.clone();
+                if let Some(lease) = pods.holder_of.take().filter(|_| pods.namespace.is_empty()) {
+                    pods.namespace = lease.split('/').next().unwrap_or_default().to_owned();
+                }
+                Some(pods)
+            }
+        }
+    }
+
+    /// What a cluster must allow for it.
+    pub fn needs(&self) -> Vec<Capability> {
+        if *self == Client::LOCAL {
+            return Vec::new();
+        }
+        // With a replacement of kube-proxy, no packet has the address of the Service `kubernetes`.
+        let needs_kube_proxy = self.pods().is_some() || self.process() == Some(Process::KubeProxy);
+        let always = [Capability::PacketFilter, Capability::Certificates];
+        always.into_iter().chain(needs_kube_proxy.then_some(Capability::KubeProxy)).collect()
+    }
+
+    /// Validates the client in the field `at`. `refuse` takes a condition, the field and a message.
+    pub fn check(&self, at: &str, refuse: &mut dyn FnMut(bool, &str, &str)) {
+        if let Client::Pods(pods) = self {
+            pods.check(at, refuse);
+        }
+    }
+}
+
+impl fmt::Display for Client {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (self, self.process()) {
+            (_, Some(process)) => process.fmt(f),
+            (Client::Pods(pods), _) => pods.fmt(f),
+            (Client::Named(ClientName::Coredns), _) => f.write_str("CoreDNS"),
+            (Client::Named(_), _) => f.write_str("the local client"),
+        }
+    }
+}

@@ -1,0 +1,208 @@
+//! Requests to the API, in the terms of RBAC, and what selects them.
+
+use std::fmt;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::similar::choices;
+
+/// The verbs of the API.
+pub const VERBS: [&str; 8] =
+    ["get", "list", "watch", "create", "update", "patch", "delete", "deletecollection"];
+
+/// What a request is about. It has nothing of the request's headers, query or body.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ApiRequest {
+    /// One of [`VERBS`].
+    pub verb: String,
+    /// The API group; empty for the core group.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub group: String,
+    /// As in `pods`; or a path, as in `/version`.
+    pub resource: String,
+    /// As in `status`.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub subresource: String,
+    /// Empty for a request about all namespaces, or about an object without one.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub namespace: String,
+    /// The object's name, from the path or from a field selector. A `create` has none.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub name: String,
+    /// A hash of its selectors, which tells two watches of one resource apart.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub selectors: Option<u32>,
+    /// It is a dry run.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
+}
+
+impl ApiRequest {
+    /// True for a watch.
+    pub fn is_watch(&self) -> bool {
+        self.verb == "watch"
+    }
+
+    /// True if it changes an object. Reviews and tokens are not stored.
+    pub fn is_write(&self) -> bool {
+        let is_question = ["authentication.k8s.io", "authorization.k8s.io"].contains(&self.group.as_str())
+            || ["token", "exec", "attach", "portforward", "proxy"].contains(&self.subresource.as_str());
+        !["get", "list", "watch"].contains(&self.verb.as_str()) && !is_question && !self.dry_run
+    }
+
+    /// The verb and the resource, as in `patch pods/status`.
+    pub fn kind(&self) -> String {
+        let slash = if self.subresource.is_empty() { "" } else { "/" };
+        format!("{} {}{slash}{}", self.verb, self.resource, self.subresource)
+    }
+}
+
+/// As in `patch endpoints db/pg`, or `watch pods in db`.
+impl fmt::Display for ApiRequest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.kind())?;
+        match (self.namespace.as_str(), self.name.as_str()) {
+            ("", "") => Ok(()),
+            ("", name) => write!(f, " {name}"),
+            (namespace, "") => write!(f, " in {namespace}"),
+            (namespace, name) => write!(f, " {namespace}/{name}"),
+        }
+    }
+}
+
+/// One word, or a list of which any may apply.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(untagged, expecting = "expected a word, or a list of words")]
+pub enum AnyOf {
+    /// This one.
+    One(String),
+    /// Any of these.
+    List(Vec<String>),
+}
+
+impl AnyOf {
+    /// Its words.
+    pub fn words(&self) -> &[String] {
+        match self {
+            AnyOf::One(word) => std::slice::from_ref(word),
+            AnyOf::List(words) => words,
+        }
+    }
+}
+
+/// Selects requests. Each field takes a word or a list, and a field that is left out matches everything.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct RequestMatch {
+    /// `get`, `list`, `watch`, `create`, `update`, `patch`, `delete` or `deletecollection`, as in RBAC.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verb: Option<AnyOf>,
+    /// The plural, as in `pods`, or with its group, as in `widgets.example.com`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resource: Option<AnyOf>,
+    /// As in `status` or `binding`; `""` for the object itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subresource: Option<AnyOf>,
+    /// The namespace in the request's path. A request for all namespaces has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<AnyOf>,
+    /// The object's name in the request's path or field selector. A `create` has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<AnyOf>,
+}
+
+impl RequestMatch {
+    fn fields(&self) -> [(&'static str, &Option<AnyOf>); 5] {
+        let RequestMatch { verb, resource, subresource, namespace, name } = self;
+        [
+            ("verb", verb),
+            ("resource", resource),
+            ("subresource", subresource),
+            ("namespace", namespace),
+            ("name", name),
+        ]
+    }
+
+    /// True if it selects every request.
+    pub fn is_empty(&self) -> bool {
+        *self == RequestMatch::default()
+    }
+
+    /// True if it may select a request with this verb.
+    pub fn allows(&self, verb: &str) -> bool {
+        self.verb.as_ref().is_none_or(|verbs| verbs.words().iter().any(|word| word == verb))
+    }
+
+    /// True if it selects the request.
+    pub fn matches(&self, request: &ApiRequest) -> bool {
+        let has = |field: &Option<AnyOf>, value: &str| {
+            field.as_ref().is_none_or(|any| any.words().iter().any(|word| word == value))
+        };
+        self.allows(&request.verb)
+            && (has(&self.resource, &request.resource)
+                || has(&self.resource, &format!("{}.{}", request.resource, request.group)))
+            && has(&self.subresource, &request.subresource)
+            && has(&self.namespace, &request.namespace)
+            && has(&self.name, &request.name)
+    }
+
+    /// Validates the match in the field `at`. `refuse` takes a condition, the field and a message.
+    pub fn check(&self, at: &str, refuse: &mut dyn FnMut(bool, &str, &str)) {
+        for (field, any) in self.fields() {
+            let (Some(any), at) = (any, format!("{at}.{field}")) else { continue };
+            refuse(
+                any.words().is_empty(),
+                &at,
+                "is empty, which would match nothing: leave it out to match all",
+            );
+            for word in any.words() {
+                let message = format!("unknown verb {word:?}; {}", choices(word, &VERBS));
+                refuse(field == "verb" && !VERBS.contains(&word.as_str()), &at, &message);
+                let is_kind = word.contains(char::is_uppercase) || word.find('/').is_some_and(|at| at > 0);
+                let message =
+                    "must be a plural in lower case, as in `pods`; a subresource has a field of its own";
+                refuse(field == "resource" && is_kind, &at, message);
+            }
+        }
+    }
+}
+
+/// As in `verb patch, resource endpoints`.
+impl fmt::Display for RequestMatch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let given = self.fields().into_iter().filter_map(|(field, any)| {
+            let words = any.as_ref()?.words().iter().map(|word| if word.is_empty() { "none" } else { word });
+            Some(format!("{field} {}", words.collect::<Vec<_>>().join(" or ")))
+        });
+        f.write_str(&given.collect::<Vec<_>>().join(", "))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn every_given_field_must_match() {
+        let request = json!({"verb": "patch", "group": "apps", "resource": "deployments", "subresource": "status", "name": "a"});
+        let request: ApiRequest = from_value(request).unwrap();
+        let matches = |given| from_value::<RequestMatch>(given).unwrap().matches(&request);
+        assert!(
+            matches(json!({})) && matches(json!({"verb": ["update", "patch"], "resource": "deployments"}))
+        );
+        assert!(matches(json!({"resource": "deployments.apps", "subresource": "status", "name": "a"})));
+        for other in [
+            json!({"verb": "get"}),
+            json!({"resource": "deployments.example.com"}),
+            json!({"subresource": ""}),
+            json!({"namespace": "shop"}),
+            json!({"name": "b"}),
+        ] {
+            assert!(!matches(other.clone()), "{other}");
+        }
+    }
+}

@@ -1,0 +1,51 @@
+//! `noRetryStorm`: a client does not repeat a failed request too often.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use super::require_all;
+use crate::{
+    analysis::timeline::Timeline,
+    cluster::request::ApiRequest,
+    judge::outcome::{Judged, fail, inconclusive, pass},
+    record::request::{Exchange, Instance},
+    suite::NoRetryStorm,
+    time::{Offset, Span},
+};
+
+/// Long enough for the first ten retries of a back-off that doubles from 5 ms, as client-go's work queues have it.
+const WINDOW: Duration = Duration::from_secs(5);
+
+/// A retry is a request whose predecessor, of the same instance and about the same object, has failed or was hit.
+pub(in crate::judge) fn no_retry_storm(
+    timeline: &Timeline,
+    settings: &NoRetryStorm,
+    fault: Offset,
+) -> Judged {
+    let requests = &timeline.requests;
+    let mut series: BTreeMap<(&Instance, &ApiRequest), Vec<&(Offset, Exchange)>> = BTreeMap::new();
+    for entry in requests.exchanges.iter().filter(|(_, one)| one.sent < timeline.ended()) {
+        series.entry((&entry.1.by, &entry.1.request)).or_default().push(entry);
+    }
+    let has_failed = |(answered, one): &(Offset, Exchange)| {
+        requests.hit.contains_key(&one.id) || (*answered >= fault && one.has_failed())
+    };
+    let worst = series.iter().filter(|(_, all)| all.iter().any(|one| has_failed(one))).map(|(key, all)| {
+        // A request that was sent before the other one had failed is no reaction to that.
+        let retries = all.windows(2).filter(|pair| has_failed(pair[0]) && pair[1].1.sent >= pair[0].0);
+        let mut times: Vec<Offset> = retries.map(|pair| pair[1].1.sent).collect();
+        times.sort();
+        let within = |(n, from): (usize, &Offset)| times[n..].partition_point(|at| at.since(*from) < WINDOW);
+        (times.iter().enumerate().map(within).max().unwrap_or_default(), *key)
+    });
+    let Some((count, (by, request))) = worst.max_by_key(|(count, _)| *count) else {
+        return inconclusive("no request failed, so none had to be retried");
+    };
+    let allowed = u64::from(settings.max.0) * WINDOW.as_secs() / 1000;
+    let (who, limit) = (by.title(), format!("in {}; {allowed} allowed ({})", Span(WINDOW), settings.max));
+    let times = crate::figure::count(count, "time");
+    if count as u64 > allowed {
+        return fail(format!("{who} retried `{request}` {times} {limit}"));
+    }
+    require_all(timeline)?;
+    pass(format!("no request was retried more than {times} {limit}"))
+}

@@ -1,0 +1,63 @@
+//! The clients that a plan puts behind the proxy.
+
+use std::collections::BTreeSet;
+
+use super::Plan;
+use crate::{
+    cluster::{client::Client, objects::is_name, observation::LEASES},
+    faults::Step,
+    suite::{Assertion, ExperimentSpec, Variant, yaml::Findings},
+};
+
+impl Plan {
+    /// Its `clients`, and those of its `requests` steps.
+    pub fn proxied(&self) -> BTreeSet<&Client> {
+        let of_steps = self.steps.iter().filter_map(|step| match step {
+            Step::Requests(rule) => Some(&rule.of),
+            _ => None,
+        });
+        self.clients.iter().chain(of_steps).collect()
+    }
+}
+
+/// Checks the `clients` of an experiment.
+pub(super) fn check(spec: &ExperimentSpec, found: &mut Findings<'_>) {
+    for (n, client) in spec.clients.iter().enumerate() {
+        let at = format!("spec.clients[{n}]");
+        client.check(&at, &mut |condition, field, message| found.refuse(condition, field, message));
+        let names_holder = matches!(client, Client::Pods(pods) if pods.holder_of.is_some());
+        found.refuse(names_holder, format!("{at}.holderOf"), "is for a step: select all replicas here");
+    }
+}
+
+/// Checks an assertion on requests.
+pub(super) fn check_assertion(
+    assertion: &Assertion,
+    spec: &ExperimentSpec,
+    variant: &Variant,
+    at: &str,
+    found: &mut Findings<'_>,
+) {
+    let has_client =
+        !spec.clients.is_empty() || variant.steps.iter().any(|one| matches!(one, Step::Requests(_)));
+    let message = "needs a client behind the proxy: add a step `requests`, or name one in `spec.clients`";
+    found.refuse(!has_client, at, message);
+    let mut refuse =
+        |condition, field: &str, message: &str| found.refuse(condition, format!("{at}{field}"), message);
+    match assertion {
+        Assertion::WatchesReturn(settings) => {
+            settings.matching.check(".match", &mut refuse);
+            refuse(!settings.matching.allows("watch"), ".match.verb", "can never match a watch");
+            refuse(settings.within.0.is_zero(), ".within", "must be longer than 0 s");
+        }
+        Assertion::NoRetryStorm(settings) => refuse(settings.max.0 < 200, ".max", "must be at least 0.2/s"),
+        Assertion::NoWritesWithoutLease(lease) => {
+            let is_known = LEASES.contains(&lease.as_str())
+                || spec.streams.get(lease).is_some_and(|stream| stream.lease.is_some())
+                || lease.split_once('/').is_some_and(|(namespace, name)| is_name(namespace) && is_name(name));
+            let message = "must be a Lease as NAMESPACE/NAME, a `lease` stream, kube-controller-manager or kube-scheduler";
+            refuse(!is_known, "", message);
+        }
+        _ => {}
+    }
+}

@@ -1,0 +1,179 @@
+//! Rules of the proxy, and assertions on the clients' requests.
+
+use recoup_model::{
+    cluster::request::ApiRequest,
+    judge::judge,
+    plan::from_suite::load,
+    record::{
+        event::{Event, Phase, Record, Stage},
+        request::{EndedBy, Exchange, Instance, RuleHit},
+    },
+    result::{ExperimentResult, Measure, RequestOutcome, Verdict},
+    time::Span,
+};
+
+use super::common::{FAULT, at, cluster, plan, record};
+
+/// The second of the first hit, some time after the step has begun.
+const HIT: f64 = FAULT + 4.0;
+const CUT: &str = "requests: {of: {namespace: db}, watches: cut}";
+
+/// A record in which pods send requests such as `watch pods` or `update leases lock`.
+#[derive(Default)]
+struct Requests(Vec<Record>);
+
+impl Requests {
+    fn send(&mut self, seconds: f64, pod: &str, request: &str, status: u16) -> Exchange {
+        let words: Vec<String> = request.split(' ').chain([""]).map(str::to_owned).collect();
+        let [verb, resource, name] = [0, 1, 2].map(|n| words[n].clone());
+        let exchange = Exchange {
+            id: self.0.len() as u64,
+            by: Instance { name: pod.into(), namespace: "db".into(), node: "w1".into() },
+            request: ApiRequest { verb, resource, name, namespace: "db".into(), ..ApiRequest::default() },
+            sent: at(seconds),
+            status: Some(status),
+            applied: status == 200,
+        };
+        self.0.push(record(seconds + 0.005, Event::Requested(Box::new(exchange.clone()))));
+        exchange
+    }
+
+    fn hit(&mut self, seconds: f64, Exchange { id, by, request, .. }: Exchange) {
+        let hit = RuleHit { step: 1, by, ids: vec![id], request: Some(request) };
+        self.0.push(record(seconds, Event::RuleHit(Box::new(hit))));
+    }
+
+    /// The pod `a` has watched pods from the start, until the rule hit that watch.
+    fn with_cut_watch() -> Requests {
+        let mut requests = Requests::default();
+        let watch = requests.send(1.0, "a", "watch pods", 200);
+        requests.hit(HIT, watch);
+        requests
+    }
+
+    fn judged(mut self, step: &str, assertion: &str) -> ExperimentResult {
+        let plan = plan(step, &format!("  assertions:\n    - {assertion}")).into();
+        let effective = self.0.iter().any(|one| matches!(one.event, Event::RuleHit(_)));
+        let (key, description) = ("requests".to_owned(), String::new());
+        let (node, check, seen) =
+            (String::new(), "the rule hit".to_owned(), "the requests were get nodes".to_owned());
+        self.0.extend([
+            record(0.0, Event::Health { stage: Stage::Before, problems: Vec::new() }),
+            record(0.0, Event::PhaseStarted { phase: Phase::Baseline }),
+            record(FAULT, Event::StepStarted { step: 1, key, targets: Vec::new(), description }),
+            record(30.0, Event::RuleEnded { step: 1 }),
+            record(30.0, Event::Evidence { step: 1, node, check, effective, seen }),
+            record(60.0, Event::PhaseStarted { phase: Phase::Cleanup }),
+            record(61.0, Event::Health { stage: Stage::After, problems: Vec::new() }),
+        ]);
+        self.0.sort_by_key(|one| one.at);
+        judge(&plan, &cluster(), &self.0)
+    }
+}
+
+const RETURN: &str = "watchesReturn: {within: 10s}";
+
+#[test]
+fn the_return_of_a_watch_is_timed_from_the_hit() {
+    let back_after = |seconds: f64| {
+        let mut requests = Requests::with_cut_watch();
+        requests.send(HIT + seconds - 0.005, "a", "watch pods", 200);
+        requests.judged(CUT, RETURN)
+    };
+    let soon = back_after(9.0);
+    assert_eq!((soon.verdict, soon.faults[0].from), (Verdict::Pass, at(HIT)), "{:?}", soon.reasons);
+    let Some(Measure::Measured { value, .. }) = soon.assertions[0].measure else { panic!("{soon:?}") };
+    assert!((Span::millis(8999)..=Span::millis(9001)).contains(&value), "{value}");
+    assert!(
+        soon.requests[0].spans.iter().any(|span| (span.outcome, span.from) == (RequestOutcome::Hit, at(HIT)))
+    );
+    assert_eq!(back_after(11.0).verdict, Verdict::Fail);
+}
+
+#[test]
+fn only_a_lasting_watch_of_the_pod_or_of_its_replacement_is_a_return() {
+    let verdict = |pod: &str, request: &str, status: u16, ends_at_once: bool| {
+        let mut requests = Requests::with_cut_watch();
+        requests.send(1.0, "peer", "watch pods", 200);
+        let id = requests.send(HIT + 1.0, pod, request, status).id;
+        let end = record(HIT + 1.1, Event::ClientWatchEnded { id, by: EndedBy::Server });
+        requests.0.extend(ends_at_once.then_some(end));
+        requests.judged(CUT, RETURN).verdict
+    };
+    assert_eq!(verdict("replacement", "watch pods", 200, false), Verdict::Pass);
+    assert_eq!(verdict("peer", "watch pods", 200, false), Verdict::Fail, "it has watched all along");
+    assert_eq!(verdict("a", "watch nodes", 200, false), Verdict::Fail);
+    assert_eq!(verdict("a", "watch pods", 429, false), Verdict::Fail);
+    assert_eq!(verdict("a", "watch pods", 200, true), Verdict::Fail, "as after 410 Gone");
+}
+
+#[test]
+fn a_rule_without_a_hit_or_a_lost_relay_gives_no_verdict() {
+    let missed = Requests::default().judged(CUT, RETURN);
+    assert_eq!(missed.verdict, Verdict::Inconclusive);
+    assert!(missed.reasons[0].contains("the requests were get nodes"), "{:?}", missed.reasons);
+    let mut unseen = Requests::with_cut_watch();
+    unseen.0.push(record(HIT + 1.0, Event::RelayLost { node: "w1".into() }));
+    assert_eq!(unseen.judged(CUT, RETURN).verdict, Verdict::Inconclusive);
+}
+
+#[test]
+fn a_storm_is_one_failed_request_that_is_repeated_too_often() {
+    let verdict = |request: fn(u32) -> String, period: f64| {
+        let mut requests = Requests::default();
+        for n in 0..80 {
+            let seconds = HIT + f64::from(n) * period;
+            let refused = requests.send(seconds, "a", &request(n), 500);
+            requests.hit(seconds, refused);
+        }
+        requests
+            .judged("requests: {of: {namespace: db}, answer: 500, for: 16s}", "noRetryStorm: {max: 10/s}")
+            .verdict
+    };
+    assert_eq!(verdict(|_| "get pods x".into(), 0.08), Verdict::Fail);
+    assert_eq!(verdict(|_| "get pods x".into(), 0.12), Verdict::Pass);
+    assert_eq!(verdict(|n| format!("get pods x{n}"), 0.08), Verdict::Pass, "each is about another object");
+}
+
+#[test]
+fn a_write_counts_from_the_loss_of_the_lease_until_it_is_won_back() {
+    let verdict = |taken: u16, seconds: f64, write: &str| {
+        let mut requests = Requests::with_cut_watch();
+        requests.send(5.0, "a", "update leases lock", 200);
+        requests.send(20.0, "b", "update leases lock", taken);
+        requests.send(40.0, "a", "update leases lock", 200);
+        requests.send(seconds, "a", write, 200);
+        requests.judged(CUT, "noWritesWithoutLease: db/lock").verdict
+    };
+    assert_eq!(
+        [19.0, 21.0, 41.0].map(|at| verdict(200, at, "patch pods x")),
+        [Verdict::Pass, Verdict::Fail, Verdict::Pass]
+    );
+    assert_eq!(["create events", "get pods x"].map(|other| verdict(200, 21.0, other)), [Verdict::Pass; 2]);
+    assert_eq!(verdict(409, 21.0, "patch pods x"), Verdict::Inconclusive, "nobody has taken it");
+}
+
+#[test]
+fn a_rule_that_cannot_work_is_refused_with_its_field() {
+    for (step, expected) in [
+        ("requests: {of: kubelet}", "exactly one of"),
+        ("requests: {of: kublet, answer: 429}", "`kubelet`"),
+        ("requests: {of: {labels: {a: b}}, answer: 429}", "`namespace` is needed"),
+        ("requests: {of: kubelet, answer: 404}", "must be 401"),
+        ("requests: {of: kubelet, answer: none}", "`never`"),
+        ("requests: {of: kubelet, answer: 429, match: {verb: put}}", "unknown verb"),
+        ("requests: {of: kubelet, answer: 429, match: {resource: pods/status}}", "a field of its own"),
+        ("requests: {of: kubelet, answer: lost, match: {verb: get}}", "only writes"),
+        ("requests: {of: kubelet, answer: 429, share: 50%}", "needs `for` or `times`"),
+        ("requests: {of: kubelet, watches: {late: 5s}}", "need `for`"),
+        ("requests: {of: local, kill: afterWrite}", "is not for `local`"),
+        ("pause: {on: worker, for: 5s}", "needs a client behind the proxy"),
+    ] {
+        let text = format!(
+            "{{apiVersion: recoup/v1, kind: Experiment, metadata: {{name: a/b}}, spec: {{hypothesis: h, profile: ha, \
+             assertions: [{{{RETURN}}}], variants: [{{name: a, steps: [{{{step}}}]}}]}}}}"
+        );
+        let problems = load("t.yaml", &text).unwrap_err().to_string();
+        assert!(problems.contains(expected), "{step}: {problems}");
+    }
+}

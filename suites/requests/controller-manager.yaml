@@ -1,0 +1,48 @@
+apiVersion: recoup/v1
+kind: Experiment
+metadata: {name: requests/controller-manager}
+spec:
+  hypothesis: >-
+    When the leading controller-manager has a dead connection, is throttled, finds its watches expired or loses the
+    answers to its pod creations, changes soon converge again, and it causes no storm of retries.
+  profile: ha
+  probes:
+    convergence: {enabled: true}
+  assertions:
+    # Running pods and routes need no control plane, so no request may be lost.
+    - gap: {of: workload/service/*, max: 0s}
+  variants:
+    # client-go pings after 30 s without a frame, and gives the connection up 15 s later. The holder exits sooner if it
+    # cannot renew its Lease. Either way, 15 s remain for new watches.
+    - name: dead-connection
+      steps:
+        - requests: {of: kube-controller-manager, on: {leaseHolder: kube-controller-manager}, connections: dead}
+      milestones:
+        - {name: a change converges again, when: {stable: converge}, within: 60s}
+      assertions:
+        - watchesReturn: {within: 60s}
+    # Longer than the renew deadline of 10 s, so another instance takes over: within 24 s, and 20 s to start its controllers.
+    - name: throttled
+      steps:
+        - requests: {of: kube-controller-manager, on: {leaseHolder: kube-controller-manager}, answer: 429, for: 20s}
+      milestones:
+        - {name: a change converges again, when: {stable: converge}, within: 45s}
+      assertions:
+        # Retry-After is 1 s, and several workers may send the same kind of request.
+        - noRetryStorm: {max: 10/s}
+        - noWritesWithoutLease: kube-controller-manager
+    # Each informer waits up to 1.6 s and lists again, at 20 requests a second for each controller.
+    - name: expired-watch
+      steps:
+        - requests: {of: kube-controller-manager, on: {leaseHolder: kube-controller-manager}, watches: expired, for: 10s}
+      milestones:
+        - {name: a change converges again, when: {stable: converge}, since: undo, within: 20s}
+      assertions:
+        - watchesReturn: {within: 20s}
+    # The ReplicaSet controller tries again within milliseconds, and deletes a pod that it has created twice.
+    - name: lost-answer
+      steps:
+        - requests: {of: kube-controller-manager, match: {verb: create, resource: pods}, answer: lost, times: 3}
+      assertions:
+        - gap: {of: converge, max: 15s}
+        - noRetryStorm: {max: 10/s}

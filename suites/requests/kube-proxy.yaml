@@ -1,0 +1,63 @@
+apiVersion: recoup/v1
+kind: Experiment
+metadata: {name: requests/kube-proxy}
+spec:
+  hypothesis: >-
+    When a worker's kube-proxy has a dead connection, is throttled or finds its watches expired, it soon learns that a pod
+    was replaced meanwhile.
+  profile: ha
+  observe: 70s
+  assertions:
+    # The other worker updates its routes, but the deleted pod stops responding about 1 s before that.
+    - gap: {of: workload/service/@others, max: 5s}
+  variants:
+    # client-go pings after 30 s without a frame, and gives the connection up 15 s later. 15 s remain for new watches.
+    - name: dead-connection
+      steps:
+        - requests: {of: kube-proxy, on: worker, connections: dead}
+        - deletePods: {count: 1, within: 20s}
+      milestones:
+        - {name: routes right again, when: {stable: workload/service/@target}, within: 60s}
+      assertions:
+        - watchesReturn: {within: 60s}
+    # An informer's back-off doubles from 0.8 s to 30 s, with up to as much again as jitter.
+    - name: throttled
+      steps:
+        - requests: {of: kube-proxy, on: worker, answer: 429, for: 20s}
+        - requests: {of: kube-proxy, on: {sameAs: 1}, watches: cut}
+        - deletePods: {count: 1, within: 20s}
+      milestones:
+        - {name: routes right again, when: {stable: workload/service/@target}, since: undo, within: 60s}
+      assertions:
+        - watchesReturn: {within: 60s}
+        - noRetryStorm: {max: 10/s}
+    # Each informer waits up to 1.6 s and lists again, and `minSyncPeriod` may be 10 s.
+    - name: expired-watch
+      steps:
+        - requests: {of: kube-proxy, on: worker, watches: expired, for: 10s}
+        - deletePods: {count: 1, within: 20s}
+      milestones:
+        - {name: routes right again, when: {stable: workload/service/@target}, since: undo, within: 20s}
+      assertions:
+        - watchesReturn: {within: 10s}
+    # Without client-go's health check of HTTP/2, only TCP's keep-alive notices a dead connection, after minutes.
+    - name: unsafe
+      steps:
+        - patch:
+            object: kube-system/daemonset/kube-proxy
+            with:
+              spec:
+                updateStrategy: {rollingUpdate: {maxUnavailable: 100%}}
+                template:
+                  spec:
+                    containers:
+                      - name: kube-proxy
+                        env: [{name: HTTP2_READ_IDLE_TIMEOUT_SECONDS, value: "0"}]
+        # Until the new pods run.
+        - wait: 20s
+        - requests: {of: kube-proxy, on: worker, connections: dead}
+        - deletePods: {count: 1, within: 20s}
+      milestones:
+        - {name: routes right again, when: {stable: workload/service/@target}, since: {step: 3}, within: 60s}
+      assertions:
+        - watchesReturn: {within: 60s}

@@ -1,0 +1,47 @@
+apiVersion: recoup/v1
+kind: Experiment
+metadata: {name: requests/scheduler}
+spec:
+  hypothesis: >-
+    When the leading scheduler has a dead connection, is throttled, finds its watches expired or loses the answers to its
+    bindings, new pods soon get a node again, and it causes no storm of retries.
+  profile: ha
+  probes:
+    scheduling: {enabled: true}
+  assertions:
+    - gap: {of: workload/service/*, max: 0s}
+  variants:
+    # client-go gives a dead connection up after 45 s. The holder exits sooner if it cannot renew its Lease. Either way,
+    # 15 s remain for new watches.
+    - name: dead-connection
+      steps:
+        - requests: {of: kube-scheduler, on: {leaseHolder: kube-scheduler}, connections: dead}
+      milestones:
+        - {name: pods are scheduled again, when: {stable: schedule}, within: 60s}
+      assertions:
+        - watchesReturn: {within: 60s}
+    # Longer than the renew deadline of 10 s, so another instance takes over: within 24 s, and its caches are full.
+    - name: throttled
+      steps:
+        - requests: {of: kube-scheduler, on: {leaseHolder: kube-scheduler}, answer: 429, for: 20s}
+      milestones:
+        - {name: pods are scheduled again, when: {stable: schedule}, within: 35s}
+      assertions:
+        - noRetryStorm: {max: 10/s}
+        - noWritesWithoutLease: kube-scheduler
+    # Each informer waits up to 1.6 s and lists again.
+    - name: expired-watch
+      steps:
+        - requests: {of: kube-scheduler, on: {leaseHolder: kube-scheduler}, watches: expired, for: 10s}
+      milestones:
+        - {name: pods are scheduled again, when: {stable: schedule}, since: undo, within: 10s}
+      assertions:
+        - watchesReturn: {within: 10s}
+    # The pod has its node. The scheduler takes the binding for failed, and learns better from its watch.
+    - name: lost-answer
+      steps:
+        - requests: {of: kube-scheduler, match: {resource: pods, subresource: binding}, answer: lost, times: 3}
+      assertions:
+        # A pod whose binding has failed waits at most 10 s for its next attempt.
+        - gap: {of: schedule, max: 12s}
+        - noRetryStorm: {max: 10/s}
