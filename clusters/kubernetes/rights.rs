@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use recoup_model::{
     actions::{ApiAction, Part},
     cluster::{
+        client::Client,
         objects::{ObjectRef, PodSelector},
         observation::LEASES,
     },
@@ -60,6 +61,7 @@ impl Rights {
                     rights.add_apply(apply, &mut named);
                 }
             }
+            plan.proxied().into_iter().for_each(|client| rights.add_client(client));
             plan.steps.iter().for_each(|step| rights.add_step(step, &mut named));
             plan.declared
                 .values()
@@ -256,6 +258,13 @@ impl Rights {
         }
     }
 
+    fn add_client(&mut self, client: &Client) {
+        if let Some(pods) = client.pods() {
+            self.add_pods(&pods, &["list"]);
+            self.add(Some("default"), "services", Some("kubernetes"), &["get"]);
+        }
+    }
+
     fn add_step(&mut self, step: &Step, named: &mut Vec<Named>) {
         if let Some(Target::NodeOf(pods)) = step.on() {
             self.add_pods(pods, &["list"]);
@@ -271,6 +280,14 @@ impl Rights {
             Step::KillPods(kill) => {
                 let verbs: &[&str] = if kill.signal.is_some() { &["list"] } else { &["list", "delete"] };
                 kill.of.iter().for_each(|of| self.add_pods(of, verbs));
+            }
+            Step::Requests(rule) => {
+                if let Client::Pods(of) = &rule.of {
+                    self.add_pods(of, &["list"]);
+                }
+                if rule.view.is_some() {
+                    self.add(Some("default"), "services", None, &["list"]);
+                }
             }
             Step::Cordon(_) => self.add(None, "nodes", None, &["get", "patch"]),
             Step::Drain(drain) => {

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Service;
 use kube::{
     Api,
-    api::{DynamicObject, Patch, PatchParams},
+    api::{DynamicObject, ListParams, Patch, PatchParams},
 };
 use recoup_model::{
     actions::{ApiAction, ApiReport, Found, MARK, Part},
@@ -50,6 +51,9 @@ impl Objects for ObjectApi {
             }
             ApiAction::Pods { of } => return self.list_pods(of.as_ref()).await.map(pods),
             ApiAction::PodsOn { node } => return self.pods_on(node).await.map(pods),
+            ApiAction::Revision => {
+                return Ok(ApiReport { revision: self.revision().await?, ..ApiReport::default() });
+            }
             ApiAction::Notes => return Ok(ApiReport { notes: self.notes().await?, ..ApiReport::default() }),
             ApiAction::AwaitReady { objects, within } => {
                 self.await_ready(objects, within.0).await.map(|()| false)
@@ -133,6 +137,17 @@ pub fn created(object: &Value) -> Option<Timestamp> {
 }
 
 impl ObjectApi {
+    /// Any list without a `resourceVersion` has it.
+    async fn revision(&self) -> Result<u64, Failure> {
+        let (api, first) =
+            (Api::<Service>::namespaced(self.client(), "default"), ListParams::default().limit(1));
+        let revision =
+            self.within(REQUEST_TIMEOUT, api.list_metadata(&first)).await?.metadata.resource_version;
+        revision
+            .and_then(|text| text.parse().ok())
+            .ok_or_else(|| refusal(400, "the API's revisions are no numbers"))
+    }
+
     /// Reads an object; none if it or its kind does not exist.
     pub async fn read(&self, object: &ObjectRef) -> Result<Option<Value>, Failure> {
         let Some(api) = unless_missing(self.of(object, None, REQUEST_TIMEOUT).await)? else {

@@ -4,6 +4,7 @@
 //! - [`test_app`] puts your application under built-in experiments.
 //! - [`Cluster`] is for tests with assertions of their own: it has a [`kube::Client`], and injects the faults of an
 //!   [`Experiment`].
+//! - [`Proxied`] is a way to the API whose requests such an experiment can fail, for an operator in the test itself.
 //!
 //! Environment variables choose the cluster. By default, it is a kind cluster that recoup creates and keeps.
 // All output goes through `output`, which filters it.
@@ -22,7 +23,7 @@ mod input;
 mod library;
 mod output;
 
-pub use library::{Cluster, Error, Experiment, Fault, Outcome, Reaper, test_app, test_suites};
+pub use library::{Cluster, Error, Experiment, Fault, Outcome, Proxied, Reaper, test_app, test_suites};
 pub use recoup_clusters::cluster::{k8s_openapi, kube};
 pub use recoup_model::{
     faults::{self, Step},

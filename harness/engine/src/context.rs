@@ -17,6 +17,7 @@ use recoup_model::{
     record::event::Event,
     trials::seed::step_seed,
 };
+use recoup_proxy::Proxy;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument as _;
@@ -58,6 +59,8 @@ pub struct Context {
     pub reached: CancellationToken,
     /// Set if a program controls the experiment.
     pub remote: Option<RemoteControl>,
+    /// The rules for the clients behind the proxy.
+    pub proxy: Proxy,
     /// People look for the faults and mend them: the API gets no notes of their undos, and they need not last.
     pub is_game: bool,
     /// In a game, the checks which show that a fault on a node is still in place.
@@ -76,8 +79,8 @@ pub struct Context {
     pub in_flight: InFlight,
     /// The probes' last good answers.
     pub latest: Latest,
-    /// Held while the nodes' deadlines for changed flags are extended, and while flags are restored: a deadline that is
-    /// set after its flags were restored would never be cleared.
+    /// Held while the nodes' deadlines for changed flags and relays are extended, and while these are undone: a deadline
+    /// that is set after its undo would never be cleared.
     pub flag_deadlines: Arc<tokio::sync::Mutex<()>>,
     /// The parts of the application whose nodes count as the workload's; unset without `--app`.
     pub aimed_at: Arc<OnceLock<BTreeSet<ObjectRef>>>,
@@ -109,6 +112,7 @@ impl Context {
             cancel,
             reached: CancellationToken::new(),
             remote: None,
+            proxy: Proxy::default(),
             is_game: false,
             unmended: Arc::default(),
             application: Arc::default(),

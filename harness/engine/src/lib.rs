@@ -8,6 +8,7 @@ mod await_process;
 mod context;
 mod error;
 mod experiment;
+mod interception;
 mod perform;
 mod probing;
 mod record;

@@ -1,6 +1,7 @@
 //! Lets a program act while an experiment's faults are in effect, and end them before their time.
 
 use recoup_model::record::event::Event;
+use recoup_proxy::Proxy;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -16,6 +17,8 @@ pub struct RemoteControl {
     /// Cancel it to undo the faults and abort the experiment; the session can run further ones. It takes the place of
     /// [`crate::Settings::cancel`] for the experiment, so make it a child of that.
     pub abort: CancellationToken,
+    /// The proxy that the client `local` uses. The experiment puts its rules there.
+    pub proxy: Option<Proxy>,
 }
 
 impl RemoteControl {

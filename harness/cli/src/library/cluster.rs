@@ -6,11 +6,13 @@ use std::{
 };
 
 use recoup_clusters::cluster::kube;
+use recoup_engine::RemoteControl;
+use recoup_proxy::Proxy;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    Defaults, Error, Experiment, Fault, Reaper, environment,
+    Defaults, Error, Experiment, Fault, Proxied, Reaper, environment,
     worker::{Job, Ready, UndoneSteps, work},
 };
 use crate::output::tell;
@@ -40,6 +42,9 @@ pub struct Cluster {
     ready: Ready,
     profile: String,
     experiments: u32,
+    proxy: Proxy,
+    // Dropped before the runtime that it runs on.
+    proxied: Option<Proxied>,
     worker: Worker,
 }
 
@@ -74,7 +79,14 @@ impl Cluster {
         let ready = ready.await;
         unwanted.disarm();
         let ready = ready.map_err(|_| Error::ended())??;
-        Ok(Cluster { ready, profile: profile.to_owned(), experiments: 0, worker })
+        Ok(Cluster {
+            ready,
+            profile: profile.to_owned(),
+            experiments: 0,
+            proxy: Proxy::default(),
+            proxied: None,
+            worker,
+        })
     }
 
     /// The name of the kind cluster, or of the kubeconfig's context.
@@ -91,8 +103,34 @@ impl Cluster {
         kube::Client::try_from(config).map_err(|error| Error::of_run(&error.into()))
     }
 
+    /// The way to the API for the client `local` of `requests` steps. The first call starts the proxy.
+    ///
+    /// ```no_run
+    /// # async fn test(cluster: &mut recoup::Cluster) -> Result<(), recoup::Error> {
+    /// let client = cluster.proxied()?.client()?;
+    /// let fault = cluster.inject("requests: {of: local, answer: 403}").await?;
+    /// assert!(client.apiserver_version().await.is_err());
+    /// fault.wait().await?.passed()?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// If the cluster is simulated, or the proxy cannot listen on this machine.
+    pub fn proxied(&mut self) -> Result<&Proxied, Error> {
+        let proxied = match self.proxied.take() {
+            Some(proxied) => proxied,
+            None => {
+                let config = self.ready.config.clone().map_err(Error::Run)?;
+                Proxied::start(&self.proxy, &self.ready.runtime, config)
+                    .map_err(|error| Error::of_run(&error))?
+            }
+        };
+        Ok(self.proxied.insert(proxied))
+    }
+
     /// Prepares an experiment, measures its baseline and begins its steps. Returns when the last one has begun, with
-    /// evidence that the faults have taken effect. An experiment is never retried.
+    /// evidence that the faults have taken effect. A `requests` step has begun when its rule is in the proxy. An
+    /// experiment is never retried.
     ///
     /// # Errors
     /// [`Error::Invalid`], [`Error::Skipped`], [`Error::NotInjected`] or [`Error::Run`].
@@ -106,7 +144,12 @@ impl Cluster {
         let plan = experiment.into().plan(&id, &hypothesis, &self.profile)?;
         self.experiments += 1;
         let Worker { jobs, abort, undone, .. } = &self.worker;
-        Fault::inject(plan, jobs.as_ref().ok_or_else(Error::ended)?, abort, undone).await
+        let remote = RemoteControl {
+            abort: abort.child_token(),
+            proxy: Some(self.proxy.clone()),
+            ..RemoteControl::default()
+        };
+        Fault::inject(plan, jobs.as_ref().ok_or_else(Error::ended)?, remote, undone).await
     }
 
     /// Ends the run: writes the reports, and lets the next test have the cluster. Dropping does the same, but blocks

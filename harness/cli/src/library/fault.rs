@@ -32,10 +32,9 @@ impl<'a> Fault<'a> {
     pub(super) async fn inject(
         plan: Plan,
         jobs: &mpsc::Sender<Job>,
-        abort: &CancellationToken,
+        remote: RemoteControl,
         undone: &'a UndoneSteps,
     ) -> Result<Fault<'a>, Error> {
-        let remote = RemoteControl { abort: abort.child_token(), ..RemoteControl::default() };
         let released = remote.abort.child_token();
         let timed = (1..).zip(&plan.steps).filter(|(_, step)| step.duration().is_some());
         let last_timed = timed.map(|(number, _)| number).last();

@@ -15,7 +15,7 @@ use recoup_clusters::cluster::kube;
 use recoup_engine::{Listener, RemoteControl};
 use recoup_model::{plan::Plan, record::event::Event};
 use recoup_runner::{Options, Prepared};
-use tokio::sync::oneshot;
+use tokio::{runtime::Handle, sync::oneshot};
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -25,7 +25,7 @@ use super::{
 };
 use crate::output::terminal::terminal;
 
-/// The numbers of the current experiment's steps that were undone on a node.
+/// The numbers of the current experiment's steps that were undone, or whose rule has ended.
 pub type UndoneSteps = Arc<Mutex<Vec<u32>>>;
 
 /// The cluster that the worker has got.
@@ -33,6 +33,8 @@ pub struct Ready {
     pub name: String,
     /// The client's settings, or why there are none.
     pub config: Result<kube::Config, String>,
+    /// The runtime of the experiments.
+    pub runtime: Handle,
 }
 
 /// An experiment to run.
@@ -65,7 +67,7 @@ pub fn work(
     let connected = active.runtime.block_on(async {
         let name = active.run.cluster(&stand_in).await?.fingerprint().cluster.clone();
         let config = active.run.provider().client_config(&name).await.map_err(|error| error.to_string());
-        anyhow::Ok(Ready { name, config })
+        anyhow::Ok(Ready { name, config, runtime: Handle::current() })
     });
     ready.send(connected.map_err(|error| Error::of_run(&error))).ok();
     for job in jobs {
@@ -91,7 +93,9 @@ fn start(options: &Options, profile: &str, undone: UndoneSteps) -> Result<(Activ
     }
     let listener: Listener = Arc::new(move |record| match record.event {
         Event::ExperimentStarted { .. } => undone.lock().unwrap_or_else(PoisonError::into_inner).clear(),
-        Event::Undone { step, .. } => undone.lock().unwrap_or_else(PoisonError::into_inner).push(step),
+        Event::Undone { step, .. } | Event::RuleEnded { step } => {
+            undone.lock().unwrap_or_else(PoisonError::into_inner).push(step)
+        }
         _ => {}
     });
     Ok((ActiveRun::start(&runner, &[], listener, false).map_err(|error| Error::of_run(&error))?, stand_in))

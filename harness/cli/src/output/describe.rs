@@ -122,6 +122,12 @@ pub fn assertion(assertion: &Assertion) -> String {
         },
         Assertion::Balance(of) => format!("{} reaches the pods that the Service's settings name", of.0),
         Assertion::NoRetries(_) => "the ingress controller does not retry slow requests".to_owned(),
+        Assertion::WatchesReturn(w) if w.matching.is_empty() => {
+            format!("lost watches return within {}", w.within)
+        }
+        Assertion::WatchesReturn(w) => format!("lost watches ({}) return within {}", w.matching, w.within),
+        Assertion::NoRetryStorm(storm) => format!("no failed request is retried faster than {}", storm.max),
+        Assertion::NoWritesWithoutLease(lease) => format!("a replica that has lost {lease} writes no more"),
         Assertion::Drained(d) => {
             format!(
                 "{} reaches no pod that has been unready or terminating for more than {}",
@@ -142,8 +148,7 @@ pub fn duration(plan: &ResolvedPlan) -> (Duration, Duration) {
     for step in &plan.steps {
         begins += step.fault().delays_next().0;
         soonest = soonest.max(begins + step.fault().shortest_duration().0);
-        let longest =
-            if is_procedure(step) { step.fault().set_up() } else { step.duration().unwrap_or_default() };
+        let longest = if is_procedure(step) { step.fault().set_up() } else { step.longest() };
         over = over.max(begins + longest.0);
     }
     let soonest = if plan.until_reached { soonest / 2 } else { soonest };

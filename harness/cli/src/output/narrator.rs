@@ -40,6 +40,8 @@ pub struct Narrator {
     states: BTreeMap<String, String>,
     members: HashMap<String, String>,
     deletion_refused: bool,
+    /// The steps whose rule has hit something.
+    hit: HashSet<u32>,
     /// Streams that have answered, if the plan only observes.
     answering: HashSet<String>,
 }
@@ -112,6 +114,12 @@ impl Narrator {
                 format!("a new process ({}) runs on {node} since {seen}", process.id.pid)
             }
             Event::Undone { node, action, .. } => format!("undone: {}", action.name_on(node)),
+            Event::RuleHit(hit) if self.hit.insert(hit.step) => {
+                let what =
+                    hit.request.as_ref().map_or_else(|| "a connection".to_owned(), |one| format!("`{one}`"));
+                format!("step {}: the first hit is {what} of {}", hit.step, hit.by.title())
+            }
+            Event::RelayLost { node } => format!("the relay on {node} has ended"),
             Event::LoadStarted { step, .. } => format!("step {step}: the load begins"),
             Event::LoadEnded { step, .. } => format!("step {step}: the load is over"),
             Event::DeletionAnswered { pods, refused, .. } => {

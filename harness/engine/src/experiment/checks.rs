@@ -128,6 +128,7 @@ async fn record_processes(context: &Context, plan: &Plan) -> Result<(), Experime
             | Effect::Drained
             | Effect::PodsHang
             | Effect::MemoryCapped
+            | Effect::Requests { .. }
             | Effect::Maintained { .. }
             | Effect::Declared(_) => None,
         });

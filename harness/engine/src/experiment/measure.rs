@@ -26,6 +26,7 @@ use super::{
 use crate::{
     context::Context,
     error::{EngineError, ExperimentError},
+    interception::Interception,
     probing::{application::Tracker, overhead, probes, watchers::Watchers},
     record::writer::FLUSH_PERIOD,
     setup,
@@ -80,6 +81,13 @@ pub(super) async fn measure(
         None => unless_cancelled(cancel, take_snapshots(cluster)).await?,
     };
     leftovers::record(recorder, Stage::Before, snapshots)?;
+    let interception = match unless_cancelled(cancel, Interception::start(context, plan)).await?? {
+        Ok(interception) => interception,
+        Err(reason) => {
+            recorder.record(Event::RequirementUnmet { reason });
+            return Ok(());
+        }
+    };
     unless_cancelled(cancel, record_containers(context, Stage::Before)).await?;
     let tracker = unless_cancelled(cancel, Tracker::start(context)).await?;
     *is_surveyed = true;
@@ -104,7 +112,8 @@ pub(super) async fn measure(
     }
     watchers.stop().await;
     injected?;
-    unless_cancelled(cancel, check_afterwards(context, plan, configuration, tracker)).await?
+    unless_cancelled(cancel, check_afterwards(context, plan, configuration, tracker)).await??;
+    interception.end(context).await
 }
 
 /// Baseline, steps and recovery, in a task of their own: a panic is an error, and everything is still undone.
@@ -180,7 +189,7 @@ async fn recover(context: &Context, plan: &ResolvedPlan) -> Result<(), Experimen
         return Ok(());
     }
     let recorder = &context.recorder;
-    let longest = plan.steps.iter().filter_map(Step::duration).max().unwrap_or_default();
+    let longest = plan.steps.iter().map(Step::longest).max().unwrap_or_default();
     let mut background = std::pin::pin!(context.join_background());
     let mut deadline = Instant::now() + longest.0 + plan.observed().0;
     let mut live = LiveJudge::new(plan, context.cluster.fingerprint());

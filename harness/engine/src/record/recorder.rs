@@ -68,17 +68,28 @@ struct Inner {
     lines: Lines,
 }
 
+/// True for the events of which there are thousands. Only a sample may have a URL.
+fn is_frequent(event: &Event) -> bool {
+    matches!(
+        event,
+        Event::Sample(_)
+            | Event::Watched { news: WatchEvent::Changed { .. }, .. }
+            | Event::Requested(_)
+            | Event::RuleHit(_)
+            | Event::ClientWatchEnded { .. }
+    )
+}
+
 /// The event without the passwords and tokens of URLs, which the messages of clients and programs repeat.
 fn without_credentials(mut event: Event) -> Event {
     match &mut event {
-        // There are thousands of these.
         Event::Sample(sample) => {
             if let Some(failure) = &mut sample.failure {
                 failure.message = hide_in_urls(&failure.message).into_owned();
             }
             event
         }
-        Event::Watched { news: WatchEvent::Changed { .. }, .. } => event,
+        other if is_frequent(other) => event,
         _ => {
             let record = Record { at: Offset::default(), event };
             let hidden = record.to_json().ok().and_then(|json| {
@@ -149,11 +160,7 @@ impl Recorder {
             return;
         }
         let record = Record { at: self.clock.now(), event };
-        // There are thousands of these.
-        let can_wait = matches!(
-            record.event,
-            Event::Sample(_) | Event::Watched { news: WatchEvent::Changed { .. }, .. }
-        );
+        let can_wait = is_frequent(&record.event);
         match inner.lines.write(&record) {
             Ok(line) => self.writer.write(&line, !can_wait),
             Err(error) => tracing::error!(%error, "an event could not be serialised"),

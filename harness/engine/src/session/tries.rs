@@ -145,6 +145,7 @@ impl Session {
         let mut context = self.context(cluster, seed);
         if let Some(remote) = &self.remote {
             (context.cancel, context.remote) = (remote.abort.clone(), Some(remote.clone()));
+            context.proxy = remote.proxy.clone().unwrap_or_default();
         }
         context.is_game = plan.gameday.is_some();
         context.keeps_failed = self.settings.keep_failed;

@@ -35,11 +35,11 @@ use crate::{
 const RESTART_LIMIT: Duration = Duration::from_secs(150);
 /// The same after the run is cancelled, when the user waits for the prompt.
 const RESTART_LIMIT_CANCELLED: Duration = Duration::from_secs(30);
-/// A node restores its flags by itself if the harness has not extended the deadline for this long.
+/// A node restores its flags and stops its relay by itself if the harness has not extended the deadline for this long.
 pub const FLAGS_LIFE: Duration = Duration::from_secs(180);
 const EXTEND_PERIOD: Duration = Duration::from_secs(45);
 
-/// Extends the nodes' deadlines for changed flags until the returned task is dropped.
+/// Extends the nodes' deadlines for changed flags and relays until the returned task is dropped.
 pub(crate) fn extend_deadlines(context: &Context) -> JoinSet<()> {
     let context = context.clone();
     let mut task = JoinSet::new();
@@ -57,7 +57,7 @@ pub(crate) fn extend_deadlines(context: &Context) -> JoinSet<()> {
 async fn extend_deadline(context: &Context, entry: Entry) {
     let Some(Action::Node(set)) = entry.note(FLAGS_LIFE) else { return };
     if let Err(error) = context.in_flight.act(&context.cluster, SETUP, &entry.node, set).await {
-        context.recorder.note(format!("{} may restore its flags too early: {error}", entry.node));
+        context.recorder.note(format!("{} may undo its set-up too early: {error}", entry.node));
     }
 }
 
@@ -181,7 +181,7 @@ async fn check_quota(
 /// The first flags that could not be restored, after all others were. They stay in the undo log.
 pub(crate) async fn restore(context: &Context) -> Result<(), ExperimentError> {
     let mut entries = context.undo_log.pending_in(Scope::Experiment..);
-    entries.retain(|entry| matches!(entry.undo, Action::Node(_)));
+    entries.retain(|entry| matches!(entry.undo, Action::Node(NodeAction::ManifestRestore { .. })));
     if entries.is_empty() {
         return Ok(());
     }

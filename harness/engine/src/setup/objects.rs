@@ -16,6 +16,7 @@ use super::flags;
 use crate::{
     context::Context,
     error::ExperimentError,
+    interception::stop_relays,
     perform::insist,
     steps::put_in_place,
     undo::{
@@ -94,14 +95,14 @@ async fn load_image(context: &Context, image: &str) -> Result<(), ExperimentErro
     Ok(())
 }
 
-/// Undoes what has the scope of the experiment: changed flags, and then objects.
+/// Undoes what has the scope of the experiment: relays, changed flags, and then objects.
 ///
 /// # Errors
 /// The first undo that failed, after all others were tried. It stays in the undo log.
 pub(crate) async fn remove(context: &Context) -> Result<(), ExperimentError> {
     // Before the undo log is read: an undo that is being registered is not in it yet.
     context.in_flight.settle().await;
-    let restored = flags::restore(context).await;
+    let restored = stop_relays(context).await.and(flags::restore(context).await);
     let entries = context.undo_log.pending_in(Scope::Experiment..Scope::Session);
     let undone = in_order(entries, |entry, is_api_away| undo_change(context, entry, is_api_away)).await;
     let removed = undone.into_iter().try_for_each(|(_, outcome)| outcome.map(drop));

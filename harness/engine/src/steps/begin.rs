@@ -15,7 +15,7 @@ use tokio::time::sleep;
 
 use super::{
     inject::{Hit, inject},
-    load, procedure, services, slow_requests, wait_for,
+    load, procedure, requests, services, slow_requests, wait_for,
 };
 use crate::{
     context::{Context, StepContext},
@@ -46,6 +46,7 @@ pub async fn begin(
     let context = &context.for_step(&plan.steps[..number as usize]);
     match step {
         Step::Load(settings) => load::run(context, number, settings).await?,
+        Step::Requests(settings) => requests::run(context, number, settings).await?,
         Step::Services(settings) => services::run(context, number, *settings).await?,
         Step::SlowRequests(settings) => slow_requests::run(context, number, *settings).await?,
         Step::Wait(wait) => sleep(wait.0.0).await,

@@ -8,6 +8,7 @@ mod inject;
 mod load;
 mod overlap;
 mod procedure;
+mod requests;
 mod services;
 mod slow_requests;
 mod targets;

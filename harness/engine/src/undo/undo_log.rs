@@ -132,7 +132,7 @@ pub struct CreatedCluster {
 pub(crate) const DISK_LIMIT: Duration = Duration::from_secs(30);
 
 /// The format that this version writes. Format 1 has no format line, format 2 no undos through the API, and format 3
-/// no Helm releases.
+/// no Helm releases and no relays.
 const FORMAT: u32 = 4;
 
 #[derive(Clone, Serialize, Deserialize)]

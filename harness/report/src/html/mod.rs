@@ -6,6 +6,7 @@ mod load;
 mod mesh;
 mod page;
 mod repetition;
+mod requests;
 mod scale;
 mod services;
 mod state_rows;

@@ -1,4 +1,4 @@
-//! The timeline: the faults, and a row for each state that changed and each probe that saw an outage.
+//! The timeline: the faults, the clients' requests, and a row for each state that changed and each probe that saw an outage.
 
 use std::time::Duration;
 
@@ -9,6 +9,7 @@ use recoup_model::{
 };
 
 use super::{
+    requests,
     scale::{LEFT, RIGHT, Scale, WIDTH},
     state_rows::{Names, arrange, is_drawn},
     svg::{NARROWEST, bar, fit, line, n, text, text_width},
@@ -42,10 +43,12 @@ pub(super) fn timeline(experiment: &ExperimentResult, scale: &Scale, names: &Nam
     for (index, found) in experiment.faults.iter().enumerate() {
         rows.push(fault(index + 1, found, scale, names, place(FAULT)));
     }
+    for kinds in experiment.requests.chunk_by(|one, next| one.client == next.client) {
+        rows.extend(heading(&format!("Requests of {}", names.shorten(&kinds[0].client)), place(HEADING)));
+        rows.extend(kinds.iter().map(|one| requests::row(one, scale, place(requests::ROW))));
+    }
     for (group, found) in groups {
-        let top = place(HEADING);
-        rows.push(line("rule", (0.0, top + 5.0), (WIDTH, top + 5.0)));
-        rows.push(text("heading", 4.0, top + 20.0, group.title()));
+        rows.extend(heading(group.title(), place(HEADING)));
         rows.extend(found.states.iter().map(|one| state(one, scale, names, &values, place(ROW))));
         let streams = found.streams.iter();
         rows.extend(streams.map(|(label, stream)| outages(label, stream, experiment, scale, place(ROW))));
@@ -62,6 +65,10 @@ pub(super) fn timeline(experiment: &ExperimentResult, scale: &Scale, names: &Nam
         }
         (not_drawn(experiment, &calm, scale))
     }
+}
+
+fn heading(title: &str, top: f64) -> [Markup; 2] {
+    [line("rule", (0.0, top + 5.0), (WIDTH, top + 5.0)), text("heading", 4.0, top + 20.0, title)]
 }
 
 /// The time of a fault, behind all rows; a line if the fault has no duration.

@@ -1,0 +1,106 @@
+//! `requests:` puts a rule into the proxy, and records what it has hit.
+
+use recoup_model::{
+    actions::ApiAction,
+    analysis::requests::describe_kinds,
+    cluster::client::Client,
+    faults::{Fault as _, RequestsStep},
+    record::{
+        event::{Event, Record},
+        request::Exchange,
+    },
+    time::{Offset, Span},
+};
+use recoup_proxy::Rule;
+
+use crate::{
+    context::Context,
+    error::ExperimentError,
+    perform::{BRIEFLY, insist},
+};
+
+pub(super) async fn run(
+    context: &Context,
+    number: u32,
+    settings: &RequestsStep,
+) -> Result<(), ExperimentError> {
+    let (mut nodes, mut on) = (Vec::new(), String::new());
+    if let Some(target) = &settings.on {
+        nodes = context.targets(target, 1).await?;
+        on = format!("{} ({target})", nodes.join(", "));
+    }
+    let pod = holder(context, &settings.of).await?;
+    let revision = match settings.view {
+        Some(_) => insist(&*context.cluster, &ApiAction::Revision, BRIEFLY).await?.revision,
+        None => 0,
+    };
+    let chosen = pod.as_ref().map(|pod| format!(": {pod}")).unwrap_or_default();
+    let step = context.begin_step(number, "requests", &nodes, format!("{}{chosen}", settings.describe(&on)));
+    let rule = Rule { step: number, settings: settings.clone(), nodes, pod, seed: context.draw(), revision };
+    let (began, armed) = (context.recorder.clock().now(), context.proxy.arm(rule.clone()));
+    context.spawn(async move {
+        let hits = armed.finish(&step.context.reached).await;
+        let (recorder, settings) = (&step.context.recorder, &rule.settings);
+        let records = recorder.experiment();
+        let seen = match hits {
+            0 => describe_miss(&rule, &records, began, recorder.clock().now()),
+            _ => describe_hits(&rule, &records, hits),
+        };
+        let check = format!("the rule hit a {} of {}", settings.noun(), settings.of);
+        for node in rule.nodes.iter().map(String::as_str).chain(rule.nodes.is_empty().then_some("")) {
+            step.record_evidence(node, &check, hits > 0, seen.clone());
+        }
+        Ok(())
+    });
+    Ok(())
+}
+
+/// The pod that holds the Lease, if the client is named that way.
+async fn holder(context: &Context, client: &Client) -> Result<Option<String>, ExperimentError> {
+    match client {
+        Client::Pods(of) if of.holder_of.is_some() => {
+            let pod = insist(&*context.cluster, &ApiAction::Pods { of: Some(of.clone()) }, BRIEFLY)
+                .await?
+                .pods
+                .pop();
+            Ok(Some(pod.ok_or_else(|| ExperimentError::NoTarget(format!("{of} was not found")))?.state.name))
+        }
+        _ => Ok(None),
+    }
+}
+
+fn describe_hits(rule: &Rule, records: &[Record], hits: u32) -> String {
+    let first = records.iter().find_map(|record| match &record.event {
+        Event::RuleHit(hit) if hit.step == rule.step => Some(hit),
+        _ => None,
+    });
+    let first = first.map(|hit| match &hit.request {
+        Some(request) => format!("`{request}` of {}", hit.by.title()),
+        None => format!("that of {}", hit.by.title()),
+    });
+    let wanted = rule.settings.times.filter(|times| *times > hits).map(|times| format!(" of {times}"));
+    let which = if hits == 1 { ": " } else { ", first " };
+    format!(
+        "{}{}{which}{}",
+        rule.settings.counted(hits),
+        wanted.unwrap_or_default(),
+        first.unwrap_or_default()
+    )
+}
+
+/// Says what the clients have sent instead.
+fn describe_miss(rule: &Rule, records: &[Record], began: Offset, now: Offset) -> String {
+    let all = records.iter().filter_map(|record| match &record.event {
+        Event::Requested(one) if rule.nodes.is_empty() || rule.nodes.contains(&one.by.node) => Some(&**one),
+        _ => None,
+    });
+    let (during, before): (Vec<&Exchange>, Vec<&Exchange>) = all.partition(|one| one.sent >= began);
+    let sent = match (during.is_empty(), before.is_empty()) {
+        (true, true) => "no request came through the proxy at all: check `of`".to_owned(),
+        (true, false) => {
+            format!("no request came; before it, there were {}", describe_kinds(before.into_iter()))
+        }
+        (false, _) => format!("the requests were {}", describe_kinds(during.into_iter())),
+    };
+    format!("none in {}, and in that time {sent}", Span(now.since(began)))
+}

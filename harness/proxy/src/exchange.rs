@@ -1,0 +1,153 @@
+//! One request on its way through the proxy.
+
+use std::sync::Arc;
+
+use http_body_util::{BodyExt as _, Empty};
+use hyper::{
+    Request, Response, StatusCode, Uri,
+    header::{ACCEPT_ENCODING, UPGRADE, USER_AGENT},
+    upgrade::{self, OnUpgrade},
+};
+use hyper_util::rt::TokioIo;
+use recoup_model::faults::{Harm, NoAnswer};
+use tokio::time::{Instant, sleep};
+
+use crate::{
+    Body, BoxError, Proxy, answers, boxed, connection::Connection, request, rule::Active, state::Seen,
+    upstream::Upstream, watch,
+};
+
+/// Reports a request when it is dropped, so also one that its client has given up.
+struct Report<'a> {
+    proxy: &'a Proxy,
+    seen: &'a Seen,
+    status: Option<u16>,
+    applied: bool,
+}
+
+impl Drop for Report<'_> {
+    fn drop(&mut self) {
+        self.proxy.state().answered(self.seen, self.status, self.applied);
+    }
+}
+
+/// Answers a request. An error breaks its stream or, with HTTP/1.1, its connection.
+pub(crate) async fn answer(
+    proxy: Proxy,
+    connection: Arc<Connection>,
+    upstream: Upstream,
+    mut request: Request<Body>,
+) -> Result<Response<Body>, BoxError> {
+    // A kubelet that probes the API server on its node is not its client.
+    if request.headers().get(USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"kube-probe/")) {
+        return upstream(request).await;
+    }
+    let (id, sent) = (proxy.state().number(), Instant::now());
+    let seen = Seen { id, connection, request: request::read(request.method(), request.uri()), sent };
+    let mut report = Report { proxy: &proxy, seen: &seen, status: None, applied: false };
+    if seen.request.is_watch() {
+        // No event could be added to a compressed stream.
+        request.headers_mut().remove(ACCEPT_ENCODING);
+    }
+    let upgraded = request.headers().contains_key(UPGRADE).then(|| upgrade::on(&mut request));
+    let mut response = match before(&proxy, &seen, &upstream, &request).await? {
+        Some(response) => response,
+        None => upstream(request).await?,
+    };
+    report.applied = response.status().is_success();
+    if report.applied && seen.request.is_write() {
+        response = after_write(&proxy, &seen, response).await?;
+    }
+    report.status = Some(response.status().as_u16());
+    drop(report);
+    match (response.status(), upgraded) {
+        (StatusCode::OK, _) if seen.request.is_watch() => return Ok(watch::follow(&proxy, &seen, response)),
+        (StatusCode::SWITCHING_PROTOCOLS, Some(client)) => {
+            drop(tokio::spawn(join(client, upgrade::on(&mut response))))
+        }
+        _ => {}
+    }
+    Ok(response)
+}
+
+/// Applies the first rule that hits the request before the server has it. None if the request goes on to the server.
+fn before<'a>(
+    proxy: &'a Proxy,
+    seen: &'a Seen,
+    upstream: &'a Upstream,
+    request: &Request<Body>,
+) -> impl Future<Output = Result<Option<Response<Body>>, BoxError>> + use<'a> {
+    let older =
+        |revision| request::at_revision(request.uri(), revision).filter(|_| seen.request.verb == "list");
+    let applies = |active: &Active| match active.harm {
+        Harm::Status(..) | Harm::NoAnswer(NoAnswer::Never) | Harm::Delay(_) => true,
+        Harm::OldView => older(active.rule.revision).is_some(),
+        Harm::NoAnswer(NoAnswer::Lost) | Harm::Kill | Harm::Watches(_) | Harm::DeadConnections => false,
+    };
+    let mut state = proxy.state();
+    let taken = state.take(seen, applies).map(|(rule, harm)| {
+        let old_view = older(rule.revision).filter(|_| harm == Harm::OldView).map(|uri| copy(request, uri));
+        if old_view.is_none() {
+            state.hit(rule.step, seen);
+        }
+        (rule.step, harm, old_view, state.released.clone())
+    });
+    async move {
+        match taken {
+            Some((step, _, Some(old_view), _)) => {
+                // A revision that is compacted would get an error that this list cannot have.
+                let response = Some(upstream(old_view).await?).filter(|one| one.status().is_success());
+                Ok(response.inspect(|_| proxy.state().hit(step, seen)))
+            }
+            Some((_, Harm::Status(code, from), ..)) => Ok(Some(answers::refusal(code, from, &seen.request))),
+            Some((_, Harm::Delay(delay), _, released)) => {
+                released.run_until_cancelled(sleep(delay.0)).await;
+                Ok(None)
+            }
+            Some((.., released)) => {
+                released.cancelled().await;
+                Err("a rule has left the request without an answer".into())
+            }
+            None => Ok(None),
+        }
+    }
+}
+
+/// The same read with another URL.
+fn copy(request: &Request<Body>, uri: Uri) -> Request<Body> {
+    let mut copy = Request::new(boxed(Empty::new()));
+    (*copy.uri_mut(), *copy.version_mut()) = (uri, request.version());
+    copy.headers_mut().clone_from(request.headers());
+    copy
+}
+
+/// Applies the first rule that hits a write that the server has applied.
+async fn after_write(
+    proxy: &Proxy,
+    seen: &Seen,
+    response: Response<Body>,
+) -> Result<Response<Body>, BoxError> {
+    let (harm, released) = {
+        let mut state = proxy.state();
+        let Some((rule, harm)) = state.take(seen, |active| active.harm.follows_write()) else {
+            return Ok(response);
+        };
+        state.hit(rule.step, seen);
+        (harm, state.released.clone())
+    };
+    if harm == Harm::Kill {
+        seen.connection.link.kill();
+        // The client must not learn anything more. Its death closes the connection.
+        released.cancelled().await;
+    }
+    // The server must not see a client that has left.
+    response.into_body().collect().await?;
+    Err("a rule has lost the answer".into())
+}
+
+/// Copies between the two ends of an upgraded connection.
+async fn join(client: OnUpgrade, server: OnUpgrade) -> Result<(), BoxError> {
+    let (mut client, mut server) = (TokioIo::new(client.await?), TokioIo::new(server.await?));
+    tokio::io::copy_bidirectional(&mut client, &mut server).await?;
+    Ok(())
+}

@@ -1,0 +1,117 @@
+//! The certificates with which the proxy stands for the API server before a client, and for the client before the API
+//! server.
+//!
+//! A token passes through unchanged. A client certificate cannot, so the proxy gets a copy of it for its own key, and uses
+//! that copy only for a client that has proved that it has the original's key. The proxy's key never leaves the memory.
+
+use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
+
+use futures::future::BoxFuture;
+use rcgen::KeyPair;
+use recoup_model::relay::{Original, Reissue, Reissued};
+use rustls::{
+    ClientConfig, RootCertStore, ServerConfig,
+    crypto::ring,
+    pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, ServerName, pem::PemObject as _},
+    server::{WebPkiClientVerifier, danger::ClientCertVerifier},
+};
+use tokio::{net::TcpStream, sync::Mutex};
+use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
+
+use crate::ProxyError;
+
+/// Has a node sign a certificate. The error is a sentence.
+pub type Signer = Box<dyn Fn(Reissue) -> BoxFuture<'static, Result<Reissued, String>> + Send + Sync>;
+
+/// A name that the certificate of every API server has.
+const API_SERVER: &str = "kubernetes.default.svc";
+
+/// The proxy's key, and its certificates from the cluster's CA.
+pub struct Identities {
+    key: KeyPair,
+    signer: Signer,
+    roots: Arc<RootCertStore>,
+    acceptor: TlsAcceptor,
+    /// By the client's certificate.
+    copies: Mutex<BTreeMap<Vec<u8>, CertificateDer<'static>>>,
+}
+
+pub(crate) fn private_key(key: &KeyPair) -> PrivateKeyDer<'static> {
+    PrivatePkcs8KeyDer::from(key.serialize_der()).into()
+}
+
+fn read(pem: &str) -> Result<CertificateDer<'static>, ProxyError> {
+    CertificateDer::from_pem_slice(pem.as_bytes()).map_err(ProxyError::certificate)
+}
+
+/// Accepts HTTP/2 and HTTP/1.1 with this certificate.
+pub(crate) fn acceptor(
+    certificate: CertificateDer<'static>,
+    key: &KeyPair,
+    clients: Arc<dyn ClientCertVerifier>,
+) -> Result<TlsAcceptor, ProxyError> {
+    let builder = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()));
+    let builder = builder.with_safe_default_protocol_versions().map_err(ProxyError::certificate)?;
+    let config =
+        builder.with_client_cert_verifier(clients).with_single_cert(vec![certificate], private_key(key));
+    let mut config = config.map_err(ProxyError::certificate)?;
+    config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+    Ok(Arc::new(config).into())
+}
+
+impl Identities {
+    /// Creates a key, and gets a serving certificate that is also valid for these addresses of control planes.
+    ///
+    /// # Errors
+    /// If no node signs it.
+    pub async fn new(signer: Signer, addresses: Vec<IpAddr>) -> Result<Identities, ProxyError> {
+        let key = KeyPair::generate().map_err(ProxyError::certificate)?;
+        let wanted = Reissue { public_key: key.public_key_pem(), of: Original::Server(addresses) };
+        let Reissued { certificate, ca } = signer(wanted).await.map_err(ProxyError::Certificate)?;
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(CertificateDer::pem_slice_iter(ca.as_bytes()).flatten());
+        let roots = Arc::new(roots);
+        let clients =
+            WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), ring::default_provider().into());
+        let clients = clients.allow_unauthenticated().build().map_err(ProxyError::certificate)?;
+        let acceptor = acceptor(read(&certificate)?, &key, clients)?;
+        Ok(Identities { key, signer, roots, acceptor, copies: Mutex::default() })
+    }
+
+    /// Shakes hands with the client, and then with the server as that client.
+    pub(crate) async fn handshake(
+        &self,
+        client: TcpStream,
+        server: TcpStream,
+    ) -> Result<(server::TlsStream<TcpStream>, client::TlsStream<TcpStream>), ProxyError> {
+        let client = self.acceptor.accept(client).await?;
+        let session = client.get_ref().1;
+        let protocols = Vec::from_iter(session.alpn_protocol().map(<[u8]>::to_vec));
+        let original = session.peer_certificates().and_then(<[_]>::first).map(|one| one.to_vec());
+        let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+        let builder = builder.with_safe_default_protocol_versions().map_err(ProxyError::certificate)?;
+        let builder = builder.with_root_certificates(Arc::clone(&self.roots));
+        // Each connection has settings of its own, so none can resume the session of another client.
+        let mut config = match original {
+            Some(original) => builder
+                .with_client_auth_cert(vec![self.copy(original).await?], private_key(&self.key))
+                .map_err(ProxyError::certificate)?,
+            None => builder.with_no_client_auth(),
+        };
+        config.alpn_protocols = protocols;
+        let name = ServerName::try_from(API_SERVER).map_err(ProxyError::certificate)?;
+        Ok((client, TlsConnector::from(Arc::new(config)).connect(name, server).await?))
+    }
+
+    async fn copy(&self, original: Vec<u8>) -> Result<CertificateDer<'static>, ProxyError> {
+        let mut copies = self.copies.lock().await;
+        if let Some(copy) = copies.get(&original) {
+            return Ok(copy.clone());
+        }
+        let of = Original::Client(pem::encode(&pem::Pem::new("CERTIFICATE", original.clone())));
+        let signed = (self.signer)(Reissue { public_key: self.key.public_key_pem(), of }).await;
+        let copy = read(&signed.map_err(ProxyError::Certificate)?.certificate)?;
+        copies.insert(original, copy.clone());
+        Ok(copy)
+    }
+}

@@ -1,0 +1,37 @@
+//! The proxy between clients and the API. It passes requests on unchanged, reports what they are about, and applies the
+//! rules of `requests` steps.
+//!
+//! A [`Proxy`] has the rules. Connections reach it from the [`Relay`] on a node, or from a [`LocalProxy`] on this machine.
+
+mod answers;
+mod connection;
+mod error;
+mod exchange;
+mod frames;
+mod identity;
+mod local;
+mod relay;
+mod request;
+mod rule;
+mod state;
+mod upstream;
+mod watch;
+
+pub use connection::Peer;
+pub use error::ProxyError;
+pub use identity::{Identities, Signer};
+pub use local::LocalProxy;
+pub use relay::{Admission, Relay, Token};
+pub use rule::Rule;
+pub use state::{Armed, Observing, Proxy};
+
+type BoxError = Box<dyn std::error::Error + Send + Sync>;
+type Body = http_body_util::combinators::UnsyncBoxBody<hyper::body::Bytes, BoxError>;
+
+fn boxed<B>(body: B) -> Body
+where
+    B: hyper::body::Body<Data = hyper::body::Bytes, Error: Into<BoxError>> + Send + 'static,
+{
+    use http_body_util::BodyExt as _;
+    body.map_err(Into::into).boxed_unsync()
+}

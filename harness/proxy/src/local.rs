@@ -1,0 +1,185 @@
+//! The proxy for processes on this machine. It listens on the loopback interface, and admits only the holder of its
+//! kubeconfig.
+
+use std::{
+    io::{self, Write as _},
+    net::Ipv4Addr,
+    path::Path,
+    sync::Arc,
+    time::Duration,
+};
+
+use http_body_util::BodyExt as _;
+use hyper::{
+    Request, Response, Uri, Version,
+    body::{Bytes, Incoming},
+    header::{AUTHORIZATION, HOST},
+};
+use recoup_model::{cluster::client::Client, record::request::Instance};
+use recoup_node::hash_token;
+use rustls::server::WebPkiClientVerifier;
+use serde_json::json;
+use socket2::{SockRef, Socket};
+use tempfile::NamedTempFile;
+use tokio::{
+    net::{TcpListener, TcpStream},
+    task::JoinSet,
+};
+use tokio_rustls::TlsAcceptor;
+use tokio_util::sync::CancellationToken;
+
+use crate::{
+    BoxError, Peer, Proxy, ProxyError, Token, boxed, connection::Link, identity, upstream::Upstream,
+};
+
+/// A proxy on this machine, which is the client `local` of rules. Dropping it closes its connections.
+pub struct LocalProxy {
+    url: String,
+    certificate: Vec<u8>,
+    token: Token,
+    /// The kubeconfig, and the certificate that it names. Only their owner can read them.
+    files: [NamedTempFile; 2],
+    _serving: JoinSet<()>,
+}
+
+impl LocalProxy {
+    /// Starts it on the current runtime. `send` gets each admitted request, with a path as its URL and without
+    /// credentials, and adds those of the cluster. `namespace` is the default one of the kubeconfig.
+    ///
+    /// # Errors
+    /// If it cannot listen, or write its files.
+    pub fn start<F, B, E>(
+        proxy: &Proxy,
+        namespace: &str,
+        send: impl Fn(Request<Bytes>) -> F + Send + Sync + 'static,
+    ) -> Result<LocalProxy, ProxyError>
+    where
+        F: Future<Output = Result<Response<B>, E>> + Send + 'static,
+        B: hyper::body::Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
+        E: Into<BoxError>,
+    {
+        let send = Arc::new(send);
+        let upstream: Upstream = Arc::new(move |request| {
+            let send = Arc::clone(&send);
+            Box::pin(async move {
+                // An API server takes at most 3 MB.
+                let (head, body) = request.into_parts();
+                let body = body.collect().await?.to_bytes();
+                let response = send(Request::from_parts(head, body)).await.map_err(Into::<BoxError>::into)?;
+                Ok(response.map(boxed))
+            })
+        });
+        LocalProxy::listen(proxy.clone(), namespace, upstream)
+    }
+
+    fn listen(proxy: Proxy, namespace: &str, upstream: Upstream) -> Result<LocalProxy, ProxyError> {
+        let own = rcgen::generate_simple_self_signed([Ipv4Addr::LOCALHOST.to_string()])
+            .map_err(ProxyError::certificate)?;
+        let acceptor = identity::acceptor(
+            own.cert.der().clone(),
+            &own.signing_key,
+            WebPkiClientVerifier::no_client_auth(),
+        )?;
+        let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+        listener.set_nonblocking(true)?;
+        let (url, token) = (format!("https://{}", listener.local_addr()?), Token::random());
+        let certificate = private_file(&own.cert.pem())?;
+        let kubeconfig = json!({
+            "apiVersion": "v1",
+            "kind": "Config",
+            "clusters": [{"name": "recoup", "cluster": {"server": url, "certificate-authority": certificate.path()}}],
+            "users": [{"name": "recoup", "user": {"token": token.0}}],
+            "contexts": [{"name": "recoup", "context": {"cluster": "recoup", "user": "recoup", "namespace": namespace}}],
+            "current-context": "recoup",
+        });
+        let files = [private_file(&kubeconfig.to_string())?, certificate];
+        let door = Door { proxy, acceptor, upstream, bearer: hash_token(&format!("Bearer {}", token.0)) };
+        let mut serving = JoinSet::new();
+        serving.spawn(door.accept(TcpListener::from_std(listener)?));
+        Ok(LocalProxy { url, certificate: own.cert.der().to_vec(), token, files, _serving: serving })
+    }
+
+    /// Its URL.
+    pub fn url(&self) -> &str {
+        &self.url
+    }
+
+    /// Its certificate, as DER.
+    pub fn certificate(&self) -> &[u8] {
+        &self.certificate
+    }
+
+    /// The bearer token that it requires.
+    pub fn token(&self) -> &str {
+        &self.token.0
+    }
+
+    /// A kubeconfig with all of these.
+    pub fn kubeconfig(&self) -> &Path {
+        self.files[0].path()
+    }
+}
+
+fn private_file(text: &str) -> io::Result<NamedTempFile> {
+    let mut file = NamedTempFile::with_prefix("recoup-proxy-")?;
+    file.write_all(text.as_bytes())?;
+    Ok(file)
+}
+
+#[derive(Clone)]
+struct Door {
+    proxy: Proxy,
+    acceptor: TlsAcceptor,
+    upstream: Upstream,
+    /// The hash of the header `Authorization`. Comparing hashes tells nothing about the token.
+    bearer: String,
+}
+
+impl Door {
+    async fn accept(self, listener: TcpListener) {
+        let mut connections = JoinSet::new();
+        loop {
+            tokio::select! {
+                accepted = listener.accept() => match accepted {
+                    Ok((client, _)) => drop(connections.spawn(self.clone().serve(client))),
+                    // Out of file descriptors, until other connections close.
+                    Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
+                },
+                Some(_) = connections.join_next() => {}
+            }
+        }
+    }
+
+    async fn serve(self, client: TcpStream) -> io::Result<()> {
+        client.set_nodelay(true)?;
+        let link = LocalLink { socket: SockRef::from(&client).try_clone()?, bearer: self.bearer };
+        let instance = Instance { name: Client::LOCAL.to_string(), ..Instance::default() };
+        let (client, peer) =
+            (self.acceptor.accept(client).await?, Peer { instance, clients: vec![Client::LOCAL] });
+        self.proxy.serve(client, peer, Box::new(link), self.upstream, CancellationToken::new()).await;
+        Ok(())
+    }
+}
+
+struct LocalLink {
+    #[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only Linux has filters on sockets"))]
+    socket: Socket,
+    bearer: String,
+}
+
+impl Link for LocalLink {
+    /// Without a filter, it is silent all the same, but the kernel acknowledges what arrives.
+    fn deaden(&self) {
+        // `BPF_RET` with 0 accepts nothing.
+        #[cfg(target_os = "linux")]
+        let _ = self.socket.attach_filter(&[socket2::SockFilter::new(0x06, 0, 0, 0)]);
+    }
+
+    fn admit(&self, request: &mut Request<Incoming>) -> bool {
+        let given = request.headers_mut().remove(AUTHORIZATION);
+        request.headers_mut().remove(HOST);
+        *request.uri_mut() = request.uri().path_and_query().cloned().map(Uri::from).unwrap_or_default();
+        *request.version_mut() = Version::HTTP_11;
+        given.is_some_and(|given| given.to_str().is_ok_and(|given| hash_token(given) == self.bearer))
+    }
+}

@@ -1,0 +1,181 @@
+//! recoup's end of the relay on a node. recoup opens all connections, so the proxy listens on no network.
+
+use std::{
+    io,
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
+
+use futures::future::BoxFuture;
+use recoup_node::{
+    hash_token,
+    relay_protocol::{Hello, Notice, Opened, Order, RELAY_PORT, Wants},
+    to_hex,
+};
+use serde::Serialize;
+use tokio::{
+    io::{AsyncBufReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader, Lines},
+    net::{
+        TcpStream,
+        tcp::{OwnedReadHalf, OwnedWriteHalf},
+    },
+    sync::mpsc,
+    task::JoinSet,
+    time::timeout,
+};
+use tokio_util::sync::CancellationToken;
+
+use crate::{BoxError, Identities, Peer, Proxy, ProxyError, connection::Link, upstream};
+
+/// The relay runs iptables before it is ready, which may wait for kube-proxy's lock.
+const READY_LIMIT: Duration = Duration::from_secs(20);
+
+/// A secret that admits its holder.
+#[derive(Clone)]
+pub struct Token(pub(crate) String);
+
+impl Token {
+    /// A new one.
+    pub fn random() -> Token {
+        Token(to_hex(&rand::random::<[u8; 32]>()))
+    }
+
+    /// Its hash, which need not be secret.
+    pub fn hash(&self) -> String {
+        hash_token(&self.0)
+    }
+}
+
+/// Says whose a new connection is; none if it is not that of a client of the experiment.
+pub type Admission = Arc<dyn Fn(Opened) -> BoxFuture<'static, Option<Peer>> + Send + Sync>;
+
+/// The control connection to a relay. The node redirects connections until it is dropped.
+pub struct Relay {
+    door: Door,
+    notices: Lines<BufReader<OwnedReadHalf>>,
+    orders: OwnedWriteHalf,
+    /// Connections that were opened before the relay was ready.
+    early: Vec<Opened>,
+}
+
+#[derive(Clone)]
+struct Door {
+    address: SocketAddr,
+    token: Token,
+}
+
+impl Door {
+    async fn open(&self, wants: Wants) -> io::Result<TcpStream> {
+        let mut stream = TcpStream::connect(self.address).await?;
+        stream.set_nodelay(true)?;
+        send(&mut stream, Hello { token: self.token.0.clone(), wants }).await?;
+        Ok(stream)
+    }
+}
+
+async fn send(to: &mut (impl AsyncWrite + Unpin), message: impl Serialize) -> io::Result<()> {
+    to.write_all((serde_json::to_string(&message)? + "\n").as_bytes()).await
+}
+
+async fn receive(notices: &mut Lines<BufReader<OwnedReadHalf>>) -> io::Result<Notice> {
+    Ok(serde_json::from_str(&notices.next_line().await?.ok_or(io::ErrorKind::UnexpectedEof)?)?)
+}
+
+struct RelayLink {
+    id: u64,
+    orders: mpsc::UnboundedSender<Order>,
+}
+
+impl RelayLink {
+    fn order(&self, order: fn(u64) -> Order) {
+        // It fails if the relay has ended, and the connection with it.
+        let _ = self.orders.send(order(self.id));
+    }
+}
+
+impl Link for RelayLink {
+    fn deaden(&self) {
+        self.order(Order::Deaden);
+    }
+
+    fn kill(&self) {
+        self.order(Order::Kill);
+    }
+}
+
+impl Relay {
+    /// Connects to the relay that was started on the node with this address, and waits until it redirects connections.
+    ///
+    /// # Errors
+    /// If it cannot be reached, or its node cannot redirect.
+    pub async fn connect(node: IpAddr, token: Token) -> Result<Relay, ProxyError> {
+        let door = Door { address: SocketAddr::new(node, RELAY_PORT), token };
+        let connecting = async {
+            let (notices, orders) = door.open(Wants::Control).await?.into_split();
+            let (mut notices, mut early) = (BufReader::new(notices).lines(), Vec::new());
+            loop {
+                match receive(&mut notices).await? {
+                    Notice::Ready => return Ok(Relay { door: door.clone(), notices, orders, early }),
+                    Notice::Refused(why) => return Err(ProxyError::Refused(why)),
+                    Notice::Opened(opened) => early.push(opened),
+                }
+            }
+        };
+        let answer = timeout(READY_LIMIT, connecting).await;
+        answer.map_err(|_| io::Error::other(format!("{} does not answer", door.address)))?
+    }
+
+    /// Serves the connections of the node's clients until the relay ends, and returns why it has.
+    pub async fn serve(
+        mut self,
+        proxy: Proxy,
+        identities: Arc<Identities>,
+        admission: Admission,
+    ) -> io::Error {
+        let (orders, mut ordered) = mpsc::unbounded_channel();
+        let mut connections = JoinSet::new();
+        loop {
+            for opened in self.early.drain(..) {
+                let link = RelayLink { id: opened.id, orders: orders.clone() };
+                let (door, proxy, identities) = (self.door.clone(), proxy.clone(), Arc::clone(&identities));
+                let admitting = admission(opened);
+                connections.spawn(async move {
+                    let Some(peer) = admitting.await else { return link.order(Order::Pass) };
+                    let client = peer.instance.title();
+                    if let Err(error) = take_over(&door, &proxy, &identities, peer, link).await {
+                        tracing::debug!(client, %error, "a connection has ended before its first request");
+                    }
+                });
+            }
+            let done = tokio::select! {
+                notice = receive(&mut self.notices) => notice.map(|notice| {
+                    if let Notice::Opened(opened) = notice {
+                        self.early.push(opened);
+                    }
+                }),
+                Some(order) = ordered.recv() => send(&mut self.orders, order).await,
+                Some(_) = connections.join_next() => Ok(()),
+            };
+            if let Err(error) = done {
+                return error;
+            }
+        }
+    }
+}
+
+async fn take_over(
+    door: &Door,
+    proxy: &Proxy,
+    identities: &Identities,
+    peer: Peer,
+    link: RelayLink,
+) -> Result<(), BoxError> {
+    let (server, client) =
+        tokio::try_join!(door.open(Wants::Server(link.id)), door.open(Wants::Client(link.id)))?;
+    let (client, server) = identities.handshake(client, server).await?;
+    let closing = CancellationToken::new();
+    let upstream = upstream::open(server, closing.clone()).await?;
+    proxy.serve(client, peer, Box::new(link), upstream, closing).await;
+    Ok(())
+}

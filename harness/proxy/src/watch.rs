@@ -1,0 +1,137 @@
+//! The events of a watch on their way to the client.
+
+use std::{collections::VecDeque, time::Duration};
+
+use futures::stream::unfold;
+use http_body_util::{BodyExt as _, StreamBody};
+use hyper::{
+    Response,
+    body::{Bytes, Frame},
+    header::CONTENT_TYPE,
+};
+use recoup_model::{faults::WatchFault, record::request::EndedBy};
+use tokio::{
+    sync::mpsc,
+    time::{Instant, sleep_until},
+};
+use tokio_util::sync::CancellationToken;
+
+use crate::{Body, BoxError, Proxy, boxed, frames::Frames, state::Seen};
+
+/// The most late parts of one watch that are held. Further ones wait at the server, and are later still.
+const MOST_HELD: usize = 4096;
+
+/// What a rule does to a watch.
+pub(crate) struct Strike {
+    pub fault: WatchFault,
+    /// Cancelled at the end of a rule with a duration.
+    pub until: Option<CancellationToken>,
+    /// Cancelled at the end of the experiment.
+    pub released: CancellationToken,
+}
+
+/// Some bytes, an error, or the end.
+type Part = Option<Result<Bytes, BoxError>>;
+
+struct Watch {
+    proxy: Proxy,
+    id: u64,
+    /// None once it has ended or is not needed.
+    server: Option<Body>,
+    frames: Frames,
+    strikes: mpsc::UnboundedReceiver<Strike>,
+    strike: Option<Strike>,
+    /// Late parts, with the times at which they are due.
+    held: VecDeque<(Instant, Part)>,
+    /// Set when its last part was given out.
+    ended_by: Option<EndedBy>,
+}
+
+/// The response of an accepted watch, with a body that rules can hit.
+pub(crate) fn follow(proxy: &Proxy, seen: &Seen, response: Response<Body>) -> Response<Body> {
+    let frames = Frames::of(response.headers().get(CONTENT_TYPE).map_or(&[], |content| content.as_bytes()));
+    let (proxy, strikes) = (proxy.clone(), proxy.state().open_watch(seen));
+    response.map(|server| {
+        let (server, held) = (Some(server), VecDeque::new());
+        let watch = Watch { proxy, id: seen.id, server, frames, strikes, strike: None, held, ended_by: None };
+        boxed(StreamBody::new(unfold(watch, |mut watch| async move {
+            let part = watch.next().await?;
+            Some((part.map(Frame::data), watch))
+        })))
+    })
+}
+
+impl Watch {
+    async fn next(&mut self) -> Part {
+        if self.ended_by.is_some() {
+            return None;
+        }
+        let part = loop {
+            let ends = |strike: &mut Strike| match strike.fault {
+                WatchFault::Cut | WatchFault::Silent => true,
+                WatchFault::Expired => !self.frames.is_inside(),
+                WatchFault::Late(_) => false,
+            };
+            if let Some(strike) = self.strike.take_if(ends) {
+                return self.end(strike).await;
+            }
+            let due = self.held.front().map(|(due, _)| *due);
+            let server = self.server.as_mut().filter(|_| self.held.len() < MOST_HELD);
+            tokio::select! {
+                biased;
+                Some(strike) = self.strikes.recv() => self.strike = Some(strike),
+                () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {
+                    break self.held.pop_front().and_then(|(_, part)| part);
+                }
+                part = read(server) => {
+                    self.server.take_if(|_| !matches!(part, Some(Ok(_))));
+                    match self.delay() {
+                        None if self.held.is_empty() => break part,
+                        delay => self.held.push_back((Instant::now() + delay.unwrap_or_default(), part)),
+                    }
+                }
+            }
+        };
+        match &part {
+            Some(Ok(bytes)) => self.frames.pass(bytes),
+            _ => self.ended_by = Some(EndedBy::Server),
+        }
+        part
+    }
+
+    fn delay(&self) -> Option<Duration> {
+        match &self.strike {
+            Some(Strike { fault: WatchFault::Late(delay), until: Some(until), .. })
+                if !until.is_cancelled() =>
+            {
+                Some(delay.0)
+            }
+            _ => None,
+        }
+    }
+
+    /// The last part, after the silence that the fault has.
+    async fn end(&mut self, strike: Strike) -> Part {
+        self.server = None;
+        match (strike.fault, strike.until) {
+            (WatchFault::Silent | WatchFault::Expired, Some(until)) => until.cancelled().await,
+            (WatchFault::Silent, None) => strike.released.cancelled().await,
+            _ => {}
+        }
+        self.ended_by = Some(EndedBy::Rule);
+        let gone = self.frames.gone().filter(|_| strike.fault == WatchFault::Expired);
+        Some(gone.ok_or_else(|| "a rule has cut the watch".into()))
+    }
+}
+
+/// The next part from the server; without one, it never comes.
+async fn read(server: Option<&mut Body>) -> Part {
+    let Some(server) = server else { return std::future::pending().await };
+    Some(server.frame().await?.map(|frame| frame.into_data().unwrap_or_default()))
+}
+
+impl Drop for Watch {
+    fn drop(&mut self) {
+        self.proxy.state().close_watch(self.id, self.ended_by.unwrap_or(EndedBy::Client));
+    }
+}
