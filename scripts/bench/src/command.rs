@@ -6,7 +6,7 @@ use clap::Parser;
 use super::{
     accuracy,
     args::{Accuracy, Delay, Http, Load, Mesh, Overhead},
-    baseline, delay, http, mesh, open_loop, overhead, peers, serve, soak,
+    baseline, delay, http, mesh, open_loop, overhead, peers, proxy, serve, soak,
 };
 
 /// Measures recoup itself.
@@ -30,6 +30,14 @@ pub enum Bench {
     /// Run the same experiments in recoup, Chaos Toolkit and PowerfulSeal: their verdicts, the outages that they notice, and
     /// their cost.
     Peers(peers::Args),
+    /// Measure the delay, the rate and the memory of the proxy for `requests` steps, beside a direct connection.
+    Proxy,
+    /// A server for `proxy`, in a process of its own.
+    #[command(hide = true)]
+    ProxyServe {
+        /// The URL behind the proxy. Without it, this is the stand-in for the API server.
+        api: Option<String>,
+    },
     /// Kill runs with SIGKILL at random moments, and count what is left behind on the nodes.
     Soak(soak::Soak),
     /// Servers for `overhead`, `http` and `load`, in a process of their own.
@@ -50,7 +58,7 @@ impl Bench {
     /// # Errors
     /// If the measurement fails or misses a goal.
     pub fn run(&self) -> Result<()> {
-        // Probers are the same program in every build, and users' tests send HTTP streams from a development build.
+        // Probers are the same program in every build, and users' tests run HTTP streams and the proxy in a development build.
         ensure!(
             !cfg!(debug_assertions)
                 || matches!(
@@ -60,6 +68,8 @@ impl Bench {
                         | Bench::Peers(_)
                         | Bench::Mesh(_)
                         | Bench::Http(_)
+                        | Bench::Proxy
+                        | Bench::ProxyServe { .. }
                         | Bench::Serve { .. }
                 ),
             "a debug build gives misleading results: use `cargo recoup-bench`"
@@ -73,6 +83,8 @@ impl Bench {
             Bench::Delay(args) => delay::run(args),
             Bench::Load(args) => open_loop::run(args),
             Bench::Peers(args) => peers::run(args),
+            Bench::Proxy => proxy::run(),
+            Bench::ProxyServe { api } => proxy::serve(api.clone()),
             Bench::Soak(args) => soak::run(args),
             Bench::Serve { count, plain } => serve::run(*count, !plain),
         }

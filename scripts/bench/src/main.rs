@@ -24,6 +24,7 @@ mod open_loop;
 mod overhead;
 mod peers;
 mod per_core;
+mod proxy;
 mod rows;
 mod score;
 mod script;
