@@ -90,3 +90,6 @@ spec:
     - question: Does the API keep serving others while one client floods it, or many list at once?
       level: should
       experiments: [apiserver/noisy-client, apiserver/list-storm]
+    - question: Do the components of Kubernetes catch up after a dead connection, throttling, an expired watch or a lost answer?
+      level: should
+      experiments: [requests]

@@ -111,6 +111,15 @@ fn every_recovery_has_a_prediction() {
             assert!(plan.milestones.iter().all(|milestone| milestone.decides()), "{}", plan.id);
             continue;
         }
+        // No setting determines the back-off and the health check of client-go.
+        if plan.id.starts_with("requests/") {
+            assert!(
+                plan.milestones.iter().all(Milestone::decides) && !plan.assertions.is_empty(),
+                "{}",
+                plan.id
+            );
+            continue;
+        }
         // No setting determines when an API server reads its certificate again, or how long an incident lasts.
         let is_incident = plan.id.ends_with("/safe") || plan.id == "apiserver/graceful-restart";
         if plan.id == "upgrade/control-plane/safe" {
