@@ -17,6 +17,9 @@ inputs:
   app:
     description: "The path of a file of `kind: Application`. It is installed once, and put under every experiment."
     default: ""
+  check:
+    description: The arguments of `recoup check`, as in `deploy/ --load-image shop:dev`. It then runs in place of `recoup run`.
+    default: ""
   kind-version:
     description: The kind release, as in v0.33.0. Without one, that of clusters/versions.yaml.
     default: ""
@@ -79,6 +82,7 @@ runs:
         KIND_CONFIG: ${{ inputs.kind-config }}
         ADD_NODES: ${{ inputs.add-nodes }}
         APP: ${{ inputs.app }}
+        CHECK: ${{ inputs.check }}
         BASELINE: ${{ inputs.baseline }}
         SHARD: ${{ inputs.shard }}
         FAIL_ON: ${{ inputs.fail-on }}

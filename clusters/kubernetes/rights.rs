@@ -6,6 +6,7 @@ use recoup_model::{
     actions::{ApiAction, Part},
     cluster::{
         client::Client,
+        digest::Collection,
         objects::{ObjectRef, PodSelector},
         observation::LEASES,
     },
@@ -84,9 +85,9 @@ impl Rights {
             let found = api.resource_of(&object.kind).await.map_err(unknown)?;
             let resource = format!("{}{part}.{}", found.plural, found.group);
             let namespace = object.namespace.as_deref().filter(|_| found.namespaced);
-            rights.add(namespace, &resource, Some(&object.name), verbs);
+            rights.add(namespace, &resource, Some(&*object.name).filter(|name| !name.is_empty()), verbs);
             // RBAC lets nobody grant more than they have themselves, except with `escalate` and `bind`.
-            let grants = found.group == RBAC && verbs != ["get"];
+            let grants = found.group == RBAC && verbs != ["get"] && verbs != ["list"];
             if grants && found.plural.ends_with("roles") {
                 let name = Some(&*object.name).filter(|_| !verbs.contains(&"delete"));
                 rights.add(namespace, &resource, name, &["escalate"]);
@@ -287,6 +288,19 @@ impl Rights {
                 }
                 if rule.view.is_some() {
                     self.add(Some("default"), "services", None, &["list"]);
+                }
+            }
+            Step::Exercise(exercise) => {
+                let all = exercise.collections().into_iter();
+                let all = all.map(|Collection { namespace, kind }| ObjectRef {
+                    namespace,
+                    kind,
+                    name: String::new(),
+                });
+                named.extend(all.map(|any| Named::whole(&any, &["list"])));
+                for action in &exercise.actions {
+                    named.extend(action.copy.iter().map(|copy| Named::whole(&copy.of, &["get"])));
+                    named.extend(action.object().map(|own| Named::whole(&own, &["get", "patch", "delete"])));
                 }
             }
             Step::Cordon(_) => self.add(None, "nodes", None, &["get", "patch"]),

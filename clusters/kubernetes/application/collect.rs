@@ -120,7 +120,7 @@ async fn events(reader: &Reader<'_>, objects: &[ObjectRef], since: Timestamp) ->
     let namespaces: BTreeSet<&str> =
         objects.iter().map(|one| one.namespace.as_deref().unwrap_or("default")).collect();
     for namespace in namespaces {
-        for event in reader.list("Event.", Some(namespace)).await? {
+        for event in reader.api.list_kind("Event.", Some(namespace)).await? {
             let text = |place: &str| event.pointer(place).and_then(Value::as_str).unwrap_or_default();
             let about = text("/involvedObject/name");
             let times = ["/firstTimestamp", "/lastTimestamp", "/eventTime"]

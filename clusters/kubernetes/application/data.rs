@@ -99,7 +99,7 @@ impl Guard<'_> {
     /// The claims and namespaces that an object owns. For a custom resource, also the claims that its pods mount.
     async fn data_of(&mut self, object: &Value) -> Result<Vec<Value>, Failure> {
         let ObjectRef { namespace, kind, .. } = reference(object);
-        let listed = self.reader.list(CLAIM, namespace.as_deref()).await;
+        let listed = self.reader.api.list_kind(CLAIM, namespace.as_deref()).await;
         let mut candidates =
             if is_custom(&kind) || kind == STATEFUL_SET { listed? } else { unless_forbidden(listed)? };
         // An ephemeral claim is meant to end with its pod.
@@ -107,7 +107,7 @@ impl Guard<'_> {
             .retain(|claim| !items(&claim["metadata"]["ownerReferences"]).any(|one| one["kind"] == "Pod"));
         let mut mounted = Vec::new();
         if is_custom(&kind) && !candidates.is_empty() {
-            for pod in self.reader.list("Pod", namespace.as_deref()).await? {
+            for pod in self.reader.api.list_kind("Pod", namespace.as_deref()).await? {
                 let names = items(&pod["spec"]["volumes"])
                     .filter_map(|one| one["persistentVolumeClaim"]["claimName"].as_str());
                 let there = pod["metadata"]["namespace"].as_str().unwrap_or_default();
@@ -119,7 +119,7 @@ impl Guard<'_> {
             }
         }
         if namespace.is_none() {
-            candidates.extend(unless_forbidden(self.reader.list("Namespace", None).await)?);
+            candidates.extend(unless_forbidden(self.reader.api.list_kind("Namespace", None).await)?);
         }
         let mut data = Vec::new();
         for one in candidates {
@@ -227,7 +227,7 @@ impl Guard<'_> {
             return Ok(None);
         }
         let object = reference(set);
-        let mut claims = self.reader.list(CLAIM, object.namespace.as_deref()).await?;
+        let mut claims = self.reader.api.list_kind(CLAIM, object.namespace.as_deref()).await?;
         claims.retain(|claim| ordinal(set, claim).is_some_and(&loses));
         let names = self.foreign(&object, claims).await?;
         Ok(names.map(|names| format!("{object} has `whenScaled: Delete`, and would delete {names}; {ALLOW}")))

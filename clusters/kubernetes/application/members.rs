@@ -120,7 +120,8 @@ async fn behind_service(reader: &mut Reader<'_>, service: &ObjectRef) -> Result<
             .pods(&PodSelector { namespace, labels, ..PodSelector::default() }, REQUEST_TIMEOUT)
             .await;
     }
-    let mut slices = unless_forbidden(reader.list("EndpointSlice.discovery.k8s.io", Some(&namespace)).await)?;
+    let mut slices =
+        unless_forbidden(reader.api.list_kind("EndpointSlice.discovery.k8s.io", Some(&namespace)).await)?;
     slices.retain(|one| one["metadata"]["labels"]["kubernetes.io/service-name"] == *service.name);
     let mut pods = reader.pods_in(&namespace).await?;
     let endpoints = || slices.iter().flat_map(|slice| items(&slice["endpoints"]));

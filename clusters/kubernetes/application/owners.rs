@@ -3,10 +3,6 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::Pod;
-use kube::{
-    Api,
-    api::{DynamicObject, ListParams},
-};
 use recoup_model::{
     actions::Release,
     cluster::{
@@ -136,18 +132,6 @@ impl Reader<'_> {
         }
         let found = self.api.read(&object).await?;
         Ok(self.known.entry(object).or_insert(found).clone())
-    }
-
-    /// The objects of a kind, in one namespace or in all.
-    pub async fn list(&self, kind: &str, namespace: Option<&str>) -> Result<Vec<Value>, Failure> {
-        let resource = self.api.resource(kind, None, REQUEST_TIMEOUT).await?.api;
-        let collection: Api<DynamicObject> = match namespace {
-            Some(namespace) => Api::namespaced_with(self.api.client(), namespace, &resource),
-            None => Api::all_with(self.api.client(), &resource),
-        };
-        let listed = self.api.list_all(&collection, ListParams::default(), REQUEST_TIMEOUT).await?;
-        let types = DynamicObject::new("", &resource).types;
-        Ok(listed.into_iter().map(|one| json!(DynamicObject { types: types.clone(), ..one })).collect())
     }
 
     /// All pods of a namespace.

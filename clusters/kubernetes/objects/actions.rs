@@ -49,6 +49,10 @@ impl Objects for ObjectApi {
             ApiAction::Patch { object, part, patch, kind, dry_run: true } => {
                 return self.try_patch(object, *part, patch, *kind).await.map(found);
             }
+            ApiAction::List { of } => {
+                let objects = self.list_kind(&of.kind, of.namespace.as_deref()).await?;
+                return Ok(ApiReport { objects, ..ApiReport::default() });
+            }
             ApiAction::Pods { of } => return self.list_pods(of.as_ref()).await.map(pods),
             ApiAction::PodsOn { node } => return self.pods_on(node).await.map(pods),
             ApiAction::Revision => {
@@ -154,6 +158,18 @@ impl ObjectApi {
             return Ok(None);
         };
         self.get(&api, object, Part::Whole).await
+    }
+
+    /// All objects of a kind, in one namespace or in all.
+    pub async fn list_kind(&self, kind: &str, namespace: Option<&str>) -> Result<Vec<Value>, Failure> {
+        let resource = self.resource(kind, None, REQUEST_TIMEOUT).await?.api;
+        let collection: Api<DynamicObject> = match namespace {
+            Some(namespace) => Api::namespaced_with(self.client(), namespace, &resource),
+            None => Api::all_with(self.client(), &resource),
+        };
+        let listed = self.list_all(&collection, ListParams::default(), REQUEST_TIMEOUT).await?;
+        let types = DynamicObject::new("", &resource).types;
+        Ok(listed.into_iter().map(|one| json!(DynamicObject { types: types.clone(), ..one })).collect())
     }
 
     /// True if a step or a set-up has created the namespace.

@@ -2,6 +2,7 @@
 
 mod application_file;
 mod bad_suites;
+mod exercise;
 mod judgement;
 mod limits;
 mod object_steps;

@@ -58,8 +58,8 @@ pub fn read(method: &Method, uri: &Uri) -> ApiRequest {
     let terms = fields.split(',').chain(labels.split(',')).filter(|term| !term.is_empty());
     let selectors = terms.map(|term| hash::stable(0, term) as u32).reduce(u32::wrapping_add);
     let (verb, group, namespace) = (verb.to_owned(), short(group), short(namespace));
-    let dry_run = parameter(uri, "dryRun").is_some();
-    ApiRequest { verb, group, resource, subresource, namespace, name, selectors, dry_run }
+    let [has_timeout, dry_run] = ["timeoutSeconds", "dryRun"].map(|key| parameter(uri, key).is_some());
+    ApiRequest { verb, group, resource, subresource, namespace, name, selectors, has_timeout, dry_run }
 }
 
 /// The URL of the same list at that revision, if Kubernetes may answer it with this one: it asks for any revision, or for

@@ -5,6 +5,7 @@
 
 mod acceptance;
 mod brief;
+mod check;
 mod comparison;
 mod debrief;
 mod distributions;

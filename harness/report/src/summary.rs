@@ -61,6 +61,9 @@ fn shorten(body: &str, room: usize, run: &RunResult) -> String {
 
 /// Everything that grows with the number of experiments.
 fn body(run: &RunResult) -> String {
+    if let Some(check) = &run.check {
+        return crate::check::markdown(run, check);
+    }
     let simulated = figures::simulated(run);
     let warning = if simulated { format!("> **{SIMULATED}**\n\n") } else { String::new() };
     let (mark, verdict) = (if simulated { "SIMULATED " } else { "" }, run.verdict());

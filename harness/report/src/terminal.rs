@@ -36,6 +36,9 @@ pub fn terminal(run: &RunResult) -> String {
     out.extend(parties::lines(run, WIDTH).iter().map(|line| clean(line) + "\n"));
     out.extend(run.clusters.iter().map(|cluster| wrap(&figures::describe_cluster(cluster), "")));
     out.extend(figures::overhead(run).map(|overhead| wrap(&figures::sentence(&overhead), "")));
+    if let Some(check) = &run.check {
+        return format!("{out}\n{}", crate::check::terminal(run, check));
+    }
     if run.incomplete {
         out += &format!("{INCOMPLETE}\n");
     }

@@ -1,6 +1,7 @@
 //! Tests of the reports.
 
 mod brief;
+mod check;
 mod degraded;
 mod files;
 mod fixtures;

@@ -37,6 +37,11 @@ impl Run {
         self.session.recorder()
     }
 
+    /// Has the next experiment install the application again, for this reason.
+    pub fn reinstall(&self, why: &str) {
+        self.session.reinstall(why);
+    }
+
     /// The provider of its clusters.
     pub fn provider(&self) -> &dyn Provider {
         &*self.provider

@@ -44,6 +44,12 @@ const RULES: &[Rule] = &[
         why: "an import runs nothing and cannot reach a cluster",
     },
     Rule {
+        package: "recoup-check",
+        direct: false,
+        forbidden: &["recoup-clusters", "recoup-engine", "tokio", "reqwest"],
+        why: "a check writes suites for the one runner, and cannot reach a cluster by itself",
+    },
+    Rule {
         package: "recoup-clusters",
         direct: false,
         forbidden: &["recoup-engine", "recoup-report"],
@@ -70,7 +76,8 @@ const RULES: &[Rule] = &[
 ];
 
 /// What a user of the library does not compile.
-const OF_THE_COMMAND: [&str; 4] = ["clap_complete", "clap_mangen", "prometheus", "recoup-import"];
+const OF_THE_COMMAND: [&str; 5] =
+    ["clap_complete", "clap_mangen", "prometheus", "recoup-check", "recoup-import"];
 
 /// The crates of the node agent, each with its allowed dependencies.
 const ON_NODES: &[(&str, &[&str])] = &[

@@ -8,7 +8,7 @@ use recoup_clusters::existing::KubeconfigOptions;
 use recoup_model::{plan::shard::Shard, time::Span, trials::versions::is_version};
 
 use super::{
-    gameday, help,
+    check, gameday, help,
     options::{ClusterArgs, KindConfig, RunOptions, Runs},
     watch,
 };
@@ -28,6 +28,7 @@ use crate::exit;
 ///     recoup list                    # which experiments are there?
 ///     recoup plan etcd/leader-loss   # what would this one do?
 ///     recoup run etcd/leader-loss    # do it
+///     recoup check deploy/           # what breaks my application?
 #[derive(Debug, Parser)]
 #[command(name = "recoup", version, verbatim_doc_comment, after_help = exit::HELP, arg_required_else_help = true)]
 #[command(help_template = help::template())]
@@ -51,6 +52,12 @@ pub enum Command {
     /// even after Ctrl-C or if this process is killed.
     #[command(after_help = exit::HELP)]
     Run(Run),
+    /// Find out how an application fares when the control plane is in trouble. Needs only its manifests.
+    ///
+    /// Installs the application on a kind cluster, learns which requests it sends, and tries the faults that are likeliest
+    /// to harm it. Each finding is repeated on a fresh installation, and comes with a suite file that `recoup run` fails.
+    #[command(after_help = check::HELP)]
+    Check(Box<check::Args>),
     /// Measure how an existing cluster answers, without breaking anything. Needs only a kubeconfig.
     #[command(after_help = OBSERVE_HELP)]
     Observe(Observe),

@@ -8,7 +8,7 @@ use super::Command;
 
 /// Each heading with its commands.
 const GROUPS: &[(&str, &[&str])] = &[
-    ("Start", &["doctor", "list", "plan", "run", "report", "judge", "heal", "cluster"]),
+    ("Start", &["doctor", "list", "plan", "run", "check", "report", "judge", "heal", "cluster"]),
     ("Write experiments", &["init", "import"]),
     ("Catch regressions", &["baseline", "compare", "merge"]),
     ("Test an existing cluster", &["observe", "watch", "permissions", "image"]),

@@ -1,5 +1,6 @@
 //! The command line.
 
+pub mod check;
 mod cli;
 pub mod former;
 pub mod gameday;

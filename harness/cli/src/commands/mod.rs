@@ -2,6 +2,7 @@
 
 mod accept;
 mod baseline;
+mod check;
 mod cluster;
 mod compare;
 mod doctor;
@@ -83,6 +84,7 @@ pub fn main() -> ExitCode {
 fn run_command(command: Command) -> Result<Exit> {
     match command {
         Command::Run(args) => return run::run(&args),
+        Command::Check(args) => return check::check(&args),
         Command::Observe(args) => return observe::observe(&args),
         Command::Watch(args) => return watch::watch(&args),
         Command::Import(args) => return import::import(&args),

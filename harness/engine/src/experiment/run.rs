@@ -131,7 +131,7 @@ pub async fn run(
 }
 
 /// Keeps the logs of an experiment that will not pass, before its set-up is removed; and the set-up too, if the user has
-/// asked for that.
+/// asked for that. Otherwise, sees to it that the set-up can be removed.
 async fn examine(context: &Context, plan: &ResolvedPlan, is_aborted: bool) -> Option<Diagnostics> {
     let application = context.application.get().filter(|_| !context.is_game)?;
     let mut records = context.recorder.experiment();
@@ -143,6 +143,10 @@ async fn examine(context: &Context, plan: &ResolvedPlan, is_aborted: bool) -> Op
         kept = context.cancel.run_until_cancelled(diagnostics::keep(context, plan, &result)).await.flatten();
         if context.keeps_failed && result.suspect.is_none() && !context.cancel.is_cancelled() {
             setup::leave_in_place(context).await;
+        } else if is_aborted || result.verdict == Verdict::Fail || result.spoiled() {
+            // If it fails, the removal says what is left.
+            let unblocked = setup::finalizers::unblock(context, plan).await;
+            tracing::debug!(?unblocked, "finalizers");
         }
     }
     application.release_logs().await;

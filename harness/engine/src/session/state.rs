@@ -125,6 +125,11 @@ impl Session {
         self.recorder.clone()
     }
 
+    /// Has the next experiment install the shared application again, for this reason.
+    pub fn reinstall(&self, why: &str) {
+        self.shared.discard(why);
+    }
+
     /// The run's directory.
     pub fn dir(&self) -> &Path {
         &self.dir

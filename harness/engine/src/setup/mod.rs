@@ -1,6 +1,7 @@
 //! What is put in place before a baseline, and removed afterwards.
 
 pub(crate) mod backoff;
+pub(crate) mod finalizers;
 pub(crate) mod flags;
 pub(crate) mod objects;
 pub(crate) mod shared;

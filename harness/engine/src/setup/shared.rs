@@ -59,6 +59,14 @@ impl SharedSetup {
         lock(&self.0).iter().flat_map(|installed| installed.entries.clone()).collect()
     }
 
+    /// Has the next experiment install it again, for this reason.
+    pub(crate) fn discard(&self, why: &str) {
+        let mut installed = lock(&self.0);
+        // One that recoup did not install is used as it is.
+        let own = installed.iter_mut().filter(|one| !one.entries.is_empty());
+        own.for_each(|one| (one.damage, one.restarted) = (Some(why.to_owned()), Vec::new()));
+    }
+
     /// The nodes whose kubelets would delay its next restart, which a new installation would not suffer.
     pub(crate) fn restarted(&self) -> Vec<(String, String)> {
         lock(&self.0).iter().flat_map(|installed| installed.restarted.clone()).collect()

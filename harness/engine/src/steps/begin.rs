@@ -14,6 +14,7 @@ use recoup_model::{
 use tokio::time::sleep;
 
 use super::{
+    exercise,
     inject::{Hit, inject},
     load, procedure, requests, services, slow_requests, wait_for,
 };
@@ -45,6 +46,7 @@ pub async fn begin(
 ) -> Result<Next, ExperimentError> {
     let context = &context.for_step(&plan.steps[..number as usize]);
     match step {
+        Step::Exercise(settings) => exercise::run(context, number, settings).await?,
         Step::Load(settings) => load::run(context, number, settings).await?,
         Step::Requests(settings) => requests::run(context, number, settings).await?,
         Step::Services(settings) => services::run(context, number, *settings).await?,

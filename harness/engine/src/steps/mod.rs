@@ -4,6 +4,7 @@
 mod begin;
 mod deletion;
 mod evidence;
+mod exercise;
 mod inject;
 mod load;
 mod overlap;

@@ -7,6 +7,7 @@ use serde_json::Value;
 use super::{Awaited, Change, ChartPart, Helm, Release, Rendered};
 use crate::{
     cluster::{
+        digest::Collection,
         objects::{ObjectRef, PodSelector},
         observation::PodState,
     },
@@ -26,6 +27,8 @@ pub enum ApiAction {
     /// Reads only: the object of a manifest, and what applying the manifest would make of it. `namespace` is for a manifest
     /// without one.
     Find { manifest: Value, namespace: String },
+    /// Reads only: all objects of a kind.
+    List { of: Collection },
     /// Reads only: the selected pods, or those of the workload.
     Pods { of: Option<PodSelector> },
     /// Reads only: the pods of all namespaces on a node.
@@ -182,6 +185,8 @@ pub struct ApiReport {
     pub found: Found,
     /// The chart that was read.
     pub rendered: Rendered,
+    /// The objects that were listed.
+    pub objects: Vec<Value>,
     /// The pods that were listed.
     pub pods: Vec<Pod>,
     /// The revision that was read.
@@ -208,6 +213,7 @@ impl ApiAction {
                 let [kind, name] = [&manifest["kind"], &manifest["metadata"]["name"]].map(Value::as_str);
                 format!("looking for {} {}", kind.unwrap_or_default(), name.unwrap_or_default())
             }
+            ApiAction::List { of } => format!("listing {of}"),
             ApiAction::Pods { of: Some(of) } => format!("listing {of}"),
             ApiAction::Pods { of: None } => "listing the workload's pods".into(),
             ApiAction::PodsOn { node } => format!("listing the pods on {node}"),
@@ -238,12 +244,13 @@ impl ApiAction {
     /// True if it changes nothing.
     pub fn only_reads(&self) -> bool {
         use ApiAction::{
-            AwaitConditions, AwaitReady, Find, Get, Notes, Patch, Pods, PodsOn, Render, Revision,
+            AwaitConditions, AwaitReady, Find, Get, List, Notes, Patch, Pods, PodsOn, Render, Revision,
         };
         matches!(
             self,
             Get { .. }
                 | Find { .. }
+                | List { .. }
                 | Pods { .. }
                 | PodsOn { .. }
                 | AwaitReady { .. }

@@ -2,6 +2,7 @@
 
 pub mod application;
 pub mod attempt;
+pub mod exercise;
 pub mod leftovers;
 pub mod metrics;
 pub(crate) mod milestone_time;

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use super::{
     application::History,
+    exercise::Exercises,
     leftovers,
     observer_stall::{Stalls, prober_node},
     requests::Requests,
@@ -174,6 +175,8 @@ pub struct Timeline {
     pub(crate) application: History,
     /// The requests of the clients behind the proxy.
     pub(crate) requests: Requests,
+    /// The objects that exercises have listed.
+    pub(crate) exercises: Exercises,
     /// The pods whose containers a fault has signalled, or whose requests it has hit.
     pub(crate) signalled: Vec<String>,
     /// The `waitFor` step that reached its time limit. The plan has no steps after it.
@@ -209,6 +212,7 @@ impl Timeline {
         self.span = (self.span.0.min(at), self.span.1.max(at));
         self.application.push(record);
         self.requests.push(record);
+        self.exercises.push(record);
         leftovers::push(&mut self.snapshots, &record.event);
         match &record.event {
             Event::Sample(sample) => {

@@ -4,6 +4,7 @@ pub mod application;
 pub mod client;
 pub mod configuration;
 mod data_hash;
+pub mod digest;
 pub mod membership;
 pub mod metrics;
 pub mod objects;

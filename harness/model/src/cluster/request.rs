@@ -34,6 +34,9 @@ pub struct ApiRequest {
     /// A hash of its selectors, which tells two watches of one resource apart.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub selectors: Option<u32>,
+    /// It asks the server to end it after some time (`timeoutSeconds`).
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_timeout: bool,
     /// It is a dry run.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,

@@ -28,6 +28,8 @@ mod disconnect;
 mod drain;
 mod drop;
 mod effect;
+mod exercise;
+mod expectation;
 mod expire_certificate;
 mod fill_etcd;
 mod injection;
@@ -73,6 +75,8 @@ pub use drain::{Drain, EmptyDir};
 pub use drop::DropFault;
 pub(crate) use effect::{API_PORT, ETCD_CLIENT_PORT, ETCD_PEER_PORT};
 pub use effect::{Declared, Effect};
+pub use exercise::{CopyObject, Creation, Exercise, ExerciseAction, PatchObject};
+pub use expectation::{Difference, Expectation, Listings};
 pub use expire_certificate::ExpireCertificate;
 pub use fill_etcd::FillEtcd;
 use injection::{AT_ONCE, all, shown};
@@ -216,6 +220,8 @@ steps! {
     clone: Clone(CloneStep),
     /// Asks the cluster's vendor for an operation of its own.
     operation: Operation(Operation),
+    /// Creates, changes and deletes objects as users do, and checks what follows.
+    exercise: Exercise(Exercise),
     /// Delays the next step.
     wait: Wait(Wait),
     /// Delays the next step until a milestone is reached.
@@ -345,7 +351,7 @@ impl Step {
                 match field {
                     serde_json::Value::String(lease) if key == "holderOf" => visit(lease),
                     // Manifests and patches are not recoup's to read.
-                    _ if key == "with" => {}
+                    _ if key == "with" || key == "create" => {}
                     _ => walk(field, visit),
                 }
             }

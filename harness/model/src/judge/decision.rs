@@ -35,7 +35,12 @@ impl Conditions {
             result.application.iter().map(|one| one.whole.reason().against(parties::application(plan)));
         Conditions {
             own: milestones.chain(assertions.by_ref().take(plan.assertions.len())).collect(),
-            steps: assertions.collect(),
+            steps: assertions
+                .map(|one| match one.kind() {
+                    Kind::Exercise => one.against(parties::application(plan)),
+                    _ => one,
+                })
+                .collect(),
             invariants: result.invariants.iter().map(AssertionResult::reason).map(of_cluster).collect(),
             others: whole.chain(result.bystanders.iter().map(Bystander::reason).map(of_cluster)).collect(),
         }

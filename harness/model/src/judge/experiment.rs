@@ -246,7 +246,7 @@ impl LiveJudge {
             ended: timeline.ended(),
             faults: fault_windows(timeline, &evidence),
             milestones: milestones.map(|one| excuse_milestone(one, contention)).collect(),
-            assertions: assertions.chain(super::steps::conditions(timeline)).collect(),
+            assertions: assertions.chain(super::steps::conditions(timeline, contention)).collect(),
             invariants: invariants(timeline),
             bystanders: bystanders(timeline, contention),
             application: super::application::application(timeline, contention),

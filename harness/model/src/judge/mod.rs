@@ -10,6 +10,7 @@ mod cures;
 mod decision;
 mod drained;
 mod evidence;
+mod exercise;
 mod experiment;
 mod gameday;
 mod growth;

@@ -145,6 +145,7 @@ impl ResultCollector {
                     last.diagnostics = Some((**diagnostics).clone());
                 }
             }
+            Event::Checked { check } => run.check = Some((**check).clone()),
             Event::Sharded { shard } => run.shard = Some(*shard),
             Event::PhaseStarted { .. } | Event::Overhead { .. } => self.used.push(record.clone()),
             Event::ExperimentAborted { reason, .. } if self.live.is_none() => {

@@ -1,6 +1,7 @@
-//! Conditions that steps bring with them: a drain is not blocked, pods end, and a wait ends in time.
+//! Conditions that steps bring with them: a drain is not blocked, pods end, a wait ends in time, and an exercise has
+//! its consequences.
 
-use super::outcome::AssertionOutcome;
+use super::{contention::Contention, exercise, outcome::AssertionOutcome};
 use crate::{
     analysis::timeline::{MilestoneOutcome, Timeline, Trace},
     cluster::observation::FailureCause,
@@ -11,13 +12,17 @@ use crate::{
 /// The words for an eviction that a budget has refused.
 pub const BLOCKED: &str = "a PodDisruptionBudget blocks";
 
-/// One result for each `drain` that has asked for evictions, and one for a `waitFor` that has expired.
-pub(super) fn conditions(timeline: &Timeline) -> Vec<AssertionResult> {
+/// One result for each `drain` that has asked for evictions and for each `exercise`, and one for a `waitFor` that has expired.
+pub(super) fn conditions(timeline: &Timeline, contention: Option<&Contention>) -> Vec<AssertionResult> {
     let mut all = Vec::new();
     for (number, step) in (1..).zip(&timeline.plan.steps) {
         match (step, timeline.steps.get(&number)) {
             (Step::Drain(drain), Some(trace)) if !trace.deletions.is_empty() => {
                 all.push(drained(drain, trace).named(Kind::Drain.of(trace.targets.join(", "))));
+            }
+            (Step::Exercise(settings), _) => {
+                let outcome = exercise::outcome(timeline, number, settings, contention);
+                all.extend(outcome.map(|one| one.named(Kind::Exercise.of(format!("in step {number}")))));
             }
             (Step::WaitFor(wait), _) if timeline.expired_wait == Some(number) => {
                 let detail = format!(

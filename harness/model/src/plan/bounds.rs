@@ -17,7 +17,7 @@ use crate::{
 const NAMES: [&str; 9] =
     ["name", "hypothesis", "flags", "labels", "annotations", "namespace", "node", "between", "cpu"];
 /// Fields with manifests and patches.
-const CONTENTS: [&str; 2] = ["objects", "with"];
+const CONTENTS: [&str; 4] = ["objects", "with", "create", "fields"];
 /// Fields with a number of things that recoup creates or does.
 const COUNTS: [&str; 6] = ["count", "times", "parts", "endpoints", "connections", "steps"];
 

@@ -5,7 +5,7 @@ use super::{
     from_suite::{check_parts, resolved},
 };
 use crate::{
-    faults::Effect,
+    faults::{Effect, ExerciseAction},
     streams::{self, is_declared},
     suite::{
         ApplicationFile, ApplicationSpec, Assertion, ExperimentSpec, Gap, SetupStep, Share, Slowdown,
@@ -47,7 +47,7 @@ impl ApplicationFile {
     /// # Errors
     /// A sentence, if both have a stream of the same name.
     pub fn put_under(&self, plan: &mut Plan) -> Result<(), String> {
-        let ApplicationSpec { setup, streams, assertions } = self.spec.clone();
+        let ApplicationSpec { setup, streams, assertions, .. } = self.spec.clone();
         if let Some(name) = streams.keys().find(|name| plan.declared.contains_key(*name)) {
             return Err(format!(
                 "the application has the stream {name}, and {} has a stream of this name too: rename yours",
@@ -95,6 +95,19 @@ fn check_spec(spec: &ApplicationSpec, found: &mut Findings<'_>) {
     found.refuse(!applies && spec.assertions.is_empty(), "spec", message);
     check::setup(&spec.setup, "spec", found);
     streams::check(&spec.streams, "spec.streams.", found);
+    let mut refuse = |condition, field: &str, message: &str| found.refuse(condition, field, message);
+    ExerciseAction::check_all(spec.exercise.as_deref().unwrap_or_default(), "spec.exercise", &mut refuse);
+    for (n, pods) in spec.pods.iter().enumerate() {
+        pods.check(&format!("spec.pods[{n}]"), &mut refuse);
+        refuse(
+            pods.holder_of.is_some(),
+            &format!("spec.pods[{n}].holderOf"),
+            "is for a step: select all replicas here",
+        );
+    }
+    for (n, name) in spec.accepted.iter().enumerate() {
+        check::name(name, &format!("spec.accepted[{n}]"), found);
+    }
     for (name, stream) in &spec.streams {
         let message = "is for an experiment's stream: an application has no steps";
         found.refuse(stream.fails_at_first, format!("spec.streams.{name}.failsAtFirst"), message);

@@ -15,12 +15,14 @@ use crate::{
     cluster::{
         application::ApplicationState,
         configuration::Configuration,
+        digest::Listing,
         membership::{Hashes, Membership},
+        objects::ObjectRef,
         observation::{ContainerState, Endpoint, Failure, Observed},
         topology::Fingerprint,
     },
     plan::{ResolvedPlan, shard::Shard},
-    result::{Diagnostics, ExperimentResult, RemarkKind},
+    result::{CheckResult, Diagnostics, ExperimentResult, RemarkKind},
     time::{Offset, Span},
 };
 
@@ -221,6 +223,11 @@ pub enum Event {
     RequestsOverflowed,
     /// The relay on this node has ended before the experiment, so the clients there connect directly.
     RelayLost { node: String },
+    /// An exercise has listed its objects: first when it began, and then after each action. Only the differences from
+    /// its last listing are recorded.
+    Exercised { step: u32, began: Offset, changed: Listing, gone: Vec<ObjectRef> },
+    /// The result of `recoup check`, whose trials are the experiments before this line.
+    Checked { check: Box<CheckResult> },
     /// The ingress controller has given up on requests, or has answered them.
     SlowRequestsSent { step: u32, requests: SlowRequests },
     /// kube-proxy's work so far on each node that reported it. It is read before the first Service, and after the

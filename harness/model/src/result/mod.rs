@@ -1,6 +1,7 @@
 //! The data types of `results.json`. The modules `judge` and `trials` compute them.
 
 mod application;
+mod check;
 mod conditions;
 mod debrief;
 mod diagnostics;
@@ -19,6 +20,7 @@ mod stream;
 mod verdict;
 
 pub use application::{APPLICATION_POD, AppVerdicts, ApplicationResult, PodResult};
+pub use check::{CheckResult, CheckTrial, Finding, TrialOutcome};
 pub use conditions::{AssertionResult, BYSTANDER, Bystander, Change, MilestoneResult};
 pub use debrief::{Debrief, Remark, RemarkKind};
 pub use diagnostics::{Diagnostics, Excerpt};

@@ -43,6 +43,8 @@ pub enum Kind {
     Baseline,
     /// The evictions of a `drain`.
     Drain,
+    /// The consequences of the actions of an `exercise`.
+    Exercise,
     /// The end of a step: of a wait, or of the pods that it deleted.
     Step,
     /// No acknowledged write is lost.
@@ -142,6 +144,7 @@ const KEYS: &[(Kind, &str)] = &[
     (Kind::NoWritesWithoutLease, "noWritesWithoutLease"),
     (Kind::Baseline, "baseline"),
     (Kind::Drain, "drain of"),
+    (Kind::Exercise, "exercise"),
     (Kind::Step, "step"),
     (Kind::AcknowledgedWrites, "acknowledged writes"),
     (Kind::Watch, "watch"),

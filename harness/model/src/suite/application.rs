@@ -4,9 +4,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Assertion, Metadata, SetupStep};
-use crate::streams::Streams;
+use crate::{cluster::objects::PodSelector, faults::ExerciseAction, streams::Streams};
 
-/// The file of an application, for `--app`.
+/// The file of an application, for `--app` and `recoup check`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ApplicationFile {
@@ -21,7 +21,7 @@ pub struct ApplicationFile {
 }
 
 /// An application.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ApplicationSpec {
     /// Its images and objects. They are installed before the first experiment, and removed after the last one.
@@ -34,4 +34,14 @@ pub struct ApplicationSpec {
     /// `oldHolderStaysOut`.
     #[serde(default, deserialize_with = "crate::defaults::if_empty")]
     pub assertions: Vec<Assertion>,
+    /// For `recoup check`: what its users do to objects (default: create and delete a copy of each kind of custom resource
+    /// in its manifests).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exercise: Option<Vec<ExerciseAction>>,
+    /// For `recoup check`: its pods, as in `[{namespace: shop, deployment: web}]` (default: those of its manifests).
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "crate::defaults::if_empty")]
+    pub pods: Vec<PodSelector>,
+    /// For `recoup check`: the names of findings that are reported, and fail nothing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "crate::defaults::if_empty")]
+    pub accepted: Vec<String>,
 }

@@ -29,6 +29,11 @@ pub fn merge(runs: Vec<RunResult>) -> Option<RunResult> {
         merged.clusters.extend(new);
         merged.add_certificates(&run.certificates);
         merged.experiments.extend(run.experiments);
+        // The verdict of a check must not hide the failures of a plain run.
+        merged.check = merged.check.zip(run.check).map(|(mut one, other)| {
+            one.merge(other);
+            one
+        });
     }
     for index in 0..merged.experiments.len() {
         let (before, rest) = merged.experiments.split_at_mut(index);

@@ -1,6 +1,7 @@
 //! `report.html`: a self-contained page.
 
 mod application;
+mod check;
 mod distributions;
 mod load;
 mod mesh;

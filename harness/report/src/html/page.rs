@@ -41,10 +41,11 @@ pub(super) fn page(run: &RunResult, answers: &[Answered<'_>]) -> Markup {
     let simulated = figures::simulated(run);
     let names = Names::of(run);
     let prefix = if simulated { "SIMULATED " } else { "" };
+    let counts = run.check.as_ref().map_or_else(|| figures::counts(run), crate::check::counts);
     html! {
         (DOCTYPE)
         html lang="en" {
-            (document_head(&format!("{prefix}recoup: {} ({})", run.verdict(), figures::counts(run))))
+            (document_head(&format!("{prefix}recoup: {} ({counts})", run.verdict())))
             body class=(if simulated { "simulated" } else { "real" }) {
                 @if simulated {
                     div.banner role="alert" { (SIMULATED) }
@@ -90,6 +91,9 @@ pub(super) fn document_head(title: &str) -> Markup {
 /// The first screen: the verdict, and a table of the experiments if there are several.
 fn head(run: &RunResult, names: &Names) -> Markup {
     let total = run.experiments.len();
+    if let Some(check) = &run.check {
+        return html! { (super::check::head(run, check)) @if total > 1 { (about(run)) } };
+    }
     let experiments = Group::all(run).len();
     let of_experiments =
         if experiments < total { format!(" trials of {experiments}") } else { String::new() };

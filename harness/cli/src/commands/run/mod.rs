@@ -96,11 +96,12 @@ pub fn run_plans(runner: &Runner, plans: &[Prepared], shard: Option<Shard>) -> R
                 async move { preview(&*provider, &name, plan).await.iter().for_each(|text| say(text)) },
             );
         }
-        let run = runner.start(plans, progress::listener(), Some(&signals))?;
+        let mut run = runner.start(plans, progress::listener(), Some(&signals))?;
         if let Some(shard) = shard {
             run.recorder().record(Event::Sharded { shard });
         }
-        run_and_show(run, plans, &signals).await
+        let ran = run.all(plans).await;
+        finish_and_show(run, ran.map_err(anyhow::Error::from), &signals).await
     });
     terminal().finish();
     ended?
@@ -128,9 +129,9 @@ fn check_named_ones_ran(named: &[String], results: &RunResult) -> Result<(), Cli
     Err(CliError::new(Exit::Inconclusive, message, "provide what the reasons above name, or leave these out"))
 }
 
-async fn run_and_show(mut run: Run, plans: &[Prepared], signals: &Signals) -> Result<(PathBuf, RunResult)> {
+/// Writes the reports of a run whose experiments have ended with `ran`, cleans up, and prints the results.
+pub async fn finish_and_show(run: Run, ran: Result<()>, signals: &Signals) -> Result<(PathBuf, RunResult)> {
     let dir = run.dir().to_owned();
-    let ran = run.all(plans).await.map_err(anyhow::Error::from);
     // At once, because cleaning up a broken cluster takes its time.
     let cause =
         ran.as_ref().err().filter(|error| matches!(error.downcast_ref(), Some(EngineError::Cluster(_))));

@@ -72,8 +72,8 @@ impl Apply {
         self.namespace.as_deref().unwrap_or("default")
     }
 
-    /// Its paths.
-    pub(crate) fn paths_mut(&mut self) -> Vec<&mut String> {
+    /// Its paths on this machine.
+    pub fn paths_mut(&mut self) -> Vec<&mut String> {
         let mut paths: Vec<&mut String> = self.files.iter_mut().chain(&mut self.kustomize).collect();
         if let Some(Helm { chart, values, .. }) = &mut self.helm {
             paths.extend(Some(chart).filter(|chart| chart.starts_with('.')).into_iter().chain(values));

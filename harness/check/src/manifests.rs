@@ -1,0 +1,152 @@
+//! What the manifests of an application say about its pods and its custom resources.
+
+use std::collections::BTreeSet;
+
+use recoup_model::{
+    cluster::objects::{ObjectRef, PodSelector},
+    faults::{CopyObject, ExerciseAction, is_custom},
+    suite::SetupStep,
+};
+use serde_json::Value;
+
+/// The kinds of custom resources in the default exercise. Each adds two actions to every trial.
+const EXERCISED_KINDS: usize = 3;
+
+/// The entries of a list; none for anything else.
+pub(crate) fn items(list: &Value) -> impl Iterator<Item = &Value> + Clone {
+    list.as_array().into_iter().flatten()
+}
+
+/// A text; empty for anything else.
+pub(crate) fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+/// A manifest with the object that it creates.
+#[derive(Clone, Debug)]
+pub(crate) struct Manifest {
+    /// It has a namespace even if its kind has none.
+    pub object: ObjectRef,
+    pub value: Value,
+}
+
+impl Manifest {
+    /// Those of a set-up whose files have been read.
+    pub fn all(setup: &[SetupStep]) -> Vec<Manifest> {
+        let applies = setup.iter().filter_map(|step| match step {
+            SetupStep::Apply(apply) => Some(apply),
+            SetupStep::LoadImage(_) => None,
+        });
+        let each = applies.flat_map(|apply| {
+            apply.manifests().into_iter().map(|value| Manifest {
+                object: ObjectRef::of_manifest(value, Some(apply.namespace())),
+                value: value.clone(),
+            })
+        });
+        each.collect()
+    }
+
+    pub fn is(&self, kind: &str) -> bool {
+        self.object.kind.split('.').next() == Some(kind) && !is_custom(&self.value)
+    }
+
+    pub fn namespace(&self) -> &str {
+        self.object.namespace.as_deref().unwrap_or_default()
+    }
+}
+
+/// Pods of the application that belong together.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Workload {
+    /// One word, for the names of trials.
+    pub name: String,
+    /// Their controller, unless the user has selected them.
+    pub object: Option<ObjectRef>,
+    pub pods: PodSelector,
+    /// None for a DaemonSet, and if it is not known.
+    pub replicas: Option<u64>,
+    /// The template of its pods.
+    pub template: Value,
+}
+
+impl Workload {
+    /// The Deployments, StatefulSets and DaemonSets that have pods.
+    pub fn all(manifests: &[Manifest]) -> Vec<Workload> {
+        let has_pods = |one: &&Manifest| {
+            ["Deployment", "StatefulSet", "DaemonSet"].iter().any(|kind| one.is(kind))
+                && one.value["spec"]["replicas"] != 0
+        };
+        let each = manifests.iter().filter(has_pods).map(|one| {
+            let spec = &one.value["spec"];
+            let labels = [&spec["selector"]["matchLabels"], &spec["template"]["metadata"]["labels"]];
+            let mut pods = PodSelector { namespace: one.namespace().to_owned(), ..PodSelector::default() };
+            match one.is("Deployment") {
+                true => pods.deployment = Some(one.object.name.clone()),
+                false => {
+                    pods.labels = labels.iter().find_map(|all| serde_json::from_value((*all).clone()).ok())
+                }
+            }
+            Workload {
+                name: one.object.name.clone(),
+                object: Some(one.object.clone()),
+                pods,
+                replicas: (!one.is("DaemonSet")).then(|| spec["replicas"].as_u64().unwrap_or(1)),
+                template: spec["template"].clone(),
+            }
+        });
+        each.collect()
+    }
+
+    /// The pods that an Application file selects.
+    pub fn selected(number: usize, pods: &PodSelector) -> Workload {
+        let name = pods.deployment.clone().unwrap_or_else(|| format!("pods-{number}"));
+        let of = |name: &String| ObjectRef::namespaced(&pods.namespace, "Deployment.apps", name);
+        Workload { name, object: pods.deployment.as_ref().map(of), pods: pods.clone(), ..Workload::default() }
+    }
+
+    /// True if a selector of labels in that namespace selects its pods.
+    pub fn has_labels(&self, namespace: &str, selector: &Value) -> bool {
+        let own = &self.template["metadata"]["labels"];
+        let selects = |all: &serde_json::Map<_, _>| all.iter().all(|(key, value)| own[key] == *value);
+        self.pods.namespace == namespace && selector.as_object().is_some_and(selects)
+    }
+
+    /// True if its pods lose data that their successors need.
+    pub fn keeps_state_in_pods(&self) -> bool {
+        self.object.as_ref().is_some_and(|object| object.kind.starts_with("StatefulSet"))
+            && items(&self.template["spec"]["volumes"]).any(|volume| volume["emptyDir"].is_object())
+    }
+
+    /// True if its replicas do not fit on one node.
+    pub fn needs_two_workers(&self) -> bool {
+        let rules = &self.template["spec"]["affinity"]["podAntiAffinity"];
+        self.replicas > Some(1) && items(&rules["requiredDuringSchedulingIgnoredDuringExecution"]).count() > 0
+    }
+}
+
+/// Creates a copy of one custom resource of each kind, and then deletes the copies.
+pub(crate) fn default_exercise(manifests: &[Manifest]) -> Vec<ExerciseAction> {
+    let mut kinds = BTreeSet::new();
+    let firsts = manifests.iter().filter(|one| is_custom(&one.value) && kinds.insert(&one.object.kind));
+    let copies = firsts.take(EXERCISED_KINDS).map(|one| CopyObject {
+        of: as_requested(&one.object, manifests),
+        name: format!("{}-copy", one.object.name),
+    });
+    let created: Vec<_> =
+        copies.map(|copy| ExerciseAction { copy: Some(copy), ..Default::default() }).collect();
+    let deleted =
+        created.iter().rev().map(|one| ExerciseAction { delete: one.object(), ..Default::default() });
+    created.iter().cloned().chain(deleted).collect()
+}
+
+/// A custom resource with the plural and the scope of its CRD, if that is among the manifests.
+fn as_requested(object: &ObjectRef, manifests: &[Manifest]) -> ObjectRef {
+    let crds =
+        manifests.iter().filter(|one| one.is("CustomResourceDefinition")).map(|one| &one.value["spec"]);
+    let name = |crd: &Value, form: &str| format!("{}.{}", text(&crd["names"][form]), text(&crd["group"]));
+    let Some(crd) = crds.into_iter().find(|crd| name(crd, "kind") == object.kind) else {
+        return object.clone();
+    };
+    let namespace = object.namespace.clone().filter(|_| crd["scope"] == "Namespaced");
+    ObjectRef { namespace, kind: name(crd, "plural"), name: object.name.clone() }
+}

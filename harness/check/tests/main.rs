@@ -1,0 +1,200 @@
+//! A check against a scripted lab. Every suite that it writes must load.
+
+use std::{
+    collections::BTreeMap,
+    convert::Infallible,
+    task::{Context, Poll, Waker},
+    time::Duration,
+};
+
+use recoup_check::{Check, Knowledge, Lab, Limits, Ran};
+use recoup_model::{
+    plan::{Plan, from_suite::load, shard::Shard},
+    record::event::Record,
+    result::{AssertionResult, CheckResult, ExperimentResult, StreamResult, TrialOutcome, Verdict},
+    suite::{ApplicationFile, SetupStep},
+};
+use serde_json::{Value, json};
+
+const APPLICATION: &str = "
+apiVersion: recoup/v1
+kind: Application
+metadata: {name: shop}
+spec:
+  setup:
+    - apply:
+        namespace: shop
+        objects:
+          - apiVersion: apps/v1
+            kind: Deployment
+            metadata: {name: web}
+            spec: {replicas: 2, template: {metadata: {labels: {app: web}}}}
+          - {apiVersion: v1, kind: Service, metadata: {name: web}, spec: {selector: {app: web}, ports: [{port: 80}]}}
+          - {apiVersion: example.com/v1, kind: Widget, metadata: {name: a}}
+";
+
+/// `fails` says which assertion fails in the experiment with an id.
+struct Scripted {
+    fails: fn(&str) -> Option<&'static str>,
+    ran: Vec<Plan>,
+    files: BTreeMap<String, String>,
+    setup: Vec<SetupStep>,
+    is_fresh: bool,
+}
+
+/// A pod that watches Widgets, renews a Lease, and writes twice in the exercise.
+fn records() -> Vec<Record> {
+    let request = |second: u64, verb: &str, resource: &str, name: &str| {
+        let request = json!({"verb": verb, "resource": resource, "namespace": "shop", "name": name});
+        let (at, by) = (second * 1_000_000, json!({"name": "web-1", "namespace": "shop"}));
+        json!({"at": at, "event": "requested", "id": second, "by": by, "request": request, "sent": at, "status": 200, "applied": true})
+    };
+    let listed = |at: u64| json!({"at": at * 1_000_000, "event": "exercised", "step": 2, "began": 0, "changed": {}, "gone": []});
+    let all = [
+        request(1, "watch", "widgets", ""),
+        request(2, "update", "leases", "lock"),
+        request(12, "update", "leases", "lock"),
+        listed(20),
+        request(21, "create", "configmaps", ""),
+        listed(25),
+        request(26, "patch", "widgets", "a-copy"),
+        listed(30),
+    ];
+    all.iter().map(|one: &Value| Record::from_json(one.to_string().as_bytes()).expect("a record")).collect()
+}
+
+impl Lab for Scripted {
+    type Error = Infallible;
+
+    async fn run(&mut self, suite: &str) -> Result<Result<Ran, String>, Infallible> {
+        let plan = load("trial.yaml", suite).unwrap_or_else(|error| panic!("{error}\n{suite}")).remove(0);
+        assert!(std::mem::take(&mut self.is_fresh) || !plan.id.starts_with("repeat/"), "{}", plan.id);
+        let failed = (self.fails)(&plan.id).map(|name| AssertionResult {
+            name: name.to_owned(),
+            verdict: Verdict::Fail,
+            cause: None,
+            detail: "requests failed".to_owned(),
+            measure: None,
+        });
+        let streams =
+            vec![StreamResult { name: "web-80-0/worker".to_owned(), attempts: 9, ..StreamResult::default() }];
+        self.ran.push(plan);
+        let result =
+            ExperimentResult { assertions: Vec::from_iter(failed), streams, ..ExperimentResult::default() };
+        Ok(Ok(Ran { result, records: records() }))
+    }
+
+    fn reinstall(&mut self, _: &str) {
+        self.is_fresh = true;
+    }
+
+    fn setup(&self) -> Vec<SetupStep> {
+        self.setup.clone()
+    }
+
+    fn keep(&mut self, stem: &str, text: &str) -> Result<String, Infallible> {
+        self.files.insert(stem.to_owned(), text.to_owned());
+        Ok(stem.to_owned())
+    }
+
+    fn command(&self, path: &str) -> String {
+        format!("run {path}")
+    }
+
+    fn elapsed(&self) -> Duration {
+        Duration::from_secs(60) * self.ran.len() as u32
+    }
+
+    fn say(&self, _: &str) {}
+}
+
+fn check(
+    more: &str,
+    minutes: u64,
+    shard: Option<Shard>,
+    fails: fn(&str) -> Option<&'static str>,
+) -> (CheckResult, Scripted) {
+    let file = ApplicationFile::load("shop.yaml", &format!("{APPLICATION}{more}")).expect("an application");
+    let mut lab = Scripted {
+        fails,
+        ran: Vec::new(),
+        files: BTreeMap::new(),
+        setup: file.spec.setup.clone(),
+        is_fresh: false,
+    };
+    let limits = Limits { time: Duration::from_secs(minutes * 60), seed: 1, shard };
+    let mut check = Check::new(Knowledge::of(file).expect("it has pods"), limits);
+    let ended = std::pin::pin!(check.run(&mut lab)).poll(&mut Context::from_waker(Waker::noop()));
+    assert_eq!(ended, Poll::Ready(Ok(())));
+    (check.finish(lab.elapsed(), None), lab)
+}
+
+const OUTAGE: Option<&str> = Some("gap web-80");
+
+#[test]
+fn a_sound_application_passes_every_kind_of_trial_and_gets_a_file_that_loads() {
+    let (result, lab) = check("", 1000, None, |_| None);
+    assert_eq!((result.verdict(), result.measured()), (Verdict::Pass, result.trials.len()));
+    for id in [
+        "long-api-outage",
+        "watch-widgets-429",
+        "watch-widgets-silent",
+        "crash-create-configmaps-1",
+        "leader-cut-off",
+        "drain",
+    ] {
+        assert!(lab.ran.iter().any(|plan| plan.id == format!("check/{id}")), "{id}");
+    }
+    assert_eq!(result.trials.last().unwrap().group, "pairs of faults");
+    let derived = ApplicationFile::load("shop.yaml", &lab.files["shop"]).unwrap().spec;
+    assert_eq!(Vec::from_iter(derived.streams.keys()), ["web-80", "web-lease"]);
+    assert_eq!((derived.setup.len(), derived.exercise.unwrap().len()), (1, 2));
+    assert!(result.advice[0].contains("PodDisruptionBudget"), "{:?}", result.advice);
+}
+
+#[test]
+fn a_finding_is_the_smallest_fault_that_repeats_the_harm() {
+    let (result, lab) = check("", 1000, None, |id| OUTAGE.filter(|_| id.contains("api-outage")));
+    let [finding] = &result.findings[..] else { panic!("{:?}", result.findings) };
+    assert_eq!((result.verdict(), &*finding.name), (Verdict::Fail, "outage-after-api-outage"));
+    assert_eq!(finding.sentence, "After 8 s without API servers, the users of shop have an outage.");
+    let replay = load("replay.yaml", &lab.files[&finding.name]).unwrap().remove(0);
+    let repeated = lab.ran.iter().find(|plan| plan.id == finding.experiment).unwrap();
+    assert_eq!((&replay.steps, &replay.assertions), (&repeated.steps, &repeated.assertions));
+    assert_eq!((replay.setup.len(), replay.assertions.len()), (1, 1));
+}
+
+#[test]
+fn harm_that_does_not_come_again_is_no_finding() {
+    let (result, _) = check("", 30, None, |id| OUTAGE.filter(|_| id == "check/long-api-outage"));
+    assert_eq!((result.verdict(), result.with(TrialOutcome::NotRepeated).count()), (Verdict::Pass, 1));
+}
+
+#[test]
+fn an_accepted_finding_is_reported_and_fails_nothing() {
+    let accepted = "  accepted: [outage-after-api-outage]\n";
+    let (result, lab) = check(accepted, 30, None, |id| OUTAGE.filter(|_| id.contains("api-outage")));
+    assert!(result.verdict() == Verdict::Pass && result.findings[0].accepted);
+    assert!(lab.ran.iter().all(|plan| !plan.id.starts_with("repeat/")));
+}
+
+#[test]
+fn a_check_without_time_for_a_trial_is_no_pass() {
+    let (result, _) = check("", 2, None, |_| None);
+    assert_eq!(
+        (result.verdict(), result.with(TrialOutcome::NotTried).count()),
+        (Verdict::Inconclusive, result.trials.len())
+    );
+}
+
+#[test]
+fn shards_have_each_trial_once() {
+    let ids = |shard| check("", 2, shard, |_| None).0.trials.into_iter().map(|trial| trial.id);
+    let mut parts: Vec<String> =
+        Shard { number: 1, of: 3 }.all().flat_map(|shard| ids(Some(shard))).collect();
+    let mut whole: Vec<String> = ids(None).collect();
+    parts.sort();
+    whole.sort();
+    whole.dedup();
+    assert_eq!(parts, whole);
+}

@@ -1,0 +1,45 @@
+//! The options of `recoup check`.
+
+use std::path::PathBuf;
+
+use recoup_model::{plan::shard::Shard, time::Span};
+
+use super::options::{RunOptions, hidden};
+
+pub const HELP: &str = "\
+Examples:
+  recoup check deploy/ --load-image shop:dev
+  recoup check ./chart --namespace shop --values small.yaml --for 1h
+  recoup check shop.yaml
+
+The exit code is 0 without findings, 1 with findings, 3 if nothing could be measured, and otherwise as for `run`.";
+
+#[derive(Debug, clap::Args)]
+#[command(mut_args(hidden(["repeat", "retries", "fail_fast", "keep_failed", "app", "upgrade_to", "driver", "ingress_class"])))]
+pub struct Args {
+    /// The application: files or folders of manifests, a kustomization or a chart, in the order of their installation; or one
+    /// file of `kind: Application`. Naming a chart or a kustomization allows `helm` or `kubectl` to run.
+    #[arg(value_name = "PATH", required = true)]
+    pub paths: Vec<PathBuf>,
+    /// Copy this image from this machine's Docker into the nodes; may be repeated.
+    #[arg(long, value_name = "IMAGE")]
+    pub load_image: Vec<String>,
+    /// The namespace of a chart, and of manifests that name none [default: default].
+    #[arg(short, long, value_name = "NAME")]
+    pub namespace: Option<String>,
+    /// A file of values for the chart; may be repeated.
+    #[arg(long, value_name = "FILE")]
+    pub values: Vec<PathBuf>,
+    /// The time for the whole check. The likeliest faults come first, and a suspect is repeated even if that takes longer.
+    #[arg(long = "for", value_name = "DURATION", default_value = "20m")]
+    pub time: Span,
+    /// Split the trials into N parts, and run part K.
+    #[arg(long, value_name = "K/N")]
+    pub shard: Option<Shard>,
+    /// The folder for the derived Application file and for the suites of findings. No file is replaced [default: the run's
+    /// directory].
+    #[arg(long, value_name = "DIR")]
+    pub out: Option<PathBuf>,
+    #[command(flatten)]
+    pub options: RunOptions,
+}

@@ -1,0 +1,219 @@
+use std::collections::BTreeSet;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::{
+    Difference, Effect, Expectation, Fault, Injection, Listings, Site, apply::create, validate_manifest,
+};
+use crate::{
+    actions::{ApiAction, Change, Part},
+    cluster::{
+        digest::{Collection, Digest},
+        objects::{ObjectRef, is_name},
+    },
+    defaults::seconds,
+    figure,
+    time::Span,
+};
+
+/// `exercise:` creates, changes and deletes objects as the application's users do, and checks what follows from each
+/// action. It is no fault, and the next step waits for it. What it leaves is removed with the set-up.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Exercise {
+    /// The actions, one after the other. The first one whose expectation is not met is the last.
+    pub actions: Vec<ExerciseAction>,
+    /// The time that the application has for each action (default 1m). Up to two minutes in which its pods are not ready
+    /// do not count.
+    #[serde(default = "seconds::<60>")]
+    pub within: Span,
+    /// More kinds whose objects are recorded after each action, as in `[shop/configmaps]`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub records: Vec<Collection>,
+}
+
+/// An action of an exercise: one of `copy`, `create`, `patch` and `delete`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ExerciseAction {
+    /// Creates a copy of an object, without its status, annotations, owners and finalizers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy: Option<CopyObject>,
+    /// Creates the object of a manifest, which names its namespace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub create: Option<Value>,
+    /// Changes an object that an earlier action has created.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub patch: Option<PatchObject>,
+    /// Deletes an object that an earlier action has created. It must then go away.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub delete: Option<ObjectRef>,
+    /// What must follow. Without it, the action is over when no object has changed for 5 s.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expect: Option<Expectation>,
+}
+
+/// The settings of an exercise's `copy`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct CopyObject {
+    /// The original.
+    pub of: ObjectRef,
+    /// The name of the copy.
+    pub name: String,
+}
+
+/// The settings of an exercise's `patch`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct PatchObject {
+    /// The object.
+    pub object: ObjectRef,
+    /// A JSON merge patch, as in `{spec: {size: 2}}`.
+    pub with: Value,
+}
+
+impl ExerciseAction {
+    /// The object that it creates.
+    fn created(&self) -> Option<ObjectRef> {
+        let copied = self.copy.as_ref().map(|copy| ObjectRef { name: copy.name.clone(), ..copy.of.clone() });
+        let of =
+            |manifest: &Value| ObjectRef::of_manifest(manifest, manifest["metadata"]["namespace"].as_str());
+        copied.or(self.create.as_ref().map(of))
+    }
+
+    /// The object that it acts on; none only if it is invalid.
+    pub fn object(&self) -> Option<ObjectRef> {
+        self.created().or_else(|| Some(self.patch.as_ref()?.object.clone())).or_else(|| self.delete.clone())
+    }
+
+    /// As in `the deletion of shop/widget/b`.
+    pub fn title(&self) -> String {
+        let noun = match (&self.patch, &self.delete) {
+            (Some(_), _) => "change",
+            (_, Some(_)) => "deletion",
+            _ => "creation",
+        };
+        format!("the {noun} of {}", self.object().map(String::from).unwrap_or_default())
+    }
+
+    /// Everything that is not as it should be after this action.
+    pub fn differences(&self, listings: Listings<'_>) -> Vec<Difference> {
+        let stays = self.delete.as_ref().and_then(|object| {
+            let finalizers = listings.now.get(object)?.fields.get(Digest::FINALIZERS).and_then(Value::as_str);
+            Some(Difference::NotDeleted { object: object.clone(), finalizers: finalizers?.to_owned() })
+        });
+        stays.into_iter().chain(self.expect.iter().flat_map(|expect| expect.differences(listings))).collect()
+    }
+
+    /// Validates actions in the field `at`. `refuse` takes a condition, the field and a message.
+    pub(crate) fn check_all(all: &[ExerciseAction], at: &str, refuse: &mut dyn FnMut(bool, &str, &str)) {
+        let mut own: Vec<ObjectRef> = Vec::new();
+        for (n, action) in all.iter().enumerate() {
+            let mut refuse = |condition, field: &str, message: &str| {
+                refuse(condition, &format!("{at}[{n}]{field}"), message)
+            };
+            let ExerciseAction { copy, create, patch, delete, .. } = action;
+            let given = [copy.is_some(), create.is_some(), patch.is_some(), delete.is_some()];
+            if given.iter().filter(|is| **is).count() != 1 {
+                refuse(true, "", "needs exactly one of `copy`, `create`, `patch` and `delete`");
+                continue;
+            }
+            let invalid = create.as_ref().and_then(|manifest| validate_manifest(manifest).err());
+            refuse(invalid.is_some(), ".create", &invalid.unwrap_or_default());
+            let is_unfit = |copy: &CopyObject| !is_name(&copy.name) || copy.name == copy.of.name;
+            refuse(copy.as_ref().is_some_and(is_unfit), ".copy.name", "must be a new name, as in a-copy");
+            refuse(
+                patch.as_ref().is_some_and(|one| !one.with.is_object()),
+                ".patch.with",
+                "must be a mapping",
+            );
+            own.extend(action.created());
+            let Some(object) = action.object() else { continue };
+            let same =
+                own.iter().find(|one| (&one.namespace, &one.name) == (&object.namespace, &object.name));
+            let message = match same {
+                Some(same) => format!("write {same}, as the action that creates it does"),
+                None => format!("no earlier action creates {object}, and an exercise changes nothing else"),
+            };
+            refuse(
+                !own.contains(&object),
+                if patch.is_some() { ".patch.object" } else { ".delete" },
+                &message,
+            );
+            own.retain(|one| Some(one) != delete.as_ref());
+        }
+    }
+}
+
+impl Exercise {
+    /// The collections that are listed.
+    pub fn collections(&self) -> BTreeSet<Collection> {
+        let own = self.actions.iter().filter_map(|action| Some(Collection::of(&action.object()?)));
+        let expected = self.actions.iter().flat_map(|one| &one.expect).flat_map(Expectation::collections);
+        own.chain(expected).chain(self.records.iter().cloned()).collect()
+    }
+}
+
+impl Fault for Exercise {
+    fn set_up(&self) -> Span {
+        self.within
+    }
+
+    fn effects(&self) -> Vec<Effect> {
+        Vec::new()
+    }
+
+    fn needs_real(&self) -> Option<&'static str> {
+        Some(super::OBJECTS)
+    }
+
+    fn describe(&self, _nodes: &str) -> String {
+        let first = self.actions.first().map(ExerciseAction::title).unwrap_or_default();
+        format!("an exercise of {}, beginning with {first}", figure::count(self.actions.len(), "action"))
+    }
+
+    fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
+        refuse(self.actions.is_empty(), ".actions", "at least one action is needed");
+        refuse(self.within.0.is_zero(), ".within", "must be longer than 0 s");
+        ExerciseAction::check_all(&self.actions, ".actions", refuse);
+    }
+}
+
+/// The creation of an exercise's object. As a part of the set-up, it is undone after the last check.
+pub struct Creation<'a> {
+    /// The new object.
+    pub object: ObjectRef,
+    /// Its `copy` or `create`.
+    pub action: &'a ExerciseAction,
+    /// For how long the API or a webhook may fail.
+    pub within: Span,
+}
+
+impl Fault for Creation<'_> {
+    fn effects(&self) -> Vec<Effect> {
+        Vec::new()
+    }
+
+    fn describe(&self, _nodes: &str) -> String {
+        self.action.title()
+    }
+
+    fn reads(&self, _site: &Site<'_>) -> Vec<ApiAction> {
+        let get = |copy: &CopyObject| ApiAction::Get { object: copy.of.clone(), part: Part::Whole };
+        self.action.copy.iter().map(get).collect()
+    }
+
+    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
+        let mut manifest = self.action.create.clone().unwrap_or_default();
+        if let Some(CopyObject { of, name }) = &self.action.copy {
+            let original = site.answer()?.found.now.as_ref().ok_or_else(|| format!("there is no {of}"))?;
+            manifest = Change::declared(original);
+            manifest["metadata"] = json!({ "name": name, "labels": original["metadata"]["labels"] });
+        }
+        let (action, undo) = create(site, &self.object, &manifest, self.within);
+        Ok(Injection { actions: vec![action], undo: vec![undo], ..Injection::default() })
+    }
+}

@@ -1,0 +1,141 @@
+//! What must follow from an action of an exercise.
+
+use std::{collections::BTreeMap, fmt};
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::{
+    cluster::{
+        digest::{Collection, Digest, Fields, Listing},
+        objects::ObjectRef,
+    },
+    streams::as_text,
+};
+
+/// What must follow from an action of an exercise. `recoup check` learns it from runs without faults.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Expectation {
+    /// The number of objects that did not exist when the exercise began, as in `{shop/configmaps: 1}`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(with = "BTreeMap<String, usize>")]
+    pub created: BTreeMap<Collection, usize>,
+    /// The values of fields, as in `{shop/widget/b: {.status.size: 1}}`. An entry of a list is written with its name or
+    /// type, as in `.status.conditions[Ready].status`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(with = "BTreeMap<String, Fields>")]
+    pub fields: BTreeMap<ObjectRef, Fields>,
+    /// Objects that must not be deleted and created again.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub same_uid: Vec<ObjectRef>,
+}
+
+/// A difference between what was expected and what there is.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the variants explain their fields")]
+pub enum Difference {
+    /// The object that the action has deleted is still there.
+    NotDeleted { object: ObjectRef, finalizers: String },
+    /// The names of the new objects, of which there should be another number.
+    Count { of: Collection, found: Vec<String>, wanted: usize },
+    /// An object does not exist.
+    Missing { object: ObjectRef },
+    /// A field has another value.
+    Field { object: ObjectRef, path: String, found: Value, wanted: Value },
+    /// An object has another uid than before the action.
+    CreatedAgain { object: ObjectRef },
+}
+
+/// The listings that an action is judged by.
+#[derive(Clone, Copy)]
+pub struct Listings<'a> {
+    /// When the exercise began.
+    pub first: &'a Listing,
+    /// When the action began.
+    pub before: &'a Listing,
+    /// After the action.
+    pub now: &'a Listing,
+}
+
+impl<'a> Listings<'a> {
+    /// The objects that did not exist when the exercise began.
+    pub fn created(self) -> impl Iterator<Item = (&'a ObjectRef, &'a Digest)> {
+        self.now.iter().filter(move |(object, _)| !self.first.contains_key(object))
+    }
+
+    /// True while new objects are being deleted, or wait for the garbage collector.
+    pub fn is_cleaning_up(self) -> bool {
+        let has = |listing: &Listing, uid: &String| listing.values().any(|one| one.uid == *uid);
+        let has_gone = |owner: &String| has(self.before, owner) && !has(self.now, owner);
+        self.created().any(|(_, one)| one.is_deleted || one.owners.iter().any(has_gone))
+    }
+}
+
+impl Expectation {
+    /// The collections that it is about.
+    pub fn collections(&self) -> impl Iterator<Item = Collection> {
+        self.fields.keys().chain(&self.same_uid).map(Collection::of).chain(self.created.keys().cloned())
+    }
+
+    /// Everything that is not as expected.
+    pub fn differences(&self, listings: Listings<'_>) -> Vec<Difference> {
+        let (Listings { before, now, .. }, mut all) = (listings, Vec::new());
+        for (of, wanted) in &self.created {
+            let new = listings.created().filter(|(object, _)| Collection::of(object) == *of);
+            let found: Vec<String> = new.map(|(object, _)| object.name.clone()).collect();
+            if found.len() != *wanted {
+                all.push(Difference::Count { of: of.clone(), found, wanted: *wanted });
+            }
+        }
+        for (object, fields) in &self.fields {
+            let Some(digest) = now.get(object) else {
+                all.push(Difference::Missing { object: object.clone() });
+                continue;
+            };
+            for (path, wanted) in fields {
+                let found = digest.fields.get(path);
+                if as_text(found) != as_text(Some(wanted)) {
+                    let (object, path, wanted) = (object.clone(), path.clone(), wanted.clone());
+                    all.push(Difference::Field { object, path, found: found.cloned().into(), wanted });
+                }
+            }
+        }
+        for object in &self.same_uid {
+            match (before.get(object), now.get(object)) {
+                (Some(old), Some(new)) if old.uid != new.uid => {
+                    all.push(Difference::CreatedAgain { object: object.clone() });
+                }
+                (Some(_), None) if !self.fields.contains_key(object) => {
+                    all.push(Difference::Missing { object: object.clone() });
+                }
+                _ => {}
+            }
+        }
+        all
+    }
+}
+
+impl fmt::Display for Difference {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let shown = |value: &Value| if value.is_null() { "missing".to_owned() } else { value.to_string() };
+        match self {
+            Difference::NotDeleted { object, finalizers } => {
+                write!(f, "{object} is still there, with the finalizers {finalizers}")
+            }
+            Difference::Count { of, found, wanted } if found.is_empty() => {
+                write!(f, "{of} has no new object, and should have {wanted}")
+            }
+            Difference::Count { of, found, wanted } => {
+                let number = crate::figure::count(found.len(), "new object");
+                write!(f, "{of} has {number} ({}), and should have {wanted}", found.join(", "))
+            }
+            Difference::Missing { object } => write!(f, "{object} is missing"),
+            Difference::Field { object, path, found, wanted } => {
+                write!(f, "{path} of {object} is {}, and should be {}", shown(found), shown(wanted))
+            }
+            Difference::CreatedAgain { object } => write!(f, "{object} was deleted and created again"),
+        }
+    }
+}

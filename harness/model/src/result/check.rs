@@ -1,0 +1,126 @@
+//! The result of `recoup check`.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::Verdict;
+use crate::time::Span;
+
+/// What `recoup check` has found out about an application. Its trials are the run's experiments.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct CheckResult {
+    /// The application's name.
+    pub application: String,
+    /// The path of the Application file with what was derived; empty if none was written.
+    pub file: String,
+    /// What was measured and what was learned, in sentences.
+    pub learned: Vec<String>,
+    /// The duration of the check.
+    pub took: Span,
+    /// Why it could not begin or go on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
+    /// The harm that it has found, by cause.
+    pub findings: Vec<Finding>,
+    /// What follows plainly from the manifests. It fails nothing.
+    pub advice: Vec<String>,
+    /// Every fault that it has tried or would have tried.
+    pub trials: Vec<CheckTrial>,
+}
+
+/// Harm that a fault has done twice, the second time on a fresh installation.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Finding {
+    /// The name of the harm and its cause, as an Application file lists it under `accepted`.
+    pub name: String,
+    /// The fault and the harm.
+    pub sentence: String,
+    /// What was measured.
+    pub evidence: String,
+    /// Similar faults that have done the same harm, each once.
+    pub also: Vec<String>,
+    /// The id of the experiment that shows it.
+    pub experiment: String,
+    /// The command that runs its suite file; empty for an accepted one.
+    pub replay: String,
+    /// The Application file accepts it, so it was not repeated, and fails nothing.
+    pub accepted: bool,
+}
+
+/// A fault that a check has planned.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct CheckTrial {
+    /// The id of its experiment.
+    pub id: String,
+    /// The group of faults that it belongs to, as in `errors on watches`.
+    pub group: String,
+    /// The fault.
+    pub fault: String,
+    /// What came of it.
+    pub outcome: TrialOutcome,
+    /// The harm, or why there is no result.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub detail: String,
+}
+
+/// What came of a trial.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum TrialOutcome {
+    /// It did no harm.
+    Harmless,
+    /// It belongs to a finding.
+    Harmful,
+    /// It did harm once, and not on a fresh installation.
+    NotRepeated,
+    /// It did harm once, and its repetition gave no result.
+    Undecided,
+    /// It gave no result.
+    Unmeasured,
+    /// There was no time for it, or the cluster does not allow it.
+    NotTried,
+}
+
+impl CheckResult {
+    /// The trials with this outcome.
+    pub fn with(&self, outcome: TrialOutcome) -> impl Iterator<Item = &CheckTrial> {
+        self.trials.iter().filter(move |trial| trial.outcome == outcome)
+    }
+
+    /// The number of trials that have a result.
+    pub fn measured(&self) -> usize {
+        use TrialOutcome::{Harmful, Harmless, NotRepeated};
+        self.trials.iter().filter(|trial| matches!(trial.outcome, Harmless | Harmful | NotRepeated)).count()
+    }
+
+    /// Fail with a finding that is not accepted. Inconclusive if nothing was measured, or a suspect is open.
+    pub fn verdict(&self) -> Verdict {
+        if self.findings.iter().any(|finding| !finding.accepted) {
+            Verdict::Fail
+        } else if self.measured() == 0
+            || self.problem.is_some()
+            || self.with(TrialOutcome::Undecided).count() > 0
+        {
+            Verdict::Inconclusive
+        } else {
+            Verdict::Pass
+        }
+    }
+
+    /// Adds the result of another shard.
+    pub(crate) fn merge(&mut self, other: CheckResult) {
+        (self.took, self.problem) = (self.took.max(other.took), self.problem.take().or(other.problem));
+        for finding in other.findings {
+            match self.findings.iter_mut().find(|known| known.name == finding.name) {
+                Some(known) => known.also.extend(finding.also),
+                None => self.findings.push(finding),
+            }
+        }
+        let new: Vec<String> = other.advice.into_iter().filter(|one| !self.advice.contains(one)).collect();
+        self.advice.extend(new);
+        self.trials.extend(other.trials);
+    }
+}

@@ -1,0 +1,60 @@
+//! The step `exercise`: what it refuses, and which differences it finds.
+
+use recoup_model::{
+    cluster::digest::{Digest, Listing},
+    faults::{ExerciseAction, Listings},
+    plan::from_suite::load,
+    suite::yaml::parse,
+};
+use serde_json::{Value, json};
+
+fn listing(objects: &[(&str, Value)]) -> Listing {
+    objects.iter().map(|(name, object)| (name.parse().expect("a name"), Digest::of(object))).collect()
+}
+
+fn differences(action: &str, before: &Listing, now: &Listing) -> Vec<String> {
+    let action: ExerciseAction = parse("action", action).expect("an action");
+    let first = listing(&[("a/configmaps/old", json!({}))]);
+    action.differences(Listings { first: &first, before, now }).iter().map(ToString::to_string).collect()
+}
+
+#[test]
+fn objects_that_are_twice_stale_or_created_again_are_differences() {
+    let action = "{patch: {object: a/widget/b, with: {}}, expect: {created: {a/configmaps: 1}, \
+                  fields: {a/widget/b: {.status.size: 2}}, sameUid: [a/configmaps/b]}}";
+    let state = |size: u32, uid: &str, second: &str| {
+        let (widget, map) = (json!({"status": {"size": size}}), json!({"metadata": {"uid": uid}}));
+        listing(&[("a/widget/b", widget), ("a/configmaps/b", map), (second, json!({}))])
+    };
+    let before = state(1, "x", "a/configmaps/old");
+    assert_eq!(differences(action, &before, &state(2, "x", "a/configmaps/old")), [""; 0]);
+    let expected = [
+        "a/configmaps has 2 new objects (b, c), and should have 1",
+        ".status.size of a/widget/b is 1, and should be 2",
+        "a/configmaps/b was deleted and created again",
+    ];
+    assert_eq!(differences(action, &before, &state(1, "y", "a/configmaps/c")), expected);
+}
+
+#[test]
+fn a_deleted_object_must_go_away() {
+    let stuck = listing(&[("a/widget/b", json!({"metadata": {"finalizers": ["example.com/clean"]}}))]);
+    let found = differences("delete: a/widget/b", &stuck, &stuck);
+    assert_eq!(found, ["a/widget/b is still there, with the finalizers example.com/clean"]);
+    assert_eq!(differences("delete: a/widget/b", &stuck, &Listing::new()), [""; 0]);
+}
+
+#[test]
+fn an_exercise_deletes_only_what_it_has_created() {
+    let suite = |deleted: &str| {
+        let actions = format!("[{{copy: {{of: a/widget/a, name: b}}}}, {{delete: a/widget/{deleted}}}]");
+        let variants = format!("[{{name: default, steps: [{{exercise: {{actions: {actions}}}}}]}}]");
+        let spec = format!("{{hypothesis: h, profile: single, variants: {variants}}}");
+        load(
+            "a.yaml",
+            &format!("apiVersion: recoup/v1\nkind: Experiment\nmetadata: {{name: a/b}}\nspec: {spec}\n"),
+        )
+    };
+    assert!(suite("b").is_ok());
+    assert!(suite("a").unwrap_err().to_string().contains("no earlier action creates a/widget/a"));
+}

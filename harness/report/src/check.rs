@@ -1,0 +1,172 @@
+//! The result of `recoup check`, for the terminal, for Markdown and for JUnit.
+
+use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
+use recoup_model::{
+    figure::count,
+    result::{CheckResult, Finding, RunResult, TrialOutcome, Verdict},
+    trials::repetition::group,
+};
+
+use crate::{
+    figures::{self, INCOMPLETE, sentence},
+    summary::escape,
+    terminal::{clean, wrap_at},
+};
+
+const WIDTH: usize = 120;
+const INDENT: &str = "          ";
+/// So many trials without a result, and so many similar faults, are named.
+const NAMED: usize = 2;
+
+/// As in `2 findings in 14 trials`.
+pub(crate) fn counts(check: &CheckResult) -> String {
+    let accepted = check.findings.iter().filter(|finding| finding.accepted).count();
+    let findings = match check.findings.len() - accepted {
+        0 => "no finding".to_owned(),
+        number => count(number, "finding"),
+    };
+    let accepted = if accepted > 0 { format!(" and {accepted} accepted") } else { String::new() };
+    let minutes = check.took.0.as_secs().div_ceil(60);
+    format!(
+        "{} has {findings}{accepted}, after {} in {minutes} min",
+        check.application,
+        count(check.measured(), "trial")
+    )
+}
+
+/// The similar faults of a finding, as a sentence.
+pub(crate) fn also(finding: &Finding) -> Option<String> {
+    let mut named: Vec<String> = finding.also.iter().take(NAMED).cloned().collect();
+    named.extend((finding.also.len() > NAMED).then(|| count(finding.also.len() - NAMED, "more fault")));
+    (!named.is_empty()).then(|| format!("The same was seen once after {}.", named.join(", and after ")))
+}
+
+/// The trials with an outcome by their groups, as in `drains, errors on watches (3)`.
+fn by_group(check: &CheckResult, outcome: TrialOutcome, detail: &str) -> Option<String> {
+    let trials =
+        check.with(outcome).filter(|trial| outcome != TrialOutcome::NotTried || trial.detail == detail);
+    let word = |(name, all): (&String, Vec<()>)| {
+        if all.len() == 1 { name.clone() } else { format!("{name} ({})", all.len()) }
+    };
+    let groups: Vec<String> = group(trials.map(|trial| (&trial.group, ()))).into_iter().map(word).collect();
+    (!groups.is_empty()).then(|| groups.join(", "))
+}
+
+/// Everything beside the findings, as labels with sentences.
+pub(crate) fn notes(check: &CheckResult) -> Vec<(&'static str, String)> {
+    let mut all = Vec::from_iter(check.problem.iter().map(|problem| ("Stopped", sentence(problem))));
+    all.extend(check.advice.iter().map(|advice| ("Advice", format!("{advice}."))));
+    all.extend(by_group(check, TrialOutcome::Harmless, "").map(|groups| ("Harmless", sentence(&groups))));
+    for (label, outcome) in [
+        ("Undecided", TrialOutcome::Undecided),
+        ("Dropped", TrialOutcome::NotRepeated),
+        ("No result", TrialOutcome::Unmeasured),
+    ] {
+        let lines = check
+            .with(outcome)
+            .map(|trial| (label, sentence(&format!("after {}: {}", trial.fault, trial.detail))));
+        let lines: Vec<_> = lines.collect();
+        let more = (lines.len() > NAMED)
+            .then(|| (label, format!("{} more, which report.html names.", lines.len() - NAMED)));
+        all.extend(lines.into_iter().take(NAMED).chain(more));
+    }
+    for (why, _) in group(check.with(TrialOutcome::NotTried).map(|trial| (trial.detail.as_str(), ()))) {
+        let groups = by_group(check, TrialOutcome::NotTried, why).unwrap_or_default();
+        let why =
+            if why.is_empty() { "for lack of time (--for)".to_owned() } else { format!("because {why}") };
+        all.push(("Not tried", sentence(&format!("{why}: {groups}"))));
+    }
+    all.extend((!check.learned.is_empty()).then(|| ("Learned", format!("{}.", check.learned.join("; ")))));
+    all
+}
+
+fn label(finding: &Finding) -> &'static str {
+    if finding.accepted { "Accepted" } else { "FINDING" }
+}
+
+/// The text for stdout.
+pub(crate) fn terminal(run: &RunResult, check: &CheckResult) -> String {
+    let labelled =
+        |label: &str, text: &str| format!("{label:<10}{}", &wrap_at(text, INDENT, WIDTH)[INDENT.len()..]);
+    let mut out = String::new();
+    for finding in &check.findings {
+        out += &labelled(label(finding), &finding.name);
+        let texts = [finding.sentence.clone(), format!("Evidence: {}.", finding.evidence)]
+            .into_iter()
+            .chain(also(finding));
+        out.extend(texts.map(|text| wrap_at(&text, INDENT, WIDTH)));
+        out.extend((!finding.replay.is_empty()).then(|| format!("{INDENT}{}\n", clean(&finding.replay))));
+        out.push('\n');
+    }
+    out.extend(notes(check).iter().map(|(label, text)| labelled(label, text)));
+    out.extend(
+        (!check.file.is_empty())
+            .then(|| format!("{INDENT}To change that, edit and check {}\n", clean(&check.file))),
+    );
+    out.extend(run.incomplete.then(|| format!("{INCOMPLETE}\n")));
+    format!("{out}\n{}: {}\n", run.verdict(), clean(&counts(check)))
+}
+
+/// The body of `summary.md`.
+pub(crate) fn markdown(run: &RunResult, check: &CheckResult) -> String {
+    let verdict = run.verdict();
+    let incomplete = if run.incomplete { format!(" **{INCOMPLETE}**") } else { String::new() };
+    let mut out = format!(
+        "## recoup check: {} {verdict}\n\n{}.{incomplete}\n\n",
+        figures::sign(verdict),
+        escape(&counts(check))
+    );
+    for finding in &check.findings {
+        let accepted = if finding.accepted { " (accepted)" } else { "" };
+        out += &format!("### {}{accepted}\n\n{}\n\n", escape(&finding.name), escape(&finding.sentence));
+        let replay = (!finding.replay.is_empty()).then(|| format!("Replay: {}", finding.replay));
+        let lines =
+            [format!("Evidence: {}.", finding.evidence)].into_iter().chain(also(finding)).chain(replay);
+        out.extend(lines.map(|line| format!("- {}\n", escape(&line))));
+        out.push('\n');
+    }
+    out.extend(notes(check).iter().map(|(label, text)| format!("**{label}:** {}\n\n", escape(text))));
+    out
+}
+
+/// A case for each finding and for each other trial. Only what decides the verdict is a failure or an error.
+pub(crate) fn junit(run: &RunResult, check: &CheckResult) -> TestSuite {
+    let mut suite = TestSuite::new(format!("check {}", check.application));
+    let mut add = |name: &str, mut status: TestCaseStatus, message: &str| {
+        status.set_message(message);
+        let mut case = TestCase::new(name, status);
+        case.set_classname(check.application.as_str());
+        suite.add_test_case(case);
+    };
+    let error = || TestCaseStatus::non_success(NonSuccessKind::Error);
+    for finding in &check.findings {
+        let mut status = if finding.accepted {
+            TestCaseStatus::skipped()
+        } else {
+            TestCaseStatus::non_success(NonSuccessKind::Failure)
+        };
+        status.set_description(format!("{}\n{}", finding.evidence, finding.replay));
+        add(&finding.name, status, &finding.sentence);
+    }
+    for trial in &check.trials {
+        match trial.outcome {
+            TrialOutcome::Harmful => {}
+            TrialOutcome::Harmless | TrialOutcome::NotRepeated => {
+                add(&trial.id, TestCaseStatus::success(), "")
+            }
+            TrialOutcome::Undecided => add(&trial.id, error(), &trial.detail),
+            TrialOutcome::Unmeasured | TrialOutcome::NotTried => {
+                add(
+                    &trial.id,
+                    TestCaseStatus::skipped(),
+                    if trial.detail.is_empty() { "no time" } else { &trial.detail },
+                );
+            }
+        }
+    }
+    if run.verdict() == Verdict::Inconclusive {
+        add("check", error(), check.problem.as_deref().unwrap_or("not everything was measured"));
+    }
+    suite.set_time(check.took.0);
+    suite
+}

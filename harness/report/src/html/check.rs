@@ -1,0 +1,66 @@
+//! The first screen of a check's report: its findings, and a table of its trials.
+
+use maud::{Markup, html};
+use recoup_model::result::{CheckResult, RunResult, TrialOutcome, Verdict};
+
+use super::tables::{chip, table};
+use crate::{
+    check::{also, counts, notes},
+    figures::{INCOMPLETE, sentence},
+};
+
+pub(super) fn head(run: &RunResult, check: &CheckResult) -> Markup {
+    let link = |id: &str, text: &str| match run.experiments.iter().position(|one| one.id == id) {
+        Some(place) => html! { a href=(format!("#e{}", place + 1)) { (text) } },
+        None => html! { (text) },
+    };
+    let rows = |is_tried: bool| {
+        html! {
+            @for trial in check.trials.iter().filter(|one| (one.outcome != TrialOutcome::NotTried) == is_tried) {
+                tr {
+                    td.short { (word(trial.outcome)) }
+                    td { (link(&trial.id, &sentence(&trial.fault))) }
+                    td.quiet { (trial.detail) }
+                }
+            }
+        }
+    };
+    let untried = check.with(TrialOutcome::NotTried).count();
+    html! {
+        header {
+            h1 { (chip(run.verdict())) " " (counts(check)) "." }
+            @if run.incomplete { p.warning { (INCOMPLETE) } }
+        }
+        @for finding in &check.findings {
+            section class=(if finding.accepted { "skipped" } else { "fail" }) {
+                h2 { (finding.name) @if finding.accepted { " " span.quiet { "(accepted)" } } }
+                p.counts { (finding.sentence) }
+                p { (link(&finding.experiment, "Evidence")) ": " (finding.evidence) ". " (also(finding).unwrap_or_default()) }
+                @if !finding.replay.is_empty() { p { code { (finding.replay) } } }
+            }
+        }
+        @for (label, text) in notes(check) { p { b { (label) ": " } (text) } }
+        @if untried < check.trials.len() {
+            h2 { "Trials" }
+            (table("matrix", &["outcome", "fault", "details"], &rows(true)))
+        }
+        @if untried > 0 {
+            details { summary { "Not tried (" (untried) ")" } (table("matrix", &["outcome", "fault", "details"], &rows(false))) }
+        }
+        p.quiet {
+            "The experiments below have verdicts of their own. One that is " (chip(Verdict::Fail))
+            " is a finding only if it shows harm to the application, and again on a fresh installation."
+        }
+    }
+}
+
+fn word(outcome: TrialOutcome) -> &'static str {
+    match outcome {
+        TrialOutcome::Harmless => "harmless",
+        TrialOutcome::Harmful => "harmful",
+        TrialOutcome::NotRepeated => "dropped",
+        TrialOutcome::Undecided => "undecided",
+        TrialOutcome::Unmeasured => "no result",
+        TrialOutcome::NotTried => "not tried",
+    }
+}
