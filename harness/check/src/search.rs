@@ -79,7 +79,10 @@ impl Check {
         loop {
             let left = last_start.saturating_sub(lab.elapsed());
             let fitting = self.waiting.iter().position(|one| one.estimate(&self.known) <= left.as_secs());
-            let Some(index) = fitting else { return Ok(()) };
+            let Some(index) = fitting else {
+                self.leave_out("");
+                return Ok(());
+            };
             let (trial, done) = (self.waiting[index].clone(), self.result.trials.len());
             let (all, left) = (
                 done + self.waiting.len(),
@@ -94,13 +97,18 @@ impl Check {
 
     /// The result, with the trials that were not reached. `problem` is the error that has ended the check, if any.
     pub fn finish(mut self, took: Duration, problem: Option<String>) -> CheckResult {
-        for trial in std::mem::take(&mut self.waiting) {
-            self.note(&trial, TrialOutcome::NotTried, String::new());
-        }
+        self.leave_out("the check ended early");
         CheckResult {
             took: Span::seconds(took.as_secs()),
             problem: self.result.problem.clone().or(problem),
             ..self.result
+        }
+    }
+
+    /// Gives up the trials that wait. `why` is empty if there is no time for them.
+    fn leave_out(&mut self, why: &str) {
+        for trial in std::mem::take(&mut self.waiting) {
+            self.note(&trial, TrialOutcome::NotTried, why.to_owned());
         }
     }
 
