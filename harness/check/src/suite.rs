@@ -83,7 +83,7 @@ impl Knowledge {
     pub(crate) fn application_text(&self, setup: &[SetupStep]) -> String {
         let (spec, name) = (&self.file.spec, &self.file.metadata.name);
         let mut text = format!(
-            "# Edit this file, and give it to `recoup check` or to `recoup run --app`.\n{}",
+            "# Edit this file and check it, or put it under other experiments with --app.\n{}",
             header("Application", name)
         );
         text += &setup_and_streams(setup, &self.streams);

@@ -112,7 +112,7 @@ pub(crate) fn markdown(run: &RunResult, check: &CheckResult) -> String {
     let verdict = run.verdict();
     let incomplete = if run.incomplete { format!(" **{INCOMPLETE}**") } else { String::new() };
     let mut out = format!(
-        "## recoup check: {} {verdict}\n\n{}.{incomplete}\n\n",
+        "## recoup: {} {verdict}\n\n{}.{incomplete}\n\n",
         figures::sign(verdict),
         escape(&counts(check))
     );

@@ -106,6 +106,9 @@ fn every_line_of_an_input_counts() {
     assert_eq!(part, "run|--cluster|kind|--runs|recoup-runs|--baseline|ci/baseline.yaml|--shard|2/6|");
     let app = step(&[("APP", "my ci/shop.yaml\n"), ("ADD_NODES", "true")], 0, &["pass"]).1;
     assert_eq!(app, "run|--cluster|kind|--runs|recoup-runs|--add-nodes|--app|my ci/shop.yaml|");
+    let check = step(&[("CHECK", "deploy/\n--for 5m")], 0, &["pass"]).1;
+    assert_eq!(check, "check|--cluster|kind|--runs|recoup-runs|deploy/|--for|5m|");
+    assert_eq!(step(&[("CHECK", "deploy/"), ("SUITES", "etcd")], 0, &["pass"]), (Some(2), String::new()));
     for several in [("ADD_NODES", "yes"), ("KUBERNETES", "1.35\n1.36\n"), ("FAIL_ON", "fail\ninconclusive")] {
         assert_eq!(step(&[several], 0, &["pass"]), (Some(2), String::new()), "{several:?}");
     }

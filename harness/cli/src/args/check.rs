@@ -6,14 +6,6 @@ use recoup_model::{plan::shard::Shard, time::Span};
 
 use super::options::{RunOptions, hidden};
 
-pub const HELP: &str = "\
-Examples:
-  recoup check deploy/ --load-image shop:dev
-  recoup check ./chart --namespace shop --values small.yaml --for 1h
-  recoup check shop.yaml
-
-The exit code is 0 without findings, 1 with findings, 3 if nothing could be measured, and otherwise as for `run`.";
-
 #[derive(Debug, clap::Args)]
 #[command(mut_args(hidden(["repeat", "retries", "fail_fast", "keep_failed", "app", "upgrade_to", "driver", "ingress_class"])))]
 pub struct Args {

@@ -56,7 +56,7 @@ pub enum Command {
     ///
     /// Installs the application on a kind cluster, learns which requests it sends, and tries the faults that are likeliest
     /// to harm it. Each finding is repeated on a fresh installation, and comes with a suite file that `recoup run` fails.
-    #[command(after_help = check::HELP)]
+    #[command(after_help = include_str!("check-help.txt"))]
     Check(Box<check::Args>),
     /// Measure how an existing cluster answers, without breaking anything. Needs only a kubeconfig.
     #[command(after_help = OBSERVE_HELP)]

@@ -29,7 +29,7 @@ impl Lab for RunningLab {
 
     async fn run(&mut self, suite: &str) -> Result<Result<Ran, String>> {
         tracing::debug!(suite);
-        let (options, plans) = (self.options.clone(), from_suite::load("a trial of recoup check", suite)?);
+        let (options, plans) = (self.options.clone(), from_suite::load("the suite of a trial", suite)?);
         let plans = tokio::task::spawn_blocking(move || options.prepare(plans)).await??;
         let result = self.run.experiment(plans.first().context("a trial has no variant")?, None).await?;
         Ok(result.map(|result| Ran { result, records: self.run.recorder().experiment() }))
