@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use recoup_model::{
-    analysis::exercise::Exercises,
     faults::Difference,
     result::{AssertionResult, Cause, ExperimentResult, Kind, Measure, Verdict},
     time::Span,
@@ -162,8 +161,7 @@ fn harm(
             Some(Harm::LostWatch { of })
         }
         Kind::Exercise => {
-            let mut listed = Exercises::default();
-            ran.records.iter().for_each(|record| listed.push(record));
+            let listed = ran.exercises();
             let step = *listed.0.keys().next()?;
             let (action, _, differences) = listed.unmet(step, &trial.exercise(known, only_for))?;
             Some(Harm::Objects { action, difference: differences.into_iter().next()? })

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use recoup_model::{record::event::Record, result::ExperimentResult, suite::SetupStep};
+use recoup_model::{
+    analysis::exercise::Exercises, record::event::Record, result::ExperimentResult, suite::SetupStep,
+};
 
 /// An experiment that has run.
 #[derive(Clone, Debug, Default)]
@@ -11,6 +13,15 @@ pub struct Ran {
     pub result: ExperimentResult,
     /// Its part of the record.
     pub records: Vec<Record>,
+}
+
+impl Ran {
+    /// The objects that its exercises have listed.
+    pub(crate) fn exercises(&self) -> Exercises {
+        let mut all = Exercises::default();
+        self.records.iter().for_each(|record| all.push(record));
+        all
+    }
 }
 
 /// Runs suites with the application installed, and keeps files.

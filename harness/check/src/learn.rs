@@ -1,8 +1,7 @@
 //! The runs without faults, which show what the application does and what varies by itself.
 
 use recoup_model::{
-    analysis::exercise::Exercises,
-    faults::{Exercise, ExerciseAction},
+    faults::Exercise,
     result::{ExperimentResult, Verdict},
     streams::{StreamSpec, Streams},
     time::Span,
@@ -45,7 +44,7 @@ impl Knowledge {
             return Ok(Ok(()));
         }
         lab.say("exercising it twice, to see what follows from each action");
-        let steps = vec![self.exercise_step(&self.exercise); 2];
+        let steps = vec![self.exercise_step(); 2];
         let ran = lab.run(&self.without_faults("learn/objects", steps).text()).await?;
         Ok(ran.and_then(usable).map(|ran| self.expect_what_recurs(&ran)))
     }
@@ -56,10 +55,10 @@ impl Knowledge {
         name: &str,
         lab: &mut L,
     ) -> Result<Option<bool>, L::Error> {
-        let steps = vec![self.exercise_step(&self.exercise)];
+        let steps = vec![self.exercise_step()];
         let suite = self.without_faults(&format!("control/{name}"), steps);
         let Ok(ran) = lab.run(&suite.text()).await? else { return Ok(None) };
-        let (exercise, listed) = (self.with_limit(&self.exercise), exercises(&ran));
+        let (exercise, listed) = (self.whole_exercise(), ran.exercises());
         let Some((index, _, differences)) = listed.unmet(1, &exercise) else {
             return Ok((ran.result.verdict == Verdict::Pass).then_some(true));
         };
@@ -69,16 +68,16 @@ impl Knowledge {
         Ok(Some(false))
     }
 
-    fn with_limit(&self, actions: &[ExerciseAction]) -> Exercise {
+    fn whole_exercise(&self) -> Exercise {
         Exercise {
-            actions: actions.to_vec(),
+            actions: self.exercise.clone(),
             within: ACTION_LIMIT,
             records: self.written.iter().cloned().collect(),
         }
     }
 
-    fn exercise_step(&self, actions: &[ExerciseAction]) -> Value {
-        json!({ "exercise": self.with_limit(actions) })
+    fn exercise_step(&self) -> Value {
+        json!({ "exercise": self.whole_exercise() })
     }
 
     fn without_faults(&self, id: &str, steps: Vec<Value>) -> Suite {
@@ -89,7 +88,7 @@ impl Knowledge {
     /// Tries every candidate for a stream, and records the requests at rest and during the exercise.
     fn first_run(&self) -> Suite {
         let mut steps = vec![json!({ "wait": IDLE })];
-        steps.extend((!self.exercise.is_empty()).then(|| self.exercise_step(&self.exercise)));
+        steps.extend((!self.exercise.is_empty()).then(|| self.exercise_step()));
         let ways = self.candidates.iter().flat_map(|one| {
             // Such a stream need not answer before the baseline.
             let unsure = |way: &StreamSpec| StreamSpec { fails_at_first: true, ..way.clone() };
@@ -136,8 +135,8 @@ impl Knowledge {
 
     /// An action whose file says what it expects keeps that.
     fn expect_what_recurs(&mut self, ran: &Ran) {
-        let (listed, pods) = (exercises(ran), Requests::of(&ran.records).pods());
-        let collections = self.with_limit(&self.exercise).collections();
+        let (listed, pods) = (ran.exercises(), Requests::of(&ran.records).pods());
+        let collections = self.whole_exercise().collections();
         for (action, ((one, _), (other, _))) in
             self.exercise.iter_mut().zip(listed.actions(1).zip(listed.actions(2)))
         {
@@ -145,12 +144,6 @@ impl Knowledge {
             action.expect.get_or_insert(learned);
         }
     }
-}
-
-fn exercises(ran: &Ran) -> Exercises {
-    let mut all = Exercises::default();
-    ran.records.iter().for_each(|record| all.push(record));
-    all
 }
 
 /// A run without faults counts if it has no reason against it that concerns the application or the run itself.
