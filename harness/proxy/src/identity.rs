@@ -4,7 +4,7 @@
 //! A token passes through unchanged. A client certificate cannot, so the proxy gets a copy of it for its own key, and uses
 //! that copy only for a client that has proved that it has the original's key. The proxy's key never leaves the memory.
 
-use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
+use std::{net::IpAddr, sync::Arc};
 
 use futures::future::BoxFuture;
 use rcgen::KeyPair;
@@ -15,10 +15,10 @@ use rustls::{
     pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, ServerName, pem::PemObject as _},
     server::{WebPkiClientVerifier, danger::ClientCertVerifier},
 };
-use tokio::{net::TcpStream, sync::Mutex};
+use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 
-use crate::ProxyError;
+use crate::{ProxyError, copies::Copies};
 
 /// Has a node sign a certificate. The error is a sentence.
 pub type Signer = Box<dyn Fn(Reissue) -> BoxFuture<'static, Result<Reissued, String>> + Send + Sync>;
@@ -32,8 +32,7 @@ pub struct Identities {
     signer: Signer,
     roots: Arc<RootCertStore>,
     acceptor: TlsAcceptor,
-    /// By the client's certificate.
-    copies: Mutex<BTreeMap<Vec<u8>, CertificateDer<'static>>>,
+    copies: Copies,
 }
 
 pub(crate) fn private_key(key: &KeyPair) -> PrivateKeyDer<'static> {
@@ -75,7 +74,12 @@ impl Identities {
             WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), ring::default_provider().into());
         let clients = clients.allow_unauthenticated().build().map_err(ProxyError::certificate)?;
         let acceptor = acceptor(read(&certificate)?, &key, clients)?;
-        Ok(Identities { key, signer, roots, acceptor, copies: Mutex::default() })
+        Ok(Identities { key, signer, roots, acceptor, copies: Copies::default() })
+    }
+
+    /// Waits until the clients that have connected so far have their certificates.
+    pub async fn signed(&self) {
+        self.copies.signed().await;
     }
 
     /// Shakes hands with the client, and then with the server as that client.
@@ -104,14 +108,11 @@ impl Identities {
     }
 
     async fn copy(&self, original: Vec<u8>) -> Result<CertificateDer<'static>, ProxyError> {
-        let mut copies = self.copies.lock().await;
-        if let Some(copy) = copies.get(&original) {
-            return Ok(copy.clone());
-        }
-        let of = Original::Client(pem::encode(&pem::Pem::new("CERTIFICATE", original.clone())));
-        let signed = (self.signer)(Reissue { public_key: self.key.public_key_pem(), of }).await;
-        let copy = read(&signed.map_err(ProxyError::Certificate)?.certificate)?;
-        copies.insert(original, copy.clone());
-        Ok(copy)
+        let sign = async {
+            let of = Original::Client(pem::encode(&pem::Pem::new("CERTIFICATE", original.clone())));
+            let signed = (self.signer)(Reissue { public_key: self.key.public_key_pem(), of }).await;
+            read(&signed.map_err(ProxyError::Certificate)?.certificate)
+        };
+        self.copies.of(&original, sign).await
     }
 }

@@ -5,6 +5,7 @@
 
 mod answers;
 mod connection;
+mod copies;
 mod error;
 mod exchange;
 mod frames;

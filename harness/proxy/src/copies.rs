@@ -1,0 +1,62 @@
+//! The copies of client certificates. A client waits while its copy is signed, and a leader that waits for 10 s loses its
+//! Lease, so no client waits for the copy of another one.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use rustls::pki_types::CertificateDer;
+use tokio::sync::Mutex;
+
+use crate::ProxyError;
+
+/// Locked for as long as it is being signed.
+type Slot = Arc<Mutex<Option<CertificateDer<'static>>>>;
+
+/// By the client's certificate.
+#[derive(Default)]
+pub(crate) struct Copies(Mutex<BTreeMap<Vec<u8>, Slot>>);
+
+impl Copies {
+    /// The copy of a certificate. `sign` is awaited only if there is none yet.
+    pub async fn of(
+        &self,
+        original: &[u8],
+        sign: impl Future<Output = Result<CertificateDer<'static>, ProxyError>>,
+    ) -> Result<CertificateDer<'static>, ProxyError> {
+        let slot = Arc::clone(self.0.lock().await.entry(original.to_vec()).or_default());
+        let mut slot = slot.lock().await;
+        if let Some(copy) = &*slot {
+            return Ok(copy.clone());
+        }
+        Ok(slot.insert(sign.await?).clone())
+    }
+
+    /// Waits for the copies that are being signed now.
+    pub async fn signed(&self) {
+        let slots: Vec<Slot> = self.0.lock().await.values().cloned().collect();
+        for slot in slots {
+            drop(slot.lock().await);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::{pending, ready};
+
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    #[test]
+    fn a_client_waits_only_for_its_own_copy_which_is_signed_once() {
+        let (copies, copy) = (Copies::default(), CertificateDer::from(vec![1]));
+        let mut slow = Box::pin(copies.of(b"kubelet", pending()));
+        assert!(slow.as_mut().now_or_never().is_none());
+        let first = copies.of(b"scheduler", ready(Ok(copy.clone()))).now_or_never();
+        let second = copies.of(b"scheduler", pending()).now_or_never();
+        assert_eq!([first, second].map(|one| one?.ok()), [Some(copy.clone()), Some(copy)]);
+        assert!(copies.signed().now_or_never().is_none());
+        drop(slow);
+        assert!(copies.signed().now_or_never().is_some());
+    }
+}
