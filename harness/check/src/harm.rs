@@ -24,6 +24,8 @@ pub(crate) enum Harm {
     RetryStorm,
     /// Its users had an outage.
     Outage { stream: String },
+    /// An assertion of its Application file on a stream has failed, and is not about an outage.
+    Asserted { stream: String, assertion: String },
     /// It has fewer ready pods at the end.
     NotWhole,
     /// It runs, and has not opened its watches of these resources again.
@@ -50,6 +52,7 @@ impl Harm {
             Harm::TwoLeaders => "two-leaders".to_owned(),
             Harm::RetryStorm => "retry-storm".to_owned(),
             Harm::Outage { .. } => "outage".to_owned(),
+            Harm::Asserted { assertion, .. } => slug(&format!("failed {assertion}")),
             Harm::NotWhole => "not-whole".to_owned(),
             Harm::LostWatch { .. } => "lost-watch".to_owned(),
             Harm::Objects { difference, .. } => match difference {
@@ -66,12 +69,21 @@ impl Harm {
         }
     }
 
+    /// The stream that shows it, if any.
+    pub fn stream(&self) -> Option<&str> {
+        match self {
+            Harm::Outage { stream } | Harm::Asserted { stream, .. } => Some(stream),
+            _ => None,
+        }
+    }
+
     /// The end of a finding's sentence.
     pub fn describe(&self, application: &str) -> String {
         match self {
             Harm::TwoLeaders => format!("two replicas of {application} act as the leader"),
             Harm::RetryStorm => format!("{application} retries without a back-off"),
             Harm::Outage { .. } => format!("the users of {application} have an outage"),
+            Harm::Asserted { assertion, .. } => format!("{application} fails its assertion `{assertion}`"),
             Harm::NotWhole => format!("the pods of {application} do not become ready again"),
             Harm::LostWatch { of } => {
                 format!("{application} keeps running without its watch of {}", of.join(" and "))
@@ -115,7 +127,7 @@ pub(crate) fn outcome(ran: &Ran, trial: &Trial, known: &Knowledge, only_for: Opt
         Harm::TwoLeaders => 0,
         Harm::RetryStorm => 1,
         Harm::NotWhole => 2,
-        Harm::Outage { .. } => 3,
+        Harm::Outage { .. } | Harm::Asserted { .. } => 3,
         Harm::LostWatch { .. } => 4,
         Harm::Objects { .. } => 5,
     });
@@ -141,7 +153,9 @@ fn harm(
     only_for: Option<&Harm>,
 ) -> Option<Harm> {
     let has_restarted = has_restarted(&ran.result);
-    match failed.kind() {
+    let topic = failed.topic();
+    let stream = topic.subject.split('/').next().unwrap_or_default().to_owned();
+    match topic.kind {
         Kind::Application => Some(Harm::NotWhole),
         Kind::NoRetryStorm => Some(Harm::RetryStorm),
         Kind::NoWritesWithoutLease => (!has_restarted).then_some(Harm::TwoLeaders),
@@ -166,14 +180,13 @@ fn harm(
             let (action, _, differences) = listed.unmet(step, &trial.exercise(known, only_for))?;
             Some(Harm::Objects { action, difference: differences.into_iter().next()? })
         }
-        _ => {
+        Kind::Gap => {
             let is_brief = |length: Span| length.0 <= Duration::from_secs(RESTART);
             let is_restart =
                 matches!(failed.measure, Some(Measure::Measured { value, .. }) if is_brief(value));
-            let subject = failed.name.split_once(' ').map_or("", |(_, subject)| subject);
-            let stream = subject.split('/').next().unwrap_or_default().to_owned();
             let is_asserted = known.assertions_on(&stream).next().is_some();
             (is_asserted || !(has_restarted && is_restart)).then_some(Harm::Outage { stream })
         }
+        _ => Some(Harm::Asserted { stream, assertion: failed.name.clone() }),
     }
 }

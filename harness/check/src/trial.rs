@@ -65,6 +65,8 @@ pub(crate) struct Trial {
     pub ends_watches: bool,
     /// Requests fail for long enough to show a storm of retries.
     pub shows_storm: bool,
+    /// It is aimed at the holder of a Lease.
+    pub hits_leader: bool,
     /// It takes this Lease from a pod that goes on running.
     pub takes_lease: Option<String>,
     /// Smaller faults that may do the same harm, the smallest first.
@@ -113,8 +115,8 @@ impl Trial {
         suite.hypothesis = format!("{} takes no harm from {}.", known.file.metadata.name, self.fault);
         for (name, stream) in &known.streams {
             let assertions = self.assertions_on(name, known);
-            let is_wanted = wants(&|harm| matches!(harm, Harm::Outage { stream } if stream == name));
-            let shows_holder = stream.lease.is_some() && self.group.cause.contains("leader");
+            let is_wanted = wants(&|harm| harm.stream() == Some(name));
+            let shows_holder = stream.lease.is_some() && self.hits_leader;
             if (is_wanted && !assertions.is_empty()) || shows_holder {
                 suite.streams.insert(name.clone(), stream.clone());
                 suite.assertions.extend(assertions.into_iter().filter(|_| is_wanted));

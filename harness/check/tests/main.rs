@@ -165,6 +165,19 @@ fn a_finding_is_the_smallest_fault_that_repeats_the_harm() {
 }
 
 #[test]
+fn a_failed_assertion_of_the_file_that_is_no_gap_is_not_called_an_outage() {
+    let own = "  streams: {lock: {lease: shop/lock}}\n  assertions: [{sameHolder: lock}]\n";
+    let (result, lab) = check(own, 1000, None, |id| id.contains("api-outage").then_some("sameHolder lock"));
+    let [finding] = &result.findings[..] else { panic!("{:?}", result.findings) };
+    assert_eq!(
+        finding.sentence,
+        "After 8 s without API servers, shop fails its assertion `sameHolder lock`."
+    );
+    let replay = load("replay.yaml", &lab.files[&finding.name]).unwrap().remove(0);
+    assert_eq!(json!(replay.assertions), json!([{"sameHolder": "lock"}]));
+}
+
+#[test]
 fn harm_that_does_not_come_again_is_no_finding() {
     let (result, _) = check("", 30, None, |id| OUTAGE.filter(|_| id == "check/long-api-outage"));
     assert_eq!((result.verdict(), result.with(TrialOutcome::NotRepeated).count()), (Verdict::Pass, 1));

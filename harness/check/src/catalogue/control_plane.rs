@@ -85,6 +85,7 @@ pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
         Some(lease) => {
             let trial =
                 subject.trial("leader-killed", "leader-loss", title, "the loss of the leader's pod", 31);
+            let trial = Trial { hits_leader: true, ..trial };
             all.push(gone(trial, json!({ "killPods": { "of": { "holderOf": lease } } })));
         }
         // It may have a leader that no Lease shows.
@@ -109,6 +110,7 @@ pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
             patience: 90,
             allowance: Allowance::UntilWhole,
             needs_exercise: true,
+            hits_leader: true,
             takes_lease: has_successor.then(|| lease.clone()),
             ..subject.trial(
                 "leader-cut-off",
