@@ -31,14 +31,15 @@ spec:
         # Retry-After is 1 s, and several workers may send the same kind of request.
         - noRetryStorm: {max: 10/s}
         - noWritesWithoutLease: kube-controller-manager
-    # Each informer waits up to 1.6 s and lists again, at 20 requests a second for each controller.
+    # Each informer lists again after its back-off. That is 1.6 s at first, but up to 60 s if the last two minutes had
+    # other faults. Each controller sends at most 20 requests a second.
     - name: expired-watch
       steps:
         - requests: {of: kube-controller-manager, on: {leaseHolder: kube-controller-manager}, watches: expired, for: 10s}
       milestones:
-        - {name: a change converges again, when: {stable: converge}, since: undo, within: 20s}
+        - {name: a change converges again, when: {stable: converge}, since: undo, within: 80s}
       assertions:
-        - watchesReturn: {within: 20s}
+        - watchesReturn: {within: 80s}
     # The ReplicaSet controller tries again within milliseconds, and deletes a pod that it has created twice.
     - name: lost-answer
       steps:

@@ -11,15 +11,16 @@ spec:
     # The other worker updates its routes, but the deleted pod stops responding about 1 s before that.
     - gap: {of: workload/service/@others, max: 5s}
   variants:
-    # client-go pings after 30 s without a frame, and gives the connection up 15 s later. 15 s remain for new watches.
+    # client-go pings after 30 s without a frame, and gives the connection up 15 s later. An informer's back-off may
+    # add 60 s, and `minSyncPeriod` 10 s.
     - name: dead-connection
       steps:
         - requests: {of: kube-proxy, on: worker, connections: dead}
         - deletePods: {count: 1, within: 20s}
       milestones:
-        - {name: routes right again, when: {stable: workload/service/@target}, within: 60s}
+        - {name: routes right again, when: {stable: workload/service/@target}, within: 125s}
       assertions:
-        - watchesReturn: {within: 60s}
+        - watchesReturn: {within: 125s}
     # An informer's back-off doubles from 0.8 s to 30 s, with up to as much again as jitter.
     - name: throttled
       steps:
@@ -27,20 +28,22 @@ spec:
         - requests: {of: kube-proxy, on: {sameAs: 1}, watches: cut}
         - deletePods: {count: 1, within: 20s}
       milestones:
-        - {name: routes right again, when: {stable: workload/service/@target}, since: undo, within: 60s}
+        - {name: routes right again, when: {stable: workload/service/@target}, since: undo, within: 80s}
       assertions:
-        - watchesReturn: {within: 60s}
+        - watchesReturn: {within: 80s}
         - noRetryStorm: {max: 10/s}
-    # Each informer waits up to 1.6 s and lists again, and `minSyncPeriod` may be 10 s.
+    # Each informer lists again after its back-off. That is 1.6 s at first, but up to 60 s if the last two minutes had
+    # other faults. `minSyncPeriod` may be 10 s.
     - name: expired-watch
       steps:
         - requests: {of: kube-proxy, on: worker, watches: expired, for: 10s}
         - deletePods: {count: 1, within: 20s}
       milestones:
-        - {name: routes right again, when: {stable: workload/service/@target}, since: undo, within: 20s}
+        - {name: routes right again, when: {stable: workload/service/@target}, since: undo, within: 80s}
       assertions:
-        - watchesReturn: {within: 10s}
-    # Without client-go's health check of HTTP/2, only TCP's keep-alive notices a dead connection, after minutes.
+        - watchesReturn: {within: 80s}
+    # Without client-go's health check of HTTP/2, only TCP's keep-alive notices a dead connection, after minutes. New
+    # pods have no back-off yet, so they would otherwise be back within 60 s.
     - name: unsafe
       steps:
         - patch:

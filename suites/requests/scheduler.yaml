@@ -29,14 +29,15 @@ spec:
       assertions:
         - noRetryStorm: {max: 10/s}
         - noWritesWithoutLease: kube-scheduler
-    # Each informer waits up to 1.6 s and lists again.
+    # Each informer lists again after its back-off. That is 1.6 s at first, but up to 60 s if the last two minutes had
+    # other faults.
     - name: expired-watch
       steps:
         - requests: {of: kube-scheduler, on: {leaseHolder: kube-scheduler}, watches: expired, for: 10s}
       milestones:
-        - {name: pods are scheduled again, when: {stable: schedule}, since: undo, within: 10s}
+        - {name: pods are scheduled again, when: {stable: schedule}, since: undo, within: 70s}
       assertions:
-        - watchesReturn: {within: 10s}
+        - watchesReturn: {within: 70s}
     # The pod has its node. The scheduler takes the binding for failed, and learns better from its watch.
     - name: lost-answer
       steps:

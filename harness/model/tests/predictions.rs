@@ -11,7 +11,7 @@ use recoup_model::{
         from_suite::load,
         predict::{Prediction, predict, unpredicted},
     },
-    suite::{Milestone, Within},
+    suite::{Assertion, Milestone, Within},
     time::Span,
 };
 
@@ -412,4 +412,28 @@ fn a_removed_manifest_takes_longer_with_a_current_kubelet() {
     let (before, after) = (back("etcd/manifest-removed", &old), back("etcd/manifest-removed", &current));
     // Measured delays: 40 to 95 s on Kubernetes 1.36.2.
     assert!(before < 60.0 && after > before + 95.0, "{before} {after}");
+}
+
+#[test]
+fn budgets_for_watches_allow_for_the_back_off_that_earlier_faults_leave_in_an_informer() {
+    let budget = |one: &Assertion| match one {
+        Assertion::WatchesReturn(settings) => Some(settings.within),
+        _ => None,
+    };
+    for (id, notices) in [
+        ("controller-manager/expired-watch", 0),
+        ("scheduler/expired-watch", 0),
+        ("kubelet/expired-watch", 0),
+        ("kubelet/throttled", 0),
+        ("kubelet/dead-connection", 45),
+        ("kube-proxy/expired-watch", 0),
+        ("kube-proxy/throttled", 0),
+        ("kube-proxy/dead-connection", 45),
+        ("coredns/expired-watch", 0),
+        ("coredns/throttled", 0),
+        ("coredns/dead-connection", 45),
+    ] {
+        let within = plan(&format!("requests/{id}")).assertions.iter().find_map(budget);
+        assert!(within > Some(Span::seconds(notices + 60)), "{id}: {within:?}");
+    }
 }
