@@ -252,7 +252,7 @@ impl Observed {
         Ok(all)
     }
 
-    /// Whether kept connections use HTTP/2.
+    /// Whether keep-alive connections use HTTP/2.
     async fn speaks_http2(&self) -> Result<bool, Failure> {
         let call = read_call(self.cluster.observer.guest_of.as_deref(), Freshness::Cache);
         let asked = self.cluster.api.lb.requests.send(Conn::Reused, call);
@@ -319,10 +319,10 @@ impl Observed {
         match self.speaks_http2().await {
             Ok(true) => {}
             Ok(false) => self.notes.push(
-                "the server does not offer HTTP/2: kept connections use HTTP/1.1, one request at a time each"
+                "the server does not offer HTTP/2: keep-alive connections use HTTP/1.1, one request at a time each"
                     .into(),
             ),
-            Err(_) => self.notes.push("it is unknown which version of HTTP kept connections use".into()),
+            Err(_) => self.notes.push("it is unknown which version of HTTP keep-alive connections use".into()),
         }
     }
 

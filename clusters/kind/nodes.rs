@@ -21,7 +21,7 @@ use crate::{ClusterError, Nodes};
 
 /// An uptime is read in hundredths of a second.
 const UPTIME_RESOLUTION: Duration = Duration::from_millis(10);
-/// Makes Envoy connect anew for each health check: on a kept connection, it does not notice that a server refuses new
+/// Makes Envoy connect anew for each health check: on a keep-alive connection, it does not notice that a server refuses new
 /// ones. `sed -i` renames the file into place, upon which Envoy reads it.
 const FRESH_CHECKS: &str = r"grep -q reuse_connection cds.yaml || sed -i 's/^\( *\)http_health_check:/\1reuse_connection: false\n&/' cds.yaml";
 

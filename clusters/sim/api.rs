@@ -34,7 +34,7 @@ const WRITES: u8 = 2;
 pub(super) struct Call {
     /// A control plane, or none for the load balancer.
     pub(super) via: Option<usize>,
-    /// Which of the kept connections it uses; none opens one of its own.
+    /// Which of the keep-alive connections it uses; none opens one of its own.
     pub(super) kept: Option<u8>,
     pub(super) request: Request,
     pub(super) latency: Duration,

@@ -16,7 +16,7 @@ use crate::{ClusterError, LoadRequest, LoadTarget, ServiceTarget};
 /// As many objects as a load generator on a real cluster creates before its first request.
 pub(super) const STANDING: u64 = 32;
 const LIMIT: Duration = Duration::from_secs(60);
-/// Its kept connections are not those of the probes.
+/// Its keep-alive connections are not those of the probes.
 const CONNECTION: u8 = 3;
 
 #[async_trait]

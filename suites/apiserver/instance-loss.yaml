@@ -37,7 +37,7 @@ spec:
       assertions:
         - comesBack: {within: 60s}
     - name: stop
-      # Long enough that clients close a kept connection before the thaw (30 s of silence, then 15 s for a ping), and
+      # Long enough that clients close a keep-alive connection before the thaw (30 s of silence, then 15 s for a ping), and
       # shorter than the 80 s after which the kubelet would kill the server.
       steps:
         - signal: {process: kube-apiserver, on: controlPlane, signal: STOP, for: 60s}

@@ -16,7 +16,7 @@ spec:
     # Responses are late, but they arrive.
     - succeeds: {of: api/write/@target/reused, after: 2s, share: 0.99}
     - succeeds: {of: api/read/@target/reused, after: 2s, share: 0.99}
-    # A request on a kept connection takes 3 to 15 ms, plus one round trip of 200 ms. Above these factors, requests are
+    # A request on a keep-alive connection takes 3 to 15 ms, plus one round trip of 200 ms. Above these factors, requests are
     # queueing.
     - slowdown: {of: api/write/@target/reused, p50: 60x}
     - slowdown: {of: api/read/@target/reused, p50: 120x}

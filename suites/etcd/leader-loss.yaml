@@ -19,7 +19,7 @@ spec:
     - {name: writes through the others, when: {stable: api/write/@others/reused}}
     - {name: new connections through the load balancer, when: {stable: api/read/lb/new}}
     - {name: old leader's node writes again, when: {stable: api/write/@target/reused}}
-    # This kept connection may lead to the API server on that node.
+    # This keep-alive connection may lead to the API server on that node.
     - {name: writes through the load balancer, when: {stable: api/write/lb/reused}}
     - {name: old leader caught up, when: caughtUp}
   assertions:

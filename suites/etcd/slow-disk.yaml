@@ -22,7 +22,7 @@ spec:
     # Running pods and routes need no control plane.
     - gap: {of: workload/service/*, max: 1s}
     - gap: {of: workload/pod/*, max: 1s}
-    # This kept connection may lead to the slow member's API server: 30 s of fault, and its budget of 45 s.
+    # This keep-alive connection may lead to the slow member's API server: 30 s of fault, and its budget of 45 s.
     - gap: {of: api/write/lb/reused, max: 75s}
     # Back to the baseline. With a leader that is still slow, the factor is 27 or more; on a busy machine it was 3.2.
     - slowdown: {of: api/write/@others/reused, during: after, p50: 12x}

@@ -31,7 +31,7 @@ spec:
   expects:
     # See the elections above.
     - leaderMoves: others
-    # Up to Kubernetes 1.32, the third zone's kubelet may have a kept connection to an API server without a leader.
+    # Up to Kubernetes 1.32, the third zone's kubelet may have a keep-alive connection to an API server without a leader.
     - nodeNotReady: others
   variants:
     - name: short

@@ -4,7 +4,7 @@ metadata: {name: upgrade/control-plane}
 spec:
   hypothesis: >-
     While kubeadm upgrades the cluster, no client of the load balancer waits for more than 15 s, on a new connection or
-    on a kept one, no write is lost, and the workload keeps serving.
+    on a keep-alive one, no write is lost, and the workload keeps serving.
   profile: ha
   # The upgrade takes a quarter of an hour, and needs the CPU time.
   probes:
@@ -17,7 +17,7 @@ spec:
   observe: 60s
   assertions:
     # The load balancer leaves a server out within 6 s, and etcd elects a leader within a few more. A controller whose
-    # kept connection is silent for longer than its lease of 15 s has lost it.
+    # keep-alive connection is silent for longer than its lease of 15 s has lost it.
     - gap: {of: api/*/lb/reused, max: 15s}
     - gap: {of: api/read/lb/new, max: 15s}
     # A kubelet that restarts may report its pods as not ready until it has probed them.

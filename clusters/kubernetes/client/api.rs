@@ -27,9 +27,9 @@ pub const API_PORT: u16 = 6443;
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a request that is not measured waits in all, if the server says so. Priority and fairness asks for up to 32 s.
 const PATIENCE: Duration = Duration::from_secs(40);
-/// Time limit of the first request on a new kept connection.
+/// Time limit of the first request on a new keep-alive connection.
 const RECONNECT_LIMIT: Duration = Duration::from_secs(2);
-/// Kept connections to the load balancer. It connects each to another API server, so that one of them is lost together
+/// Keep-alive connections to the load balancer. It connects each to another API server, so that one of them is lost together
 /// with any of three servers.
 const LB_CONNECTIONS: usize = 3;
 
@@ -39,7 +39,7 @@ pub trait Requests: Send + Sync {
     /// Sends a request on a kept or on a new connection, and waits for the head of its answer, whatever its status.
     async fn send_once(&self, conn: Conn, call: Call) -> Result<Response<Incoming>, Failure>;
 
-    /// The same, and once more if a kept connection closes without the server having processed the request.
+    /// The same, and once more if a keep-alive connection closes without the server having processed the request.
     async fn send(&self, conn: Conn, call: Call) -> Result<Response<Incoming>, Failure> {
         match conn {
             Conn::New => self.send_once(conn, call).await,
@@ -47,7 +47,7 @@ pub trait Requests: Send + Sync {
         }
     }
 
-    /// Opens the kept connections again, if that can help.
+    /// Opens the keep-alive connections again, if that can help.
     async fn reconnect(&self) {}
 
     /// The last new certificate that servers at this address have shown; none if this client does not record them.
@@ -74,7 +74,7 @@ impl Certified {
         Certified { base, tls: tls.clone(), kept, new: Http1Client::per_request(tls.clone()) }
     }
 
-    /// The kept connection for a request: quorum reads, cached reads and writes have one each if there are several.
+    /// The keep-alive connection for a request: quorum reads, cached reads and writes have one each if there are several.
     fn kept(&self, call: &Call) -> &H2Connection {
         let index = match call.method {
             Method::GET if call.path.ends_with("resourceVersion=0") => 1,
@@ -104,7 +104,7 @@ impl Requests for Certified {
                 connection.exchange_and_discard(Call::get("/readyz")).await
             };
             let answer = timeout(RECONNECT_LIMIT, answer).await;
-            tracing::debug!(base = %self.base, ok = matches!(answer, Ok(Ok(_))), "a kept connection was opened");
+            tracing::debug!(base = %self.base, ok = matches!(answer, Ok(Ok(_))), "a keep-alive connection was opened");
         }
     }
 
@@ -148,7 +148,7 @@ impl Server {
         }
     }
 
-    /// Reads an object on a kept connection.
+    /// Reads an object on a keep-alive connection.
     pub async fn read<T: DeserializeOwned>(
         &self,
         path: impl Into<String>,

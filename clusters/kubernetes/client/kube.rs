@@ -32,7 +32,7 @@ const MEDIA_TYPES: [&str; 8] = [
     ACCEPT_AGGREGATED_DISCOVERY_V2,
 ];
 
-/// A client that sends on the kept connections of `requests`. Its requests have no time limit. Needs a runtime.
+/// A client that sends on the keep-alive connections of `requests`. Its requests have no time limit. Needs a runtime.
 pub fn client(requests: Arc<dyn Requests>) -> kube::Client {
     let send = move |request: Request<Body>| {
         let requests = Arc::clone(&requests);

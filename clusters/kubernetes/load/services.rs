@@ -75,7 +75,7 @@ fn usable_servers(kubernetes: &str, servers: usize) -> usize {
 }
 
 pub struct ApiServices {
-    /// With kept connections of their own.
+    /// With keep-alive connections of their own.
     servers: Vec<Server>,
     prober: NodeProber,
     nodes: Vec<Node>,

@@ -1,7 +1,7 @@
 //! Where write probes write: each stream has a number of small ConfigMaps of its own.
 //!
 //! One ConfigMap with all slots would have every write send 64 KiB through raft; spread over several, a write stays as
-//! small as an ordinary one, and attempts that overlap do not conflict. In experiments, only kept connections write.
+//! small as an ordinary one, and attempts that overlap do not conflict. In experiments, only keep-alive connections write.
 //!
 //! A guest prepares nothing and reads nothing back: its writes create their few objects.
 

@@ -87,7 +87,7 @@ pub struct World {
     /// The load balancer's servers; none with a single control plane.
     pub backends: Vec<Backend>,
     pub next_backend: usize,
-    /// Kept connections of observers by control plane (none for the load balancer) and kind of request.
+    /// Keep-alive connections of observers by control plane (none for the load balancer) and kind of request.
     pub kept: BTreeMap<(Option<usize>, u8), Connection>,
     pub leases: [Lease; 2],
     pub electors: Vec<[Elector; 2]>,

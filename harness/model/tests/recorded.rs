@@ -6,7 +6,7 @@
 //!
 //! `…-crowded` shared its two processors with fourteen busy loops since the fault, and on the machine of `…-small-machine` the
 //! cluster and its probes left 3 % idle: both must stay spoiled, not failed. In `…-crowded`, recoup itself was stalled, too: if
-//! attempts that were late only for that counted, the new leader would seem to come after 10.2 s. `etcd-member-loss` must fail: kept connections got
+//! attempts that were late only for that counted, the new leader would seem to come after 10.2 s. `etcd-member-loss` must fail: keep-alive connections got
 //! no answer for 103.7 s, a worker was not ready for 40 s, and a change took 69 s instead of 60 s. So must `etcd-quorum-loss`,
 //! because the contention had ended half a minute before the Service lost its endpoints.
 //!

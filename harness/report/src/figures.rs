@@ -220,7 +220,7 @@ fn describe_outage(
         false => (what.to_owned(), "failed"),
     };
     if stays_with_one_server(experiment, stream, worst) {
-        what.push_str(" on a kept connection");
+        what.push_str(" on a keep-alive connection");
     }
     let ended = if worst.to.is_some() { "" } else { ", until observation ended" };
     let length = duration(worst.length(experiment.ended));

@@ -28,12 +28,12 @@ pub fn observation(result: &ExperimentResult) -> String {
         out += cells.collect::<Vec<_>>().join("  ").trim_end();
         out.push('\n');
     }
-    out += &section("\nNew and kept connections\n", connections(result), "");
+    out += &section("\nNew and keep-alive connections\n", connections(result), "");
     out += &section("\nMeanwhile\n", changes(result).into_iter(), "");
     out + &section("\nNotes\n", result.notes.iter().map(|note| format!("  {note}\n")), "")
 }
 
-/// Compares requests on new connections with those on kept connections, if either had an outage.
+/// Compares requests on new connections with those on keep-alive connections, if either had an outage.
 fn connections(result: &ExperimentResult) -> impl Iterator<Item = String> {
     result.streams.iter().filter_map(move |new| {
         let request = new.name.strip_suffix("/new")?;

@@ -114,7 +114,7 @@ fn a_summary_is_right_about_failed_requests() {
     let out = || vec![fixtures::outage(10.0, Some(40.0), 60, &[])];
     let other = "api/write/recoup-ha-control-plane/reused";
     kept.streams = vec![fixtures::stream(api, out()), fixtures::stream(other, Vec::new())];
-    assert_eq!(summarize(&kept), "No writes on a kept connection for 30 s.");
+    assert_eq!(summarize(&kept), "No writes on a keep-alive connection for 30 s.");
     kept.streams[1] = fixtures::stream(other, out());
     assert_eq!(summarize(&kept), "No writes for 30 s.");
     let replaced = fixtures::reached("pods replaced", recoup_model::suite::When::Replaced, 10.0, 5.0, 60.0);
@@ -170,7 +170,7 @@ fn an_observation_compares_new_with_kept_connections_after_an_outage() {
         fixtures::stream("api/write/lb/reused", Vec::new()),
     ];
     let text = observation(&result);
-    let (_, compared) = text.split_once("\nNew and kept connections\n").expect("a comparison");
+    let (_, compared) = text.split_once("\nNew and keep-alive connections\n").expect("a comparison");
     assert_eq!(
         compared,
         "  api/read/lb: new 98.595 % of 712, longest outage 2 s (1.88 s to 2.1 s); \

@@ -30,7 +30,7 @@ use super::{
     resend::{had_no_effect, once_more},
 };
 
-/// client-go pings a kept connection that was silent for this long (`HTTP2_READ_IDLE_TIMEOUT_SECONDS`) …
+/// client-go pings a keep-alive connection that was silent for this long (`HTTP2_READ_IDLE_TIMEOUT_SECONDS`) …
 pub const PING_AFTER: Duration = Duration::from_secs(30);
 /// … and gives it up when the ping is not answered for this long (`HTTP2_PING_TIMEOUT_SECONDS`).
 pub const PING_TIMEOUT: Duration = Duration::from_secs(15);

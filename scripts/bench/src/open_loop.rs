@@ -185,7 +185,7 @@ fn markdown(machine: &Machine, costs: &[Cost], stalls: &[Stall], args: &args::Lo
     writeln!(text, "# Cost and accuracy of the request load\n\n{}.\n", machine.describe())?;
     writeln!(
         text,
-        "GETs over TLS, {connections} kept connections, {length} each, server on the same machine.\n"
+        "GETs over TLS, {connections} keep-alive connections, {length} each, server on the same machine.\n"
     )?;
     writeln!(text, "| generator | answers a second | answers per core-second | sent on time |")?;
     writeln!(text, "| --- | --- | --- | --- |")?;

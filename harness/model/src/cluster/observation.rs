@@ -33,7 +33,7 @@ impl fmt::Display for Endpoint {
     }
 }
 
-/// Whether a request opens a new connection. New and kept connections see outages of different lengths.
+/// Whether a request opens a new connection. New and keep-alive connections see outages of different lengths.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Conn {

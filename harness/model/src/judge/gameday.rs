@@ -102,7 +102,7 @@ pub(super) fn conclude(result: &mut ExperimentResult, timeline: &Timeline, scena
         } else {
             "the time was up"
         };
-        reasons.push(Kind::Repair.of("").failed(format!("the cluster was not mended when {until}")));
+        reasons.push(Kind::Repair.of("").failed(format!("the cluster was not fixed when {until}")));
     }
     if !is_felt {
         reasons.push(

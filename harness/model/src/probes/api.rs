@@ -1,4 +1,4 @@
-//! Reads and writes on kept connections to the API servers.
+//! Reads and writes on keep-alive connections to the API servers.
 
 use super::{Layout, Probe, Rate, Stream};
 use crate::cluster::observation::{Conn, Freshness, Observation};

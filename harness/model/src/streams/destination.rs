@@ -59,7 +59,7 @@ impl Destination {
             _ => hide_in_urls(self.address.as_deref().unwrap_or_default()).into_owned(),
         };
         let from = if self.is_from_workers() { "each worker" } else { "this machine" };
-        let kept = if connection == Connection::Kept { ", on a kept connection" } else { "" };
+        let kept = if connection == Connection::Kept { ", on a keep-alive connection" } else { "" };
         format!("{target} from {from}{kept}")
     }
 }

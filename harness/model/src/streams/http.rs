@@ -86,7 +86,7 @@ pub enum Connection {
     /// A new one, which is closed after the response.
     #[default]
     New,
-    /// A kept one; for `http`, it speaks HTTP/1.1. If it is closed or still busy, another one is opened.
+    /// A keep-alive connection; for `http`, it speaks HTTP/1.1. If it is closed or still busy, another one is opened.
     Kept,
 }
 

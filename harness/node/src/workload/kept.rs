@@ -21,7 +21,7 @@ const RESET: Duration = Duration::from_millis(50);
 /// What a connection is kept for: its protocol, address and host.
 pub type Purpose = (&'static str, SocketAddr, String);
 
-/// The kept connections, each with the time of its last use.
+/// The keep-alive connections, each with the time of its last use.
 type Connections = BTreeMap<Purpose, (Instant, TcpStream)>;
 
 fn connections() -> MutexGuard<'static, Connections> {
@@ -57,7 +57,7 @@ pub fn fetch(address: SocketAddr, host: &str, path: &str, timeout: Duration) -> 
     })
 }
 
-/// Sends a request on a kept connection. None if the server closed the connection without having read the request: such
+/// Sends a request on a keep-alive connection. None if the server closed the connection without having read the request: such
 /// a request is not lost, because HTTP clients repeat it (RFC 9112, section 9.3.1).
 fn send_again(mut stream: TcpStream, request: &str, deadline: Instant) -> Option<BufReader<Connection>> {
     stream.set_nonblocking(true).ok()?;

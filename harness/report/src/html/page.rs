@@ -329,7 +329,7 @@ fn foot() -> Markup {
                 li { "Times count from when the first fault took effect, or “after undo” from when the last fault was undone." }
                 li { "Milestones: a bar ends when the milestone was reached. The thin line at its end shows the possible error, because probes send requests at intervals. The vertical tick is the budget, and the shaded area the predicted time. A bar with an arrow means that the milestone was not reached." }
                 li { "Timeline: a red bar is a time in which every attempt of that probe failed. Point at it to see the errors; the table of all probes has the most frequent one. A pale bar stands for several short outages, and for longer times between them." }
-                li { "Probes are named by their requests: " code { "api/write/lb/reused" } " writes to the API through the load balancer (" code { "lb" } ") on a kept connection (" code { "reused" } "), " code { "workload/service/NODE" } " sends a request from that node to the Service of the test workload." }
+                li { "Probes are named by their requests: " code { "api/write/lb/reused" } " writes to the API through the load balancer (" code { "lb" } ") on a keep-alive connection (" code { "reused" } "), " code { "workload/service/NODE" } " sends a request from that node to the Service of the test workload." }
                 li { "Inconclusive means that nothing can be said about the cluster, for example because there is no evidence that the fault took effect." }
             }
         }

@@ -96,7 +96,7 @@ pub(super) fn place(stream: &str, names: &Names) -> (Group, String) {
         ["workload", "pod", node] => (Group::Workload, format!("{}: its own pod", names.shorten(node))),
         ["ingress", "new", node] => (Group::Workload, format!("{}: Ingress", names.shorten(node))),
         ["ingress", "keep-alive", node] => {
-            (Group::Workload, format!("{}: Ingress, kept connection", names.shorten(node)))
+            (Group::Workload, format!("{}: Ingress, keep-alive connection", names.shorten(node)))
         }
         ["ingress", _, node] => (Group::Workload, format!("{}: Ingress, WebSocket", names.shorten(node))),
         ["health", component, node] => (Group::Health, format!("{}: {component}", names.shorten(node))),
@@ -192,7 +192,7 @@ mod tests {
         );
         assert_eq!(
             placed("ingress/keep-alive/recoup-ha-worker"),
-            (Group::Workload, "worker: Ingress, kept connection".into())
+            (Group::Workload, "worker: Ingress, keep-alive connection".into())
         );
         assert_eq!(placed("something/else"), (Group::Other, "something/else".into()));
         assert_eq!(names.shorten("held by recoup-ha-control-plane now"), "held by control-plane now");

@@ -47,5 +47,8 @@ pub(in crate::judge) fn no_retry_storm(
         return fail(format!("{who} retried `{request}` {times} {limit}"));
     }
     require_all(timeline)?;
-    pass(format!("no request was retried more than {times} {limit}"))
+    pass(match count {
+        0 => "no failed request was retried".to_owned(),
+        _ => format!("no request was retried more than {times} {limit}"),
+    })
 }

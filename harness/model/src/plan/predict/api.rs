@@ -90,7 +90,7 @@ fn taken_out(
     })
 }
 
-/// Until a kept connection through the load balancer has a working server again.
+/// Until a keep-alive connection through the load balancer has a working server again.
 fn kept(
     context: &PredictionContext<'_>,
     balancer: &Balancer,
@@ -116,7 +116,7 @@ fn kept(
     }
 }
 
-/// Until a kept connection through the load balancer works again after its API server has lost its etcd member.
+/// Until a keep-alive connection through the load balancer works again after its API server has lost its etcd member.
 ///
 /// Such a server still responds to HTTP/2 pings, so nobody closes the connection; health checks affect only new connections.
 /// It works again when the server has reconnected to etcd, or when the server is restarted because its liveness probe includes
