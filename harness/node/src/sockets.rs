@@ -30,12 +30,14 @@ impl Node {
     /// The file descriptors of a process's sockets, by their inodes.
     pub fn socket_files(&self, pid: u32) -> BTreeMap<u64, i32> {
         let files = list(&self.path(&format!("/proc/{pid}/fd")));
-        let sockets = files.iter().filter_map(|file| {
-            let link = fs::read_link(file).ok()?;
-            let inode = link.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?;
-            Some((inode.parse().ok()?, file_name(file).parse().ok()?))
-        });
-        sockets.collect()
+        let files = files.iter().filter_map(|file| file_name(file).parse().ok());
+        files.filter_map(|file| Some((self.socket_of_file(pid, file)?, file))).collect()
+    }
+
+    /// The inode of the socket behind a file descriptor of a process.
+    pub fn socket_of_file(&self, pid: u32, file: i32) -> Option<u64> {
+        let link = fs::read_link(self.path(&format!("/proc/{pid}/fd/{file}"))).ok()?;
+        link.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()
     }
 
     /// The connections to other machines that a process has opened, each with its file descriptor.

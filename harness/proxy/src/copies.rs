@@ -29,14 +29,6 @@ impl Copies {
         }
         Ok(slot.insert(sign.await?).clone())
     }
-
-    /// Waits for the copies that are being signed now.
-    pub async fn signed(&self) {
-        let slots: Vec<Slot> = self.0.lock().await.values().cloned().collect();
-        for slot in slots {
-            drop(slot.lock().await);
-        }
-    }
 }
 
 #[cfg(test)]
@@ -55,8 +47,5 @@ mod tests {
         let first = copies.of(b"scheduler", ready(Ok(copy.clone()))).now_or_never();
         let second = copies.of(b"scheduler", pending()).now_or_never();
         assert_eq!([first, second].map(|one| one?.ok()), [Some(copy.clone()), Some(copy)]);
-        assert!(copies.signed().now_or_never().is_none());
-        drop(slow);
-        assert!(copies.signed().now_or_never().is_some());
     }
 }

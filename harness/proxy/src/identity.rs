@@ -77,11 +77,6 @@ impl Identities {
         Ok(Identities { key, signer, roots, acceptor, copies: Copies::default() })
     }
 
-    /// Waits until the clients that have connected so far have their certificates.
-    pub async fn signed(&self) {
-        self.copies.signed().await;
-    }
-
     /// Shakes hands with the client, and then with the server as that client.
     pub(crate) async fn handshake(
         &self,

@@ -66,22 +66,16 @@ impl Interception {
         let on_workers = service.is_some()
             || processes.iter().any(|process| matches!(process, Process::Kubelet | Process::KubeProxy));
         let nodes = context.cluster.fingerprint().nodes.iter();
-        let mut nodes: Vec<_> =
-            nodes.filter(|node| on_workers || node.role == NodeRole::ControlPlane).collect();
-        // Each component on each node needs a certificate. Signing them all at once would keep leaders waiting for so
-        // long that they lose their Leases.
-        let at_once = if processes.len() > 1 { 1 } else { nodes.len() };
-        let mut starting = FuturesUnordered::new();
-        loop {
-            for node in nodes.split_off(nodes.len().saturating_sub(at_once)) {
-                identities.signed().await;
-                let (token, address, processes) = (Token::random(), node.address, processes.clone());
-                let pods = clients.pods_on(&node.name);
-                let settings = RelaySettings { address, token_hash: token.hash(), processes, service, pods };
-                starting.push(start_relay(context, node.name.clone(), settings, token));
-            }
-            // Each is served as soon as it is ready, because its clients are waiting.
-            let Some((node, relay)) = starting.try_next().await? else { break };
+        let nodes = nodes.filter(|node| on_workers || node.role == NodeRole::ControlPlane);
+        let starting = nodes.map(|node| {
+            let (token, address, processes) = (Token::random(), node.address, processes.clone());
+            let pods = clients.pods_on(&node.name);
+            let settings = RelaySettings { address, token_hash: token.hash(), processes, service, pods };
+            start_relay(context, node.name.clone(), settings, token)
+        });
+        let mut starting: FuturesUnordered<_> = starting.collect();
+        // Each is served as soon as it is ready, because its clients are waiting.
+        while let Some((node, relay)) = starting.try_next().await? {
             let relay = match relay {
                 Ok(relay) => relay,
                 Err(why) => return Ok(Err(format!("it needs a relay of API connections on {node}: {why}"))),

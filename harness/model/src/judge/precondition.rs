@@ -86,6 +86,7 @@ pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<Reason>
     }
     reasons.extend(leftovers());
     reasons.extend(super::requests::lost_relays(timeline));
+    reasons.extend(super::requests::late_leaders(timeline));
     leadership(timeline, &mut reasons);
     nodes_changed(timeline, &mut reasons);
     unrouted(timeline, &mut reasons);
@@ -181,6 +182,7 @@ pub(crate) fn unsteady(timeline: &Timeline) -> Vec<Reason> {
         baseline(timeline, series, &mut reasons);
     }
     leadership(timeline, &mut reasons);
+    reasons.extend(super::requests::late_leaders(timeline));
     reasons
 }
 

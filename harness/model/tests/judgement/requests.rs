@@ -1,7 +1,7 @@
 //! Rules of the proxy, and assertions on the clients' requests.
 
 use recoup_model::{
-    cluster::request::ApiRequest,
+    cluster::{observation::Observed, request::ApiRequest},
     judge::judge,
     plan::from_suite::load,
     record::{
@@ -12,7 +12,10 @@ use recoup_model::{
     time::Span,
 };
 
-use super::common::{FAULT, at, cluster, plan, record};
+use super::{
+    common::{FAULT, at, cluster, plan, record},
+    judge::kill,
+};
 
 /// The second of the first hit, some time after the step has begun.
 const HIT: f64 = FAULT + 4.0;
@@ -176,4 +179,22 @@ fn a_rule_that_cannot_work_is_refused_with_its_field() {
         let problems = load("t.yaml", &text).unwrap_err().to_string();
         assert!(problems.contains(expected), "{step}: {problems}");
     }
+}
+
+/// Seen on two cores: the leading controller-manager took 9 s to connect through the proxy, and exited as the fault began.
+#[test]
+fn a_leader_that_the_proxy_has_delayed_is_no_steady_state() {
+    let judged = |client: &str, stops: f64| {
+        let lines = format!("  clients: [{client}]\n  assertions:\n    - sameHolder: kube-scheduler");
+        let scenario = kill(&lines).answering("lease/kube-scheduler", move |_, n, t| {
+            let renewed = if (stops..FAULT).contains(&t) { "long ago".to_owned() } else { n.to_string() };
+            Ok(Observed::Lease { holder: "cp1_a".into(), renewed })
+        });
+        scenario.judged()
+    };
+    let late = judged("kube-scheduler", FAULT - 9.5);
+    assert_eq!(late.verdict, Verdict::Inconclusive);
+    assert!(late.reasons[0].contains("had not renewed its Lease through the proxy"), "{:?}", late.reasons);
+    assert_eq!(judged("kube-scheduler", FAULT - 4.0).verdict, Verdict::Pass);
+    assert_eq!(judged("kubelet", FAULT - 9.5).verdict, Verdict::Pass);
 }

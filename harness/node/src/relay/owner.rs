@@ -20,28 +20,56 @@ pub struct Owner {
     groups: String,
 }
 
-/// Finds owners. Reading a table of sockets takes milliseconds, so the last owner with the same address is asked first.
+/// Finds owners. Reading a table of sockets takes milliseconds, and a controller-manager opens a connection for each of
+/// its watches at once. So one search runs at a time, and it notes all connections of the process that it finds.
 #[derive(Default)]
-pub struct Owners(Mutex<BTreeMap<IpAddr, u32>>);
+pub struct Owners(Mutex<BTreeMap<IpAddr, Found>>);
+
+/// The last owner with an address.
+#[derive(Default)]
+struct Found {
+    pid: u32,
+    /// The file descriptor and inode of each of its sockets, by its own and its peer's address.
+    sockets: BTreeMap<(SocketAddr, SocketAddr), (i32, u64)>,
+}
 
 impl Owners {
     /// The owner of the connection between these addresses, as its client sees them.
     pub fn find(&self, node: &Node, own: SocketAddr, peer: SocketAddr) -> Option<Owner> {
+        let mut known = lock(&self.0);
+        let last = known.get(&own.ip());
+        if !last.is_some_and(|last| last.has(node, own, peer)) {
+            let found = Found::search(node, last.map(|last| last.pid), own, peer)?;
+            known.insert(own.ip(), found);
+        }
+        Some(Owner::of(node, known[&own.ip()].pid))
+    }
+}
+
+impl Found {
+    /// False if it has closed that socket, because another process may have the addresses now.
+    fn has(&self, node: &Node, own: SocketAddr, peer: SocketAddr) -> bool {
+        let noted = self.sockets.get(&(own, peer));
+        noted.is_some_and(|&(file, inode)| node.socket_of_file(self.pid, file) == Some(inode))
+    }
+
+    /// Looks at the process `likely` first.
+    fn search(node: &Node, likely: Option<u32>, own: SocketAddr, peer: SocketAddr) -> Option<Found> {
         let network = |pid: u32| fs::read_link(node.path(&format!("/proc/{pid}/ns/net"))).ok();
-        let last = lock(&self.0).get(&own.ip()).copied();
-        let pids = || last.into_iter().chain(node.pids());
+        let pids = || likely.into_iter().chain(node.pids());
         let mut asked = BTreeSet::new();
-        let (found, inode) = pids().find_map(|pid| {
+        let (found, inode, table) = pids().find_map(|pid| {
             let network = network(pid).filter(|one| asked.insert(one.clone()))?;
-            let socket = node.sockets(pid).into_iter().find(|one| one.own == own && one.peer == peer)?;
-            Some((network, socket.inode))
+            let table = node.sockets(pid);
+            let inode = table.iter().find(|one| one.own == own && one.peer == peer)?.inode;
+            Some((network, inode, table))
         })?;
-        let has_it = |pid: &u32| {
-            network(*pid).as_ref() == Some(&found) && node.socket_files(*pid).contains_key(&inode)
-        };
-        let pid = pids().find(has_it)?;
-        lock(&self.0).insert(own.ip(), pid);
-        Some(Owner::of(node, pid))
+        let inside = pids().filter(|pid| network(*pid).as_ref() == Some(&found));
+        let (pid, files) =
+            inside.map(|pid| (pid, node.socket_files(pid))).find(|(_, files)| files.contains_key(&inode))?;
+        let sockets =
+            table.iter().filter_map(|one| Some(((one.own, one.peer), (*files.get(&one.inode)?, one.inode))));
+        Some(Found { pid, sockets: sockets.collect() })
     }
 }
 
@@ -98,14 +126,19 @@ mod tests {
 
     #[test]
     #[cfg(target_os = "linux")]
-    fn a_connection_leads_to_its_process() {
+    fn a_connection_leads_to_its_process_and_one_search_finds_all_that_are_open() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let server = listener.local_addr().unwrap();
-        let client = TcpStream::connect(server).unwrap();
-        let owners = Owners::default();
+        let [first, second] = [(); 2].map(|()| TcpStream::connect(server).unwrap());
+        let (node, owners, pid) = (Node::this(), Owners::default(), std::process::id());
         // So that no other process of this machine is looked at.
-        lock(&owners.0).insert(server.ip(), std::process::id());
-        let found = owners.find(&Node::this(), client.local_addr().unwrap(), server);
-        assert_eq!(found.map(|owner| owner.pid), Some(std::process::id()));
+        lock(&owners.0).insert(server.ip(), Found { pid, ..Found::default() });
+        let found = owners.find(&node, first.local_addr().unwrap(), server);
+        assert_eq!(found.map(|owner| owner.pid), Some(pid));
+        let own = second.local_addr().unwrap();
+        let is_noted = || lock(&owners.0)[&server.ip()].has(&node, own, server);
+        assert!(is_noted());
+        drop(second);
+        assert!(!is_noted());
     }
 }

@@ -9,10 +9,36 @@ pub(super) use retries::no_retry_storm;
 pub(super) use watches::{awaits_watches, watches_return};
 
 use crate::{
-    analysis::timeline::Timeline,
+    analysis::{
+        states::leases,
+        timeline::{Timeline, answers},
+    },
+    cluster::observation::Observed,
     faults::Effect,
     result::{Kind, Reason},
+    time::Span,
 };
+
+/// The default renew deadline of a leader, and one retry.
+const GRACE: Span = Span::seconds(12);
+
+/// Leaders behind the proxy that have used half of their time for a renewal when the baseline ends. They had to connect
+/// again, and if they then lose their Leases, the fault is not the cause.
+pub(super) fn late_leaders(timeline: &Timeline) -> impl Iterator<Item = Reason> {
+    let proxied = timeline.plan.proxied().into_iter().filter_map(|client| Some(client.process()?.program()));
+    let proxied: Vec<&str> = proxied.collect();
+    leases(timeline).filter(move |(name, _)| proxied.contains(name)).filter_map(|(name, series)| {
+        let before = answers(series).filter(|(_, done, _)| *done < timeline.baseline_end());
+        let seen: Vec<(_, _, &Observed)> = before.collect();
+        let (asked, _, last) = seen.last()?;
+        let (_, since, _) = seen.iter().rev().take_while(|(.., answer)| answer == last).last()?;
+        let late = asked.since(*since);
+        (late * 2 >= timeline.grace.get(name).unwrap_or(&GRACE).0).then(|| {
+            let text = format!("{name} had not renewed its Lease through the proxy for {}", Span(late));
+            Kind::Unsteady.of(&series.stream.name).spoiled(text)
+        })
+    })
+}
 
 /// A relay that has ended lets its clients pass the proxy unseen. One on a node that is switched off ends with them.
 pub(super) fn lost_relays(timeline: &Timeline) -> impl Iterator<Item = Reason> {
