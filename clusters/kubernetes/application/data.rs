@@ -5,12 +5,12 @@ use std::ops::Range;
 use jiff::Timestamp;
 use recoup_model::{
     actions::Pod,
-    cluster::{application::Scope, objects::ObjectRef, observation::Failure},
+    cluster::{application::Scope, json::items, objects::ObjectRef, observation::Failure},
     faults::Hazard,
 };
 use serde_json::Value;
 
-use super::owners::{Reader, STATEFUL_SET, is_custom, is_of_release, items, reference, unless_forbidden};
+use super::owners::{Reader, STATEFUL_SET, is_custom, is_of_release, reference, unless_forbidden};
 use crate::kubernetes::{
     objects::actions::{created, is_marked},
     workload::manifests::NAMESPACE,

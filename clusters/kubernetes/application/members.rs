@@ -7,13 +7,14 @@ use recoup_model::{
     actions::MARK,
     cluster::{
         application::Scope,
+        json::items,
         objects::{ObjectRef, PodSelector},
         observation::Failure,
     },
 };
 
 use super::owners::{
-    Reader, WORKLOADS, is_custom, is_of_release, items, part_of, reference, settings_of, unless_forbidden,
+    Reader, WORKLOADS, is_custom, is_of_release, part_of, reference, settings_of, unless_forbidden,
 };
 use crate::kubernetes::{
     client::api::REQUEST_TIMEOUT,

@@ -7,6 +7,7 @@ use recoup_model::{
     actions::Release,
     cluster::{
         application::Scope,
+        json::items,
         objects::{ObjectRef, PodSelector},
         observation::Failure,
     },
@@ -34,11 +35,6 @@ pub fn unless_forbidden<T: Default>(answer: Result<T, Failure>) -> Result<T, Fai
         Err(failure) if failure.status == Some(403) => Ok(T::default()),
         answer => answer,
     }
-}
-
-/// The items of a list that may be missing.
-pub fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
 }
 
 /// The reference to an object that was read.

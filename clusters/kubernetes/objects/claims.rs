@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::{Api, api::ListParams};
-use recoup_model::cluster::{objects::ObjectRef, observation::Failure};
+use recoup_model::cluster::{json::text, objects::ObjectRef, observation::Failure};
 use serde_json::{Value, json};
 
 use super::{
@@ -13,10 +13,6 @@ use super::{
 use crate::kubernetes::client::api::REQUEST_TIMEOUT;
 
 const CLAIM: &str = "PersistentVolumeClaim";
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
-}
 
 impl ObjectApi {
     /// The claims that have the names which a StatefulSet gives its own; none for another kind.

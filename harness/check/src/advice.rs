@@ -1,6 +1,8 @@
 //! Weaknesses that follow plainly from the manifests. No trial is needed to see them, and they fail nothing.
 
-use crate::manifests::{Manifest, Workload, items};
+use recoup_model::cluster::json::items;
+
+use crate::manifests::{Manifest, Workload};
 
 pub(crate) fn advice(manifests: &[Manifest], workloads: &[Workload]) -> Vec<String> {
     let mut all = Vec::new();

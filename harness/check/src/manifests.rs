@@ -3,7 +3,10 @@
 use std::collections::BTreeSet;
 
 use recoup_model::{
-    cluster::objects::{ObjectRef, PodSelector},
+    cluster::{
+        json::{items, text},
+        objects::{ObjectRef, PodSelector},
+    },
     faults::{CopyObject, ExerciseAction, is_custom},
     suite::SetupStep,
 };
@@ -11,16 +14,6 @@ use serde_json::Value;
 
 /// The kinds of custom resources in the default exercise. Each adds two actions to every trial.
 const EXERCISED_KINDS: usize = 3;
-
-/// The entries of a list; none for anything else.
-pub(crate) fn items(list: &Value) -> impl Iterator<Item = &Value> + Clone {
-    list.as_array().into_iter().flatten()
-}
-
-/// A text; empty for anything else.
-pub(crate) fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
-}
 
 /// A manifest with the object that it creates.
 #[derive(Clone, Debug)]

@@ -1,10 +1,13 @@
 //! Derives streams from Services, probes and Ingresses. They send only `GET`, or open a connection.
 
-use recoup_model::streams::{StreamSpec, is_declared};
+use recoup_model::{
+    cluster::json::{items, text},
+    streams::{StreamSpec, is_declared},
+};
 use serde_json::{Value, json};
 
 use crate::{
-    manifests::{Manifest, Workload, items, text},
+    manifests::{Manifest, Workload},
     yaml::slug,
 };
 

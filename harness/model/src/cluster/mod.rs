@@ -5,6 +5,7 @@ pub mod client;
 pub mod configuration;
 mod data_hash;
 pub mod digest;
+pub mod json;
 pub mod membership;
 pub mod metrics;
 pub mod objects;
