@@ -230,8 +230,9 @@ impl Check {
         // Without the other expectations, an exercise has another pace.
         forms.extend(trial.needs_exercise.then_some((trial, None)));
         let mut undecided = None;
+        let on = if self.known.file.spec.setup.is_empty() { "" } else { " on a fresh installation" };
         for (number, (form, only_for)) in (1..).zip(forms) {
-            lab.say(&format!("  repeating it on a fresh installation: {}", form.fault));
+            lab.say(&format!("  repeating it{on}: {}", form.fault));
             lab.reinstall("a suspect is repeated");
             let id = format!("repeat/{}-{number}", trial.name);
             let harms = match self.attempt(id.clone(), form, only_for, lab).await? {
@@ -268,7 +269,7 @@ impl Check {
         }
         Ok(match undecided {
             Some(why) => Repeated::Undecided(format!("its repetition gave no result: {why}")),
-            None => Repeated::Not("a fresh installation took no harm".to_owned()),
+            None => Repeated::Not(format!("it did not happen again{on}")),
         })
     }
 }

@@ -42,10 +42,11 @@ struct Scripted {
     is_fresh: bool,
 }
 
-/// A pod that watches Widgets, renews a Lease, and writes twice in the exercise.
+/// A pod that watches Widgets and ConfigMaps, renews a Lease, and writes twice in the exercise.
 fn records() -> Vec<Record> {
     let request = |second: u64, verb: &str, resource: &str, name: &str| {
-        let request = json!({"verb": verb, "resource": resource, "namespace": "shop", "name": name});
+        let mut request = json!({"verb": verb, "resource": resource, "namespace": "shop", "name": name});
+        request["hasTimeout"] = json!(verb == "watch" && resource == "configmaps");
         let (at, by) = (second * 1_000_000, json!({"name": "web-1", "namespace": "shop"}));
         json!({"at": at, "event": "requested", "id": second, "by": by, "request": request, "sent": at, "status": 200, "applied": true})
     };
@@ -53,6 +54,7 @@ fn records() -> Vec<Record> {
     let all = [
         request(1, "watch", "widgets", ""),
         request(2, "update", "leases", "lock"),
+        request(3, "watch", "configmaps", ""),
         request(12, "update", "leases", "lock"),
         listed(20),
         request(21, "create", "configmaps", ""),
@@ -140,6 +142,7 @@ fn a_sound_application_passes_every_kind_of_trial_and_gets_a_file_that_loads() {
         "watch-widgets-429",
         "watch-widgets-silent",
         "crash-create-configmaps-1",
+        "old-view",
         "leader-cut-off",
         "drain",
     ] {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{Subject, seconds};
 use crate::{
     behaviour::RequestKind,
-    trial::{Allowance, Trial},
+    trial::{Allowance, RESTART, Trial},
 };
 
 /// Some controllers try again only a minute after an error.
@@ -55,6 +55,7 @@ pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
     }
     all.extend(failing_writes(subject, &exercised));
     all.extend(interrupted_writes(subject, limit));
+    all.extend(old_view(subject, limit));
     all
 }
 
@@ -143,4 +144,24 @@ fn interrupted_writes(subject: Subject<'_>, limit: u64) -> Vec<Trial> {
         );
     }
     all
+}
+
+/// A crash after the last write of the first action, and then a list without what that action has done. Only informers
+/// accept such a list, and their watches have a timeout.
+fn old_view(subject: Subject<'_>, limit: u64) -> Option<Trial> {
+    let writes = subject.seen.exercised.iter().filter(|(kind, action)| kind.is_write() && *action == 0);
+    let (last, _) = writes.clone().next_back()?;
+    let listed = subject.seen.watches.iter().filter(|(_, has_timeout)| **has_timeout);
+    let listed: Vec<&String> = listed.map(|(resource, _)| resource).collect();
+    let (within, nth) = (seconds(limit + RESTART), writes.filter(|(kind, _)| kind == last).count());
+    let matching = json!({ "verb": "list", "resource": listed });
+    let steps = vec![
+        subject.rule(json!({ "match": matching, "view": "old", "times": listed.len(), "within": within })),
+        subject.rule(json!({ "match": last.matching(), "nth": nth, "kill": "afterWrite", "within": within })),
+    ];
+    let fault = format!("a crash right after `{}` and a start with outdated lists", last.title());
+    let trial = subject.trial("old-view", "old-view", "outdated lists", &fault, 50);
+    let allowance = Allowance::Restart;
+    let trial = Trial { steps, lasts: 25, patience: PATIENCE, allowance, needs_exercise: true, ..trial };
+    (!listed.is_empty()).then_some(trial)
 }

@@ -5,8 +5,9 @@ use serde_json::{Value, json};
 use super::{Subject, seconds, wait};
 use crate::trial::Trial;
 
-/// A client opens a broken watch again within seconds, and even the longest usual back-off is 30 s.
-const PATIENCE: u64 = 45;
+/// A client opens a broken watch again within seconds, unless it still has the back-off from an earlier trial. That of
+/// client-go is at most 60 s.
+const PATIENCE: u64 = 65;
 /// client-go notices a dead connection after 45 s, and other clients a silent watch after little more than a minute.
 const FOR_SILENCE: u64 = 85;
 /// Longer than the minute after which many clients stop retrying.
