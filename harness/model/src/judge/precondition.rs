@@ -86,7 +86,6 @@ pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<Reason>
     }
     reasons.extend(leftovers());
     reasons.extend(super::requests::lost_relays(timeline));
-    reasons.extend(super::requests::late_leaders(timeline));
     leadership(timeline, &mut reasons);
     nodes_changed(timeline, &mut reasons);
     unrouted(timeline, &mut reasons);
@@ -182,12 +181,12 @@ pub(crate) fn unsteady(timeline: &Timeline) -> Vec<Reason> {
         baseline(timeline, series, &mut reasons);
     }
     leadership(timeline, &mut reasons);
-    reasons.extend(super::requests::late_leaders(timeline));
     reasons
 }
 
-/// Changes of leadership in the baseline: later ones could not be attributed to the fault.
+/// Changes of leadership that happen or begin in the baseline: later ones could not be attributed to the fault.
 fn leadership(timeline: &Timeline, reasons: &mut Vec<Reason>) {
+    reasons.extend(super::requests::late_leaders(timeline));
     let (from, to) = (timeline.started(), timeline.baseline_end());
     let inside = |sent: Offset, done: Offset| sent >= from && done < to;
     let decisive = decisive(timeline);
