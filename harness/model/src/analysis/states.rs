@@ -34,6 +34,36 @@ pub(crate) fn lease_holders(series: &Series) -> impl DoubleEndedIterator<Item = 
     })
 }
 
+/// A time in which a Lease kept its holder and its `renewTime`.
+pub(crate) struct Renewal<'t> {
+    pub(crate) holder: &'t str,
+    renewed: &'t str,
+    /// When its first answer arrived.
+    pub(crate) first: Offset,
+    /// When its last answer was requested.
+    pub(crate) last: Offset,
+}
+
+impl Renewal<'_> {
+    /// For how long the Lease was certainly not renewed again.
+    pub(crate) fn age(&self) -> Duration {
+        self.last.since(self.first)
+    }
+}
+
+/// The renewals that the answers of a Lease's stream show.
+pub(crate) fn renewals<'t>(answers: impl Iterator<Item = Answer<&'t Observed>>) -> Vec<Renewal<'t>> {
+    let mut all: Vec<Renewal<'t>> = Vec::new();
+    for (sent, done, answer) in answers {
+        let Observed::Lease { holder, renewed } = answer else { continue };
+        match all.last_mut().filter(|now| now.holder == holder && now.renewed == renewed) {
+            Some(now) => now.last = now.last.max(sent),
+            None => all.push(Renewal { holder, renewed, first: done, last: sent }),
+        }
+    }
+    all
+}
+
 /// The last holder of a Lease before the fault, and all answers since then.
 pub(crate) fn holders<'t>(
     timeline: &'t Timeline,

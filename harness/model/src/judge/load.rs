@@ -10,10 +10,10 @@ use super::outcome::{AssertionOutcome, Judged};
 use crate::{
     analysis::{
         attempt::{Attempt, Outcome},
-        states::leases,
+        states::{leases, renewals},
         timeline::{Series, Timeline, answers},
     },
-    cluster::observation::{Observation, Observed},
+    cluster::observation::Observation,
     faults::{LoadVerb, Step},
     record::load_slice::{ON_TIME, Slice, VerbSlice},
     result::{Capacity, Cause, LoadResult, LoadSecond, LoadStage, StageState, VerbTimes, Verdict},
@@ -244,30 +244,15 @@ fn late(attempt: &Attempt, budget: Span) -> Option<Breach> {
 
 /// Changes of a Lease's holder, and times without renewal.
 fn lease_breaches(series: &Series, name: &str, limit: Span, found: &mut Vec<Breach>) {
-    /// A holder and renewal time, when they were first seen, and when they were last asked for.
-    struct Renewal<'t> {
-        holder: &'t str,
-        renewed: &'t str,
-        first: Offset,
-        last: Offset,
-        stale: bool,
-    }
-    let mut current: Option<Renewal<'_>> = None;
-    for (sent, done, answer) in answers(series) {
-        let Observed::Lease { holder, renewed } = answer else { continue };
-        if let Some(now) = current.as_mut().filter(|now| now.holder == holder && now.renewed == renewed) {
-            now.last = now.last.max(sent);
-            if !now.stale && now.last.since(now.first) > limit.0 {
-                now.stale = true;
-                let why = format!("the lease {name} was not renewed for more than {limit}");
-                found.push(Breach { from: now.first, sure: now.first.plus(limit.0), why });
-            }
-            continue;
+    let all = renewals(answers(series));
+    for (n, now) in all.iter().enumerate() {
+        if now.age() > limit.0 {
+            let why = format!("the lease {name} was not renewed for more than {limit}");
+            found.push(Breach { from: now.first, sure: now.first.plus(limit.0), why });
         }
-        let before = current.replace(Renewal { holder, renewed, first: done, last: sent, stale: false });
-        if let Some(before) = before.filter(|before| before.holder != holder) {
+        if let Some(next) = all.get(n + 1).filter(|next| next.holder != now.holder) {
             let why = format!("the lease {name} changed its holder");
-            found.push(Breach { from: before.last, sure: done, why });
+            found.push(Breach { from: now.last, sure: next.first, why });
         }
     }
 }

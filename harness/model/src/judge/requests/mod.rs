@@ -10,10 +10,9 @@ pub(super) use watches::{awaits_watches, watches_return};
 
 use crate::{
     analysis::{
-        states::leases,
+        states::{leases, renewals},
         timeline::{Timeline, answers},
     },
-    cluster::observation::Observed,
     faults::Effect,
     result::{Kind, Reason},
     time::Span,
@@ -29,10 +28,7 @@ pub(super) fn late_leaders(timeline: &Timeline) -> impl Iterator<Item = Reason> 
     let proxied: Vec<&str> = proxied.collect();
     leases(timeline).filter(move |(name, _)| proxied.contains(name)).filter_map(|(name, series)| {
         let before = answers(series).filter(|(_, done, _)| *done < timeline.baseline_end());
-        let seen: Vec<(_, _, &Observed)> = before.collect();
-        let (asked, _, last) = seen.last()?;
-        let (_, since, _) = seen.iter().rev().take_while(|(.., answer)| answer == last).last()?;
-        let late = asked.since(*since);
+        let late = renewals(before).last()?.age();
         (late * 2 >= timeline.grace.get(name).unwrap_or(&GRACE).0).then(|| {
             let text = format!("{name} had not renewed its Lease through the proxy for {}", Span(late));
             Kind::Unsteady.of(&series.stream.name).spoiled(text)
