@@ -9,6 +9,8 @@ use recoup_model::{
     time::Span,
 };
 
+use crate::html::tables::prose;
+
 /// A time as on a stopwatch: `4:07`.
 pub fn stopwatch(length: Duration) -> String {
     let seconds = length.as_secs_f64().round() as u64;
@@ -62,7 +64,7 @@ pub(crate) fn debrief_html(debrief: &Debrief) -> Markup {
             dl.figures { @for (name, value) in figures(debrief) { div { dt { (name) } dd { (value) } } } }
             p.quiet { "Times are minutes and seconds since the fault. Notice and diagnosis are what the team noted; the rest is measured." }
             @for (name, text) in [("Symptom", &scenario.symptom), ("The fault", &scenario.cause), ("A repair", &scenario.repair)] {
-                p { strong { (name) ": " } @for (n, part) in text.split('`').enumerate() { @if n % 2 == 1 { code { (part) } } @else { (part) } } }
+                p { strong { (name) ": " } (prose(text)) }
             }
             @if !debrief.remarks.is_empty() {
                 table {

@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use recoup_model::result::{CheckResult, RunResult, TrialOutcome, Verdict};
 
-use super::tables::{chip, table};
+use super::tables::{chip, prose, table};
 use crate::{
     check::{also, counts, notes},
     figures::{INCOMPLETE, sentence},
@@ -11,8 +11,8 @@ use crate::{
 
 pub(super) fn head(run: &RunResult, check: &CheckResult) -> Markup {
     let link = |id: &str, text: &str| match run.experiments.iter().position(|one| one.id == id) {
-        Some(place) => html! { a href=(format!("#e{}", place + 1)) { (text) } },
-        None => html! { (text) },
+        Some(place) => html! { a href=(format!("#e{}", place + 1)) { (prose(text)) } },
+        None => prose(text),
     };
     let rows = |is_tried: bool| {
         html! {
@@ -20,7 +20,7 @@ pub(super) fn head(run: &RunResult, check: &CheckResult) -> Markup {
                 tr {
                     td.short { (word(trial.outcome)) }
                     td { (link(&trial.id, &sentence(&trial.fault))) }
-                    td.quiet { (trial.detail) }
+                    td.quiet { (prose(&trial.detail)) }
                 }
             }
         }
@@ -34,12 +34,12 @@ pub(super) fn head(run: &RunResult, check: &CheckResult) -> Markup {
         @for finding in &check.findings {
             section class=(if finding.accepted { "skipped" } else { "fail" }) {
                 h2 { (finding.name) @if finding.accepted { " " span.quiet { "(accepted)" } } }
-                p.counts { (finding.sentence) }
-                p { (link(&finding.experiment, "Evidence")) ": " (finding.evidence) ". " (also(finding).unwrap_or_default()) }
+                p.counts { (prose(&finding.sentence)) }
+                p { (link(&finding.experiment, "Evidence")) ": " (prose(&finding.evidence)) ". " (prose(&also(finding).unwrap_or_default())) }
                 @if !finding.replay.is_empty() { p { code { (finding.replay) } } }
             }
         }
-        @for (label, text) in notes(check) { p { b { (label) ": " } (text) } }
+        @for (label, text) in notes(check) { p { b { (label) ": " } (prose(&text)) } }
         @if untried < check.trials.len() {
             h2 { "Trials" }
             (table("matrix", &["outcome", "fault", "details"], &rows(true)))

@@ -12,7 +12,7 @@ mod scale;
 mod services;
 mod state_rows;
 mod svg;
-mod tables;
+pub(crate) mod tables;
 mod timeline;
 mod tradeoff;
 mod versions;

@@ -16,7 +16,9 @@ use super::{
     scale::Scale,
     services::{compared_services, services},
     state_rows::Names,
-    tables::{bystanders, changes, chip, class, conditions, evidence, metrics, predictions, streams, table},
+    tables::{
+        bystanders, changes, chip, class, conditions, evidence, metrics, predictions, prose, streams, table,
+    },
     timeline::timeline,
     tradeoff::compared,
     waterfall::waterfall,
@@ -195,7 +197,7 @@ fn matrix(run: &RunResult, names: &Names) -> Markup {
                     @if let Some(fault) = figures::first_fault(worst) {
                         span.quiet { (figures::sentence(&names.shorten(&fault.description))) } " "
                     }
-                    (names.shorten(&figures::summarize(worst)))
+                    (prose(&names.shorten(&figures::summarize(worst))))
                 }
                 td { (used_budget(group)) }
             }
@@ -283,10 +285,10 @@ fn section(number: usize, experiment: &ExperimentResult, trial: &str, names: &Na
                 (chip(experiment.verdict)) " " (experiment.id) (trial)
                 @if experiment.simulated { " " span.chip.sim { "SIMULATED" } }
             }
-            p.answer { (names.shorten(&figures::summarize(experiment))) }
-            p.hypothesis { span.quiet { "Hypothesis: " } (figures::sentence(&experiment.hypothesis)) }
+            p.answer { (prose(&names.shorten(&figures::summarize(experiment)))) }
+            p.hypothesis { span.quiet { "Hypothesis: " } (prose(&figures::sentence(&experiment.hypothesis))) }
             @if !reasons.is_empty() {
-                ul.reasons { @for reason in reasons { li { (reason.text) } } }
+                ul.reasons { @for reason in reasons { li { (prose(&reason.text)) } } }
             }
             @for line in figures::earlier_tries(experiment) { p.note { (figures::sentence(&line)) } }
             @if experiment.verdict != Verdict::Skipped {

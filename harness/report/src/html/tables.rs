@@ -21,6 +21,16 @@ pub(super) fn table(class: &str, columns: &[&str], rows: &Markup) -> Markup {
     }
 }
 
+/// A sentence in which backticks mark code. One without a partner stays as it is.
+pub(crate) fn prose(text: &str) -> Markup {
+    let is_paired = text.matches('`').count().is_multiple_of(2);
+    html! {
+        @for (n, part) in text.split(|c| is_paired && c == '`').enumerate() {
+            @if n % 2 == 1 { code { (part) } } @else { (part) }
+        }
+    }
+}
+
 pub(super) fn chip(verdict: Verdict) -> Markup {
     html! {
         span class=(format!("chip {}", class(verdict))) {
@@ -81,7 +91,7 @@ pub(super) fn conditions(experiment: &ExperimentResult) -> Markup {
                 td { (one.milestone.name) }
                 td { (bounded_time(&one.measure)) }
                 td.short { (budget.unwrap_or_else(|| "–".into())) }
-                td { (figures::without_time(&one.detail, Some(&one.measure))) }
+                td { (prose(figures::without_time(&one.detail, Some(&one.measure)))) }
             }
         }
         @for one in experiment.assertions.iter().chain(&experiment.invariants) {
@@ -90,7 +100,7 @@ pub(super) fn conditions(experiment: &ExperimentResult) -> Markup {
                 td { (one.name) }
                 td { (one.measure.as_ref().map_or_else(|| "–".into(), bounded_time)) }
                 td { "–" }
-                td { (figures::without_time(&one.detail, one.measure.as_ref())) }
+                td { (prose(figures::without_time(&one.detail, one.measure.as_ref()))) }
             }
         }
     };
@@ -232,5 +242,16 @@ pub(super) fn changes(experiment: &ExperimentResult, scale: &Scale) -> Markup {
                 }
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::prose;
+
+    #[test]
+    fn backticks_in_pairs_become_code_and_the_rest_is_escaped() {
+        assert_eq!(prose("one 403 to `get <pods>`.").0, "one 403 to <code>get &lt;pods&gt;</code>.");
+        assert_eq!(prose("a ` in <b>").0, "a ` in &lt;b&gt;");
     }
 }
