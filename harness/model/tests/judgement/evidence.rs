@@ -184,6 +184,23 @@ fn the_api_server_that_was_hit_refused_or_hung() {
     assert!(broken(&another, check).contains("were answered while it lasted"));
 }
 
+/// A test that uses the library undoes a fault as soon as it has seen enough, which may be between two attempts.
+#[test]
+fn a_fault_that_is_undone_early_need_not_be_seen_by_the_probes() {
+    let check = "kube-apiserver of cp1 stopped answering";
+    let undone_after = |seconds: f64| Scenario {
+        undo: Some(FAULT + seconds),
+        ..scenario("staticPod: {pod: kube-apiserver, on: controlPlane, for: 2m}", "cp1")
+    };
+    let unseen = |seconds| {
+        let answers = |stream: &_, n, _| Ok(healthy_answer(stream, n));
+        undone_after(seconds).answering("api/", answers)
+    };
+    let result = unseen(0.2).judged();
+    assert_eq!((result.verdict, shown(&result, check)), (Verdict::Pass, None), "{:?}", result.reasons);
+    assert_eq!(broken(&unseen(20.0), check), "no request failed after the injection");
+}
+
 /// Probes may miss an immediate restart, so the node's own evidence is enough.
 #[test]
 fn a_quick_restart_is_reported_if_observed_but_not_required() {

@@ -34,6 +34,14 @@ pub(crate) struct Hit<'t> {
     pub(crate) until: Option<Offset>,
 }
 
+impl Hit<'_> {
+    /// For how long the fault was held: its `for`, or less if a test or a milestone ended it early.
+    pub(crate) fn hold(&self) -> Option<Duration> {
+        let planned = self.step.duration()?.0;
+        Some(self.until.map_or(planned, |until| until.since(self.since).min(planned)))
+    }
+}
+
 /// Every fault on every node that it was injected into.
 pub(crate) fn hits(timeline: &Timeline) -> impl Iterator<Item = Hit<'_>> {
     let started = timeline.faults().filter_map(|(number, step, trace)| Some((number, step, trace?)));

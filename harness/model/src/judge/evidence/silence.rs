@@ -13,7 +13,7 @@ use crate::{
     action::Process,
     analysis::timeline::{Series, Timeline},
     cluster::observation::{Endpoint, Observation},
-    faults::{API_PORT, ETCD_CLIENT_PORT, Effect, Step},
+    faults::{API_PORT, ETCD_CLIENT_PORT, Effect},
     time::{Offset, Span},
 };
 
@@ -32,8 +32,8 @@ struct Silenced {
     lasts: Option<Duration>,
 }
 
-fn silenced(step: &Step) -> Vec<Silenced> {
-    let hold = step.duration().map(|duration| duration.0);
+fn silenced(hit: &Hit<'_>) -> Vec<Silenced> {
+    let hold = hit.hold();
     let of = |process, hangs, lasts| Silenced { process, hangs, lasts };
     let each = |effect: &Effect| match effect {
         Effect::Hangs { process } => vec![of(*process, true, hold)],
@@ -74,7 +74,7 @@ fn silenced(step: &Step) -> Vec<Silenced> {
         | Effect::Maintained { .. }
         | Effect::Declared(_) => Vec::new(),
     };
-    step.fault().effects().iter().flat_map(each).collect()
+    hit.step.fault().effects().iter().flat_map(each).collect()
 }
 
 /// True if the observation asks that component on that node directly.
@@ -94,7 +94,7 @@ pub(crate) fn silence(timeline: &Timeline) -> Vec<Evidence> {
     let first = timeline.faults().next().map(|(n, ..)| n);
     let mut all = Vec::new();
     for hit in hits(timeline) {
-        for silenced in silenced(hit.step) {
+        for silenced in silenced(&hit) {
             let streams = timeline.series.iter();
             let streams = streams.filter(|s| asks(&s.stream.observation, silenced.process, hit.node));
             let found = check(&streams.collect::<Vec<_>>(), &silenced, &hit, first == Some(hit.number));
