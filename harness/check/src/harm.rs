@@ -40,6 +40,8 @@ pub(crate) enum Outcome {
     Harmless,
     /// Each harm with its evidence, the likeliest cause first.
     Harmed(Vec<(Harm, String)>),
+    /// A condition did not hold, and a busy machine may be the cause.
+    Open(String),
     /// Why there is no result, and whether the application may be damaged nonetheless.
     Unmeasured(String, bool),
 }
@@ -133,7 +135,7 @@ pub(crate) fn outcome(ran: &Ran, trial: &Trial, known: &Knowledge, only_for: Opt
     });
     match conditions.iter().find(|one| one.cause == Some(Cause::Spoiled)) {
         _ if !harms.is_empty() => Outcome::Harmed(harms),
-        Some(open) => Outcome::Unmeasured(format!("{}: {}", open.name, open.detail), true),
+        Some(open) => Outcome::Open(format!("{}: {}", open.name, open.detail)),
         None => Outcome::Harmless,
     }
 }

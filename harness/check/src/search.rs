@@ -138,7 +138,7 @@ impl Check {
     ) -> Result<Result<Outcome, String>, L::Error> {
         let ran = lab.run(&trial.suite(id, &self.known, only_for).text()).await?;
         let outcome = ran.map(|ran| outcome(&ran, trial, &self.known, only_for));
-        if matches!(outcome, Ok(Outcome::Harmed(_) | Outcome::Unmeasured(_, true))) {
+        if matches!(outcome, Ok(Outcome::Harmed(_) | Outcome::Open(_) | Outcome::Unmeasured(_, true))) {
             lab.reinstall("the last trial may have damaged it");
         }
         Ok(outcome)
@@ -149,8 +149,18 @@ impl Check {
         trial: &Trial,
         lab: &mut L,
     ) -> Result<(TrialOutcome, String), L::Error> {
-        let id = format!("check/{}", trial.name);
-        let (harm, evidence) = match self.attempt(id.clone(), trial, None, lab).await? {
+        let mut id = format!("check/{}", trial.name);
+        let mut outcome = self.attempt(id.clone(), trial, None, lab).await?;
+        if let Ok(Outcome::Open(why)) = &outcome {
+            lab.say(&format!("  trying it again: {why}"));
+            id = format!("again/{}", trial.name);
+            outcome = self.attempt(id.clone(), trial, None, lab).await?;
+        }
+        let (harm, evidence) = match outcome {
+            Ok(Outcome::Open(why)) => {
+                lab.say(&format!("  undecided: {why}"));
+                return Ok((TrialOutcome::Undecided, why));
+            }
             Err(lacks) => return Ok((TrialOutcome::NotTried, lacks)),
             Ok(Outcome::Harmless) => return Ok((TrialOutcome::Harmless, String::new())),
             Ok(Outcome::Unmeasured(why, _)) => {
@@ -238,7 +248,7 @@ impl Check {
             let harms = match self.attempt(id.clone(), form, only_for, lab).await? {
                 Ok(Outcome::Harmed(harms)) => harms,
                 Ok(Outcome::Harmless) => Vec::new(),
-                Ok(Outcome::Unmeasured(why, _)) | Err(why) => {
+                Ok(Outcome::Open(why) | Outcome::Unmeasured(why, _)) | Err(why) => {
                     undecided = Some(why).filter(|_| form.name == trial.name);
                     continue;
                 }

@@ -11,7 +11,7 @@ use recoup_check::{Check, Knowledge, Lab, Limits, Ran};
 use recoup_model::{
     plan::{Plan, from_suite::load, shard::Shard},
     record::event::Record,
-    result::{AssertionResult, CheckResult, ExperimentResult, StreamResult, TrialOutcome, Verdict},
+    result::{AssertionResult, Cause, CheckResult, ExperimentResult, StreamResult, TrialOutcome, Verdict},
     suite::{ApplicationFile, SetupStep},
 };
 use serde_json::{Value, json};
@@ -32,6 +32,9 @@ spec:
           - {apiVersion: v1, kind: Service, metadata: {name: web}, spec: {selector: {app: web}, ports: [{port: 80}]}}
           - {apiVersion: example.com/v1, kind: Widget, metadata: {name: a}}
 ";
+
+/// After the name of an assertion: a busy machine may have made it fail.
+const BUSY: &str = " (busy)";
 
 /// `fails` says which assertion fails in the experiment with an id.
 struct Scripted {
@@ -72,9 +75,9 @@ impl Lab for Scripted {
         let plan = load("trial.yaml", suite).unwrap_or_else(|error| panic!("{error}\n{suite}")).remove(0);
         assert!(std::mem::take(&mut self.is_fresh) || !plan.id.starts_with("repeat/"), "{}", plan.id);
         let failed = (self.fails)(&plan.id).map(|name| AssertionResult {
-            name: name.to_owned(),
-            verdict: Verdict::Fail,
-            cause: None,
+            name: name.trim_end_matches(BUSY).to_owned(),
+            verdict: if name.ends_with(BUSY) { Verdict::Inconclusive } else { Verdict::Fail },
+            cause: name.ends_with(BUSY).then_some(Cause::Spoiled),
             detail: "requests failed".to_owned(),
             measure: None,
         });
@@ -184,6 +187,15 @@ fn a_failed_assertion_of_the_file_that_is_no_gap_is_not_called_an_outage() {
 fn harm_that_does_not_come_again_is_no_finding() {
     let (result, _) = check("", 30, None, |id| OUTAGE.filter(|_| id == "check/long-api-outage"));
     assert_eq!((result.verdict(), result.with(TrialOutcome::NotRepeated).count()), (Verdict::Pass, 1));
+}
+
+#[test]
+fn harm_on_a_busy_machine_is_tried_again_and_is_no_pass_while_it_stays_open() {
+    const LATE: Option<&str> = Some("gap web-80 (busy)");
+    let (once, _) = check("", 30, None, |id| LATE.filter(|_| id == "check/long-api-outage"));
+    assert_eq!(once.verdict(), Verdict::Pass);
+    let (twice, _) = check("", 30, None, |id| LATE.filter(|_| id.ends_with("/long-api-outage")));
+    assert_eq!((twice.verdict(), twice.with(TrialOutcome::Undecided).count()), (Verdict::Inconclusive, 1));
 }
 
 #[test]

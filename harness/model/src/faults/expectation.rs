@@ -48,6 +48,17 @@ pub enum Difference {
     CreatedAgain { object: ObjectRef },
 }
 
+impl Difference {
+    /// True if a slow application would show it as well. Slowness creates no object twice.
+    pub fn may_be_lateness(&self) -> bool {
+        match self {
+            Difference::Count { found, wanted, .. } => *wanted == 0 || found.len() < *wanted,
+            Difference::CreatedAgain { .. } => false,
+            Difference::NotDeleted { .. } | Difference::Missing { .. } | Difference::Field { .. } => true,
+        }
+    }
+}
+
 /// The listings that an action is judged by.
 #[derive(Clone, Copy)]
 pub struct Listings<'a> {

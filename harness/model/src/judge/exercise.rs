@@ -3,7 +3,7 @@
 use super::{contention::Contention, outcome::AssertionOutcome};
 use crate::{
     analysis::timeline::Timeline,
-    faults::Exercise,
+    faults::{Difference, Exercise},
     figure::count,
     result::{Measure, Verdict},
     time::Span,
@@ -35,6 +35,7 @@ pub(super) fn outcome(
     let waited = Span(stage.ended.since(stage.began));
     let detail = format!("{waited} after {}, {}", exercise.actions[index].title(), named.join("; "));
     let measure = Measure::Censored { more_than: waited };
+    let contention = contention.filter(|_| differences.iter().all(Difference::may_be_lateness));
     let outcome =
         match contention.filter(|one| one.explains(measure, exercise.within, (stage.began, stage.ended))) {
             Some(contention) => AssertionOutcome::unknown(format!("{detail}; {}", contention.description)),

@@ -76,7 +76,7 @@ pub enum TrialOutcome {
     Harmful,
     /// It did harm once, and not on a fresh installation.
     NotRepeated,
-    /// It did harm once, and its repetition gave no result.
+    /// It did harm once, and its repetition gave no result; or a busy machine may be the cause of what it showed twice.
     Undecided,
     /// It gave no result.
     Unmeasured,
