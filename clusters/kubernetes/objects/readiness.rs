@@ -89,7 +89,7 @@ pub(super) fn judge_pod(pod: &Pod) -> Option<Unready> {
         {
             let message = waiting.and_then(|one| one.message.as_deref()).unwrap_or_default();
             let cure = if reason.contains("Pull") {
-                "; a local image needs `loadImage` and a tag other than latest"
+                "; a local image needs `loadImage` or --load-image, and `imagePullPolicy: IfNotPresent`"
             } else {
                 ""
             };

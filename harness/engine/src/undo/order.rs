@@ -121,7 +121,8 @@ pub(crate) async fn in_order<F: Future<Output = Result<bool, ClusterError>>>(
         lanes.entry((entry.cluster.clone(), entry.lane())).or_default().push(entry);
     }
     let undo = &undo;
-    let lanes = lanes.into_values().map(|entries| async move {
+    let lanes = lanes.into_values().map(|mut entries| async move {
+        keep_rbac_for_last(&mut entries);
         let (mut outcomes, mut is_api_away) = (Vec::new(), false);
         for entry in entries {
             let outcome = undo(entry.clone(), is_api_away).await;
@@ -131,6 +132,21 @@ pub(crate) async fn in_order<F: Future<Output = Result<bool, ClusterError>>>(
         outcomes
     });
     join_all(lanes).await.into_iter().flatten().collect()
+}
+
+/// Moves RBAC to the end of each series of a set-up's removals. A controller needs its permissions to finalize custom
+/// resources, even if they were applied after these.
+fn keep_rbac_for_last(entries: &mut [Entry]) {
+    let is_removal = |entry: &Entry| {
+        entry.step == SETUP
+            && matches!(entry.undo, Action::Api(ApiAction::Remove { .. } | ApiAction::Uninstall { .. }))
+    };
+    for removals in entries.chunk_by_mut(|one, next| is_removal(one) && is_removal(next)) {
+        removals.sort_by_key(|entry| {
+            matches!(&entry.undo, Action::Api(ApiAction::Remove { object, .. })
+                if object.kind.ends_with(".rbac.authorization.k8s.io"))
+        });
+    }
 }
 
 /// The ways into a cluster, each opened when an undo first needs it.
@@ -202,5 +218,29 @@ impl Access<'_> {
             }
             Action::Driver(action) => Ok(provider.drivers().operate(action).await?.changed),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_custom_resource_is_removed_before_the_rbac_of_a_later_apply() {
+        let objects = ["a/Role.rbac.authorization.k8s.io/r", "a/Widget.example.com/w", "a/Deployment.apps/d"];
+        let order = async |step: u32| {
+            let entries = objects.iter().zip(1..).map(|(object, id)| {
+                let undo = json!({"api": "remove", "object": object, "withDependents": true});
+                let entry =
+                    json!({"id": id, "provider": "kind", "cluster": "c", "node": "", "step": step, "undo": undo});
+                serde_json::from_value(entry).unwrap()
+            });
+            let done = in_order(entries.collect(), |_, _| async { Ok(true) }).await;
+            done.into_iter().map(|(entry, _)| entry.id).collect::<Vec<u64>>()
+        };
+        assert_eq!(order(SETUP).await, [2, 3, 1]);
+        assert_eq!(order(1).await, [1, 2, 3]);
     }
 }
