@@ -97,14 +97,16 @@ impl Knowledge {
         for (workload, seen) in self.workloads.iter().filter(|_| self.sees_requests) {
             let exercised: BTreeSet<_> = seen.exercised.iter().map(|(kind, _)| kind).collect();
             let others = exercised.len() + seen.periodic.len();
+            let sends =
+                (others > 0).then(|| format!(" and sends {} of other requests", count(others, "kind")));
             let lease = seen.lease.as_ref().map(|lease| format!(", and holds the Lease {lease}"));
             all.push(match seen.watches.len() + others {
                 0 => format!("{} sends no requests to the API", workload.name),
                 _ => format!(
-                    "{} watches {}, sends {} of other requests{}",
+                    "{} watches {}{}{}",
                     workload.name,
                     count(seen.watches.len(), "resource"),
-                    count(others, "kind"),
+                    sends.unwrap_or_default(),
                     lease.unwrap_or_default()
                 ),
             });
