@@ -144,6 +144,8 @@ fn a_sound_application_passes_every_kind_of_trial_and_gets_a_file_that_loads() {
         "long-api-outage",
         "watch-widgets-429",
         "watch-widgets-silent",
+        "watch-widgets-failing",
+        "watches-failing",
         "crash-create-configmaps-1",
         "old-view",
         "leader-cut-off",

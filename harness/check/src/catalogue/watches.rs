@@ -123,16 +123,39 @@ fn of_watch(subject: Subject<'_>, resource: &str) -> Vec<Trial> {
     all
 }
 
-/// The faults that hit all of its requests or connections. `main` is the resource that it is there for.
-fn of_all(subject: Subject<'_>, main: &str) -> Vec<Trial> {
-    let fault = format!("broken watches and {FAILING} s of 500 to every list and watch");
-    let failing = subject.trial("watches-failing", "lasting-watch-errors", "errors on watches", &fault, 21);
-    let rule = json!({ "match": { "verb": ["list", "watch"] }, "answer": 500, "for": seconds(FAILING) });
-    let mut steps = vec![subject.rule(rule), subject.rule(json!({ "watches": "cut" }))];
+/// Cut watches whose requests then fail for long: those of one resource, or all.
+fn failing(subject: Subject<'_>, main: &str, only: Option<&str>, rank: u32) -> Trial {
+    let (name, fault) = match only {
+        Some(one) => (
+            format!("watch {one} failing"),
+            format!("a broken watch of {one} and {FAILING} s of 500 to the requests for it"),
+        ),
+        None => (
+            "watches-failing".to_owned(),
+            format!("broken watches and {FAILING} s of 500 to every list and watch"),
+        ),
+    };
+    let trial = subject.trial(&name, "lasting-watch-errors", "errors on watches", &fault, rank);
+    let mut rules = [
+        json!({ "match": { "verb": ["list", "watch"] }, "answer": 500, "for": seconds(FAILING) }),
+        json!({ "watches": "cut" }),
+    ];
+    if let Some(resource) = only {
+        rules.iter_mut().for_each(|rule| rule["match"]["resource"] = json!(resource));
+    }
+    let mut steps = Vec::from(rules.map(|rule| subject.rule(rule)));
     steps.extend((!subject.known.exercise.is_empty()).then(|| wait(FAILING)));
-    let smaller = vec![refused(subject, main, &json!(500), 0)];
-    let failing =
-        Trial { lasts: FAILING + 20, patience: 75, shows_storm: true, smaller, ..on_watches(failing, steps) };
+    let (smaller, watch) = (vec![refused(subject, main, &json!(500), 0)], only.map(str::to_owned));
+    Trial { lasts: FAILING + 20, patience: 75, shows_storm: true, smaller, watch, ..on_watches(trial, steps) }
+}
+
+/// The faults that last, or hit all of its connections. `main` is the resource that it is there for.
+fn of_all(subject: Subject<'_>, main: &str) -> Vec<Trial> {
+    // A client that exits and recovers when all of its watches fail may run on without a single one.
+    let mut all = match subject.seen.watches.len() {
+        1 => vec![failing(subject, main, None, 21)],
+        _ => vec![failing(subject, main, Some(main), 21), failing(subject, main, None, 38)],
+    };
     let dead = subject.trial(
         "dead-connections",
         "dead-connection",
@@ -141,5 +164,6 @@ fn of_all(subject: Subject<'_>, main: &str) -> Vec<Trial> {
         37,
     );
     let dead = on_watches(dead, vec![subject.rule(json!({ "connections": "dead" }))]);
-    vec![failing, Trial { lasts: 50, patience: FOR_SILENCE, ..dead }]
+    all.push(Trial { lasts: 50, patience: FOR_SILENCE, ..dead });
+    all
 }
