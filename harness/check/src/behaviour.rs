@@ -37,10 +37,9 @@ impl RequestKind {
 
     /// The `match` of a rule.
     pub fn matching(&self) -> Value {
-        let mut matching = json!({ "verb": self.verb, "resource": self.resource });
-        if !self.subresource.is_empty() {
-            matching["subresource"] = json!(self.subresource);
-        }
+        // A rule that names no subresource matches all of them.
+        let mut matching =
+            json!({ "verb": self.verb, "resource": self.resource, "subresource": self.subresource });
         if !self.name.is_empty() {
             matching["name"] = json!(self.name);
         }

@@ -9,6 +9,7 @@ use std::{
 
 use recoup_check::{Check, Knowledge, Lab, Limits, Ran};
 use recoup_model::{
+    cluster::request::RequestMatch,
     plan::{Plan, from_suite::load, shard::Shard},
     record::event::Record,
     result::{AssertionResult, Cause, CheckResult, ExperimentResult, StreamResult, TrialOutcome, Verdict},
@@ -158,6 +159,19 @@ fn a_sound_application_passes_every_kind_of_trial_and_gets_a_file_that_loads() {
     assert_eq!(Vec::from_iter(derived.streams.keys()), ["web-80", "web-lease"]);
     assert_eq!((derived.setup.len(), derived.exercise.unwrap().len()), (1, 2));
     assert!(result.advice[0].contains("PodDisruptionBudget"), "{:?}", result.advice);
+}
+
+#[test]
+fn a_fault_of_a_write_to_an_object_spares_its_status() {
+    let (_, lab) = check("", 1000, None, |_| None);
+    let crash = lab.ran.iter().find(|plan| plan.id == "check/crash-patch-widgets-1").unwrap();
+    let matching: RequestMatch =
+        serde_json::from_value(json!(crash.steps[0])["requests"]["match"].clone()).unwrap();
+    let hits = |subresource: &str| {
+        let request = json!({"verb": "patch", "resource": "widgets", "subresource": subresource});
+        matching.matches(&serde_json::from_value(request).unwrap())
+    };
+    assert_eq!((hits(""), hits("status")), (true, false));
 }
 
 #[test]
