@@ -180,8 +180,9 @@ mod tests {
         assert!(!is_final(&unfit("403 pods are too many")));
         let long = format!("pods {:?} not found", "a".repeat(250));
         let failure = from_status(404, long.as_bytes());
+        assert!(failure.message.ends_with("aaa…"), "{}", failure.message);
         assert_eq!(
-            (failure.status, failure.cause, failure.message.len()),
+            (failure.status, failure.cause, failure.message.chars().count()),
             (Some(404), Some(FailureCause::NoSuchObject), 200)
         );
         assert_eq!(serde_json::from_value::<Failure>(serde_json::json!(failure)).unwrap(), failure);

@@ -439,7 +439,10 @@ impl Failure {
 
     /// The same with its message cut to 200 characters, as samples have it.
     pub fn shortened(self) -> Failure {
-        Failure { message: self.message.chars().take(200).collect(), ..self }
+        if self.message.chars().count() <= 200 {
+            return self;
+        }
+        Failure { message: self.message.chars().take(199).chain(['…']).collect(), ..self }
     }
 
     /// Its message without the status in front.
