@@ -1,6 +1,6 @@
 //! Tells harm from correct behaviour, by the result and the record of a trial.
 
-use std::time::Duration;
+use std::{cmp::Reverse, time::Duration};
 
 use recoup_model::{
     faults::Difference,
@@ -40,7 +40,7 @@ pub(crate) enum Outcome {
     Harmless,
     /// Each harm with its evidence, the likeliest cause first.
     Harmed(Vec<(Harm, String)>),
-    /// A condition did not hold, and a busy machine may be the cause.
+    /// A busy machine may have made a condition fail, or an outage is too close to its limit.
     Open(String),
     /// Why there is no result, and whether the application may be damaged nonetheless.
     Unmeasured(String, bool),
@@ -120,7 +120,10 @@ pub(crate) fn outcome(ran: &Ran, trial: &Trial, known: &Knowledge, only_for: Opt
     let whole = result.application.iter().map(|one| &one.whole);
     let is_own =
         |one: &&AssertionResult| !matches!(one.kind(), Kind::NoLostWrites | Kind::Drain | Kind::Step);
-    let conditions: Vec<&AssertionResult> = result.assertions.iter().chain(whole).filter(is_own).collect();
+    let mut conditions: Vec<&AssertionResult> =
+        result.assertions.iter().chain(whole).filter(is_own).collect();
+    // The longest outage is the likeliest to exceed its limit again.
+    conditions.sort_by_key(|one| Reverse(length(one).unwrap_or(Span(Duration::MAX))));
     let failed = conditions.iter().filter(|one| one.verdict == Verdict::Fail);
     let mut harms: Vec<(Harm, String)> = failed
         .filter_map(|one| Some((harm(one, ran, trial, known, only_for)?, one.detail.clone())))
@@ -133,10 +136,23 @@ pub(crate) fn outcome(ran: &Ran, trial: &Trial, known: &Knowledge, only_for: Opt
         Harm::LostWatch { .. } => 4,
         Harm::Objects { .. } => 5,
     });
-    match conditions.iter().find(|one| one.cause == Some(Cause::Spoiled)) {
+    let is_close = |one: &AssertionResult| {
+        one.verdict == Verdict::Inconclusive
+            && one.kind() == Kind::Gap
+            && harm(one, ran, trial, known, only_for).is_some()
+    };
+    match conditions.iter().find(|one| one.cause == Some(Cause::Spoiled) || is_close(one)) {
         _ if !harms.is_empty() => Outcome::Harmed(harms),
         Some(open) => Outcome::Open(format!("{}: {}", open.name, open.detail)),
         None => Outcome::Harmless,
+    }
+}
+
+/// The length of what a condition has measured, if that has ended.
+fn length(condition: &AssertionResult) -> Option<Span> {
+    match condition.measure? {
+        Measure::Measured { value, .. } => Some(value),
+        _ => None,
     }
 }
 
@@ -183,9 +199,7 @@ fn harm(
             Some(Harm::Objects { action, difference: differences.into_iter().next()? })
         }
         Kind::Gap => {
-            let is_brief = |length: Span| length.0 <= Duration::from_secs(RESTART);
-            let is_restart =
-                matches!(failed.measure, Some(Measure::Measured { value, .. }) if is_brief(value));
+            let is_restart = length(failed).is_some_and(|length| length.0 <= Duration::from_secs(RESTART));
             let is_asserted = known.assertions_on(&stream).next().is_some();
             (is_asserted || !(has_restarted && is_restart)).then_some(Harm::Outage { stream })
         }

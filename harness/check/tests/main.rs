@@ -12,7 +12,9 @@ use recoup_model::{
     cluster::request::RequestMatch,
     plan::{Plan, from_suite::load, shard::Shard},
     record::event::Record,
-    result::{AssertionResult, Cause, CheckResult, ExperimentResult, StreamResult, TrialOutcome, Verdict},
+    result::{
+        AssertionResult, Cause, CheckResult, ExperimentResult, Measure, StreamResult, TrialOutcome, Verdict,
+    },
     suite::{ApplicationFile, SetupStep},
 };
 use serde_json::{Value, json};
@@ -34,10 +36,19 @@ spec:
           - {apiVersion: example.com/v1, kind: Widget, metadata: {name: a}}
 ";
 
-/// After the name of an assertion: a busy machine may have made it fail.
-const BUSY: &str = " (busy)";
+/// An assertion that has not passed, as `NAME` or `NAME: HOW`. HOW is `busy`, `close`, or the length of an outage.
+fn assertion(text: &str) -> AssertionResult {
+    let (name, how) = text.split_once(": ").unwrap_or((text, ""));
+    let (verdict, cause) = match how {
+        "busy" => (Verdict::Inconclusive, Some(Cause::Spoiled)),
+        "close" => (Verdict::Inconclusive, Some(Cause::Finding)),
+        _ => (Verdict::Fail, None),
+    };
+    let measure = how.parse().ok().map(|value| Measure::Measured { value, low: value, high: value });
+    AssertionResult { name: name.to_owned(), verdict, cause, detail: text.to_owned(), measure }
+}
 
-/// `fails` says which assertion fails in the experiment with an id.
+/// `fails` says which assertions fail in the experiment with an id.
 struct Scripted {
     fails: fn(&str) -> Option<&'static str>,
     ran: Vec<Plan>,
@@ -75,13 +86,7 @@ impl Lab for Scripted {
     async fn run(&mut self, suite: &str) -> Result<Result<Ran, String>, Infallible> {
         let plan = load("trial.yaml", suite).unwrap_or_else(|error| panic!("{error}\n{suite}")).remove(0);
         assert!(std::mem::take(&mut self.is_fresh) || !plan.id.starts_with("repeat/"), "{}", plan.id);
-        let failed = (self.fails)(&plan.id).map(|name| AssertionResult {
-            name: name.trim_end_matches(BUSY).to_owned(),
-            verdict: if name.ends_with(BUSY) { Verdict::Inconclusive } else { Verdict::Fail },
-            cause: name.ends_with(BUSY).then_some(Cause::Spoiled),
-            detail: "requests failed".to_owned(),
-            measure: None,
-        });
+        let failed = (self.fails)(&plan.id).into_iter().flat_map(|all| all.split("; ")).map(assertion);
         let streams =
             vec![StreamResult { name: "web-80-0/worker".to_owned(), attempts: 9, ..StreamResult::default() }];
         self.ran.push(plan);
@@ -207,11 +212,27 @@ fn harm_that_does_not_come_again_is_no_finding() {
 
 #[test]
 fn harm_on_a_busy_machine_is_tried_again_and_is_no_pass_while_it_stays_open() {
-    const LATE: Option<&str> = Some("gap web-80 (busy)");
+    const LATE: Option<&str> = Some("gap web-80: busy");
     let (once, _) = check("", 30, None, |id| LATE.filter(|_| id == "check/long-api-outage"));
     assert_eq!(once.verdict(), Verdict::Pass);
     let (twice, _) = check("", 30, None, |id| LATE.filter(|_| id.ends_with("/long-api-outage")));
     assert_eq!((twice.verdict(), twice.with(TrialOutcome::Undecided).count()), (Verdict::Inconclusive, 1));
+}
+
+#[test]
+fn a_repetition_that_is_too_close_to_the_limit_does_not_clear_a_suspect() {
+    let (result, _) = check("", 30, None, |id| match id {
+        "check/long-api-outage" => OUTAGE,
+        _ => id.starts_with("repeat/").then_some("gap web-80: close"),
+    });
+    assert_eq!((result.verdict(), result.with(TrialOutcome::Undecided).count()), (Verdict::Inconclusive, 1));
+}
+
+#[test]
+fn of_several_outages_the_longest_is_repeated() {
+    let (result, _) =
+        check("", 30, None, |id| id.contains("api-outage").then_some("gap other: 2s; gap web-80: 3s"));
+    assert_eq!(result.findings[0].evidence, "gap web-80: 3s");
 }
 
 #[test]

@@ -76,7 +76,7 @@ pub enum TrialOutcome {
     Harmful,
     /// It did harm once, and not on a fresh installation.
     NotRepeated,
-    /// It did harm once, and its repetition gave no result; or a busy machine may be the cause of what it showed twice.
+    /// It did harm once, and its repetition gave no result; or twice it was unclear whether it did harm.
     Undecided,
     /// It gave no result.
     Unmeasured,
