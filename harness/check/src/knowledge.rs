@@ -111,6 +111,9 @@ impl Knowledge {
                 ),
             });
         }
+        if !self.sees_requests {
+            all.push("its requests cannot be seen on this cluster, so no fault of them is tried".to_owned());
+        }
         let served: Vec<&str> = self.served().map(String::as_str).collect();
         all.push(match served.is_empty() {
             true => "no stream shows outages for its users".to_owned(),

@@ -86,7 +86,11 @@ impl Lab for Scripted {
     async fn run(&mut self, suite: &str) -> Result<Result<Ran, String>, Infallible> {
         let plan = load("trial.yaml", suite).unwrap_or_else(|error| panic!("{error}\n{suite}")).remove(0);
         assert!(std::mem::take(&mut self.is_fresh) || !plan.id.starts_with("repeat/"), "{}", plan.id);
-        let failed = (self.fails)(&plan.id).into_iter().flat_map(|all| all.split("; ")).map(assertion);
+        if (self.fails)(&plan.id) == NO_PROXY && suite.contains("clients:") {
+            return Ok(Err("it needs packet filters".to_owned()));
+        }
+        let failed =
+            (self.fails)(&plan.id).into_iter().flat_map(|all| all.split_terminator("; ")).map(assertion);
         let streams =
             vec![StreamResult { name: "web-80-0/worker".to_owned(), attempts: 9, ..StreamResult::default() }];
         self.ran.push(plan);
@@ -140,6 +144,8 @@ fn check(
     (check.finish(lab.elapsed(), None), lab)
 }
 
+/// Nothing fails, and the cluster cannot show requests.
+const NO_PROXY: Option<&str> = Some("");
 const OUTAGE: Option<&str> = Some("gap web-80");
 
 #[test]
@@ -233,6 +239,13 @@ fn of_several_outages_the_longest_is_repeated() {
     let (result, _) =
         check("", 30, None, |id| id.contains("api-outage").then_some("gap other: 2s; gap web-80: 3s"));
     assert_eq!(result.findings[0].evidence, "gap web-80: 3s");
+}
+
+#[test]
+fn a_check_that_cannot_see_requests_says_so_in_its_result() {
+    let says = |result: CheckResult| result.learned.iter().any(|one| one.contains("requests cannot be seen"));
+    assert!(says(check("", 10, None, |_| NO_PROXY).0));
+    assert!(!says(check("", 10, None, |_| None).0));
 }
 
 #[test]
