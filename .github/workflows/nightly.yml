@@ -1,4 +1,5 @@
-# Every experiment on a real cluster of every Kubernetes version of clusters/versions.yaml.
+# Every experiment on a real cluster of every Kubernetes version of clusters/versions.yaml, and a build of the library
+# with the newest dependencies.
 name: nightly
 on:
   schedule:
@@ -19,3 +20,14 @@ jobs:
       arguments: --all
       shards: 6
       minutes: 75
+
+  # A user's crate does not have our lock file.
+  newest-dependencies:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: {persist-credentials: false}
+      - run: rustup toolchain install stable --profile minimal
+      - run: cargo +stable update && cargo +stable check --tests
+        working-directory: examples/operator
