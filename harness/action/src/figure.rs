@@ -58,6 +58,14 @@ pub fn count(number: usize, thing: &str) -> String {
     format!("{number} {thing}{}", if number == 1 { "" } else { "s" })
 }
 
+/// A text of at most so many characters. One that was longer ends with `…`.
+pub fn cut(text: String, most: usize) -> String {
+    match text.chars().nth(most) {
+        Some(_) => text.chars().take(most.saturating_sub(1)).chain(['…']).collect(),
+        None => text,
+    }
+}
+
 /// A number of bytes: `512 B`, `64 KiB`, `2.1 MiB`, `1.5 GiB`.
 pub fn bytes(bytes: u64) -> String {
     let units: [(u64, &str); 3] = [(1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")];

@@ -1,6 +1,9 @@
 //! The table with a verdict each for the cluster and the application.
 
-use recoup_model::result::{ExperimentResult, RunResult, Verdict};
+use recoup_model::{
+    figure,
+    result::{ExperimentResult, RunResult, Verdict},
+};
 
 use crate::{figures, repetition::Group};
 
@@ -51,10 +54,8 @@ pub(crate) fn lines(run: &RunResult, width: usize) -> Vec<String> {
         rows.iter().map(|row| row[column].chars().count() + 2).max().unwrap_or_default().min(width)
     });
     let room = width.saturating_sub(first + second + third).max(SHORTEST_REASON);
-    let line = |[id, cluster, application, mut reason]: [String; 4]| {
-        if reason.chars().count() > room {
-            reason = reason.chars().take(room - 1).chain(['…']).collect();
-        }
+    let line = |[id, cluster, application, reason]: [String; 4]| {
+        let reason = figure::cut(reason, room);
         format!("{id:<first$}{cluster:<second$}{application:<third$}{reason}").trim_end().to_owned()
     };
     rows.into_iter().map(line).chain([String::new()]).collect()

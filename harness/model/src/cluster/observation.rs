@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::data_hash::DataHash;
 use crate::{
     action::{Process, StaticPod},
+    figure,
     time::Span,
 };
 
@@ -439,10 +440,7 @@ impl Failure {
 
     /// The same with its message cut to 200 characters, as samples have it.
     pub fn shortened(self) -> Failure {
-        if self.message.chars().count() <= 200 {
-            return self;
-        }
-        Failure { message: self.message.chars().take(199).chain(['…']).collect(), ..self }
+        Failure { message: figure::cut(self.message, 200), ..self }
     }
 
     /// Its message without the status in front.
