@@ -9,10 +9,15 @@ use std::{
 };
 
 use async_trait::async_trait;
-use recoup_clusters::{ClusterCreation, ClusterError, Nodes, Provider};
+use recoup_clusters::{ClusterCreation, ClusterError, Nodes, Objects, Provider};
 use recoup_engine::{reaper::reap, undo_log::peek};
 use recoup_model::{
     action::{ActionReport, NodeAction, Signal},
+    actions::{ApiAction, ApiReport},
+    cluster::{
+        observation::{Failure, FailureCause},
+        topology::ProviderKind,
+    },
     plan::Plan,
     record::event::Event,
     result::Verdict,
@@ -103,6 +108,46 @@ async fn the_reaper_restores_flags_only_after_the_steps_are_undone() {
     let first = undos.iter().position(|undo| *undo == "restored").unwrap();
     assert!(first > 0 && !undos[first..].contains(&"thawed"), "{undos:?}");
     assert_eq!(lab.snapshots().await.unwrap(), before, "{said:?}");
+}
+
+/// A finalizer keeps every object that is deleted.
+struct NeverFinalized;
+
+#[async_trait]
+impl Interceptor for NeverFinalized {
+    async fn request(&self, api: &dyn Objects, action: &ApiAction) -> Result<ApiReport, Failure> {
+        if !matches!(action, ApiAction::Remove { .. }) {
+            return api.request(action).await;
+        }
+        sleep(Duration::from_secs(90)).await;
+        Err(Failure {
+            cause: Some(FailureCause::Terminating),
+            ..Failure::answered(423, "its finalizer keeps it")
+        })
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_reaper_waits_for_a_finalizer_once_in_each_attempt() {
+    let mut lab = Lab::new().unwrap();
+    lab.make(ClusterCreation::default()).await.unwrap();
+    lab.provider = Some(FaultyProvider::with(lab.sim.clone(), Arc::new(NeverFinalized)));
+    let dir = tempfile::tempdir().unwrap();
+    let undo_log = recoup_engine::undo_log::UndoLog::open(dir.path()).unwrap();
+    for object in ["Namespace/a", "a/Widget.example.com/v", "a/Widget.example.com/w"] {
+        let remove = ApiAction::Remove {
+            object: object.parse().unwrap(),
+            mark: Some("m".into()),
+            with_dependents: true,
+        };
+        undo_log.register_undo(ProviderKind::Sim, CLUSTER, "", 1, remove).unwrap();
+    }
+    drop(undo_log);
+    let began = Instant::now();
+    let (left, said) = reaped(&lab, dir.path()).await;
+    // The second attempt begins within the reaper's five minutes.
+    assert_eq!((left, began.elapsed().as_secs() / 90), (3, 2 * 3), "{said:?}");
+    assert_eq!(peek(dir.path()).unwrap().len(), 3, "they are left for `recoup heal`");
 }
 
 /// As with `docker exec`, actions that the harness sent are still carried out after it dies.

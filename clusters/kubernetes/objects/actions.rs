@@ -11,7 +11,10 @@ use kube::{
 };
 use recoup_model::{
     actions::{ApiAction, ApiReport, Found, MARK, Part},
-    cluster::{objects::ObjectRef, observation::Failure},
+    cluster::{
+        objects::ObjectRef,
+        observation::{Failure, FailureCause},
+    },
 };
 use serde_json::{Value, json};
 
@@ -216,7 +219,8 @@ impl ObjectApi {
             };
             self.report(format!("waiting until {object} is gone"));
             if !poll.again().await {
-                return Err(refusal(423, format!("{object} is deleted, but {}", what_keeps(&now))));
+                let failure = refusal(423, format!("{object} is deleted, but {}", what_keeps(&now)));
+                return Err(Failure { cause: Some(FailureCause::Terminating), ..failure });
             }
         }
     }

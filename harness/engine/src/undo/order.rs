@@ -8,7 +8,10 @@ use std::{
 
 use futures::future::join_all;
 use recoup_clusters::{ClusterError, Nodes, Objects, Provider};
-use recoup_model::actions::{Action, ApiAction, DriverCommand};
+use recoup_model::{
+    actions::{Action, ApiAction, DriverCommand},
+    cluster::observation::FailureCause,
+};
 use tokio::{
     sync::OnceCell,
     time::{Instant, sleep},
@@ -44,7 +47,8 @@ pub(crate) async fn undo_all(
         let (mut passes, mut limit) = (1, PASSES);
         while in_flight && !entries.is_empty() && passes < limit {
             sleep(IN_FLIGHT.saturating_sub(began.elapsed()).max(IN_FLIGHT / 3)).await;
-            let again = undo_once(provider, &entries, |changed| !changed).await;
+            let open = entries.iter().filter(|entry| !is_left_to_finalizer(entry, outcomes.get(&entry.id)));
+            let again = undo_once(provider, &Vec::from_iter(open.cloned()), |changed| !changed).await;
             passes += 1;
             let changed = again.iter().filter(|(_, outcome)| matches!(outcome, Ok(true)));
             still_changing = changed.map(|(id, _)| *id).collect();
@@ -76,6 +80,17 @@ pub(crate) async fn undo_all(
         }
     }
     finished
+}
+
+fn is_removal(entry: &Entry) -> bool {
+    matches!(entry.undo, Action::Api(ApiAction::Remove { .. } | ApiAction::Uninstall { .. }))
+}
+
+/// True if a removal has deleted its object, and a finalizer keeps it. No late command changes that, and each further
+/// pass would wait as long again while the cluster is locked.
+fn is_left_to_finalizer(entry: &Entry, outcome: Option<&Result<bool, ClusterError>>) -> bool {
+    is_removal(entry)
+        && matches!(outcome, Some(Err(ClusterError::Api { failure, .. })) if failure.is(FailureCause::Terminating))
 }
 
 /// The error for an undo that still changes something after [`PASSES`] passes.
@@ -137,11 +152,8 @@ pub(crate) async fn in_order<F: Future<Output = Result<bool, ClusterError>>>(
 /// Moves RBAC to the end of each series of a set-up's removals. A controller needs its permissions to finalize custom
 /// resources, even if they were applied after these.
 fn keep_rbac_for_last(entries: &mut [Entry]) {
-    let is_removal = |entry: &Entry| {
-        entry.step == SETUP
-            && matches!(entry.undo, Action::Api(ApiAction::Remove { .. } | ApiAction::Uninstall { .. }))
-    };
-    for removals in entries.chunk_by_mut(|one, next| is_removal(one) && is_removal(next)) {
+    let removes_setup = |entry: &Entry| entry.step == SETUP && is_removal(entry);
+    for removals in entries.chunk_by_mut(|one, next| removes_setup(one) && removes_setup(next)) {
         removals.sort_by_key(|entry| {
             matches!(&entry.undo, Action::Api(ApiAction::Remove { object, .. })
                 if object.kind.ends_with(".rbac.authorization.k8s.io"))

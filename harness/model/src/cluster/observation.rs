@@ -397,6 +397,8 @@ pub enum FailureCause {
     NoSuchObject,
     /// The object of that name has another UID.
     Replaced,
+    /// The object is deleted, but a finalizer has kept it for as long as recoup waits.
+    Terminating,
 }
 
 /// A failed observation or request.
