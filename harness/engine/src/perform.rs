@@ -1,15 +1,24 @@
 //! Sends an [`Action`] to what it addresses: a node, the API or a driver.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
 
 use recoup_clusters::{Cluster, ClusterError, Objects, Poll, kubernetes::is_refusal};
-use recoup_model::actions::{Action, ApiAction, ApiReport, Outcome};
+use recoup_model::{
+    actions::{Action, ApiAction, ApiReport, Outcome},
+    cluster::observation::Failure,
+};
+use tokio::time::Instant;
 
 /// For how long a read before an injection, or a note, waits for an API that does not answer.
 pub(crate) const BRIEFLY: Duration = Duration::from_secs(10);
 /// The same for an undo. The API may have been down until the undos on the nodes, and etcd's restart has a back-off.
 pub(crate) const PATIENTLY: Duration = Duration::from_secs(90);
 const PERIOD: Duration = Duration::from_millis(500);
+/// An API server that has just started answers with 403 until it has read the role bindings.
+const STARTING: Duration = Duration::from_secs(15);
 
 /// Carries out an action once. `node` is only for an action on a node.
 pub(crate) async fn perform(
@@ -31,11 +40,54 @@ pub(crate) async fn insist(
     action: &ApiAction,
     limit: Duration,
 ) -> Result<ApiReport, ClusterError> {
-    let answer = Poll::new(PERIOD, limit).retry(|| api.request(action), is_refusal).await;
+    let last_away = Mutex::new(None);
+    let is_final = |failure: &Failure| {
+        let mut last_away = last_away.lock().unwrap_or_else(PoisonError::into_inner);
+        if !is_refusal(failure) {
+            *last_away = Some(Instant::now());
+            return false;
+        }
+        failure.status != Some(403) || last_away.is_none_or(|at| at.elapsed() > STARTING)
+    };
+    let answer = Poll::new(PERIOD, limit).retry(|| api.request(action), is_final).await;
     answer.map_err(|failure| ClusterError::Api { doing: action.name(), failure })
 }
 
 /// True if the API has not answered, so that the next request would wait in vain as well.
 pub(crate) fn is_unanswered(error: &ClusterError) -> bool {
     matches!(error, ClusterError::Api { failure, .. } if !is_refusal(failure))
+}
+
+#[cfg(test)]
+mod tests {
+    use async_trait::async_trait;
+
+    use super::*;
+
+    /// An API that is away for `down` seconds, and then refuses everything until the second `forbidden`.
+    struct Starting {
+        began: Instant,
+        down: u64,
+        forbidden: u64,
+    }
+
+    #[async_trait]
+    impl Objects for Starting {
+        async fn request(&self, _: &ApiAction) -> Result<ApiReport, Failure> {
+            match self.began.elapsed().as_secs() {
+                second if second < self.down => Err(Failure::answered(503, "away")),
+                second if second < self.forbidden => Err(Failure::answered(403, "forbidden")),
+                _ => Ok(ApiReport::default()),
+            }
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_403_is_final_unless_the_api_has_just_come_back() {
+        for (down, forbidden, expected) in [(30, 33, (true, 33)), (30, 99, (false, 45)), (0, 3, (false, 0))] {
+            let api = Starting { began: Instant::now(), down, forbidden };
+            let answer = insist(&api, &ApiAction::Notes, PATIENTLY).await;
+            assert_eq!((answer.is_ok(), api.began.elapsed().as_secs()), expected);
+        }
+    }
 }
