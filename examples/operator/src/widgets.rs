@@ -12,12 +12,14 @@ use serde_json::json;
 
 /// The pause after a failed request. With kube's default, which grows to 30 s, the operator would idle after an outage.
 const RETRY: Duration = Duration::from_secs(1);
+/// In seconds. kube notices a dead connection only after the watch's timeout, which is almost five minutes by default.
+const WATCH_TIMEOUT: u32 = 30;
 
 /// Reconciles the Widgets of the operator's namespace, until the future is dropped.
 pub async fn control(client: Client) {
     let widget = ApiResource::from_gvk(&GroupVersionKind::gvk("example.com", "v1", "Widget"));
     let widgets = Api::default_namespaced_with(client, &widget);
-    Controller::new_with(widgets.clone(), watcher::Config::default(), widget)
+    Controller::new_with(widgets.clone(), watcher::Config::default().timeout(WATCH_TIMEOUT), widget)
         .trigger_backoff(Constant)
         .run(reconcile, |_, _, _| Action::requeue(RETRY), Arc::new(widgets))
         .for_each(async |result| {
