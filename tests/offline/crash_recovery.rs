@@ -147,7 +147,7 @@ async fn the_reaper_waits_for_a_finalizer_once_in_each_attempt() {
     let (left, said) = reaped(&lab, dir.path()).await;
     // The second attempt begins within the reaper's five minutes.
     assert_eq!((left, began.elapsed().as_secs() / 90), (3, 2 * 3), "{said:?}");
-    assert_eq!(peek(dir.path()).unwrap().len(), 3, "they are left for `recoup heal`");
+    assert_eq!(peek(dir.path()).unwrap().len(), 3, "they stay in the undo log");
 }
 
 /// As with `docker exec`, actions that the harness sent are still carried out after it dies.
