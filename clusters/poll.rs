@@ -44,7 +44,7 @@ impl Poll {
     pub async fn retry<T, E, F: Future<Output = Result<T, E>>>(
         self,
         mut once: impl FnMut() -> F,
-        is_final: impl Fn(&E) -> bool,
+        mut is_final: impl FnMut(&E) -> bool,
     ) -> Result<T, E> {
         loop {
             let error = match once().await {

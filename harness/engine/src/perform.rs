@@ -1,9 +1,6 @@
 //! Sends an [`Action`] to what it addresses: a node, the API or a driver.
 
-use std::{
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use recoup_clusters::{Cluster, ClusterError, Objects, Poll, kubernetes::is_refusal};
 use recoup_model::{
@@ -40,11 +37,10 @@ pub(crate) async fn insist(
     action: &ApiAction,
     limit: Duration,
 ) -> Result<ApiReport, ClusterError> {
-    let last_away = Mutex::new(None);
+    let mut last_away = None;
     let is_final = |failure: &Failure| {
-        let mut last_away = last_away.lock().unwrap_or_else(PoisonError::into_inner);
         if !is_refusal(failure) {
-            *last_away = Some(Instant::now());
+            last_away = Some(Instant::now());
             return false;
         }
         failure.status != Some(403) || last_away.is_none_or(|at| at.elapsed() > STARTING)
