@@ -56,6 +56,33 @@ pub enum ManifestError {
     Program(#[from] ClusterError),
 }
 
+impl ManifestError {
+    /// True if a program has failed with these words.
+    fn has_said(&self, words: &str) -> bool {
+        matches!(self, ManifestError::Program(ClusterError::Command { output, .. }) if output.contains(words))
+    }
+}
+
+/// Renders a chart whose errors [`load`] has let pass, for a caller that cannot do without its manifests. Without a cluster,
+/// Helm assumes some version of Kubernetes, so this one is named.
+///
+/// # Errors
+/// Helm's own, such as a missing value.
+pub async fn require_preview(
+    id: &str,
+    apply: &mut Apply,
+    kubernetes: &str,
+    programs: Programs,
+) -> Result<(), ManifestError> {
+    if let Some(helm) = &apply.helm
+        && apply.previewed.is_empty()
+    {
+        let version = format!("--kube-version={kubernetes}");
+        apply.previewed = preview(id, helm, apply.namespace(), programs, &[version]).await?;
+    }
+    Ok(())
+}
+
 /// Reads the manifests of every `apply` of a plan that has not got them yet.
 ///
 /// # Errors
@@ -77,7 +104,10 @@ pub async fn load(plan: &mut Plan, programs: Programs) -> Result<(), ManifestErr
             manifests.extend(parse(&source, &output(&id, &words, programs).await?)?);
         }
         if let Some(helm) = &apply.helm {
-            apply.previewed = preview(&id, helm, apply.namespace(), programs).await?;
+            apply.previewed = match preview(&id, helm, apply.namespace(), programs, &[]).await {
+                Err(error) if WITHOUT_CLUSTER.iter().any(|words| error.has_said(words)) => Vec::new(),
+                previewed => previewed?,
+            };
         } else if manifests.is_empty() && apply.objects.is_empty() {
             let sources = recoup_model::faults::Fault::describe(apply, "");
             return Err(problem(Path::new(&id), format!("{sources}: that has no manifest")).into());
@@ -163,36 +193,27 @@ fn parse(source: &str, bytes: &[u8]) -> Result<Vec<Value>, SuiteError> {
     yaml::parse_manifests(source, &text, validate_manifest)
 }
 
-/// The manifests of a chart; none if it needs a cluster for them.
+/// The manifests of a chart, rendered without a cluster and with these further options.
 async fn preview(
     id: &str,
     helm: &Helm,
     namespace: &str,
     programs: Programs,
+    options: &[String],
 ) -> Result<Vec<Value>, ManifestError> {
     let namespace = format!("--namespace={namespace}");
     let words = ["helm", "template", "--include-crds", "--skip-tests", &namespace].map(str::to_owned);
-    match output(id, &[&words[..], &chart_arguments(helm)].concat(), programs).await {
-        Err(ManifestError::Program(ClusterError::Command { output, .. }))
-            if WITHOUT_CLUSTER.iter().any(|words| output.contains(words)) =>
-        {
-            Ok(Vec::new())
-        }
-        output => {
-            let (source, output) = (format!("the chart {}", helm.chart), output?);
-            let mut all =
-                yaml::parse_manifests(&source, &String::from_utf8_lossy(without_preamble(&output)), |_| {
-                    Ok(())
-                })?;
-            // A hook need not have a name.
-            all.retain(|manifest| validate_manifest(manifest).is_ok());
-            Ok(all)
-        }
-    }
+    let output = output(id, &[&words[..], options, &chart_arguments(helm)].concat(), programs).await?;
+    let text = String::from_utf8_lossy(without_preamble(&output));
+    let mut all = yaml::parse_manifests(&format!("the chart {}", helm.chart), &text, |_| Ok(()))?;
+    // A hook need not have a name.
+    all.retain(|manifest| validate_manifest(manifest).is_ok());
+    Ok(all)
 }
 
 async fn output(id: &str, words: &[String], programs: Programs) -> Result<Vec<u8>, ManifestError> {
-    let (id, line) = (id.to_owned(), command_line(words));
+    let id = id.to_owned();
+    let line = command_line(words);
     let [program, arguments @ ..] = words else { return Ok(Vec::new()) };
     if programs == Programs::Refused {
         return Err(ManifestError::NotAllowed { id, line });

@@ -68,6 +68,7 @@ impl Rights {
                 .values()
                 .filter_map(StreamSpec::settings)
                 .for_each(|one| rights.add_stream(one, &mut named));
+            named.extend(plan.unchanged().flat_map(|settings| &settings.of).map(Named::listed));
             rights.add_application(plan, api).await;
             if plan.workload.ingress.is_some() {
                 rights.add(OWN, "ingresses.networking.k8s.io", None, MANAGE);
@@ -291,13 +292,7 @@ impl Rights {
                 }
             }
             Step::Exercise(exercise) => {
-                let all = exercise.collections().into_iter();
-                let all = all.map(|Collection { namespace, kind }| ObjectRef {
-                    namespace,
-                    kind,
-                    name: String::new(),
-                });
-                named.extend(all.map(|any| Named::whole(&any, &["list"])));
+                named.extend(exercise.collections().iter().map(Named::listed));
                 for action in &exercise.actions {
                     named.extend(action.copy.iter().map(|copy| Named::whole(&copy.of, &["get"])));
                     named.extend(action.object().map(|own| Named::whole(&own, &["get", "patch", "delete"])));
@@ -396,6 +391,11 @@ struct Named {
 }
 
 impl Named {
+    fn listed(of: &Collection) -> Named {
+        let any = ObjectRef { namespace: of.namespace.clone(), kind: of.kind.clone(), name: String::new() };
+        Named::whole(&any, &["list"])
+    }
+
     fn whole(object: &ObjectRef, verbs: &'static [&'static str]) -> Named {
         Named { object: object.clone(), part: "", verbs, role: Value::Null }
     }

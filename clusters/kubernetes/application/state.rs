@@ -53,6 +53,8 @@ pub async fn read(
                 known.is_owned =
                     WORKLOADS.contains(&&*object.kind) && now["metadata"]["ownerReferences"].is_array()
             }
+            // Its pods only wait for the garbage collector.
+            (Some(None), None) => known.is_owned = true,
             (Some(Some(now)), _) => part.wanted = wanted(now),
             (Some(None), Some(true)) if known.is_owned => part.wanted = Some(0),
             (Some(None), Some(true)) => part.problem = Some(GONE.to_owned()),

@@ -20,6 +20,7 @@ use tokio::{sync::OnceCell, time::timeout};
 use super::{
     discovery::{Resource, Resources},
     helm::{Kubeconfig, KubeconfigSource},
+    states::has_ended,
 };
 use crate::kubernetes::client::{
     api::{Requests, Server},
@@ -231,16 +232,50 @@ impl ObjectApi {
             self.list_all(&Api::<Pod>::namespaced(self.client(), &of.namespace), selected, limit).await?;
         if let Some(holder) = holder {
             // `web-1_id` begins with the names of both web-1 and web.
-            let length = |pod: &Pod| holds(pod.metadata.name.as_deref().unwrap_or_default(), &holder);
-            pods =
-                pods.into_iter().filter(|pod| length(pod).is_some()).max_by_key(length).into_iter().collect();
+            let length = |pod: &Pod| host_names(pod).filter_map(|name| holds(name, &holder)).max();
+            let longest = pods.iter().filter_map(length).max();
+            pods.retain(|pod| longest.is_some() && length(pod) == longest);
+            if pods.len() > 1 {
+                let why = format!(
+                    "the holder {holder} may be any of {} pods on its node: add `labels` or `deployment`",
+                    pods.len()
+                );
+                return Err(refusal(400, why));
+            }
         }
         Ok(pods)
     }
+}
+
+/// The names that a pod's programs may take for their own. In the host's network, the host name is the node's.
+fn host_names(pod: &Pod) -> impl Iterator<Item = &str> {
+    let spec = if has_ended(pod) { None } else { pod.spec.as_ref() };
+    let host = spec.and_then(|spec| {
+        if spec.host_network == Some(true) { spec.node_name.as_deref() } else { spec.hostname.as_deref() }
+    });
+    pod.metadata.name.as_deref().into_iter().chain(host)
 }
 
 /// The length of a pod's name, if a holder's identity is that name, alone or followed by a separator.
 fn holds(pod: &str, holder: &str) -> Option<usize> {
     let rest = holder.strip_prefix(pod)?;
     (!rest.starts_with(|c: char| c.is_ascii_alphanumeric())).then_some(pod.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_holder_in_the_hosts_network_is_named_after_its_node() {
+        let is_holder = |host_network: bool| {
+            let spec = json!({"containers": [], "nodeName": "worker", "hostNetwork": host_network});
+            let pod: Pod =
+                serde_json::from_value(json!({"metadata": {"name": "web-1"}, "spec": spec})).unwrap();
+            host_names(&pod).any(|name| holds(name, "worker_8568d011").is_some())
+        };
+        assert_eq!([true, false].map(is_holder), [true, false]);
+    }
 }

@@ -1,36 +1,77 @@
 //! What a check knows about an application: first from its files, and then from runs without faults.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 use recoup_model::{
-    cluster::digest::Collection,
-    faults::ExerciseAction,
+    cluster::{client::Client, digest::Collection},
+    faults::{ExerciseAction, Step},
     figure::count,
+    plan::{Plan, Screening},
     streams::{StreamSpec, Streams},
-    suite::{ApplicationFile, Assertion},
+    suite::{ApplicationFile, Assertion, Gap, Unchanged},
+    time::Span,
 };
 
 use crate::{
     advice::advice,
-    behaviour::Behaviour,
-    manifests::{Manifest, Workload, default_exercise},
+    learn::{Behaviour, Sample, samples},
+    manifests::{Manifest, Workload, is_resource},
     services::{Candidates, candidates},
 };
+
+/// Users notice a longer outage. A fault that leaves the pods alone need not cause any.
+const OUTAGE: Span = Span::seconds(1);
+/// A container that has exited serves again within this time: a back-off of 10 s, and its start.
+pub(crate) const RESTART: Span = Span::seconds(20);
+/// Thirty attempts of the fastest probe, and sixteen of a derived stream.
+const BASELINE: Span = Span::seconds(4);
+/// The same for a screening, which has no probes.
+const SCREENING_BASELINE: Span = Span::seconds(2);
+/// A stream needs so many attempts before the fault.
+const BASELINE_ATTEMPTS: u32 = 5;
+/// A controller that waits for events has reacted within this time.
+const REACTION: Duration = Duration::from_secs(2);
+
+/// Whose cluster a check runs on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ownership {
+    /// recoup has created it.
+    Own,
+    /// Somebody else's, whose objects may stand for real data. Nothing that recoup derives by itself may touch them.
+    Foreign,
+}
+
+/// The application with this name has nothing that a fault could harm.
+#[derive(Debug, thiserror::Error)]
+#[error("the manifests of {0} have no Deployment, StatefulSet or DaemonSet")]
+pub struct NoPods(String);
 
 /// An application, as far as a check knows it.
 #[derive(Clone, Debug)]
 pub struct Knowledge {
     pub(crate) file: ApplicationFile,
-    pub(crate) profile: &'static str,
+    pub(crate) ownership: Ownership,
+    profile: &'static str,
     pub(crate) workloads: Vec<(Workload, Behaviour)>,
     /// The streams that are yet to be tried; none if the file has its own.
     pub(crate) candidates: Vec<Candidates>,
     pub(crate) streams: Streams,
+    /// For how long a restart may interrupt them.
+    pub(crate) restart: Span,
+    /// The objects from which an exercise may be derived.
+    pub(crate) samples: Vec<Sample>,
     pub(crate) exercise: Vec<ExerciseAction>,
-    /// What the application changes during the exercise.
+    /// The exercise that was derived, and that only the user may run.
+    pub(crate) proposal: Vec<ExerciseAction>,
+    /// The longest time that the application needs for an action without faults.
+    pub(crate) reaction: Duration,
+    /// What it changes during the exercise.
     pub(crate) written: BTreeSet<Collection>,
-    /// The cluster lets recoup see the application's requests.
-    pub(crate) sees_requests: bool,
+    /// The objects that it leaves alone without faults.
+    pub(crate) untouched: Option<Unchanged>,
+    /// Why recoup cannot see its requests on this cluster.
+    pub(crate) unseen: Option<String>,
+    pub(crate) doubts: Vec<String>,
     pub(crate) advice: Vec<String>,
 }
 
@@ -38,31 +79,35 @@ impl Knowledge {
     /// What follows from an application whose manifests have been read.
     ///
     /// # Errors
-    /// A sentence, if it has no pods.
-    pub fn of(file: ApplicationFile) -> Result<Knowledge, String> {
-        let (spec, manifests) = (&file.spec, Manifest::all(&file.spec.setup));
-        let mut workloads = Workload::all(&manifests);
-        let (advice, candidates) = (advice(&manifests, &workloads), candidates(&manifests, &workloads));
-        let profile = if workloads.iter().any(Workload::needs_two_workers) { "ha" } else { "single" };
-        if !spec.pods.is_empty() {
-            workloads =
-                (1..).zip(&spec.pods).map(|(number, pods)| Workload::selected(number, pods)).collect();
+    /// If it has no pods.
+    pub fn of(file: ApplicationFile, ownership: Ownership) -> Result<Knowledge, NoPods> {
+        let spec = &file.spec;
+        let manifests = Manifest::all(&spec.setup);
+        let declared = Workload::all(&manifests);
+        let mut workloads: Vec<Workload> =
+            (1..).zip(&spec.pods).map(|(number, pods)| Workload::selected(number, pods)).collect();
+        if workloads.is_empty() {
+            workloads.clone_from(&declared);
         }
         if workloads.is_empty() {
-            return Err(format!(
-                "the manifests of {} have no Deployment, StatefulSet or DaemonSet",
-                file.metadata.name
-            ));
+            return Err(NoPods(file.metadata.name));
         }
         Ok(Knowledge {
-            profile,
-            workloads: workloads.into_iter().map(|one| (one, Behaviour::default())).collect(),
-            candidates: if spec.streams.is_empty() { candidates } else { Vec::new() },
+            ownership,
+            profile: if declared.iter().any(Workload::needs_two_workers) { "ha" } else { "single" },
+            workloads: workloads.into_iter().map(|workload| (workload, Behaviour::default())).collect(),
+            candidates: if spec.streams.is_empty() { candidates(&manifests, &declared) } else { Vec::new() },
             streams: spec.streams.clone(),
-            exercise: spec.exercise.clone().unwrap_or_else(|| default_exercise(&manifests)),
+            restart: RESTART,
+            samples: samples(&manifests),
+            exercise: spec.exercise.clone().unwrap_or_default(),
+            proposal: Vec::new(),
+            reaction: Duration::ZERO,
             written: BTreeSet::new(),
-            sees_requests: true,
-            advice,
+            untouched: None,
+            unseen: None,
+            doubts: Vec::new(),
+            advice: advice(&manifests, &declared),
             file,
         })
     }
@@ -72,62 +117,138 @@ impl Knowledge {
         self.profile
     }
 
+    pub(crate) fn name(&self) -> &str {
+        &self.file.metadata.name
+    }
+
+    pub(crate) fn behaviours(&self) -> impl Iterator<Item = &Behaviour> {
+        self.workloads.iter().map(|(_, behaviour)| behaviour)
+    }
+
+    /// Keeps the check from passing.
+    pub(crate) fn doubt(&mut self, why: String) {
+        if !self.doubts.contains(&why) {
+            self.doubts.push(why);
+        }
+    }
+
+    /// True if the exercise acts on objects of that resource.
+    pub(crate) fn exercises(&self, resource: &str) -> bool {
+        self.exercise
+            .iter()
+            .filter_map(ExerciseAction::object)
+            .any(|object| is_resource(&object.kind, resource))
+    }
+
     /// The streams whose failure is an outage for its users, whatever the state of the API.
     pub(crate) fn served(&self) -> impl Iterator<Item = &String> {
-        let is_request = |one: &StreamSpec| {
-            one.http.is_some()
-                || one.tcp.is_some()
-                || one.grpc.is_some()
-                || one.exec.is_some()
-                || one.dns.is_some()
+        let is_request = |stream: &StreamSpec| {
+            stream.http.is_some()
+                || stream.tcp.is_some()
+                || stream.grpc.is_some()
+                || stream.exec.is_some()
+                || stream.dns.is_some()
         };
         self.streams.iter().filter(move |(_, stream)| is_request(stream)).map(|(name, _)| name)
     }
 
-    /// The file's own assertions on a stream.
-    pub(crate) fn assertions_on(&self, stream: &str) -> impl Iterator<Item = &Assertion> {
-        let names =
-            move |one: &&Assertion| one.patterns().iter().any(|of| of.0.split('/').next() == Some(stream));
-        self.file.spec.assertions.iter().filter(names)
+    /// What must hold for its streams if a fault leaves its pods alone: the file's assertions, and a `gap` for each served
+    /// stream that has none. The Application file gets exactly these.
+    pub(crate) fn stream_assertions(&self) -> Vec<Assertion> {
+        let mut assertions = self.file.spec.assertions.clone();
+        for stream in self.served() {
+            if !assertions.iter().any(|assertion| is_about(assertion, stream)) {
+                assertions.push(Assertion::Gap(Gap {
+                    restart: Some(self.restart),
+                    ..Gap::at_most(stream, OUTAGE)
+                }));
+            }
+        }
+        assertions
+    }
+
+    /// An ordinary experiment without assertions. All have the same clients, so that the proxy stays in place.
+    pub(crate) fn plan(&self, id: String, steps: Vec<Step>, declared: Streams) -> Plan {
+        let clients = self.workloads.iter().map(|(workload, _)| Client::Pods(workload.pods.clone()));
+        Plan {
+            id,
+            hypothesis: format!("Without faults, {} works.", self.name()),
+            trial: 1,
+            profile: self.profile.to_owned(),
+            clients: if self.unseen.is_none() { clients.collect() } else { Vec::new() },
+            baseline: baseline(&declared, BASELINE).max(BASELINE),
+            stable: Span::seconds(3),
+            observe: Span::seconds(60),
+            declared,
+            steps,
+            expects: Some(Vec::new()),
+            ..Plan::default()
+        }
+    }
+
+    /// The same experiment without all that is about the cluster.
+    pub(crate) fn screening(&self, mut plan: Plan, shortcuts: bool) -> Plan {
+        let is_poller = |behaviour: &&Behaviour| behaviour.watches.is_empty();
+        let polls = self.behaviours().filter(is_poller).flat_map(Behaviour::regular_work);
+        let longest_pause = polls.map(|(_, rhythm)| rhythm.pause).max().unwrap_or_default();
+        let may_replace_pods = self.ownership == Ownership::Own
+            && !self.workloads.iter().any(|(workload, _)| workload.keeps_state_in_pods());
+        plan.screening = Some(Screening {
+            shortcuts: shortcuts && may_replace_pods,
+            quiet: Span(REACTION + longest_pause),
+        });
+        plan.baseline = baseline(&plan.declared, SCREENING_BASELINE);
+        plan
     }
 
     /// What is measured and what was seen, in sentences.
     pub(crate) fn sentences(&self) -> Vec<String> {
-        let mut all = Vec::new();
-        for (workload, seen) in self.workloads.iter().filter(|_| self.sees_requests) {
-            let exercised: BTreeSet<_> = seen.exercised.iter().map(|(kind, _)| kind).collect();
-            let others = exercised.len() + seen.periodic.len();
-            let sends =
-                (others > 0).then(|| format!(" and sends {} of other requests", count(others, "kind")));
-            let lease = seen.lease.as_ref().map(|lease| format!(", and holds the Lease {lease}"));
-            all.push(match seen.watches.len() + others {
-                0 => format!("{} sends no requests to the API", workload.name),
-                _ => format!(
-                    "{} watches {}{}{}",
-                    workload.name,
-                    count(seen.watches.len(), "resource"),
-                    sends.unwrap_or_default(),
-                    lease.unwrap_or_default()
-                ),
-            });
-        }
-        if !self.sees_requests {
-            all.push("its requests cannot be seen on this cluster, so no fault of them is tried".to_owned());
-        }
+        let mut all = match &self.unseen {
+            Some(why) => vec![format!("its requests cannot be seen, so no fault of them is tried: {why}")],
+            None => self.workloads.iter().map(|(workload, seen)| describe(&workload.name, seen)).collect(),
+        };
         let served: Vec<&str> = self.served().map(String::as_str).collect();
-        all.push(match served.is_empty() {
-            true => "no stream shows outages for its users".to_owned(),
-            false => format!("outages are measured by {}", served.join(", ")),
+        all.push(match &served[..] {
+            [] => "no stream shows outages for its users".to_owned(),
+            names => format!("outages are measured by {}", names.join(", ")),
         });
-        let reacts =
-            |action: &ExerciseAction| action.expect.as_ref().is_some_and(|one| !one.fields.is_empty());
-        all.push(match self.exercise.first().and_then(ExerciseAction::object) {
-            None => "there is no exercise, so its objects are not compared".to_owned(),
-            Some(object) if self.exercise.iter().any(reacts) => {
-                format!("its reaction is tested with {object}")
-            }
-            Some(object) => format!("it changes no object in reaction to {object}"),
+        let objects: BTreeSet<String> =
+            self.exercise.iter().filter_map(ExerciseAction::object).map(String::from).collect();
+        all.push(if objects.is_empty() {
+            "there is no exercise, so its reaction to changes is not tested".to_owned()
+        } else {
+            format!("its reaction is tested with {}", Vec::from_iter(objects).join(" and "))
         });
         all
     }
+}
+
+/// True if the assertion reads the declared stream of that name.
+pub(crate) fn is_about(assertion: &Assertion, stream: &str) -> bool {
+    assertion.patterns().iter().any(|pattern| pattern.0.split('/').next() == Some(stream))
+}
+
+/// None without streams.
+fn baseline(streams: &Streams, least: Span) -> Span {
+    let needed = streams.values().map(|stream| Span(stream.rate().period.0 * BASELINE_ATTEMPTS).max(least));
+    needed.max().unwrap_or_default()
+}
+
+fn describe(workload: &str, seen: &Behaviour) -> String {
+    let kinds: BTreeSet<_> =
+        seen.exercised.iter().map(|request| &request.kind).chain(seen.regular.keys()).collect();
+    let mut parts = Vec::new();
+    if !seen.watches.is_empty() {
+        parts.push(format!("watches {}", count(seen.watches.len(), "resource")));
+    }
+    if !kinds.is_empty() {
+        parts.push(format!("sends {} of requests", count(kinds.len(), "kind")));
+    }
+    if let Some(election) = &seen.election {
+        parts.push(format!("holds {} for {} at a time", election.lock.title(), Span(election.duration)));
+    }
+    if parts.is_empty() {
+        return format!("{workload} has no watch and sends no regular requests to the API");
+    }
+    format!("{workload} {}", parts.join(" and "))
 }

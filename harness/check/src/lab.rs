@@ -3,34 +3,85 @@
 use std::time::Duration;
 
 use recoup_model::{
-    analysis::exercise::Exercises, record::event::Record, result::ExperimentResult, suite::SetupStep,
+    actions::{ApiAction, ApiReport},
+    analysis::exercise::Exercises,
+    cluster::topology::Fingerprint,
+    judge::{Harm, LiveJudge},
+    plan::Plan,
+    record::event::{Event, Record},
+    result::{ExperimentResult, Verdict},
+    suite::SetupStep,
 };
 
-/// An experiment that has run.
-#[derive(Clone, Debug, Default)]
+/// An experiment that has run, or was skipped.
+#[derive(Clone, Debug)]
 pub struct Ran {
-    /// Its result.
-    pub result: ExperimentResult,
-    /// Its part of the record.
-    pub records: Vec<Record>,
+    pub(crate) result: ExperimentResult,
+    pub(crate) records: Vec<Record>,
+    pub(crate) harms: Vec<Harm>,
 }
 
 impl Ran {
+    /// An experiment with this result and this part of the record. Its samples are not needed.
+    pub fn new(result: ExperimentResult, records: Vec<Record>, cluster: &Fingerprint) -> Ran {
+        let plan = records.iter().find_map(|record| match &record.event {
+            Event::ExperimentStarted { plan } => Some(plan),
+            _ => None,
+        });
+        let mut harms = Vec::new();
+        if let Some(plan) = plan {
+            let mut judge = LiveJudge::new(plan, cluster);
+            records.iter().for_each(|record| judge.push(record));
+            harms = judge.harms(&result);
+        }
+        Ran { result, records, harms }
+    }
+
+    /// An experiment for which the cluster lacks something.
+    pub fn skipped(why: String) -> Ran {
+        let result =
+            ExperimentResult { verdict: Verdict::Skipped, reasons: vec![why], ..ExperimentResult::default() };
+        Ran { result, records: Vec::new(), harms: Vec::new() }
+    }
+
     /// The objects that its exercises have listed.
     pub(crate) fn exercises(&self) -> Exercises {
         let mut all = Exercises::default();
         self.records.iter().for_each(|record| all.push(record));
         all
     }
+
+    /// Why it has not passed.
+    pub(crate) fn reason(&self) -> String {
+        self.result.reasons.first().cloned().unwrap_or_default()
+    }
 }
 
-/// Runs suites with the application installed, and keeps files.
+/// How far a check has come.
+#[derive(Clone, Copy, Debug)]
+pub struct Progress<'a> {
+    /// The number of the trial that begins, from 1.
+    pub trial: usize,
+    /// The number of all trials.
+    pub trials: usize,
+    /// Its fault.
+    pub fault: &'a str,
+    /// The findings so far.
+    pub findings: usize,
+    /// What is left of the check's time.
+    pub left: Duration,
+}
+
+/// Runs experiments with the application installed, and keeps files.
 pub trait Lab {
     /// What ends the whole check, such as Ctrl-C.
     type Error;
 
-    /// Runs the one experiment of a suite file. The inner error says what the cluster lacks for it.
-    fn run(&mut self, suite: &str) -> impl Future<Output = Result<Result<Ran, String>, Self::Error>>;
+    /// Runs an experiment, whose streams and assertions are all the application's.
+    fn run(&mut self, plan: Plan) -> impl Future<Output = Result<Ran, Self::Error>>;
+
+    /// Reads from the cluster of the last experiment; none if that fails.
+    fn read(&mut self, request: ApiAction) -> impl Future<Output = Option<ApiReport>>;
 
     /// Has the next experiment install the application again, for this reason.
     fn reinstall(&mut self, why: &str);
@@ -48,5 +99,8 @@ pub trait Lab {
     fn elapsed(&self) -> Duration;
 
     /// Tells the user what is going on.
-    fn say(&self, progress: &str);
+    fn say(&self, text: &str);
+
+    /// Tells the user that a trial begins.
+    fn show(&self, progress: Progress<'_>);
 }

@@ -1,23 +1,21 @@
-//! `recoup check`: learns what an application does, writes experiments for it, and tells harm from correct behaviour.
+//! `recoup check`: learns what an application does, plans trials for it, and repeats those that do harm.
 //!
-//! It runs nothing itself. Every experiment is the text of an ordinary suite file, which a [`Lab`] runs.
+//! It neither runs nor judges anything. A [`Lab`] runs its plans, and the model's judge says what is harm. Whatever is
+//! excused is therefore in a plan's assertions, and so in its replay.
 
 mod advice;
-mod behaviour;
 mod catalogue;
-mod expectations;
-mod harm;
+mod files;
 mod knowledge;
 mod lab;
 mod learn;
 mod manifests;
 mod search;
 mod services;
-mod suite;
 mod trial;
 mod yaml;
 
-pub use knowledge::Knowledge;
-pub use lab::{Lab, Ran};
+pub use knowledge::{Knowledge, NoPods, Ownership};
+pub use lab::{Lab, Progress, Ran};
 pub use search::{Check, Limits};
 pub use yaml::slug;

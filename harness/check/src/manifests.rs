@@ -1,19 +1,14 @@
 //! What the manifests of an application say about its pods and its custom resources.
 
-use std::collections::BTreeSet;
-
 use recoup_model::{
     cluster::{
         json::{items, text},
         objects::{ObjectRef, PodSelector},
     },
-    faults::{CopyObject, ExerciseAction, is_custom},
+    faults::is_custom,
     suite::SetupStep,
 };
 use serde_json::Value;
-
-/// The kinds of custom resources in the default exercise. Each adds two actions to every trial.
-const EXERCISED_KINDS: usize = 3;
 
 /// A manifest with the object that it creates.
 #[derive(Clone, Debug)]
@@ -107,7 +102,20 @@ impl Workload {
     /// True if its pods lose data that their successors need.
     pub fn keeps_state_in_pods(&self) -> bool {
         self.object.as_ref().is_some_and(|object| object.kind.starts_with("StatefulSet"))
-            && items(&self.template["spec"]["volumes"]).any(|volume| volume["emptyDir"].is_object())
+            && self.has_empty_dir()
+    }
+
+    /// True if its pods have a volume that ends with them.
+    pub fn has_empty_dir(&self) -> bool {
+        items(&self.template["spec"]["volumes"])
+            .any(|volume| volume["emptyDir"].is_object() || volume["ephemeral"].is_object())
+    }
+
+    /// True if its pods have a ServiceAccount of their own, which is of use only to a client of the API.
+    pub fn has_account(&self) -> bool {
+        let spec = &self.template["spec"];
+        !["", "default"].contains(&text(&spec["serviceAccountName"]))
+            && spec["automountServiceAccountToken"] != false
     }
 
     /// True if its replicas do not fit on one node.
@@ -117,29 +125,37 @@ impl Workload {
     }
 }
 
-/// Creates a copy of one custom resource of each kind, and then deletes the copies.
-pub(crate) fn default_exercise(manifests: &[Manifest]) -> Vec<ExerciseAction> {
-    let mut kinds = BTreeSet::new();
-    let firsts = manifests.iter().filter(|one| is_custom(&one.value) && kinds.insert(&one.object.kind));
-    let copies = firsts.take(EXERCISED_KINDS).map(|one| CopyObject {
-        of: as_requested(&one.object, manifests),
-        name: format!("{}-copy", one.object.name),
-    });
-    let created: Vec<_> =
-        copies.map(|copy| ExerciseAction { copy: Some(copy), ..Default::default() }).collect();
-    let deleted =
-        created.iter().rev().map(|one| ExerciseAction { delete: one.object(), ..Default::default() });
-    created.iter().cloned().chain(deleted).collect()
+/// An object with the plural by which requests name it, and with the scope of its CRD if that is among the manifests.
+pub(crate) fn as_requested(object: &ObjectRef, manifests: &[Manifest]) -> ObjectRef {
+    let mut crds = manifests
+        .iter()
+        .filter(|manifest| manifest.is("CustomResourceDefinition"))
+        .map(|crd| &crd.value["spec"]);
+    let name = |crd: &Value, form: &str| format!("{}.{}", text(&crd["names"][form]), text(&crd["group"]));
+    let Some(crd) = crds.find(|crd| name(crd, "kind") == object.kind) else {
+        let group = object.kind.find('.').map_or("", |dot| &object.kind[dot..]);
+        return ObjectRef { kind: plural(&object.kind) + group, ..object.clone() };
+    };
+    let namespace = if crd["scope"] == "Namespaced" { object.namespace.clone() } else { None };
+    ObjectRef { namespace, kind: name(crd, "plural"), name: object.name.clone() }
 }
 
-/// A custom resource with the plural and the scope of its CRD, if that is among the manifests.
-fn as_requested(object: &ObjectRef, manifests: &[Manifest]) -> ObjectRef {
-    let crds =
-        manifests.iter().filter(|one| one.is("CustomResourceDefinition")).map(|one| &one.value["spec"]);
-    let name = |crd: &Value, form: &str| format!("{}.{}", text(&crd["names"][form]), text(&crd["group"]));
-    let Some(crd) = crds.into_iter().find(|crd| name(crd, "kind") == object.kind) else {
-        return object.clone();
-    };
-    let namespace = object.namespace.clone().filter(|_| crd["scope"] == "Namespaced");
-    ObjectRef { namespace, kind: name(crd, "plural"), name: object.name.clone() }
+/// A kind without its group.
+pub(crate) fn without_group(kind: &str) -> &str {
+    kind.split('.').next().unwrap_or_default()
+}
+
+/// The usual plural of a kind, without its group.
+fn plural(kind: &str) -> String {
+    let word = without_group(kind).to_lowercase();
+    match word.strip_suffix('y') {
+        Some(stem) if !stem.ends_with(['a', 'e', 'o', 'u']) => format!("{stem}ies"),
+        _ if ["s", "x", "ch", "sh"].iter().any(|end| word.ends_with(end)) => format!("{word}es"),
+        _ => format!("{word}s"),
+    }
+}
+
+/// True if a kind, in the singular or the plural, is that resource.
+pub(crate) fn is_resource(kind: &str, resource: &str) -> bool {
+    without_group(kind) == resource || plural(kind) == resource
 }

@@ -1,171 +1,303 @@
-//! One fault for the application, what must hold under it, and its suite.
+//! One fault for the application, and the plan that says what must hold under it.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use recoup_model::{
-    faults::{Exercise, ExerciseAction},
+    cluster::request::{AnyOf, RequestMatch},
+    faults::{Exercise, ExerciseAction, Step, Wait},
+    plan::Plan,
+    suite::{Assertion, Gap, Nothing, Resumes},
     time::Span,
 };
-use serde_json::{Value, json};
 
 use crate::{
-    Knowledge, behaviour::Behaviour, expectations::only, harm::Harm, manifests::Workload, suite::Suite,
+    Knowledge,
+    knowledge::is_about,
+    learn::{Behaviour, Election, RequestKind},
 };
 
-/// Users notice an outage of more than so many seconds. A fault that leaves the pods alone need not cause any.
-pub(crate) const OUTAGE: u64 = 1;
-/// A container that has exited serves again within so many seconds: a back-off of 10 s, and its start.
-pub(crate) const RESTART: u64 = 20;
-/// The highest rate of retries. A back-off that doubles from 5 ms stays far below it.
-const RETRIES: &str = "20/s";
-/// The seconds that an experiment takes beside its steps.
-const OVERHEAD: u64 = 20;
+/// A takeover with the usual Lease of 15 s, for which every trial's patience has room.
+const USUAL_TAKEOVER: Duration = Duration::from_secs(25);
+/// What an ordinary experiment takes beside its steps.
+const CEREMONY: Duration = Duration::from_secs(20);
+/// An application may notice a fault only in the next round of its loop.
+const NEXT_ROUND: Span = Span::seconds(12);
+/// A client that gives up after a fault does that within this time.
+const GIVEN_UP: Span = Span::seconds(1);
+/// The time in which an untouched object may return to its state.
+const RESTORED: Span = Span::seconds(30);
 
-/// Faults that have the same cause if they do the same harm.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Group {
-    /// The end of a finding's name, as in `watch-error`.
-    pub cause: String,
-    /// As in `errors on watches`.
-    pub title: &'static str,
+/// The kinds of faults, the quickest and the likeliest to do harm first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum FaultKind {
+    BrokenWatch,
+    FailedRequest,
+    LostAnswer,
+    CrashAfterWrite,
+    WatchError,
+    ExpiredWatch,
+    LateEvents,
+    LastingErrors,
+    Restart,
+    OldView,
+    LeaderLoss,
+    SlowRequest,
+    SilentWatch,
+    DeadConnections,
+    LastingWatchErrors,
+    ApiOutage,
+    RestartWithoutApi,
+    Drain,
+    Pair,
+}
+
+impl FaultKind {
+    /// Its name in reports.
+    pub fn title(self) -> &'static str {
+        match self {
+            FaultKind::BrokenWatch => "broken watches",
+            FaultKind::FailedRequest => "failed requests",
+            FaultKind::LostAnswer => "lost answers",
+            FaultKind::CrashAfterWrite => "crashes after writes",
+            FaultKind::WatchError => "errors on watches",
+            FaultKind::ExpiredWatch => "expired watches",
+            FaultKind::LateEvents => "late events",
+            FaultKind::LastingErrors => "lasting errors",
+            FaultKind::Restart => "restarts",
+            FaultKind::OldView => "outdated lists",
+            FaultKind::LeaderLoss => "losses of the leader",
+            FaultKind::SlowRequest => "slow requests",
+            FaultKind::SilentWatch => "silent watches",
+            FaultKind::DeadConnections => "dead connections",
+            FaultKind::LastingWatchErrors => "lasting errors on watches",
+            FaultKind::ApiOutage => "outages of the API",
+            FaultKind::RestartWithoutApi => "restarts without the API",
+            FaultKind::Drain => "drains",
+            FaultKind::Pair => "pairs of faults",
+        }
+    }
+
+    /// False for faults of the cluster, whose evidence and whose undo need the probes and checks of an ordinary experiment.
+    fn can_be_screened(self) -> bool {
+        !matches!(self, FaultKind::ApiOutage | FaultKind::RestartWithoutApi | FaultKind::Drain)
+    }
 }
 
 /// For how long the application's users may go without it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Allowance {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Downtime {
     /// The fault leaves its pods alone.
-    #[default]
     None,
     /// The fault kills its containers.
     Restart,
-    /// The fault takes pods away, and nothing on so small a cluster stands in for them.
-    UntilWhole,
+    /// The fault takes its leader or its pods away, and nothing on so small a cluster stands in for them.
+    UntilReady,
 }
 
-/// A fault, and what is checked under it.
-#[derive(Clone, Debug, Default)]
+/// A fault for the application.
+#[derive(Clone, Debug)]
 pub(crate) struct Trial {
     /// One word, which no other trial has.
     pub name: String,
-    pub group: Group,
+    pub kind: FaultKind,
+    /// The end of a finding's name, as in `watch-error`. Faults that have the same and do the same harm are one finding.
+    pub cause: String,
     /// The fault, as it follows the word `after`.
     pub fault: String,
-    /// The likeliest to do harm has the lowest.
-    pub rank: u32,
-    /// The index of the workload that it is aimed at, if any.
-    pub workload: Option<usize>,
     /// The steps before the exercise.
-    pub steps: Vec<Value>,
-    /// The seconds that these take.
-    pub lasts: u64,
-    /// The seconds that the application gets to react.
-    pub patience: u64,
-    pub allowance: Allowance,
-    /// The exercise causes the requests that it hits.
-    pub needs_exercise: bool,
-    /// It ends watches, which must return.
-    pub ends_watches: bool,
-    /// Requests fail for long enough to show a storm of retries.
-    pub shows_storm: bool,
-    /// It is aimed at the holder of a Lease.
-    pub hits_leader: bool,
-    /// It takes this Lease from a pod that goes on running.
-    pub takes_lease: Option<String>,
-    /// Smaller faults that may do the same harm, the smallest first.
-    pub smaller: Vec<Trial>,
-    /// The resource of the watch that it hits, if it is only one.
-    pub watch: Option<String>,
-    /// Harm that this does follows plainly from the manifests.
-    pub is_plain: bool,
+    pub steps: Vec<Step>,
+    /// About how long the fault and the recovery take.
+    pub lasts: Duration,
+    /// The time that an application with the usual timing gets to react.
+    pub patience: Duration,
+    pub downtime: Downtime,
+    /// What must hold beside the assertions of all trials.
+    pub assertions: Vec<Assertion>,
+    /// The names of the trials with a part of its fault. They come first, and a harm that they do is theirs.
+    pub parts: Vec<String>,
+    /// Why a sound client may not send the request that it waits for.
+    pub may_miss: Option<&'static str>,
+    /// A wait at the end, after which the exercise is run again.
+    pub aftermath: Option<Span>,
+    /// Why it must not be tried.
+    pub refusal: Option<&'static str>,
 }
 
 impl Trial {
-    /// The seconds that it takes if it does no harm.
-    pub fn estimate(&self, known: &Knowledge) -> u64 {
-        OVERHEAD + self.lasts + 4 * known.exercise.len() as u64
-    }
-
-    /// The workloads whose requests are judged.
-    pub fn clients<'k>(&self, known: &'k Knowledge) -> impl Iterator<Item = &'k (Workload, Behaviour)> {
-        let aimed_at = self.workload;
-        let all =
-            known.workloads.iter().enumerate().filter(move |(n, _)| aimed_at.is_none_or(|one| one == *n));
-        all.map(|(_, one)| one).filter(|(_, seen)| !seen.watches.is_empty())
-    }
-
-    /// Its actions: all, or those that a harm needs.
-    pub fn exercise(&self, known: &Knowledge, only_for: Option<&Harm>) -> Exercise {
-        let mut actions = known.exercise.clone();
-        let plain = |action: &ExerciseAction| ExerciseAction { expect: None, ..action.clone() };
-        match only_for {
-            None => {}
-            Some(Harm::Objects { action, difference }) => {
-                let expect = actions[*action].expect.as_ref().map(|all| only(all, difference));
-                actions = actions[..=*action].iter().map(plain).collect();
-                actions[*action].expect = expect;
-            }
-            Some(_) if self.needs_exercise => actions = actions.iter().map(plain).collect(),
-            Some(_) => actions.clear(),
+    /// A trial with a short fault that leaves the pods alone.
+    pub fn new(kind: FaultKind, name: String, cause: String, fault: String, steps: Vec<Step>) -> Trial {
+        Trial {
+            name,
+            kind,
+            cause,
+            fault,
+            steps,
+            lasts: Duration::from_secs(2),
+            // Some controllers try again only a minute after an error, and client-go's back-off grows to a minute.
+            patience: Duration::from_secs(70),
+            downtime: Downtime::None,
+            assertions: Vec::new(),
+            parts: Vec::new(),
+            may_miss: None,
+            aftermath: None,
+            refusal: None,
         }
-        Exercise { actions, within: Span::seconds(self.patience), records: Vec::new() }
     }
 
-    /// Its suite: with every check, or only with that for one harm.
-    pub fn suite(&self, id: String, known: &Knowledge, only_for: Option<&Harm>) -> Suite {
-        let wants = |is: &dyn Fn(&Harm) -> bool| only_for.is_none_or(is);
-        let mut suite = Suite { id, profile: known.profile, steps: self.steps.clone(), ..Suite::default() };
-        suite.hypothesis = format!("{} takes no harm from {}.", known.file.metadata.name, self.fault);
-        for (name, stream) in &known.streams {
-            let assertions = self.assertions_on(name, known);
-            let is_wanted = wants(&|harm| harm.stream() == Some(name));
-            let shows_holder = stream.lease.is_some() && self.hits_leader;
-            if (is_wanted && !assertions.is_empty()) || shows_holder {
-                suite.streams.insert(name.clone(), stream.clone());
-                suite.assertions.extend(assertions.into_iter().filter(|_| is_wanted));
-            }
+    /// About how long it takes if it does no harm.
+    pub fn estimate(&self, known: &Knowledge) -> Duration {
+        let ceremony = if self.kind.can_be_screened() { Duration::ZERO } else { CEREMONY };
+        ceremony + self.lasts + known.reaction * 2
+    }
+
+    /// The cheapest experiment that shows its harm. It has the same steps and assertions as the ordinary one.
+    pub fn screening(&self, id: String, known: &Knowledge) -> Plan {
+        let mut plan = self.experiment(id, known);
+        if !self.kind.can_be_screened() {
+            return plan;
         }
-        let mut watched: Vec<&String> =
-            self.clients(known).flat_map(|(_, seen)| seen.watches.keys()).collect();
-        watched.retain(|resource| {
-            wants(&|harm| matches!(harm, Harm::LostWatch { of } if of.contains(resource)))
+        if plan.declared.is_empty() && self.downtime == Downtime::None {
+            plan.stable = GIVEN_UP;
+        }
+        known.screening(plan, !matches!(self.kind, FaultKind::LeaderLoss | FaultKind::Restart))
+    }
+
+    /// The ordinary experiment, which is also its replay.
+    pub fn experiment(&self, id: String, known: &Knowledge) -> Plan {
+        let patience = Span(self.patience + known.slowness());
+        let mut assertions = self.on_streams(known, patience);
+        let mut streams = known.streams.clone();
+        streams.retain(|name, _| assertions.iter().any(|assertion| is_about(assertion, name)));
+        assertions.extend(self.assertions.iter().cloned());
+        assertions.extend(known.watches_resume(patience).map(Assertion::Resumes));
+        assertions.extend(self.requests_resume(known, patience).map(Assertion::Resumes));
+        assertions.extend(known.untouched_assertion(RESTORED));
+        let mut plan = known.plan(id, self.steps.clone(), streams);
+        plan.hypothesis = format!("{} takes no harm from {}.", known.name(), self.fault);
+        plan.observe = Span(patience.0 + CEREMONY);
+        let exercise = |actions| Step::Exercise(Exercise { actions, within: patience, records: Vec::new() });
+        if !known.exercise.is_empty() {
+            // After a fault in the last action, only more work shows that the application still does any.
+            let is_in_last = self.action().is_some_and(|number| number as usize == known.exercise.len());
+            let rounds = if is_in_last && is_repeatable(&known.exercise) { 2 } else { 1 };
+            plan.steps.push(exercise(vec![known.exercise.clone(); rounds].concat()));
+        } else if assertions.is_empty() {
+            // An experiment needs an assertion, although every one checks that the application is ready at the end.
+            assertions.push(Assertion::NoLostWrites(Nothing {}));
+        } else if !plan.declared.is_empty() && known.behaviours().all(|seen| seen.regular.is_empty()) {
+            plan.stable = NEXT_ROUND;
+        }
+        if let Some(aftermath) = self.aftermath {
+            plan.steps.push(Step::Wait(Wait(aftermath)));
+            plan.steps.extend(is_repeatable(&known.exercise).then(|| exercise(known.exercise.clone())));
+        }
+        Plan { assertions, ..plan }
+    }
+
+    /// The number of the action with which its last rule begins, if it is bound to one.
+    fn action(&self) -> Option<u32> {
+        let actions = self.steps.iter().filter_map(|step| match step {
+            Step::Requests(rule) => rule.matching.from_action,
+            _ => None,
         });
-        if self.ends_watches && !watched.is_empty() {
-            let within = format!("{}s", self.patience);
-            suite
-                .assertions
-                .push(json!({ "watchesReturn": { "within": within, "match": { "resource": watched } } }));
-        }
-        if self.shows_storm && known.sees_requests && wants(&|harm| *harm == Harm::RetryStorm) {
-            suite.assertions.push(json!({ "noRetryStorm": { "max": RETRIES } }));
-        }
-        if let Some(lease) = self.takes_lease.as_ref().filter(|_| wants(&|harm| *harm == Harm::TwoLeaders)) {
-            suite.assertions.push(json!({ "noWritesWithoutLease": lease }));
-        }
-        if self.ends_watches && self.workload.is_none() && !watched.is_empty() {
-            suite.clients = self.clients(known).map(|(workload, _)| json!(workload.pods)).collect();
-        }
-        let exercise = self.exercise(known, only_for);
-        suite.steps.extend((!exercise.actions.is_empty()).then(|| json!({ "exercise": exercise })));
-        if suite.assertions.is_empty() && exercise.actions.is_empty() {
-            // An experiment needs an assertion, although every one checks that the application is whole at the end.
-            suite.assertions.push(json!({ "noLostWrites": {} }));
-        }
-        // An application may notice a fault only in the next round of its loop.
-        if exercise.actions.is_empty() && !suite.streams.is_empty() {
-            suite.times.push(("stable", 12));
-        }
-        suite.times.push(("observe", self.patience + 30));
-        suite
+        actions.max()
     }
 
-    fn assertions_on(&self, stream: &str, known: &Knowledge) -> Vec<Value> {
-        let gap = |seconds: u64| vec![json!({ "gap": { "of": stream, "max": format!("{seconds}s") } })];
-        let own: Vec<Value> = known.assertions_on(stream).map(|one| json!(one)).collect();
-        let is_served = known.served().any(|name| name == stream);
-        match self.allowance {
-            Allowance::None if !own.is_empty() => own,
-            Allowance::None if is_served => gap(OUTAGE),
-            Allowance::Restart if is_served => gap(RESTART),
-            _ if is_served || known.streams[stream].reconcile.is_some() => gap(self.lasts + self.patience),
-            _ => Vec::new(),
+    fn on_streams(&self, known: &Knowledge, patience: Span) -> Vec<Assertion> {
+        let usual = known.stream_assertions();
+        let until_ready = Span(self.lasts + patience.0);
+        let mut assertions = if self.downtime == Downtime::None { usual.clone() } else { Vec::new() };
+        for (name, stream) in &known.streams {
+            let is_served = known.served().any(|served| served == name);
+            if !(is_served || stream.reconcile.is_some())
+                || assertions.iter().any(|assertion| is_about(assertion, name))
+            {
+                continue;
+            }
+            let limit =
+                if is_served && self.downtime == Downtime::Restart { known.restart } else { until_ready };
+            let own_limits = usual.iter().filter_map(|assertion| match assertion {
+                Assertion::Gap(gap) if is_about(assertion, name) => Some(gap.max),
+                _ => None,
+            });
+            assertions.push(Assertion::Gap(Gap::at_most(name, own_limits.fold(limit, Span::max))));
         }
+        assertions
+    }
+
+    /// A fault of an action spares the election, and the rest of the exercise shows that there is a leader. So such a trial
+    /// does not wait for the next renewal.
+    fn requests_resume(&self, known: &Knowledge, patience: Span) -> impl Iterator<Item = Resumes> {
+        let mut all: BTreeMap<&RequestKind, Resumes> = BTreeMap::new();
+        for seen in known.behaviours() {
+            for (kind, rhythm) in &seen.regular {
+                if self.action().is_some() && seen.is_of_election(kind) {
+                    continue;
+                }
+                let first = Resumes {
+                    matching: kind.matching(),
+                    within: Span(patience.0 + rhythm.pause),
+                    count: 0,
+                    on_demand: false,
+                };
+                all.entry(kind).or_insert(first).count += rhythm.senders;
+            }
+        }
+        all.into_values()
+    }
+}
+
+/// True for an exercise that leaves no new object, and patches no other only once.
+fn is_repeatable(actions: &[ExerciseAction]) -> bool {
+    let last = actions.last().and_then(|last| last.expect.as_ref());
+    let is_taken_back = |action: &ExerciseAction| {
+        let mut others = actions.iter().filter(|other| *other != action && other.object() == action.object());
+        others.any(|other| action.created().is_none() || other.delete.is_some())
+    };
+    last.is_some_and(|expect| expect.created.values().all(|count| *count == 0))
+        && actions.iter().all(is_taken_back)
+}
+
+impl Knowledge {
+    /// How much longer than usual the application may take, by its own times: a long Lease, and slow reactions.
+    pub(crate) fn slowness(&self) -> Duration {
+        let takeovers = self.behaviours().flat_map(|seen| &seen.election).map(Election::takeover);
+        takeovers.max().unwrap_or_default().saturating_sub(USUAL_TAKEOVER)
+            + Duration::from_secs(self.reaction.as_secs() * 2)
+    }
+
+    /// The resources that a workload watches: first those that it is there for, and then in the order of its start.
+    pub(crate) fn watched_by<'b>(&self, seen: &'b Behaviour) -> Vec<&'b str> {
+        let mut watches = Vec::from_iter(&seen.watches);
+        watches.sort_by_key(|(resource, watched)| {
+            let is_written = seen.regular.keys().any(|kind| kind.resource == **resource);
+            (!watched.is_standing, !self.exercises(resource), !is_written, watched.since)
+        });
+        watches.into_iter().map(|(resource, _)| resource.as_str()).collect()
+    }
+
+    /// Clients open some watches only when they first read such an object. Every new container needs its main ones.
+    pub(crate) fn is_watched_on_demand(&self, resource: &str) -> bool {
+        self.behaviours().any(|seen| {
+            let is_main = self.exercises(resource) || self.watched_by(seen).first() == Some(&resource);
+            seen.watches.get(resource).is_some_and(|watched| !(watched.is_standing && is_main))
+        })
+    }
+
+    fn watches_resume(&self, within: Span) -> impl Iterator<Item = Resumes> {
+        let resources: BTreeSet<&String> = self.behaviours().flat_map(|seen| seen.watches.keys()).collect();
+        resources.into_iter().map(move |resource| Resumes {
+            matching: RequestMatch {
+                verb: Some(AnyOf::One("watch".to_owned())),
+                resource: Some(AnyOf::One(resource.clone())),
+                ..RequestMatch::default()
+            },
+            within,
+            count: self.behaviours().filter_map(|seen| Some(seen.watches.get(resource)?.count)).sum(),
+            on_demand: self.is_watched_on_demand(resource),
+        })
     }
 }

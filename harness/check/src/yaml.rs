@@ -1,6 +1,6 @@
 //! Writes YAML as the manual has it: short, with each step on one line.
 
-use recoup_model::{streams::Streams, suite::SetupStep};
+use recoup_model::{cluster::json::items, streams::Streams, suite::SetupStep};
 use serde_json::{Value, json};
 
 /// Keys that come first, in this order. The others follow by the alphabet.
@@ -61,18 +61,17 @@ fn scalar(text: &str) -> String {
     }
 }
 
-/// The entries of a list below a key, or nothing. An entry with one key is written without braces.
-pub(crate) fn list(indent: &str, key: &str, entries: &[Value]) -> String {
-    let line = |entry: &Value| {
-        let text = flow(entry);
-        let is_single = entry.as_object().is_some_and(|fields| fields.len() == 1);
-        format!("{indent}  - {}\n", if is_single { &text[1..text.len() - 1] } else { &text })
-    };
-    if entries.is_empty() {
-        String::new()
-    } else {
-        format!("{indent}{key}:\n") + &entries.iter().map(line).collect::<String>()
-    }
+/// An entry of a list. One with a single key is written without braces.
+pub(crate) fn entry(value: &Value) -> String {
+    let text = flow(value);
+    let is_single = value.as_object().is_some_and(|fields| fields.len() == 1);
+    if is_single { text[1..text.len() - 1].to_owned() } else { text }
+}
+
+/// A list in a `spec`; nothing if it is empty.
+pub(crate) fn list(key: &str, entries: &Value) -> String {
+    let lines: String = items(entries).map(|value| format!("    - {}\n", entry(value))).collect();
+    if lines.is_empty() { lines } else { format!("  {key}:\n{lines}") }
 }
 
 /// Takes a field out if it has its default value.
@@ -89,7 +88,7 @@ pub(crate) fn setup_and_streams(setup: &[SetupStep], streams: &Streams) -> Strin
         .iter_mut()
         .filter_map(|step| step.get_mut("apply"))
         .for_each(|one| without(one, "within", &json!("2m")));
-    let mut text = list("  ", "setup", &steps);
+    let mut text = list("setup", &steps.into());
     text += if streams.is_empty() { "" } else { "  streams:\n" };
     for (name, stream) in streams {
         let mut stream = json!(stream);

@@ -24,6 +24,7 @@ use tracing::Instrument as _;
 
 use crate::{
     error::ExperimentError,
+    interception::Interception,
     perform::{BRIEFLY, insist, perform},
     probing::probes::Latest,
     record::recorder::Recorder,
@@ -61,6 +62,8 @@ pub struct Context {
     pub remote: Option<RemoteControl>,
     /// The rules for the clients behind the proxy.
     pub proxy: Proxy,
+    /// The relays that lead clients to it.
+    pub interception: Interception,
     /// People look for the faults and mend them: the API gets no notes of their undos, and they need not last.
     pub is_game: bool,
     /// In a game, the checks which show that a fault on a node is still in place.
@@ -79,7 +82,7 @@ pub struct Context {
     pub in_flight: InFlight,
     /// The probes' last good answers.
     pub latest: Latest,
-    /// Held while the nodes' deadlines for changed flags and relays are extended, and while these are undone: a deadline
+    /// Held while the nodes' deadlines for changed flags are extended, and while these are undone: a deadline
     /// that is set after its undo would never be cleared.
     pub flag_deadlines: Arc<tokio::sync::Mutex<()>>,
     /// The parts of the application whose nodes count as the workload's; unset without `--app`.
@@ -113,6 +116,7 @@ impl Context {
             reached: CancellationToken::new(),
             remote: None,
             proxy: Proxy::default(),
+            interception: Interception::default(),
             is_game: false,
             unmended: Arc::default(),
             application: Arc::default(),

@@ -51,6 +51,9 @@ pub enum ExperimentError {
     Flags(String),
     #[error("set-up: {0}")]
     Setup(String),
+    /// The cluster lacks something, so the experiment is skipped.
+    #[error("{0}")]
+    Unmet(String),
     /// No node has the role that a step names.
     #[error("no target: {0}")]
     NoTarget(String),

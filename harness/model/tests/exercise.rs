@@ -1,7 +1,12 @@
 //! The step `exercise`: what it refuses, and which differences it finds.
 
+use std::{hash::RandomState, sync::LazyLock};
+
 use recoup_model::{
-    cluster::digest::{Digest, Listing},
+    cluster::{
+        digest::{Digest, Listing},
+        redaction::Redaction,
+    },
     faults::{ExerciseAction, Listings},
     plan::from_suite::load,
     suite::yaml::parse,
@@ -9,7 +14,12 @@ use recoup_model::{
 use serde_json::{Value, json};
 
 fn listing(objects: &[(&str, Value)]) -> Listing {
-    objects.iter().map(|(name, object)| (name.parse().expect("a name"), Digest::of(object))).collect()
+    static KEY: LazyLock<RandomState> = LazyLock::new(RandomState::new);
+    let redaction = Redaction { key: &KEY, pods: &[], expected: &[] };
+    objects
+        .iter()
+        .map(|(name, object)| (name.parse().expect("a name"), Digest::of(object, redaction)))
+        .collect()
 }
 
 fn differences(action: &str, before: &Listing, now: &Listing) -> Vec<String> {

@@ -108,6 +108,13 @@ impl RuleSet<'_> {
         Ok(())
     }
 
+    /// Replaces the rules of one tool by these lines of iptables-restore.
+    pub fn replace_with(&self, tool: &str, lines: Vec<String>) -> Result<()> {
+        let present = self.list()?.into_iter().find(|(known, _)| *known == tool);
+        let old = present.map(|(_, rules)| deletions(&rules)).unwrap_or_default();
+        self.apply(tool, &[old, lines].concat())
+    }
+
     /// Adds rules that drop packets. Each is for a server, and has a chain with a position and matches.
     pub fn add_drops(&self, servers: impl Iterator<Item = (IpAddr, String)>) -> Result<()> {
         let (v6, v4): (BTreeSet<_>, BTreeSet<_>) = servers.partition(|(server, _)| server.is_ipv6());

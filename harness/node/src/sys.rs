@@ -9,7 +9,9 @@ use std::{
 };
 
 pub use queue::{open_queue_socket, raise_priority, wait_readable};
-pub use tcp::{connect_with_mark, ignore_packets, original_destination, reset_on_close, shut_down_socket};
+pub use tcp::{
+    connect_with_mark, enter_network, ignore_packets, original_destination, reset_on_close, shut_down_socket,
+};
 
 fn check(result: c_int) -> io::Result<c_int> {
     if result < 0 { Err(io::Error::last_os_error()) } else { Ok(result) }
@@ -190,6 +192,13 @@ mod tcp {
         Ok(socket.into())
     }
 
+    /// Moves this thread into the network namespace with that file.
+    pub fn enter_network(namespace: &std::path::Path) -> io::Result<()> {
+        let namespace = File::open(namespace)?;
+        // SAFETY: no memory is passed.
+        check(unsafe { libc::setns(namespace.as_raw_fd(), libc::CLONE_NEWNET) }).map(drop)
+    }
+
     /// Closing it will reset the connection.
     pub fn reset_on_close(stream: &TcpStream) -> io::Result<()> {
         set_option(stream, libc::SOL_SOCKET, libc::SO_LINGER, &libc::linger { l_onoff: 1, l_linger: 0 })
@@ -229,6 +238,10 @@ mod tcp {
     }
 
     pub fn connect_with_mark(_: SocketAddr, _: u32) -> Result<TcpStream> {
+        Err(Unsupported.into())
+    }
+
+    pub fn enter_network(_: &std::path::Path) -> Result<()> {
         Err(Unsupported.into())
     }
 

@@ -26,7 +26,7 @@ const STREAMS: u32 = 100;
 pub struct Peer {
     /// The process or pod.
     pub instance: Instance,
-    /// The clients of the plan that it belongs to.
+    /// The clients of the plan that it belongs to, without `holderOf`.
     pub clients: Vec<Client>,
 }
 
@@ -34,6 +34,14 @@ pub struct Peer {
 pub(crate) trait Link: Send + Sync {
     /// Lets the client get no more packets.
     fn deaden(&self);
+
+    /// Resets a dead connection.
+    fn close(&self) {}
+
+    /// A number that tells the client's container from its successor; 0 if it has none.
+    fn container(&self) -> u32 {
+        0
+    }
 
     /// Kills the client's container.
     fn kill(&self) {}
@@ -98,6 +106,8 @@ impl Proxy {
         // It is not served, and not closed either.
         let released = self.state().released.clone();
         released.cancelled().await;
+        // It may be idle in its client's pool, and would hang a request of the next experiment.
+        connection.link.close();
     }
 }
 

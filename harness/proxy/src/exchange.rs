@@ -13,8 +13,8 @@ use recoup_model::faults::{Harm, NoAnswer};
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    Body, BoxError, Proxy, answers, boxed, connection::Connection, request, rule::Active, state::Seen,
-    upstream::Upstream, watch,
+    Body, BoxError, Proxy, answers, boxed, connection::Connection, creation::NewObject, request,
+    rule::Active, state::Seen, upstream::Upstream, watch,
 };
 
 /// Reports a request when it is dropped, so also one that its client has given up.
@@ -42,8 +42,13 @@ pub(crate) async fn answer(
     if request.headers().get(USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"kube-probe/")) {
         return upstream(request).await;
     }
-    let (id, sent) = (proxy.state().number(), Instant::now());
-    let seen = Seen { id, connection, request: request::read(request.method(), request.uri()), sent };
+    let id = proxy.state().number();
+    let sent = Instant::now();
+    let about = request::read(request.method(), request.uri());
+    let is_creation = about.verb == "create" && about.is_write() && about.name.is_empty();
+    let new_object = if is_creation { NewObject::of(&mut request).await? } else { None };
+    let seen =
+        Seen { id, connection, request: about, sent, new_object, timeout: request::timeout(request.uri()) };
     let mut report = Report { proxy: &proxy, seen: &seen, status: None, applied: false };
     if seen.request.is_watch() {
         // No event could be added to a compressed stream.
@@ -80,6 +85,7 @@ fn before<'a>(
     let older =
         |revision| request::at_revision(request.uri(), revision).filter(|_| seen.request.verb == "list");
     let applies = |active: &Active| match active.harm {
+        harm if needs_object(harm, seen) => false,
         Harm::Status(..) | Harm::NoAnswer(NoAnswer::Never) | Harm::Delay(_) => true,
         Harm::OldView => older(active.rule.revision).is_some(),
         Harm::NoAnswer(NoAnswer::Lost) | Harm::Kill | Harm::Watches(_) | Harm::DeadConnections => false,
@@ -90,27 +96,33 @@ fn before<'a>(
         if old_view.is_none() {
             state.hit(rule.step, seen);
         }
-        (rule.step, harm, old_view, state.released.clone())
+        (rule, harm, old_view, state.released.clone())
     });
     async move {
-        match taken {
-            Some((step, _, Some(old_view), _)) => {
-                // A revision that is compacted would get an error that this list cannot have.
-                let response = Some(upstream(old_view).await?).filter(|one| one.status().is_success());
-                Ok(response.inspect(|_| proxy.state().hit(step, seen)))
-            }
-            Some((_, Harm::Status(code, from), ..)) => Ok(Some(answers::refusal(code, from, &seen.request))),
-            Some((_, Harm::Delay(delay), _, released)) => {
-                released.run_until_cancelled(sleep(delay.0)).await;
-                Ok(None)
-            }
-            Some((.., released)) => {
+        let Some((rule, harm, old_view, released)) = taken else { return Ok(None) };
+        if let Some(old_view) = old_view {
+            // A revision that is compacted would get an error that this list cannot have.
+            let response = Some(upstream(old_view).await?).filter(|response| response.status().is_success());
+            return Ok(response.inspect(|_| proxy.state().hit(rule.step, seen)));
+        }
+        if let Some(delay) = rule.settings.delay {
+            released.run_until_cancelled(sleep(delay.0)).await;
+        }
+        match harm {
+            Harm::Status(code, from) => Ok(Some(answers::refusal(code, from, &seen.request))),
+            Harm::Delay(_) => Ok(None),
+            _ => {
                 released.cancelled().await;
                 Err("a rule has left the request without an answer".into())
             }
-            None => Ok(None),
         }
     }
+}
+
+/// True for AlreadyExists to the creation of a named object. That object must exist, and watches must hear of it, so the
+/// server gets the request first.
+fn needs_object(harm: Harm, seen: &Seen) -> bool {
+    matches!(harm, Harm::Status(409, _)) && seen.new_object.as_ref().is_some_and(NewObject::has_name)
 }
 
 /// The same read with another URL.
@@ -129,7 +141,8 @@ async fn after_write(
 ) -> Result<Response<Body>, BoxError> {
     let (harm, released) = {
         let mut state = proxy.state();
-        let Some((rule, harm)) = state.take(seen, |active| active.harm.follows_write()) else {
+        let applies = |active: &Active| active.harm.follows_write() || needs_object(active.harm, seen);
+        let Some((rule, harm)) = state.take(seen, applies) else {
             return Ok(response);
         };
         state.hit(rule.step, seen);
@@ -142,7 +155,10 @@ async fn after_write(
     }
     // The server must not see a client that has left.
     response.into_body().collect().await?;
-    Err("a rule has lost the answer".into())
+    match harm {
+        Harm::Status(code, from) => Ok(answers::refusal(code, from, &seen.request)),
+        _ => Err("a rule has lost the answer".into()),
+    }
 }
 
 /// Copies between the two ends of an upgraded connection.

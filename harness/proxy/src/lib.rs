@@ -6,6 +6,7 @@
 mod answers;
 mod connection;
 mod copies;
+mod creation;
 mod error;
 mod exchange;
 mod frames;
@@ -22,7 +23,8 @@ pub use connection::Peer;
 pub use error::ProxyError;
 pub use identity::{Identities, Signer};
 pub use local::LocalProxy;
-pub use relay::{Admission, Relay, Token};
+pub use recoup_node::relay_protocol::Proof;
+pub use relay::{Admission, Admitted, Door, Relay, Token};
 pub use rule::Rule;
 pub use state::{Armed, Observing, Proxy};
 

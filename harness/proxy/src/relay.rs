@@ -1,6 +1,7 @@
 //! recoup's end of the relay on a node. recoup opens all connections, so the proxy listens on no network.
 
 use std::{
+    collections::BTreeSet,
     io,
     net::{IpAddr, SocketAddr},
     sync::Arc,
@@ -10,7 +11,7 @@ use std::{
 use futures::future::BoxFuture;
 use recoup_node::{
     hash_token,
-    relay_protocol::{Hello, Notice, Opened, Order, RELAY_PORT, Wants},
+    relay_protocol::{Hello, Notice, Opened, Order, Proof, RELAY_PORT, Wants},
     to_hex,
 };
 use serde::Serialize;
@@ -47,25 +48,51 @@ impl Token {
     }
 }
 
-/// Says whose a new connection is; none if it is not that of a client of the experiment.
-pub type Admission = Arc<dyn Fn(Opened) -> BoxFuture<'static, Option<Peer>> + Send + Sync>;
+/// Whose a new connection is.
+pub enum Admitted {
+    /// That of a client of the experiment.
+    Client(Peer),
+    /// Somebody else's. It goes to its server.
+    Bystander,
+    /// That is not known. It is reset, because no client may pass unseen.
+    Unknown,
+}
+
+/// Says whose a new connection is.
+pub type Admission = Arc<dyn Fn(Opened) -> BoxFuture<'static, Admitted> + Send + Sync>;
 
 /// The control connection to a relay. The node redirects connections until it is dropped.
 pub struct Relay {
-    door: Door,
+    /// The way to it.
+    pub door: Door,
+    /// The uids of the pods whose open connections it has closed.
+    pub interrupted: BTreeSet<String>,
     notices: Lines<BufReader<OwnedReadHalf>>,
     orders: OwnedWriteHalf,
     /// Connections that were opened before the relay was ready.
     early: Vec<Opened>,
 }
 
+/// Opens further connections to a relay.
 #[derive(Clone)]
-struct Door {
+pub struct Door {
     address: SocketAddr,
     token: Token,
 }
 
 impl Door {
+    /// Has the relay connect to the API from the network of the pod with this uid.
+    ///
+    /// # Errors
+    /// If the relay does not answer.
+    pub async fn prove(&self, pod: &str) -> io::Result<Proof> {
+        let asking = async {
+            BufReader::new(self.open(Wants::Proof(pod.to_owned())).await?).lines().next_line().await
+        };
+        let answer = timeout(READY_LIMIT, asking).await??.ok_or(io::ErrorKind::UnexpectedEof)?;
+        Ok(serde_json::from_str(&answer)?)
+    }
+
     async fn open(&self, wants: Wants) -> io::Result<TcpStream> {
         let mut stream = TcpStream::connect(self.address).await?;
         stream.set_nodelay(true)?;
@@ -84,6 +111,7 @@ async fn receive(notices: &mut Lines<BufReader<OwnedReadHalf>>) -> io::Result<No
 
 struct RelayLink {
     id: u64,
+    container: u32,
     orders: mpsc::UnboundedSender<Order>,
 }
 
@@ -97,6 +125,14 @@ impl RelayLink {
 impl Link for RelayLink {
     fn deaden(&self) {
         self.order(Order::Deaden);
+    }
+
+    fn close(&self) {
+        self.order(Order::Close);
+    }
+
+    fn container(&self) -> u32 {
+        self.container
     }
 
     fn kill(&self) {
@@ -113,12 +149,19 @@ impl Relay {
         let door = Door { address: SocketAddr::new(node, RELAY_PORT), token };
         let connecting = async {
             let (notices, orders) = door.open(Wants::Control).await?.into_split();
-            let (mut notices, mut early) = (BufReader::new(notices).lines(), Vec::new());
+            let mut relay = Relay {
+                door: door.clone(),
+                interrupted: BTreeSet::new(),
+                notices: BufReader::new(notices).lines(),
+                orders,
+                early: Vec::new(),
+            };
             loop {
-                match receive(&mut notices).await? {
-                    Notice::Ready => return Ok(Relay { door: door.clone(), notices, orders, early }),
+                match receive(&mut relay.notices).await? {
+                    Notice::Ready => return Ok(relay),
+                    Notice::Interrupted(pods) => relay.interrupted = pods,
                     Notice::Refused(why) => return Err(ProxyError::Refused(why)),
-                    Notice::Opened(opened) => early.push(opened),
+                    Notice::Opened(opened) => relay.early.push(opened),
                 }
             }
         };
@@ -137,11 +180,17 @@ impl Relay {
         let mut connections = JoinSet::new();
         loop {
             for opened in self.early.drain(..) {
-                let link = RelayLink { id: opened.id, orders: orders.clone() };
-                let (door, proxy, identities) = (self.door.clone(), proxy.clone(), Arc::clone(&identities));
+                let link = RelayLink { id: opened.id, container: opened.container, orders: orders.clone() };
+                let door = self.door.clone();
+                let proxy = proxy.clone();
+                let identities = Arc::clone(&identities);
                 let admitting = admission(opened);
                 connections.spawn(async move {
-                    let Some(peer) = admitting.await else { return link.order(Order::Pass) };
+                    let peer = match admitting.await {
+                        Admitted::Client(peer) => peer,
+                        Admitted::Bystander => return link.order(Order::Pass),
+                        Admitted::Unknown => return link.close(),
+                    };
                     let client = peer.instance.title();
                     if let Err(error) = take_over(&door, &proxy, &identities, peer, link).await {
                         tracing::debug!(client, %error, "a connection has ended before its first request");

@@ -62,6 +62,11 @@ pub fn read(method: &Method, uri: &Uri) -> ApiRequest {
     ApiRequest { verb, group, resource, subresource, namespace, name, selectors, has_timeout, dry_run }
 }
 
+/// The seconds after which the server is to end a watch.
+pub fn timeout(uri: &Uri) -> Option<u32> {
+    parameter(uri, "timeoutSeconds")?.parse().ok()
+}
+
 /// The URL of the same list at that revision, if Kubernetes may answer it with this one: it asks for any revision, or for
 /// one that is not older than an earlier one.
 pub fn at_revision(uri: &Uri, revision: u64) -> Option<Uri> {

@@ -1,7 +1,7 @@
 //! A rule, and its choice of what it hits.
 
 use recoup_model::{
-    cluster::request::ApiRequest,
+    cluster::{client::Client, request::ApiRequest},
     faults::{Harm, RequestsStep},
     random::SplitMix64,
 };
@@ -43,6 +43,11 @@ pub(crate) struct Active {
     pub hits: watch::Sender<u32>,
     /// Cancelled when the rule is taken out.
     pub over: CancellationToken,
+    /// It waits for its action of the exercise.
+    pub is_dormant: bool,
+    /// Cancelled at the end of that exercise.
+    pub exercised: CancellationToken,
+    client: Client,
     matches: u32,
     taken: u32,
     random: SplitMix64,
@@ -50,14 +55,25 @@ pub(crate) struct Active {
 
 impl Active {
     pub fn new(rule: Rule, harm: Harm) -> Active {
-        let (hits, over, random) = (watch::Sender::new(0), CancellationToken::new(), SplitMix64(rule.seed));
-        Active { rule, harm, hits, over, matches: 0, taken: 0, random }
+        Active {
+            harm,
+            hits: watch::Sender::new(0),
+            over: CancellationToken::new(),
+            is_dormant: rule.settings.matching.from_action.is_some(),
+            exercised: CancellationToken::new(),
+            client: rule.settings.of.all_replicas(),
+            matches: 0,
+            taken: 0,
+            random: SplitMix64(rule.seed),
+            rule,
+        }
     }
 
     /// Counts a request or, without one, a connection, if it matches; true if it is to be hit.
     pub fn take(&mut self, peer: &Peer, request: Option<&ApiRequest>) -> bool {
         let Rule { settings, nodes, pod, .. } = &self.rule;
-        let matches = peer.clients.contains(&settings.of)
+        let matches = !self.is_dormant
+            && peer.clients.contains(&self.client)
             && (nodes.is_empty() || nodes.contains(&peer.instance.node))
             && pod.as_ref().is_none_or(|pod| *pod == peer.instance.name)
             && request.is_none_or(|request| settings.matching.matches(request));

@@ -3,14 +3,18 @@
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
 };
 
 use recoup_model::{
-    cluster::request::ApiRequest,
+    cluster::{
+        lock::Lock,
+        request::{ApiRequest, RequestMatch},
+    },
     faults::Harm,
     record::{
         event::Event,
-        request::{EndedBy, Exchange, RuleHit},
+        request::{EndedBy, Exchange, Instance, RuleHit},
     },
     time::Offset,
 };
@@ -22,12 +26,15 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     connection::Connection,
+    creation::NewObject,
     rule::{Active, Rule},
     watch::Strike,
 };
 
 /// The most requests of one experiment that are reported: 20 MB in memory.
 const MOST_REQUESTS: u32 = 50_000;
+/// The most different requests whose last sender is remembered.
+const MOST_REMEMBERED: usize = 2_000;
 
 /// The rules for some clients, and the observer of their requests. Clones share them.
 #[derive(Clone, Default)]
@@ -46,6 +53,9 @@ pub(crate) struct Seen {
     pub connection: Arc<Connection>,
     pub request: ApiRequest,
     pub sent: Instant,
+    pub new_object: Option<NewObject>,
+    /// Its `timeoutSeconds`.
+    pub timeout: Option<u32>,
 }
 
 struct OpenWatch {
@@ -59,6 +69,8 @@ pub(crate) struct State {
     next: u64,
     observer: Option<Observer>,
     rules: Vec<Active>,
+    /// When each request last succeeded, and for whom. It outlasts experiments.
+    senders: BTreeMap<ApiRequest, (Instant, Instance)>,
     watches: BTreeMap<u64, OpenWatch>,
     pub connections: BTreeMap<u64, Arc<Connection>>,
     /// Cancelled when the experiment is over. It ends what rules have left hanging.
@@ -78,7 +90,8 @@ impl Proxy {
     ) -> Observing {
         let mut state = self.state();
         state.observer = Some(Observer { clock: Box::new(clock), tell: Box::new(tell), requests: 0 });
-        let open: Vec<Seen> = state.watches.values().map(|one| one.seen.clone()).collect();
+        let unharmed = state.watches.values().filter(|watch| watch.strikes.is_some());
+        let open: Vec<Seen> = unharmed.map(|watch| watch.seen.clone()).collect();
         open.iter().for_each(|seen| state.answered(seen, Some(200), true));
         Observing(self.clone())
     }
@@ -88,21 +101,90 @@ impl Proxy {
         // A step without a harm is refused when its suite is read.
         let harm = rule.settings.harm().unwrap_or(Harm::DeadConnections);
         let active = Active::new(rule.clone(), harm);
-        let armed = Armed { proxy: self.clone(), hits: active.hits.subscribe(), rule };
+        let exercised = active.exercised.clone();
+        let armed = Armed { proxy: self.clone(), hits: active.hits.subscribe(), rule, exercised };
         let mut state = self.state();
         let index = state.rules.len();
         state.rules.push(active);
-        Vec::from_iter(state.watches.keys().copied()).into_iter().for_each(|id| state.offer_watch(index, id));
-        if harm == Harm::DeadConnections {
-            Vec::from_iter(state.connections.values().cloned())
-                .iter()
-                .for_each(|one| state.offer_connection(index, one));
-        }
+        state.offer_open(index);
         armed
+    }
+
+    /// Wakes the rules that wait for the action of an exercise with this number; true if there was one.
+    pub fn begin_action(&self, action: u32) -> bool {
+        let mut state = self.state();
+        let mut has_woken = false;
+        for index in 0..state.rules.len() {
+            let active = &mut state.rules[index];
+            if active.is_dormant && active.rule.settings.matching.from_action == Some(action) {
+                active.is_dormant = false;
+                has_woken = true;
+                state.offer_open(index);
+            }
+        }
+        has_woken
+    }
+
+    /// Ends the rules that are for an action of the exercise.
+    pub fn end_exercise(&self) {
+        let state = self.state();
+        let bound = state.rules.iter().filter(|active| active.rule.settings.matching.from_action.is_some());
+        bound.for_each(|active| active.exercised.cancel());
+    }
+
+    /// The instance that has last written a lock through this proxy.
+    pub fn holder(&self, lock: &Lock) -> Option<Instance> {
+        let state = self.state();
+        let writes =
+            state.senders.iter().filter(|(request, _)| request.is_write() && lock.is_subject_of(request));
+        writes.map(|(_, sender)| sender).max().map(|(_, instance)| instance.clone())
+    }
+
+    /// The Leases that an instance has written last.
+    pub fn leases_of(&self, instance: &Instance) -> Vec<Lock> {
+        let state = self.state();
+        let writes = state.senders.iter().filter(|(request, (_, by))| request.is_write() && by == instance);
+        writes
+            .map(|(request, _)| Lock::of(request))
+            .filter(|lock| lock.is_lease() && !lock.name.is_empty())
+            .collect()
+    }
+
+    /// True if a matching watch is open, or another matching request has succeeded.
+    pub fn has_seen(&self, matching: &RequestMatch) -> bool {
+        let state = self.state();
+        let watches = state.watches.values().map(|watch| &watch.seen.request);
+        watches.chain(state.senders.keys()).any(|request| matching.matches(request))
+    }
+
+    /// Forgets the requests of an installation that was removed.
+    pub fn forget_requests(&self) {
+        self.state().senders.clear();
     }
 }
 
 impl State {
+    /// Lets a rule hit the watches and connections that are open.
+    fn offer_open(&mut self, rule: usize) {
+        for id in Vec::from_iter(self.watches.keys().copied()) {
+            self.offer_watch(rule, id);
+        }
+        if self.rules[rule].harm == Harm::DeadConnections {
+            for connection in Vec::from_iter(self.connections.values().cloned()) {
+                self.offer_connection(rule, &connection);
+            }
+        }
+    }
+
+    fn remember(&mut self, seen: &Seen) {
+        if self.senders.len() >= MOST_REMEMBERED {
+            let mut times: Vec<Instant> = self.senders.values().map(|(sent, _)| *sent).collect();
+            let median = *times.select_nth_unstable(MOST_REMEMBERED / 2).1;
+            self.senders.retain(|_, (sent, _)| *sent > median);
+        }
+        self.senders.insert(seen.request.clone(), (seen.sent, seen.connection.peer.instance.clone()));
+    }
+
     /// A number that nothing else has.
     pub fn number(&mut self) -> u64 {
         self.next += 1;
@@ -117,12 +199,24 @@ impl State {
 
     /// Reports a request with the status that its client has got.
     pub fn answered(&mut self, seen: &Seen, status: Option<u16>, applied: bool) {
+        let finds_nothing = status == Some(404) && !seen.request.is_write();
+        if (applied || finds_nothing) && !seen.request.is_watch() {
+            self.remember(seen);
+        }
         let Some(observer) = &mut self.observer else { return };
         observer.requests = observer.requests.saturating_add(1);
         if observer.requests <= MOST_REQUESTS {
-            let (by, request) = (seen.connection.peer.instance.clone(), seen.request.clone());
-            let exchange =
-                Exchange { id: seen.id, by, request, sent: (observer.clock)(seen.sent), status, applied };
+            let exchange = Exchange {
+                id: seen.id,
+                by: seen.connection.peer.instance.clone(),
+                container: seen.connection.link.container(),
+                request: seen.request.clone(),
+                new_object: seen.new_object.as_ref().map(NewObject::number),
+                timeout: seen.timeout,
+                sent: (observer.clock)(seen.sent),
+                status,
+                applied,
+            };
             (observer.tell)(Event::Requested(Box::new(exchange)));
         } else if observer.requests == MOST_REQUESTS + 1 {
             (observer.tell)(Event::RequestsOverflowed);
@@ -217,20 +311,24 @@ pub struct Armed {
     proxy: Proxy,
     rule: Rule,
     hits: watch::Receiver<u32>,
+    exercised: CancellationToken,
 }
 
 impl Armed {
     /// Takes the rule out when it is over or `early` is cancelled, and returns the number of its hits.
     pub async fn finish(mut self, early: &CancellationToken) -> u32 {
-        let (settings, hits) = (&self.rule.settings, &mut self.hits);
+        let settings = &self.rule.settings;
+        let hits = &mut self.hits;
         let wanted = self.rule.quota().unwrap_or(1);
         let lasting = async {
-            let is_hit = timeout(settings.limit().0, hits.wait_for(|hits| *hits >= wanted)).await.is_ok();
+            let limit =
+                if settings.matching.from_action.is_some() { Duration::MAX } else { settings.limit().0 };
+            let is_hit = timeout(limit, hits.wait_for(|hits| *hits >= wanted)).await.is_ok();
             if let Some(duration) = settings.duration.filter(|_| is_hit) {
                 sleep(duration.0).await;
             }
         };
-        early.run_until_cancelled(lasting).await;
+        early.run_until_cancelled(self.exercised.run_until_cancelled(lasting)).await;
         let hits = self.hits.clone();
         drop(self);
         *hits.borrow()

@@ -18,7 +18,7 @@ const INDENT: &str = "          ";
 /// So many trials without a result, and so many similar faults, are named.
 const NAMED: usize = 2;
 
-/// As in `2 findings in 14 trials`.
+/// As in `shop has 2 findings, after 14 of 20 trials in 9 min; 6 not tried`.
 pub(crate) fn counts(check: &CheckResult) -> String {
     let accepted = check.findings.iter().filter(|finding| finding.accepted).count();
     let findings = match check.findings.len() - accepted {
@@ -27,11 +27,19 @@ pub(crate) fn counts(check: &CheckResult) -> String {
     };
     let accepted = if accepted > 0 { format!(" and {accepted} accepted") } else { String::new() };
     let minutes = check.took.0.as_secs().div_ceil(60);
-    format!(
-        "{} has {findings}{accepted}, after {} in {minutes} min",
+    let mut text = format!(
+        "{} has {findings}{accepted}, after {} of {} in {minutes} min",
         check.application,
-        count(check.measured(), "trial")
-    )
+        check.measured(),
+        count(check.trials.len(), "trial")
+    );
+    let untried = check.with(TrialOutcome::NotTried).count();
+    for (number, words) in [(check.open(), "without a result"), (untried, "not tried")] {
+        if number > 0 {
+            text += &format!("; {number} {words}");
+        }
+    }
+    text
 }
 
 /// The similar faults of a finding, as a sentence.
@@ -55,6 +63,7 @@ fn by_group(check: &CheckResult, outcome: TrialOutcome, detail: &str) -> Option<
 /// Everything beside the findings, as labels with sentences.
 pub(crate) fn notes(check: &CheckResult) -> Vec<(&'static str, String)> {
     let mut all = Vec::from_iter(check.problem.iter().map(|problem| ("Stopped", sentence(problem))));
+    all.extend(check.doubts.iter().map(|doubt| ("In doubt", sentence(doubt))));
     all.extend(check.advice.iter().map(|advice| ("Advice", format!("{advice}."))));
     all.extend(by_group(check, TrialOutcome::Harmless, "").map(|groups| ("Harmless", sentence(&groups))));
     for (label, outcome) in [
@@ -154,8 +163,8 @@ pub(crate) fn junit(run: &RunResult, check: &CheckResult) -> TestSuite {
             TrialOutcome::Harmless | TrialOutcome::NotRepeated => {
                 add(&trial.id, TestCaseStatus::success(), "")
             }
-            TrialOutcome::Undecided => add(&trial.id, error(), &trial.detail),
-            TrialOutcome::Unmeasured | TrialOutcome::NotTried => {
+            TrialOutcome::Undecided | TrialOutcome::Unmeasured => add(&trial.id, error(), &trial.detail),
+            TrialOutcome::NotTried => {
                 add(
                     &trial.id,
                     TestCaseStatus::skipped(),
@@ -165,7 +174,15 @@ pub(crate) fn junit(run: &RunResult, check: &CheckResult) -> TestSuite {
         }
     }
     if run.verdict() == Verdict::Inconclusive {
-        add("check", error(), check.problem.as_deref().unwrap_or("not everything was measured"));
+        add(
+            "check",
+            error(),
+            check
+                .problem
+                .as_ref()
+                .or(check.doubts.first())
+                .map_or("not everything was measured", String::as_str),
+        );
     }
     suite.set_time(check.took.0);
     suite

@@ -1,6 +1,6 @@
 //! Runs `helm` against the cluster. The program is always the one on the PATH, and no name can be taken for an option.
 
-use std::{io::Write, path::PathBuf, time::Duration};
+use std::{collections::BTreeSet, io::Write, path::PathBuf, time::Duration};
 
 use async_trait::async_trait;
 use recoup_model::{
@@ -61,6 +61,26 @@ pub fn without_preamble(output: &[u8]) -> &[u8] {
     let lines = output.split_inclusive(|byte| *byte == b'\n');
     let preamble = lines.take_while(|line| line.starts_with(b"Pulled: ") || line.starts_with(b"Digest: "));
     &output[preamble.map(<[u8]>::len).sum::<usize>()..]
+}
+
+/// Puts `---` between the files that Helm 3's `show crds` joins without it. The next one begins where a key of the top level
+/// comes again, or with the brace of a file in JSON.
+pub(super) fn with_separators(output: &str) -> String {
+    let mut separated = String::new();
+    let mut keys = BTreeSet::new();
+    for line in output.lines() {
+        let key = line.split_once(':').map(|(key, _)| key).filter(|key| key.starts_with(char::is_alphabetic));
+        let is_json = line.starts_with('{');
+        if line.starts_with("---") {
+            keys.clear();
+        } else if is_json || key.is_some_and(|key| keys.contains(key) || keys.contains("{")) {
+            separated.push_str("---\n");
+            keys.clear();
+        }
+        keys.extend(if is_json { Some("{") } else { key });
+        separated.extend([line, "\n"]);
+    }
+    separated
 }
 
 /// A failure of Helm. It is not tried again.
@@ -129,6 +149,18 @@ impl ObjectApi {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_crd_is_lost_if_helm_joins_their_files_without_separators() {
+        let crd = |name: &str| format!("apiVersion: a/v1\nkind: A\nmetadata:\n  name: {name}\n\n");
+        let json = r#"{"apiVersion": "a/v1", "kind": "A", "metadata": {"name": "d"}}"#;
+        let shown = format!("{}# b\n{}---\n{}{json}\n{}", crd("a"), crd("b"), crd("c"), crd("e"));
+        let found = manifests(&with_separators(&shown)).unwrap();
+        assert_eq!(
+            Vec::from_iter(found.iter().map(|crd| &crd["metadata"]["name"])),
+            ["a", "b", "c", "d", "e"]
+        );
+    }
 
     #[test]
     fn a_comma_does_not_split_a_value() {

@@ -13,7 +13,7 @@ use recoup_model::{
 };
 use serde_json::{Value, json};
 
-use super::command::{chart_arguments, failed, has_name, manifests};
+use super::command::{chart_arguments, failed, has_name, manifests, with_separators};
 use crate::{
     kubernetes::{client::api::REQUEST_TIMEOUT, objects::api::ObjectApi},
     manifests::RENDER_LIMIT,
@@ -75,7 +75,8 @@ impl ObjectApi {
             Err(_) => {
                 let version = helm.version.iter().map(|version| format!("--version={version}"));
                 let last = Vec::from_iter(version.chain(["--".into(), helm.chart.clone()]));
-                (manifests(&self.helm(release, &["show", "crds"], &last, RENDER_LIMIT).await?)?, Vec::new())
+                let shown = self.helm(release, &["show", "crds"], &last, RENDER_LIMIT).await?;
+                (manifests(&with_separators(&shown))?, Vec::new())
             }
         };
         // The files of `crds/` come first.

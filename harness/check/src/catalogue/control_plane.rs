@@ -1,134 +1,120 @@
-//! Trials with outages of the API, the loss of the leader, and drains.
+//! Trials with outages of the API, restarts and drains.
 
-use serde_json::{Value, json};
+use std::time::Duration;
 
-use super::{Subject, seconds, wait};
+use recoup_model::{
+    action::{Signal, StaticPod},
+    faults::{Count, Drain, EmptyDir, KillPods, StaticPodFault, Step, Target, Wait},
+    quantity::Percent,
+    time::Span,
+};
+
+use super::{Subject, before_exercise};
 use crate::{
-    Knowledge,
-    trial::{Allowance, Group, Trial},
+    Knowledge, Ownership,
+    manifests::Workload,
+    trial::{Downtime, FaultKind, Trial},
 };
 
 /// Shorter than the time for which most leaders go on without the API.
-const SHORT: u64 = 8;
+const SHORT: Duration = Duration::from_secs(8);
 /// Longer than the minute after which many clients give up.
-const LONG: u64 = 65;
-/// Well above the time that a restart may take.
-const AROUND_RESTART: u64 = 40;
+const LONG: Duration = Duration::from_secs(65);
+/// An outage around a restart is this much longer than the restart may take.
+const BEYOND_RESTART: Duration = Duration::from_secs(20);
+/// About how long a cluster needs after an outage.
+const RECOVERY: Duration = Duration::from_secs(40);
 /// The API server's restart has a back-off, then a client's requests have one of up to a minute, and the
 /// controller-manager must win its Lease again.
-const PATIENCE: u64 = 150;
-/// Another replica takes a Lease within this time, with the usual duration of 15 s.
-const TAKEOVER: u64 = 25;
+const PATIENCE: Duration = Duration::from_secs(150);
+const ALL: Percent = Percent(1_000_000);
 
-fn api_down(length: u64) -> Value {
-    json!({ "staticPod": { "pod": "kube-apiserver", "on": "controlPlanes", "for": seconds(length) } })
+fn api_down(length: Duration) -> Step {
+    Step::StaticPod(StaticPodFault {
+        pod: StaticPod::KubeApiserver,
+        on: Target::ControlPlanes,
+        count: Count::default(),
+        duration: Span(length),
+        kill: true,
+    })
+}
+
+/// Kills all containers of a workload.
+pub(crate) fn restart_of(workload: &Workload) -> Step {
+    Step::KillPods(KillPods {
+        of: Some(workload.pods.clone()),
+        share: Some(ALL),
+        signal: Some(Signal::Kill),
+        ..KillPods::default()
+    })
 }
 
 pub(super) fn outages(known: &Knowledge) -> Vec<Trial> {
-    let outage = |name: &str, length: u64, rank: u32| Trial {
-        name: name.to_owned(),
-        group: Group { cause: "api-outage".to_owned(), title: "outages of the API" },
-        fault: format!("{length} s without API servers"),
-        rank,
-        steps: [api_down(length)]
-            .into_iter()
-            .chain((!known.exercise.is_empty()).then(|| wait(length)))
-            .collect(),
-        lasts: length + 30,
-        patience: PATIENCE,
-        ends_watches: true,
-        ..Trial::default()
+    let outage = |name: &str, length: Duration| {
+        let fault = format!("{} s without API servers", length.as_secs());
+        let steps = before_exercise(known, vec![api_down(length)], length);
+        let trial = Trial::new(FaultKind::ApiOutage, name.to_owned(), "api-outage".to_owned(), fault, steps);
+        Trial { lasts: length + RECOVERY, patience: PATIENCE, ..trial }
     };
-    let short = outage("short-api-outage", SHORT, 35);
-    let rank = if known.served().next().is_some() { 5 } else { 30 };
-    vec![Trial { smaller: vec![short.clone()], ..outage("long-api-outage", LONG, rank) }, short]
+    vec![outage("long-api-outage", LONG), outage("short-api-outage", SHORT)]
 }
 
 pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
-    let Subject { known, workload, seen, .. } = subject;
-    let kill = json!({ "killPods": { "of": workload.pods, "share": "100%", "signal": "KILL" } });
+    let Subject { known, workload, .. } = subject;
     let restart = Trial {
-        steps: vec![kill.clone()],
-        lasts: 15,
+        lasts: known.restart.0,
         patience: PATIENCE,
-        allowance: Allowance::Restart,
-        is_plain: true,
-        ..subject.trial("restart", "restart", "restarts", "a restart of its containers", 0)
-    };
-    let uses_api = !seen.watches.is_empty() || !seen.periodic.is_empty();
-    let rank = if uses_api && known.served().next().is_some() { 8 } else { 38 };
-    let fault = format!("a restart of its containers during {AROUND_RESTART} s without API servers");
-    let then = (!known.exercise.is_empty()).then(|| wait(AROUND_RESTART));
-    let mut all = vec![Trial {
-        steps: [api_down(AROUND_RESTART), wait(2), kill].into_iter().chain(then).collect(),
-        lasts: AROUND_RESTART + 45,
-        patience: PATIENCE,
-        allowance: Allowance::Restart,
-        smaller: vec![restart],
+        downtime: Downtime::Restart,
         ..subject.trial(
-            "restart-without-api",
-            "restart-without-api",
-            "restarts without the API",
-            &fault,
-            rank,
+            FaultKind::Restart,
+            "restart",
+            "restart",
+            "a restart of its containers",
+            vec![restart_of(workload)],
         )
-    }];
-    let gone = |trial: Trial, step: Value| Trial {
-        steps: vec![step],
-        lasts: TAKEOVER,
-        patience: 90,
-        allowance: Allowance::UntilWhole,
-        ..trial
     };
-    let title = "losses of the leader";
-    match &seen.lease {
-        Some(lease) => {
-            let trial =
-                subject.trial("leader-killed", "leader-loss", title, "the loss of the leader's pod", 31);
-            let trial = Trial { hits_leader: true, ..trial };
-            all.push(gone(trial, json!({ "killPods": { "of": { "holderOf": lease } } })));
-        }
-        // It may have a leader that no Lease shows.
-        None if workload.replicas > Some(1) => {
-            let trial = subject.trial("replica-killed", "replica-loss", title, "a crash of one replica", 31);
-            all.push(gone(
-                trial,
-                json!({ "killPods": { "of": workload.pods, "count": 1, "signal": "KILL" } }),
-            ));
-        }
-        None => {}
+    let length = known.restart.0 + BEYOND_RESTART;
+    let name = "restart-without-api";
+    let fault = format!("a restart of its containers during {} s without API servers", length.as_secs());
+    let steps = vec![api_down(length), Step::Wait(Wait(Span::seconds(2))), restart_of(workload)];
+    let without_api = Trial {
+        lasts: length + RECOVERY,
+        patience: PATIENCE,
+        downtime: Downtime::Restart,
+        parts: vec![restart.name.clone()],
+        ..subject.trial(
+            FaultKind::RestartWithoutApi,
+            name,
+            name,
+            &fault,
+            before_exercise(known, steps, length),
+        )
+    };
+    [restart, without_api].into_iter().chain(drain(subject)).collect()
+}
+
+/// None for a DaemonSet, and for pods that cannot do without what a drain deletes.
+fn drain(subject: Subject<'_>) -> Option<Trial> {
+    let Subject { known, workload, .. } = subject;
+    if workload.replicas.is_none() || workload.keeps_state_in_pods() {
+        return None;
     }
-    if let Some(lease) = &seen.lease {
-        let has_successor = workload.replicas != Some(1) && !seen.followers_write;
-        let (of, length) = (json!({ "holderOf": lease }), TAKEOVER + 15);
-        let rule =
-            json!({ "of": of, "match": { "resource": "leases" }, "answer": 500, "for": seconds(length) });
-        let fault = format!("{length} s in which the leader cannot renew its Lease");
-        all.push(Trial {
-            steps: vec![json!({ "requests": rule }), wait(if has_successor { TAKEOVER } else { length })],
-            lasts: length + 10,
-            patience: 90,
-            allowance: Allowance::UntilWhole,
-            needs_exercise: true,
-            hits_leader: true,
-            takes_lease: has_successor.then(|| lease.clone()),
-            ..subject.trial(
-                "leader-cut-off",
-                "leader-cut-off",
-                title,
-                &fault,
-                if has_successor { 12 } else { 34 },
-            )
-        });
-    }
-    if workload.replicas.is_some() && !workload.keeps_state_in_pods() {
-        let on = json!({ "nodeOf": workload.pods });
-        let drain =
-            json!({ "on": on, "of": workload.pods, "for": "10s", "mayBlock": true, "emptyDir": "evict" });
-        all.push(gone(
-            subject.trial("drain", "drain", "drains", "a drain of its node", 36),
-            json!({ "drain": drain }),
-        ));
-    }
-    all
+    let is_foreign = known.ownership == Ownership::Foreign;
+    let step = Step::Drain(Drain {
+        on: Target::NodeOf(workload.pods.clone()),
+        of: Some(workload.pods.clone()),
+        within: None,
+        may_block: true,
+        empty_dir: Some(EmptyDir::Evict),
+        duration: Some(Span::seconds(10)),
+    });
+    Some(Trial {
+        lasts: Duration::from_secs(25),
+        patience: Duration::from_secs(90),
+        downtime: Downtime::UntilReady,
+        refusal: is_foreign.then_some(
+            "recoup deletes none of your pods and no emptyDir on a cluster that it did not create",
+        ),
+        ..subject.trial(FaultKind::Drain, "drain", "drain", "a drain of its node", vec![step])
+    })
 }

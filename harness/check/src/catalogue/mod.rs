@@ -1,104 +1,118 @@
-//! The trials for an application, the likeliest to do harm first.
-//!
-//! Ranks below 20 are for faults that have broken real software, those below 40 for the rest of the first round, and the
-//! others for variations of these.
+//! The trials for an application. Each fault is one that production has, and docs/reference/check.md names its cause.
 
 mod control_plane;
+mod leader;
+mod order;
 mod requests;
 mod watches;
 
-use recoup_model::hash::stable;
-use serde_json::{Value, json};
+use std::time::Duration;
+
+pub(crate) use control_plane::restart_of;
+use recoup_model::{
+    cluster::{
+        client::Client,
+        request::{AnyOf, RequestMatch},
+    },
+    faults::{RequestsStep, Step, Wait},
+    quantity::Frequency,
+    suite::{Assertion, NoRetryStorm},
+    time::Span,
+};
+pub(crate) use watches::NOTICED;
 
 use crate::{
     Knowledge,
-    behaviour::Behaviour,
+    learn::Behaviour,
     manifests::Workload,
-    trial::{Allowance, Group, Trial},
+    trial::{FaultKind, Trial},
     yaml::slug,
 };
 
-/// The rank of pairs of faults.
-const PAIRS: u32 = 90;
-/// Their number.
-const MOST_PAIRS: usize = 12;
+/// An API server gives up a write after this time, and answers 504.
+const WRITE_TIMEOUT: Span = Span::seconds(34);
+/// The same for a read.
+const READ_TIMEOUT: Span = Span::seconds(60);
+/// At most 20 retries a second. A back-off that doubles from 5 ms stays far below that.
+const NO_RETRY_STORM: Assertion = Assertion::NoRetryStorm(NoRetryStorm { max: Frequency(20_000) });
 
 /// The workload that trials are written for.
 #[derive(Clone, Copy)]
 struct Subject<'k> {
     known: &'k Knowledge,
-    index: usize,
     workload: &'k Workload,
     seen: &'k Behaviour,
 }
 
-impl Subject<'_> {
-    /// A trial without steps. With several workloads, its name, its cause and its fault say which is meant.
-    fn trial(self, name: &str, cause: &str, title: &'static str, fault: &str, rank: u32) -> Trial {
-        let own = if self.known.workloads.len() > 1 { self.workload.name.as_str() } else { "" };
-        Trial {
-            name: slug(&format!("{own} {name}")),
-            group: Group { cause: slug(&format!("{cause} {own}")), title },
-            fault: if own.is_empty() { fault.to_owned() } else { format!("{fault} (in {own})") },
-            rank,
-            workload: Some(self.index),
-            ..Trial::default()
+impl<'k> Subject<'k> {
+    /// The workload's name, if there are several.
+    fn which(self) -> &'k str {
+        if self.known.workloads.len() > 1 { &self.workload.name } else { "" }
+    }
+
+    fn name(self, words: &str) -> String {
+        slug(&format!("{} {words}", self.which()))
+    }
+
+    fn trial(self, kind: FaultKind, name: &str, cause: &str, fault: &str, steps: Vec<Step>) -> Trial {
+        let which = self.which();
+        let fault = if which.is_empty() { fault.to_owned() } else { format!("{fault} (in {which})") };
+        Trial::new(kind, self.name(name), slug(&format!("{cause} {which}")), fault, steps)
+    }
+
+    /// A rule for its pods that has yet to get its fault.
+    fn rule(self, matching: RequestMatch) -> RequestsStep {
+        RequestsStep {
+            of: Client::Pods(self.workload.pods.clone()),
+            on: None,
+            matching,
+            nth: None,
+            times: None,
+            share: None,
+            duration: None,
+            within: None,
+            answer: None,
+            from: None,
+            delay: None,
+            watches: None,
+            connections: None,
+            view: None,
+            kill: None,
         }
     }
+}
 
-    /// A step `requests` on its pods.
-    fn rule(self, mut settings: Value) -> Value {
-        settings["of"] = json!(self.workload.pods);
-        json!({ "requests": settings })
+/// The steps, and a wait before the exercise if there is one.
+fn before_exercise(known: &Knowledge, mut steps: Vec<Step>, wait: Duration) -> Vec<Step> {
+    if !known.exercise.is_empty() {
+        steps.push(Step::Wait(Wait(Span(wait))));
     }
+    steps
 }
 
-fn seconds(number: u64) -> Value {
-    json!(format!("{number}s"))
+/// A field of a `match`; none without words.
+fn any_of<'w>(words: impl IntoIterator<Item = &'w str>) -> Option<AnyOf> {
+    let mut words: Vec<String> = words.into_iter().map(str::to_owned).collect();
+    words.sort();
+    words.dedup();
+    if words.len() > 1 { Some(AnyOf::List(words)) } else { words.pop().map(AnyOf::One) }
 }
 
-fn wait(number: u64) -> Value {
-    json!({ "wait": seconds(number) })
+/// The `fromAction` of the action with this index.
+fn action_number(index: usize) -> Option<u32> {
+    u32::try_from(index + 1).ok()
 }
 
-/// All trials, in the order in which they are tried. The seed orders those of the same rank, and chooses the pairs.
+/// All trials, in the order in which they are tried. The seed chooses the pairs.
 pub(crate) fn trials(known: &Knowledge, seed: u64) -> Vec<Trial> {
     let mut all = control_plane::outages(known);
-    for (index, (workload, seen)) in known.workloads.iter().enumerate() {
-        let subject = Subject { known, index, workload, seen };
-        all.extend(control_plane::trials(subject));
-        all.extend(watches::trials(subject));
-        all.extend(requests::trials(subject));
+    for (workload, seen) in &known.workloads {
+        let subject = Subject { known, workload, seen };
+        let singles = [control_plane::trials, leader::trials, watches::trials, requests::trials]
+            .map(|of| of(subject))
+            .concat();
+        all.extend(order::pairs(&singles, seed));
+        all.extend(singles);
     }
-    all.sort_by_key(|trial| (trial.rank, stable(seed, &trial.name)));
-    all.extend(pairs(&all, seed));
-    all
-}
-
-/// A short fault of a watch together with one of another request.
-fn pairs(singles: &[Trial], seed: u64) -> Vec<Trial> {
-    let short = singles.iter().filter(|one| one.lasts <= 10 && one.patience <= requests::PATIENCE);
-    let firsts = short.clone().filter(|one| one.needs_exercise && one.takes_lease.is_none());
-    let mut all: Vec<(&Trial, &Trial)> = firsts
-        .flat_map(|first| short.clone().filter(|one| one.watch.is_some()).map(move |second| (first, second)))
-        .filter(|(first, second)| first.workload == second.workload)
-        .collect();
-    let name = |first: &Trial, second: &Trial| format!("{}-and-{}", first.name, second.name);
-    all.sort_by_cached_key(|(first, second)| stable(seed, &name(first, second)));
-    let pair = |(first, second): (&Trial, &Trial)| Trial {
-        name: name(first, second),
-        group: Group {
-            cause: format!("{}-and-{}", first.group.cause, second.group.cause),
-            title: "pairs of faults",
-        },
-        fault: format!("{} together with {}", second.fault, first.fault),
-        rank: PAIRS,
-        steps: [second.steps.clone(), first.steps.clone()].concat(),
-        lasts: first.lasts + second.lasts,
-        ends_watches: first.allowance == Allowance::None && second.ends_watches,
-        smaller: vec![first.clone(), second.clone()],
-        watch: second.watch.clone(),
-        ..first.clone()
-    };
-    all.into_iter().take(MOST_PAIRS).map(pair).collect()
+    order::in_order(all)
 }

@@ -1,167 +1,251 @@
-//! Trials with faults of single requests: those that come by themselves, and those that the exercise causes.
+//! Trials with faults of single requests: those that come regularly, and those that the exercise causes.
+//!
+//! None answers 409. A conflict comes with a changed object and its event, so it is left to the API server, which gives it
+//! after a lost answer or a late event.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use serde_json::{Value, json};
-
-use super::{Subject, seconds};
-use crate::{
-    behaviour::RequestKind,
-    trial::{Allowance, RESTART, Trial},
+use recoup_model::{
+    cluster::request::RequestMatch,
+    faults::{Answer, Kill, NoAnswer, RequestsStep, Step, View},
+    time::Span,
 };
 
-/// Some controllers try again only a minute after an error.
-pub(super) const PATIENCE: u64 = 75;
-/// The most writes of one kind that are interrupted, each in a trial of its own.
-const MOST_WRITES: usize = 6;
+use super::{NO_RETRY_STORM, READ_TIMEOUT, Subject, WRITE_TIMEOUT, action_number, any_of, before_exercise};
+use crate::{
+    learn::{ExercisedRequest, RequestKind},
+    trial::{Downtime, FaultKind, Trial},
+};
 
-/// What a single request gets, as a name, words and the fields of a rule, with the rank for a write that comes by itself.
 /// Clients expect an API server to be overloaded, and seldom to refuse them.
-fn harms(kind: &RequestKind) -> Vec<(String, String, Value, u32)> {
-    let statuses = [(403, 6), (401, 7), (500, 26), (429, 27), (409, 28), (503, 45), (502, 46), (504, 47)];
-    let statuses = statuses.into_iter().filter(|(code, _)| *code != 409 || kind.is_write());
-    let answered = statuses
-        .map(|(code, rank)| (code.to_string(), format!("one {code} to"), json!({ "answer": code }), rank));
-    let others = [
-        ("slow", "a delay of 5 s of", json!({ "delay": "5s" }), 48),
-        ("hanging", "no answer to", json!({ "answer": "never" }), 49),
-    ];
-    answered
-        .chain(others.map(|(name, words, rule, rank)| (name.to_owned(), words.to_owned(), rule, rank)))
-        .collect()
+const STATUSES: [u16; 6] = [403, 500, 401, 429, 503, 502];
+/// The one that every occurrence of a request gets. The others go to its first.
+const COMMON_STATUS: u16 = 500;
+/// The most creations of one kind in one action that are hit, each in a trial of its own.
+const MOST_CREATIONS: u32 = 6;
+/// The same for the writes to one object.
+const MOST_CHANGES: u32 = 2;
+/// About how long a crash takes.
+const CRASH: Duration = Duration::from_secs(15);
+const DELAY: Span = Span::seconds(5);
+const FAILING: Span = Span::seconds(10);
+
+/// What one request gets.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mishap {
+    Status(u16),
+    Timeout,
+    Delay,
+    LostAnswer,
+    Crash,
+}
+
+impl Mishap {
+    fn all() -> impl Iterator<Item = Mishap> {
+        STATUSES.map(Mishap::Status).into_iter().chain([
+            Mishap::Timeout,
+            Mishap::Delay,
+            Mishap::LostAnswer,
+            Mishap::Crash,
+        ])
+    }
+
+    fn interrupts_write(self) -> bool {
+        matches!(self, Mishap::LostAnswer | Mishap::Crash)
+    }
+
+    /// The trial in which the request of a rule gets this. `name` and `words` stand for that request.
+    fn trial(
+        self,
+        subject: Subject<'_>,
+        request: &RequestKind,
+        mut rule: RequestsStep,
+        name: &str,
+        words: &str,
+    ) -> Trial {
+        let timeout = if request.is_write() { WRITE_TIMEOUT } else { READ_TIMEOUT };
+        let (kind, word, fault) = match self {
+            Mishap::Status(code) => {
+                rule.answer = Some(Answer::Status(code));
+                (FaultKind::FailedRequest, code.to_string(), format!("one {code} to {words}"))
+            }
+            Mishap::Timeout => {
+                rule.answer = Some(Answer::Status(504));
+                rule.delay = Some(timeout);
+                (FaultKind::SlowRequest, "hanging".to_owned(), format!("a 504 after {timeout} to {words}"))
+            }
+            Mishap::Delay => {
+                rule.delay = Some(DELAY);
+                (FaultKind::SlowRequest, "slow".to_owned(), format!("a delay of {DELAY} of {words}"))
+            }
+            Mishap::LostAnswer => {
+                rule.answer = Some(Answer::Missing(NoAnswer::Lost));
+                (FaultKind::LostAnswer, "lost".to_owned(), format!("a lost answer to {words}"))
+            }
+            Mishap::Crash => {
+                rule.kill = Some(Kill::AfterWrite);
+                (FaultKind::CrashAfterWrite, "crash".to_owned(), format!("a crash right after {words}"))
+            }
+        };
+        let cause = if self.interrupts_write() && rule.matching.from_action.is_some() {
+            "interrupted-write".to_owned()
+        } else {
+            format!(
+                "{} {} {}",
+                if self == Mishap::Timeout { "hanging" } else { "failed" },
+                request.verb,
+                request.resource
+            )
+        };
+        let delay = rule.delay.unwrap_or_default().0;
+        let mut trial =
+            subject.trial(kind, &format!("{name} {word}"), &cause, &fault, vec![Step::Requests(rule)]);
+        trial.lasts += delay;
+        if self == Mishap::Crash {
+            trial.lasts = CRASH;
+            trial.downtime = Downtime::Restart;
+        }
+        trial
+    }
 }
 
 pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
+    let seen = subject.seen;
+    // Work that is half done is the risk, and most of all after a creation.
+    let mut exercised = Vec::from_iter(&seen.exercised);
+    exercised.sort_by_key(|request| (request.kind.verb != "create", !request.kind.is_write()));
+    // Libraries for leader election retry, and a failed read is seldom acted on.
+    let mut regular = Vec::from_iter(seen.regular.iter().map(|(kind, rhythm)| (kind, rhythm.pause)));
+    regular.extend(
+        seen.election
+            .iter()
+            .filter(|election| !seen.regular.contains_key(&election.renewal))
+            .map(|election| (&election.renewal, election.pause)),
+    );
+    regular.sort_by_key(|(kind, _)| (kind.resource == "leases", !kind.is_write()));
     let mut all = Vec::new();
-    for (kind, period) in &subject.seen.periodic {
-        let mut harms = harms(kind);
-        let lost = ("lost".to_owned(), "a lost answer to".to_owned(), json!({ "answer": "lost" }), 29);
-        harms.extend(kind.is_write().then_some(lost));
-        // Libraries for leader election retry, and a failed read is seldom acted on.
-        let later = if kind.is_write() && kind.resource != "leases" { 0 } else { 40 };
-        for harm in harms {
-            let trial = single(subject, kind, harm, period * 2 + 10);
-            all.push(Trial { rank: trial.rank + later, lasts: *period, ..trial });
-        }
+    for mishap in Mishap::all() {
+        all.extend(exercised.iter().filter_map(|request| of_exercised(subject, request, mishap)));
+        all.extend(regular.iter().filter_map(|(kind, pause)| of_regular(subject, kind, *pause, mishap)));
     }
-    let exercised: BTreeSet<&RequestKind> = subject.seen.exercised.iter().map(|(kind, _)| kind).collect();
-    let limit = 20 + 10 * subject.known.exercise.len() as u64;
-    for kind in &exercised {
-        for harm in harms(kind) {
-            let trial = single(subject, kind, harm, limit);
-            let later = if kind.is_write() { 0 } else { 20 };
-            all.push(Trial { rank: trial.rank.max(25) + 15 + later, needs_exercise: true, ..trial });
-        }
-    }
-    all.extend(failing_writes(subject, &exercised));
-    all.extend(interrupted_writes(subject, limit));
-    all.extend(old_view(subject, limit));
+    all.extend(failing_writes(subject));
+    all.extend(old_view(subject));
     all
 }
 
-/// `limit` is the time in which the request comes.
-fn single(subject: Subject<'_>, kind: &RequestKind, harm: (String, String, Value, u32), limit: u64) -> Trial {
-    let ((name, words, mut rule, rank), title) = (harm, kind.title());
-    (rule["match"], rule["within"]) = (kind.matching(), seconds(limit));
-    let verb = if name == "hanging" { "hanging" } else { "failed" };
-    let (cause, fault) = (format!("{verb} {} {}", kind.verb, kind.resource), format!("{words} `{title}`"));
-    let trial = subject.trial(&format!("{title} {name}"), &cause, "faults of single requests", &fault, rank);
-    Trial { steps: vec![subject.rule(rule)], patience: PATIENCE, ..trial }
-}
-
-/// Every write of the exercise fails for some time.
-fn failing_writes(subject: Subject<'_>, kinds: &BTreeSet<&RequestKind>) -> Option<Trial> {
-    let writes = kinds.iter().filter(|kind| kind.is_write());
-    let (verbs, resources): (BTreeSet<_>, BTreeSet<_>) =
-        writes.map(|kind| (&kind.verb, &kind.resource)).unzip();
-    verbs.first()?;
-    let rule = json!({ "match": { "verb": verbs, "resource": resources }, "answer": 500, "for": "10s" });
-    let trial = subject.trial(
-        "writes-failing",
-        "lasting-write-errors",
-        "lasting errors",
-        "10 s of 500 to its writes",
-        13,
-    );
+fn of_regular(subject: Subject<'_>, kind: &RequestKind, pause: Duration, mishap: Mishap) -> Option<Trial> {
+    let is_left_out = match mishap {
+        // A restart is that.
+        Mishap::Crash => true,
+        // The leader may rightly lose its lock meanwhile, for which there is a trial of its own.
+        Mishap::Timeout => subject.seen.election.is_some() && subject.seen.is_of_election(kind),
+        Mishap::LostAnswer => !kind.is_write(),
+        Mishap::Status(_) | Mishap::Delay => false,
+    };
+    if is_left_out {
+        return None;
+    }
+    let rule = RequestsStep { within: Some(Span(pause * 2 + CRASH)), ..subject.rule(kind.matching()) };
+    let trial = mishap.trial(subject, kind, rule, &kind.title(), &format!("`{}`", kind.title()));
     Some(Trial {
-        steps: vec![subject.rule(rule)],
-        lasts: 15,
-        patience: PATIENCE,
-        needs_exercise: true,
-        shows_storm: true,
+        lasts: trial.lasts + pause,
+        steps: before_exercise(subject.known, trial.steps.clone(), pause),
         ..trial
     })
 }
 
-/// A crash after each write of the exercise, and a lost answer to each.
-fn interrupted_writes(subject: Subject<'_>, limit: u64) -> Vec<Trial> {
-    let (mut all, mut counts) = (Vec::new(), BTreeMap::<&RequestKind, usize>::new());
-    let writes: Vec<_> = subject.seen.exercised.iter().filter(|(kind, _)| kind.is_write()).collect();
-    for (place, (kind, action)) in writes.iter().enumerate() {
-        let nth = *counts.entry(kind).and_modify(|count| *count += 1).or_insert(1);
-        if nth > MOST_WRITES {
-            continue;
-        }
-        let (title, action_done) = (kind.title(), &subject.known.exercise[*action]);
-        // Work that is half done is the risk: after a creation, or in a deletion that has further writes.
-        let is_unfinished = writes.get(place + 1).is_some_and(|(_, next)| next == action);
-        let rank =
-            if kind.verb == "create" || (action_done.delete.is_some() && is_unfinished) { 14 } else { 24 };
-        let is_only = writes.iter().filter(|(other, _)| other == kind).count() == 1;
-        let write = if is_only { format!("`{title}`") } else { format!("`{title}` number {nth}") };
-        let mut add = |name: &str,
-                       group: &'static str,
-                       fault: String,
-                       mut rule: Value,
-                       rank: u32,
-                       allowance: Allowance| {
-            (rule["match"], rule["within"]) = (kind.matching(), seconds(limit));
-            if nth > 1 {
-                rule["nth"] = json!(nth);
-            }
-            let trial =
-                subject.trial(&format!("{name} {title} {nth}"), "interrupted-write", group, &fault, rank);
-            let (steps, lasts) =
-                (vec![subject.rule(rule)], if allowance == Allowance::Restart { 25 } else { 5 });
-            all.push(Trial { steps, lasts, patience: PATIENCE, allowance, needs_exercise: true, ..trial });
-        };
-        add(
-            "lost",
-            "lost answers",
-            format!("a lost answer to {write}"),
-            json!({ "answer": "lost" }),
-            rank,
-            Allowance::None,
-        );
-        let crash = json!({ "kill": "afterWrite" });
-        add(
-            "crash",
-            "crashes after writes",
-            format!("a crash right after {write}"),
-            crash,
-            rank + 1,
-            Allowance::Restart,
-        );
-    }
-    all
+fn rule_for(subject: Subject<'_>, request: &ExercisedRequest) -> RequestsStep {
+    let matching = RequestMatch { from_action: action_number(request.action), ..request.kind.matching() };
+    RequestsStep { nth: (request.nth > 1).then_some(request.nth), ..subject.rule(matching) }
 }
 
-/// A crash after the last write of the first action, and then a list without what that action has done. Only informers
-/// accept such a list, and their watches have a timeout.
-fn old_view(subject: Subject<'_>, limit: u64) -> Option<Trial> {
-    let writes = subject.seen.exercised.iter().filter(|(kind, action)| kind.is_write() && *action == 0);
-    let (last, _) = writes.clone().next_back()?;
-    let listed = subject.seen.watches.iter().filter(|(_, has_timeout)| **has_timeout);
-    let listed: Vec<&String> = listed.map(|(resource, _)| resource).collect();
-    let (within, nth) = (seconds(limit + RESTART), writes.filter(|(kind, _)| kind == last).count());
-    let matching = json!({ "verb": "list", "resource": listed });
-    let steps = vec![
-        subject.rule(json!({ "match": matching, "view": "old", "times": listed.len(), "within": within })),
-        subject.rule(json!({ "match": last.matching(), "nth": nth, "kill": "afterWrite", "within": within })),
-    ];
-    let fault = format!("a crash right after `{}` and a start with outdated lists", last.title());
-    let trial = subject.trial("old-view", "old-view", "outdated lists", &fault, 50);
-    let allowance = Allowance::Restart;
-    let trial = Trial { steps, lasts: 25, patience: PATIENCE, allowance, needs_exercise: true, ..trial };
-    (!listed.is_empty()).then_some(trial)
+fn of_exercised(subject: Subject<'_>, request: &ExercisedRequest, mishap: Mishap) -> Option<Trial> {
+    let ExercisedRequest { kind, action, nth } = request;
+    let alike: Vec<&ExercisedRequest> =
+        subject.seen.exercised.iter().filter(|other| other.kind == *kind).collect();
+    let is_for_each =
+        kind.is_write() && (mishap.interrupts_write() || mishap == Mishap::Status(COMMON_STATUS));
+    let most = if kind.verb == "create" { MOST_CREATIONS } else { MOST_CHANGES };
+    let is_wanted =
+        if is_for_each { *nth <= most } else { alike[0] == request && !mishap.interrupts_write() };
+    if !is_wanted {
+        return None;
+    }
+    let mut words = format!("`{}`", kind.title());
+    if *nth > 1 {
+        words += &format!(" number {nth}");
+    }
+    if alike.iter().any(|other| other.action != *action) {
+        words += &format!(" in action {} of the exercise", action + 1);
+    }
+    let name = format!("{} {} {nth}", kind.title(), action + 1);
+    let mut trial = mishap.trial(subject, kind, rule_for(subject, request), &name, &words);
+    if alike[0] != request || !kind.is_write() {
+        trial.may_miss = Some("the client does not send that request every time");
+    }
+    Some(trial)
+}
+
+/// Every write of the exercise fails for some time.
+fn failing_writes(subject: Subject<'_>) -> Option<Trial> {
+    let writes = || subject.seen.exercised.iter().map(|request| &request.kind).filter(|kind| kind.is_write());
+    let matching = RequestMatch {
+        verb: Some(any_of(writes().map(|kind| kind.verb.as_str()))?),
+        resource: any_of(writes().map(|kind| kind.resource.as_str())),
+        from_action: action_number(0),
+        ..RequestMatch::default()
+    };
+    let rule =
+        RequestsStep { answer: Some(Answer::Status(500)), duration: Some(FAILING), ..subject.rule(matching) };
+    let fault = format!("{FAILING} of 500 to its writes");
+    let trial = subject.trial(
+        FaultKind::LastingErrors,
+        "writes-failing",
+        "lasting-write-errors",
+        &fault,
+        vec![Step::Requests(rule)],
+    );
+    Some(Trial {
+        lasts: trial.lasts + FAILING.0,
+        patience: trial.patience + FAILING.0,
+        assertions: vec![NO_RETRY_STORM],
+        ..trial
+    })
+}
+
+/// A crash after a late write of the first action, and then lists without what that action has done. Only informers accept
+/// such a list, and their watches have a timeout.
+fn old_view(subject: Subject<'_>) -> Option<Trial> {
+    let seen = subject.seen;
+    let last = seen
+        .exercised
+        .iter()
+        .rfind(|request| request.kind.is_write() && request.action == 0 && request.nth == 1)?;
+    let crash = of_exercised(subject, last, Mishap::Crash)?;
+    let informed = || {
+        seen.watches
+            .iter()
+            .filter(|(_, watched)| watched.timeout.is_some())
+            .map(|(resource, _)| resource.as_str())
+    };
+    let matching = RequestMatch {
+        verb: any_of(["list"]),
+        resource: Some(any_of(informed())?),
+        from_action: action_number(0),
+        ..RequestMatch::default()
+    };
+    let lists = RequestsStep {
+        view: Some(View::Old),
+        times: u32::try_from(informed().count()).ok(),
+        ..subject.rule(matching)
+    };
+    let fault = format!("a crash right after `{}` and a start with outdated lists", last.kind.title());
+    let steps = [vec![Step::Requests(lists)], crash.steps].concat();
+    Some(Trial {
+        lasts: CRASH,
+        downtime: Downtime::Restart,
+        parts: vec![crash.name],
+        may_miss: Some("the client accepts no outdated list"),
+        ..subject.trial(FaultKind::OldView, "old-view", "old-view", &fault, steps)
+    })
 }

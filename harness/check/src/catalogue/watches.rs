@@ -1,169 +1,217 @@
 //! Trials with faults of watches and connections.
 
-use serde_json::{Value, json};
+use std::time::Duration;
 
-use super::{Subject, seconds, wait};
-use crate::trial::Trial;
+use recoup_model::{
+    cluster::request::RequestMatch,
+    faults::{Answer, Connections, RequestsStep, Step, WatchFault},
+    time::Span,
+};
 
-/// A client opens a broken watch again within seconds, unless it still has the back-off from an earlier trial. That of
-/// client-go is at most 60 s.
-const PATIENCE: u64 = 65;
+use super::{NO_RETRY_STORM, Subject, action_number, any_of, before_exercise};
+use crate::{
+    manifests::is_resource,
+    trial::{FaultKind, Trial},
+};
+
 /// client-go notices a dead connection after 45 s, and other clients a silent watch after little more than a minute.
-const FOR_SILENCE: u64 = 85;
+pub(crate) const NOTICED: Duration = Duration::from_secs(85);
+/// About how long that takes.
+const NOTICING: Duration = Duration::from_secs(55);
+/// A client may leave that to the timeout of its watch, if that is shorter than this.
+const LONGEST_TIMEOUT: Duration = Duration::from_secs(300);
+/// The time from that timeout until the watch is back.
+const AFTER_TIMEOUT: Duration = Duration::from_secs(30);
 /// Longer than the minute after which many clients stop retrying.
-const FAILING: u64 = 70;
-/// The answers to the first request after a cut, with their ranks.
-const ANSWERS: [(u16, u32); 7] =
-    [(429, 10), (403, 11), (401, 40), (500, 41), (503, 42), (502, 43), (504, 44)];
+const FAILING: Span = Span::seconds(70);
+/// Longer than the back-off of client-go.
+const NEXT_REQUEST: Span = Span::seconds(70);
+const LATE: Span = Span::seconds(3);
+/// Long enough for an action to happen unseen.
+const GAP: Span = Span::seconds(2);
+/// The answers to the first request after a cut.
+const STATUSES: [u16; 7] = [429, 403, 500, 401, 503, 502, 504];
 
 pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
-    let Subject { known, seen, .. } = subject;
-    let is_exercised = |resource: &String| {
-        let of = |kind: &str| kind.split('.').next().unwrap_or_default().to_lowercase();
-        let stem = |kind: &str| of(kind).trim_end_matches(['s', 'y']).to_owned();
-        known
-            .exercise
-            .iter()
-            .filter_map(|one| one.object())
-            .any(|object| resource.starts_with(&stem(&object.kind)))
+    let resources = subject.known.watched_by(subject.seen);
+    let Some(&main) = resources.first() else {
+        return Vec::from_iter((!subject.seen.is_silent()).then(|| dead_connections(subject)));
     };
-    let mut watched: Vec<&String> = seen.watches.keys().collect();
-    // The resource that it is there for comes first, and then one that it also writes.
-    watched.sort_by_key(|one| (!is_exercised(one), !seen.periodic.keys().any(|kind| kind.resource == **one)));
     let mut all = Vec::new();
-    for (place, resource) in (0..).zip(&watched) {
-        // Each further resource comes after the variations for the first.
-        let later = if place == 0 { 0 } else { 36 + place.min(8) };
-        all.extend(
-            of_watch(subject, resource).into_iter().map(|one| Trial { rank: one.rank + later, ..one }),
-        );
+    for resource in &resources {
+        let mut trials = vec![cut(subject, resource)];
+        // The watches of a client share their code, which tells the statuses apart. Its main watch gets each of them.
+        let statuses = if *resource == main { &STATUSES[..] } else { &STATUSES[..1] };
+        trials.extend(statuses.iter().map(|status| refused(subject, resource, *status)));
+        trials.extend(expired(subject, resource));
+        trials.extend(late(subject, resource));
+        trials.extend(silent(subject, resource));
+        if subject.known.is_watched_on_demand(resource) {
+            trials
+                .iter_mut()
+                .for_each(|trial| trial.may_miss = Some("the client does not have that watch all the time"));
+        }
+        all.extend(trials);
     }
-    if !watched.is_empty() {
-        all.extend(of_all(subject, watched[0]));
+    // A client that exits and recovers when all of its watches fail may run on without a single one.
+    if resources.len() > 1 {
+        all.push(failing(subject, main, Some(main)));
     }
+    all.extend([failing(subject, main, None), dead_connections(subject)]);
     all
 }
 
-fn on_watches(trial: Trial, steps: Vec<Value>) -> Trial {
-    Trial { steps, patience: PATIENCE, ends_watches: true, ..trial }
+/// A rule for the open watches of a resource, or of all.
+fn strike(subject: Subject<'_>, resource: Option<&str>, fault: WatchFault) -> RequestsStep {
+    RequestsStep {
+        watches: Some(fault),
+        ..subject.rule(RequestMatch { resource: any_of(resource), ..RequestMatch::default() })
+    }
 }
 
-/// A cut watch whose next request gets an answer.
-fn refused(subject: Subject<'_>, resource: &str, answer: &Value, rank: u32) -> Trial {
-    let what = if answer.is_number() { format!("one {answer}") } else { "no answer".to_owned() };
-    let fault = format!("a broken watch of {resource} and {what} to the next request for it");
+/// A rule for the requests that would open them again.
+fn refusal(subject: Subject<'_>, resource: Option<&str>, status: u16) -> RequestsStep {
+    let matching = RequestMatch {
+        verb: any_of(["list", "watch"]),
+        resource: any_of(resource),
+        ..RequestMatch::default()
+    };
+    RequestsStep {
+        answer: Some(Answer::Status(status)),
+        within: Some(NEXT_REQUEST),
+        ..subject.rule(matching)
+    }
+}
+
+fn cut(subject: Subject<'_>, resource: &str) -> Trial {
+    let steps = vec![Step::Requests(strike(subject, Some(resource), WatchFault::Cut))];
+    let fault = format!("a broken watch of {resource}");
+    subject.trial(FaultKind::BrokenWatch, &format!("watch {resource} cut"), "watch-error", &fault, steps)
+}
+
+/// A cut watch whose next request gets a status.
+fn refused(subject: Subject<'_>, resource: &str, status: u16) -> Trial {
+    let cut = cut(subject, resource);
+    let steps = [vec![Step::Requests(refusal(subject, Some(resource), status))], cut.steps].concat();
+    let fault = format!("a broken watch of {resource} and one {status} to the next request for it");
     let trial = subject.trial(
-        &format!("watch {resource} {answer}"),
+        FaultKind::WatchError,
+        &format!("watch {resource} {status}"),
         "watch-error",
-        "errors on watches",
         &fault,
-        rank,
+        steps,
     );
-    let matching = json!({ "verb": ["list", "watch"], "resource": resource });
-    let steps = vec![
-        subject.rule(json!({ "match": matching, "answer": answer })),
-        subject.rule(json!({ "match": { "resource": resource }, "watches": "cut" })),
-    ];
-    Trial { watch: Some(resource.to_owned()), ..on_watches(trial, steps) }
+    Trial { parts: vec![cut.name], ..trial }
 }
 
-fn of_watch(subject: Subject<'_>, resource: &str) -> Vec<Trial> {
-    let mut all: Vec<Trial> =
-        ANSWERS.iter().map(|(code, rank)| refused(subject, resource, &json!(code), *rank)).collect();
-    let mut add =
-        |word: &str, cause: &str, fault: String, rank: u32, mut rule: Value, lasts: u64, patience: u64| {
-            let trial = subject.trial(
-                &format!("watch {resource} {word}"),
-                cause,
-                "broken or silent watches",
-                &fault,
-                rank,
-            );
-            rule["match"] = json!({ "resource": resource });
-            let (ends_watches, watch) = (word != "late", Some(resource.to_owned()));
-            // Only the exercise causes events that could be late.
-            let needs_exercise = !ends_watches;
-            all.push(Trial {
-                lasts,
-                patience,
-                ends_watches,
-                needs_exercise,
-                watch,
-                ..on_watches(trial, vec![subject.rule(rule)])
-            });
-        };
-    let expired = json!({ "watches": "expired", "for": "5s" });
-    add(
-        "expired",
-        "expired-watch",
-        format!("a watch of {resource} that ends with 410 Gone"),
-        33,
-        expired,
-        5,
-        PATIENCE,
-    );
-    add(
-        "cut",
-        "watch-error",
-        format!("a broken watch of {resource}"),
-        39,
-        json!({ "watches": "cut" }),
-        0,
-        PATIENCE,
-    );
-    if !subject.known.exercise.is_empty() {
-        let late = json!({ "watches": { "late": "3s" }, "for": "15s" });
-        add("late", "late-events", format!("events of {resource} that are 3 s late"), 32, late, 15, PATIENCE);
+/// A watch that misses events and then ends with 410 Gone: during each action on its resource, or else at any time.
+fn expired(subject: Subject<'_>, resource: &str) -> Vec<Trial> {
+    let during = |action: Option<usize>| {
+        let mut rule =
+            RequestsStep { duration: Some(GAP), ..strike(subject, Some(resource), WatchFault::Expired) };
+        rule.matching.from_action = action.and_then(action_number);
+        let number = rule.matching.from_action.map(|number| number.to_string()).unwrap_or_default();
+        let missed = action
+            .map(|index| format!("misses {} and ", subject.known.exercise[index].title()))
+            .unwrap_or_default();
+        let fault = format!("a watch of {resource} that {missed}ends with 410 Gone");
+        subject.trial(
+            FaultKind::ExpiredWatch,
+            &format!("watch {resource} expired {number}"),
+            "expired-watch",
+            &fault,
+            vec![Step::Requests(rule)],
+        )
+    };
+    // A deletion is the likeliest to be missed for good.
+    let actions = subject.known.exercise.iter().enumerate().rev();
+    let own = actions
+        .filter(|(_, action)| action.object().is_some_and(|object| is_resource(&object.kind, resource)));
+    let all: Vec<Trial> = own.map(|(index, _)| during(Some(index))).collect();
+    if all.is_empty() { vec![during(None)] } else { all }
+}
+
+/// None if the exercise causes no events of that resource.
+fn late(subject: Subject<'_>, resource: &str) -> Option<Trial> {
+    let known = subject.known;
+    let is_written = known.written.iter().any(|collection| is_resource(&collection.kind, resource));
+    if !(is_written || known.exercises(resource) || (resource == "pods" && !known.written.is_empty())) {
+        return None;
     }
-    // One that the server ends after some minutes is silent for that long, by design.
-    if !subject.seen.watches[resource] {
-        let fault = format!("a watch of {resource} that goes silent");
-        add("silent", "silent-watch", fault, 20, json!({ "watches": "silent" }), 60, FOR_SILENCE);
+    let mut rule = RequestsStep {
+        duration: Some(Span(LATE.0 * 5)),
+        ..strike(subject, Some(resource), WatchFault::Late(LATE))
+    };
+    rule.matching.from_action = action_number(0);
+    let fault = format!("events of {resource} that are {LATE} late");
+    let trial = subject.trial(
+        FaultKind::LateEvents,
+        &format!("watch {resource} late"),
+        "late-events",
+        &fault,
+        vec![Step::Requests(rule)],
+    );
+    Some(Trial { lasts: LATE.0 * 3, ..trial })
+}
+
+/// None for a watch with a timeout, which the server ends after that time by design.
+fn silent(subject: Subject<'_>, resource: &str) -> Option<Trial> {
+    if subject.seen.watches[resource].timeout.is_some() {
+        return None;
     }
-    all
+    let steps = vec![Step::Requests(strike(subject, Some(resource), WatchFault::Silent))];
+    let fault = format!("a watch of {resource} that goes silent");
+    let trial = subject.trial(
+        FaultKind::SilentWatch,
+        &format!("watch {resource} silent"),
+        "silent-watch",
+        &fault,
+        steps,
+    );
+    Some(Trial { lasts: NOTICING, patience: NOTICED, ..trial })
 }
 
 /// Cut watches whose requests then fail for long: those of one resource, or all.
-fn failing(subject: Subject<'_>, main: &str, only: Option<&str>, rank: u32) -> Trial {
-    let (name, fault) = match only {
-        Some(one) => (
-            format!("watch {one} failing"),
-            format!("a broken watch of {one} and {FAILING} s of 500 to the requests for it"),
-        ),
-        None => (
-            "watches-failing".to_owned(),
-            format!("broken watches and {FAILING} s of 500 to every list and watch"),
-        ),
+fn failing(subject: Subject<'_>, main: &str, only: Option<&str>) -> Trial {
+    let seconds = FAILING.0.as_secs();
+    let name =
+        only.map_or_else(|| "watches failing".to_owned(), |resource| format!("watch {resource} failing"));
+    let fault = match only {
+        Some(resource) => {
+            format!("a broken watch of {resource} and {seconds} s of 500 to the requests for it")
+        }
+        None => format!("broken watches and {seconds} s of 500 to every list and watch"),
     };
-    let trial = subject.trial(&name, "lasting-watch-errors", "errors on watches", &fault, rank);
-    let mut rules = [
-        json!({ "match": { "verb": ["list", "watch"] }, "answer": 500, "for": seconds(FAILING) }),
-        json!({ "watches": "cut" }),
+    let rules = [
+        RequestsStep { duration: Some(FAILING), ..refusal(subject, only, 500) },
+        strike(subject, only, WatchFault::Cut),
     ];
-    if let Some(resource) = only {
-        rules.iter_mut().for_each(|rule| rule["match"]["resource"] = json!(resource));
+    let steps = before_exercise(subject.known, rules.map(Step::Requests).into(), FAILING.0);
+    Trial {
+        lasts: FAILING.0 + AFTER_TIMEOUT,
+        // One that exits meanwhile has the kubelet's back-off.
+        patience: Duration::from_secs(100),
+        assertions: vec![NO_RETRY_STORM],
+        parts: vec![cut(subject, main).name, refused(subject, main, 500).name],
+        ..subject.trial(FaultKind::LastingWatchErrors, &name, "lasting-watch-errors", &fault, steps)
     }
-    let mut steps = Vec::from(rules.map(|rule| subject.rule(rule)));
-    steps.extend((!subject.known.exercise.is_empty()).then(|| wait(FAILING)));
-    let (smaller, watch) = (vec![refused(subject, main, &json!(500), 0)], only.map(str::to_owned));
-    Trial { lasts: FAILING + 20, patience: 75, shows_storm: true, smaller, watch, ..on_watches(trial, steps) }
 }
 
-/// The faults that last, or hit all of its connections. `main` is the resource that it is there for.
-fn of_all(subject: Subject<'_>, main: &str) -> Vec<Trial> {
-    // A client that exits and recovers when all of its watches fail may run on without a single one.
-    let mut all = match subject.seen.watches.len() {
-        1 => vec![failing(subject, main, None, 21)],
-        _ => vec![failing(subject, main, Some(main), 21), failing(subject, main, None, 38)],
-    };
-    let dead = subject.trial(
-        "dead-connections",
-        "dead-connection",
-        "dead connections",
-        "connections to the API that die silently",
-        37,
-    );
-    let dead = on_watches(dead, vec![subject.rule(json!({ "connections": "dead" }))]);
-    all.push(Trial { lasts: 50, patience: FOR_SILENCE, ..dead });
-    all
+fn dead_connections(subject: Subject<'_>) -> Trial {
+    let rule = RequestsStep { connections: Some(Connections::Dead), ..subject.rule(RequestMatch::default()) };
+    let fault = "connections to the API that die silently";
+    let timeouts = subject.seen.watches.values().filter_map(|watched| watched.timeout);
+    let timeout = timeouts.filter(|timeout| *timeout <= LONGEST_TIMEOUT).max().unwrap_or_default();
+    Trial {
+        lasts: NOTICING.max(timeout),
+        patience: NOTICED.max(timeout + AFTER_TIMEOUT),
+        may_miss: subject.seen.watches.is_empty().then_some("the client keeps no connection open"),
+        ..subject.trial(
+            FaultKind::DeadConnections,
+            "dead-connections",
+            "dead-connection",
+            fault,
+            vec![Step::Requests(rule)],
+        )
+    }
 }

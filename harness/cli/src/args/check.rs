@@ -25,6 +25,12 @@ pub struct Args {
     /// The time for the whole check. The likeliest faults come first, and a suspect is repeated even if that takes longer.
     #[arg(long = "for", value_name = "DURATION", default_value = "20m")]
     pub time: Span,
+    /// Run only the trial with this name, or the trials of this kind; may be repeated.
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    pub only: Vec<String>,
+    /// Learn what the application does, and print the names and kinds of its trials instead of running them.
+    #[arg(long)]
+    pub list: bool,
     /// Split the trials into N parts, and run part K.
     #[arg(long, value_name = "K/N")]
     pub shard: Option<Shard>,

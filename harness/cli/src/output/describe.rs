@@ -126,6 +126,11 @@ pub fn assertion(assertion: &Assertion) -> String {
             format!("lost watches return within {}", w.within)
         }
         Assertion::WatchesReturn(w) => format!("lost watches ({}) return within {}", w.matching, w.within),
+        Assertion::Resumes(resumes) => format!("`{}` resumes within {}", resumes.title(), resumes.within),
+        Assertion::Unchanged(unchanged) => {
+            let kinds: Vec<String> = unchanged.of.iter().map(ToString::to_string).collect();
+            format!("the objects of {} stay as they are", kinds.join(", "))
+        }
         Assertion::NoRetryStorm(storm) => format!("no failed request is retried faster than {}", storm.max),
         Assertion::NoWritesWithoutLease(lease) => format!("a replica that has lost {lease} writes no more"),
         Assertion::Drained(d) => {

@@ -1,6 +1,6 @@
 //! What recoup shows: results, messages, progress and metrics.
 
-mod bars;
+pub mod bars;
 #[cfg(feature = "command")]
 pub mod describe;
 #[cfg(feature = "command")]

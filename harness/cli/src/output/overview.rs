@@ -63,8 +63,10 @@ impl Overview {
             Event::ClusterProgress { message } | Event::Note { message } => {
                 let is_warning = message.get(..7).is_some_and(|word| word.eq_ignore_ascii_case("warning"));
                 let is_preparation = message.split_once(": ").is_some_and(|(id, _)| self.ids.contains(id));
-                let is_wanted =
-                    is_warning || message.starts_with("set-up: ") || !self.running && !is_preparation;
+                let is_wanted = is_warning
+                    || message.starts_with("set-up: ")
+                    || message.starts_with("application: ")
+                    || !self.running && !is_preparation;
                 if is_wanted && self.said.insert(message.clone()) { all } else { Vec::new() }
             }
             // A retry connects again.

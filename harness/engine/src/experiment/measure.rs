@@ -7,7 +7,6 @@ use recoup_model::{
     action::Capability,
     cluster::configuration::Configuration,
     faults::{LONGEST_GRACE, Step},
-    judge::LiveJudge,
     plan::{ResolvedPlan, majority, requirements::requirements, room::lack_of_room},
     record::event::{Event, Phase, Stage},
 };
@@ -26,8 +25,8 @@ use super::{
 use crate::{
     context::Context,
     error::{EngineError, ExperimentError},
-    interception::Interception,
-    probing::{application::Tracker, overhead, probes, watchers::Watchers},
+    interception,
+    probing::{application::Tracker, following::Following, objects, overhead, probes, watchers::Watchers},
     record::writer::FLUSH_PERIOD,
     setup,
     signals::unless_cancelled,
@@ -38,6 +37,7 @@ use crate::{
 /// Without a steady state nothing is broken, since no conclusion would be possible.
 const STEADY_LIMIT: Duration = Duration::from_secs(180);
 const LOOK_PERIOD: Duration = Duration::from_millis(500);
+const SCREENING_LOOK_PERIOD: Duration = Duration::from_millis(100);
 
 /// Everything from the first health check to the last. Sets `is_surveyed` once the nodes' first snapshots are recorded.
 pub(super) async fn measure(
@@ -50,8 +50,7 @@ pub(super) async fn measure(
 ) -> Result<(), ExperimentError> {
     let Context { cluster, recorder, cancel, .. } = context;
     if let Some(reason) = unobserved_stream(plan, &**cluster, &fixture) {
-        recorder.record(Event::RequirementUnmet { reason });
-        return Ok(());
+        return Err(ExperimentError::Unmet(reason));
     }
     for (finding, remedy) in fixture.preconditions {
         recorder.record(Event::Precondition { finding, remedy });
@@ -62,8 +61,7 @@ pub(super) async fn measure(
     if requirements(plan).workload {
         let closed = unless_cancelled(cancel, cluster.closed_workers()).await?;
         if let Some(reason) = lack_of_room(plan, &cluster.fingerprint().nodes, &closed) {
-            recorder.record(Event::RequirementUnmet { reason });
-            return Ok(());
+            return Err(ExperimentError::Unmet(reason));
         }
     }
     if cluster.capabilities().contains(&Capability::EtcdAccess) {
@@ -81,16 +79,42 @@ pub(super) async fn measure(
         None => unless_cancelled(cancel, take_snapshots(cluster)).await?,
     };
     leftovers::record(recorder, Stage::Before, snapshots)?;
-    let interception = match unless_cancelled(cancel, Interception::start(context, plan)).await?? {
-        Ok(interception) => interception,
-        Err(reason) => {
-            recorder.record(Event::RequirementUnmet { reason });
-            return Ok(());
-        }
-    };
-    unless_cancelled(cancel, record_containers(context, Stage::Before)).await?;
-    let tracker = unless_cancelled(cancel, Tracker::start(context)).await?;
     *is_surveyed = true;
+    let _observing = unless_cancelled(cancel, interception::observe(context, plan)).await??;
+    unless_cancelled(cancel, interception::await_clients(context, plan)).await??;
+    unless_cancelled(cancel, record_containers(context, Stage::Before)).await?;
+    let tracker = unless_cancelled(cancel, Tracker::start(context, plan)).await?;
+    probe(context, plan).await?;
+    unless_cancelled(cancel, check_afterwards(context, plan, configuration, tracker)).await??;
+    unless_cancelled(cancel, objects::record_after(context, plan)).await??;
+    interception::stop_unless_kept(context).await
+}
+
+/// The same for a screening, which measures only the application.
+pub(super) async fn screen(
+    context: &Context,
+    plan: &ResolvedPlan,
+    fixture: &Fixture,
+) -> Result<(), ExperimentError> {
+    let Context { cluster, recorder, cancel, .. } = context;
+    if let Some(reason) = unobserved_stream(plan, &**cluster, fixture) {
+        return Err(ExperimentError::Unmet(reason));
+    }
+    unless_cancelled(cancel, setup::keep_fields(context, plan)).await??;
+    unless_cancelled(cancel, cluster.declare(&plan.declared, &plan.streams)).await??;
+    let _observing = unless_cancelled(cancel, interception::observe(context, plan)).await??;
+    unless_cancelled(cancel, interception::await_clients(context, plan)).await??;
+    let tracker = unless_cancelled(cancel, Tracker::start(context, plan)).await?;
+    probe(context, plan).await?;
+    if let Some(tracker) = tracker {
+        unless_cancelled(cancel, tracker.finish(recorder, true)).await?;
+    }
+    unless_cancelled(cancel, objects::record_after(context, plan)).await?
+}
+
+/// Probes from the baseline until everything is undone.
+async fn probe(context: &Context, plan: &ResolvedPlan) -> Result<(), ExperimentError> {
+    let Context { cluster, recorder, cancel, .. } = context;
     let watchers = Watchers::start(&plan.streams, cluster, recorder);
     let observer: Arc<dyn Observer> = cluster.clone();
     let mut probes = probes::start(&plan.streams, &observer, recorder, context.latest.clone());
@@ -111,9 +135,7 @@ pub(super) async fn measure(
         cancel.run_until_cancelled(watchers.catch_up()).await;
     }
     watchers.stop().await;
-    injected?;
-    unless_cancelled(cancel, check_afterwards(context, plan, configuration, tracker)).await??;
-    interception.end(context).await
+    injected
 }
 
 /// Baseline, steps and recovery, in a task of their own: a panic is an error, and everything is still undone.
@@ -128,6 +150,7 @@ async fn inject_and_recover(context: Context, plan: ResolvedPlan) -> Result<(), 
         if let Some(lock) = &context.lock {
             lock.renew().await?;
         }
+        objects::record_before(&context, &plan).await?;
         steps::read_ahead(&context, &plan.steps).await;
         context.recorder.record(Event::PhaseStarted { phase: Phase::Fault });
         for (number, step) in (1..).zip(&plan.steps) {
@@ -156,11 +179,11 @@ async fn reach_steady_state(context: &Context, plan: &ResolvedPlan) -> bool {
     for round in 1.. {
         recorder.record(Event::PhaseStarted { phase: Phase::Baseline });
         sleep(length(round)).await;
-        let mut live = LiveJudge::new(plan, context.cluster.fingerprint());
-        recorder.experiment().iter().for_each(|record| live.push(record));
-        let mut disturbances = live.disturbances();
+        let mut disturbances = Following::new(context, plan).judge().disturbances();
         // The kubelet's event may have been delayed by an earlier experiment's fault.
-        disturbances.extend(context.cluster.stopping_containers().await);
+        if plan.screening.is_none() {
+            disturbances.extend(context.cluster.stopping_containers().await);
+        }
         if disturbances.is_empty() {
             if round > 1 {
                 let before = before.join("; ");
@@ -169,7 +192,9 @@ async fn reach_steady_state(context: &Context, plan: &ResolvedPlan) -> bool {
                 ));
             }
             // What has restarted since the first list did so without the fault.
-            record_containers(context, Stage::Before).await;
+            if plan.screening.is_none() {
+                record_containers(context, Stage::Before).await;
+            }
             return true;
         }
         if Instant::now() + length(round + 1) > deadline {
@@ -192,9 +217,9 @@ async fn recover(context: &Context, plan: &ResolvedPlan) -> Result<(), Experimen
     let longest = plan.steps.iter().map(Step::longest).max().unwrap_or_default();
     let mut background = std::pin::pin!(context.join_background());
     let mut deadline = Instant::now() + longest.0 + plan.observed().0;
-    let mut live = LiveJudge::new(plan, context.cluster.fingerprint());
+    let mut following = Following::new(context, plan);
     let latest = deadline + LONGEST_GRACE;
-    let mut pushed = 0;
+    let period = if plan.screening.is_some() { SCREENING_LOOK_PERIOD } else { LOOK_PERIOD };
     let mut undone = false;
     loop {
         tokio::select! {
@@ -204,17 +229,15 @@ async fn recover(context: &Context, plan: &ResolvedPlan) -> Result<(), Experimen
                 recorder.record(Event::PhaseStarted { phase: Phase::Recovery });
                 deadline = deadline.min(Instant::now() + plan.observed().0);
             }
-            () = sleep(LOOK_PERIOD) => {}
+            () = sleep(period) => {}
         }
-        let new = recorder.experiment_from(pushed);
-        pushed += new.len();
-        new.iter().for_each(|record| live.push(record));
+        let live = following.judge();
         if !undone && !context.reached.is_cancelled() && live.reached(recorder.clock().now()) {
             recorder.note("the faults end before their time, because every milestone until then was reached");
             context.reached.cancel();
         }
         if context.is_game && !undone && !context.reached.is_cancelled() {
-            gameday::end_if_over(context, &live).await;
+            gameday::end_if_over(context, live).await;
         }
         if live.has_terminating_pods() {
             deadline = deadline.max(latest.min(Instant::now() + plan.observed().0));

@@ -1,5 +1,7 @@
 //! What comes before an experiment's record: back-offs, the set-up, flags and the workload.
 
+use std::time::Duration;
+
 use recoup_clusters::{
     Fixture, Provider,
     manifests::{self, Programs},
@@ -7,6 +9,7 @@ use recoup_clusters::{
 use recoup_model::{
     actions::ApiAction,
     cluster::{configuration::Configuration, membership::Membership, topology::NodeRole},
+    faults::Step,
     plan::{Plan, majority},
     record::event::Event,
 };
@@ -18,9 +21,13 @@ use super::{
 use crate::{
     context::Context,
     error::ExperimentError,
+    interception,
     setup::{self, backoff, flags, shared::SharedSetup},
     undo::heal::heal_from_api,
 };
+
+/// A client may exit by itself during a fault of this duration.
+const LONG_FAULT: Duration = Duration::from_secs(20);
 
 /// The outcome of everything that comes before an experiment's record.
 pub(super) struct Prepared {
@@ -42,7 +49,11 @@ pub(super) async fn prepare(
 ) -> Prepared {
     let Context { cluster, .. } = context;
     // The kubelets first: their restart has settled by the time that the workload serves.
-    let backoffs = backoff::clear(cluster, &context.in_flight, shared.restarted()).await;
+    let restarted = if ignores_backoff(plan) { Vec::new() } else { shared.take_restarted() };
+    let mut backoffs = Vec::new();
+    if plan.screening.is_none() || !restarted.is_empty() {
+        backoffs = backoff::clear(cluster, &context.in_flight, restarted).await;
+    }
     let mut prepared = Prepared {
         backoffs,
         configuration: cluster.configuration().clone(),
@@ -51,6 +62,10 @@ pub(super) async fn prepare(
     };
     if let Err(error) = put_setup(context, plan, provider, shared).await {
         prepared.ready = Err(error);
+        return prepared;
+    }
+    // Only streams need recoup's own pods.
+    if plan.screening.is_some() && plan.declared.is_empty() {
         return prepared;
     }
     let mut snapshots = None;
@@ -76,6 +91,13 @@ pub(super) async fn prepare(
     prepared
 }
 
+/// True for a screening that times no outage, and whose only restart is one that a shortcut hastens.
+fn ignores_backoff(plan: &Plan) -> bool {
+    plan.screening.is_some_and(|screening| screening.shortcuts)
+        && plan.declared.is_empty()
+        && plan.steps.iter().filter_map(Step::duration).all(|duration| duration.0 < LONG_FAULT)
+}
+
 /// Undoes what a killed run has noted in an API that did not answer before, reads the plan's manifests unless the caller
 /// has, and puts the set-up in place.
 async fn put_setup(
@@ -94,11 +116,18 @@ async fn put_setup(
     manifests::load(plan, Programs::Refused)
         .await
         .map_err(|error| ExperimentError::Setup(error.to_string()))?;
-    if let Some(application) = cluster.application(plan.application()) {
-        context.application.get_or_init(|| application);
-    }
+    let application = cluster.application(plan.application());
     plan.spread_workload(context.nodes(NodeRole::Worker).len());
-    shared.provide(context, plan).await?;
+    if interception::prepare(context, plan).await? {
+        shared.discard("it has lost its connections with a relay");
+    }
+    let provided = shared.provide(context, plan).await;
+    if let Some(application) = application {
+        context.application.get_or_init(|| {
+            if plan.screening.is_some() { shared.screened(application) } else { application }
+        });
+    }
+    provided?;
     setup::put(context, &plan.id, &plan.setup[plan.shared_setup().len()..]).await
 }
 

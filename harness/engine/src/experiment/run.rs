@@ -18,7 +18,7 @@ use super::{
     audit,
     checks::record_last_snapshots,
     diagnostics,
-    measure::measure,
+    measure::{measure, screen},
     prepare::{Prepared, prepare, record_settings},
     set_up_failures::is_plain,
 };
@@ -63,18 +63,23 @@ pub async fn run(
         ready => ready,
     };
     recorder.begin_experiment();
+    plan.unload_setup();
     let control_planes = cluster.fingerprint().with_role(NodeRole::ControlPlane).count();
     let mut plan =
         ResolvedPlan { earlier: earlier.to_vec(), ..plan.for_control_planes(control_planes).into() };
     let unrouted = ready.as_ref().map(|(fixture, _)| fixture.unrouted.clone()).unwrap_or_default();
     let processors = cluster.fingerprint().provider.shares_machine().then_some(cluster.fingerprint().cpus);
-    plan.resolve_probes(&cluster.fingerprint().nodes, &unrouted, processors);
+    if plan.screening.is_none() {
+        plan.resolve_probes(&cluster.fingerprint().nodes, &unrouted, processors);
+    }
     plan.streams.retain(|stream| cluster.observes(&stream.observation));
     plan.streams.extend(streams::streams(&plan.declared, &cluster.fingerprint().nodes, &unrouted));
     plan.predictions = predict(&plan, &configuration);
     plan.grace = audit::grace(&configuration);
     plan.lacks.clone_from(&configuration.lacks);
-    recorder.record(Event::ExperimentStarted { plan: Box::new(plan.clone()) });
+    let mut recorded = Box::new(plan.clone());
+    recorded.hide_values();
+    recorder.record(Event::ExperimentStarted { plan: recorded });
     for warning in &configuration.warnings {
         recorder.note(warning.clone());
     }
@@ -90,16 +95,21 @@ pub async fn run(
         recorder.record(Event::Precondition { finding, remedy });
     }
     let mut is_surveyed = false;
-    let outcome = match (refused, ready) {
+    let mut outcome = match (refused, ready) {
         (Some(members), _) => {
             recorder.record(Event::MembersListed(members));
             Ok(())
         }
+        (None, Ok((fixture, _))) if plan.screening.is_some() => screen(context, &plan, &fixture).await,
         (None, Ok((fixture, snapshots))) => {
             measure(context, &plan, &configuration, fixture, snapshots, &mut is_surveyed).await
         }
         (None, Err(error)) => Err(error),
     };
+    if let Err(ExperimentError::Unmet(reason)) = outcome {
+        recorder.record(Event::RequirementUnmet { reason });
+        outcome = Ok(());
+    }
     let diagnostics = examine(context, &plan, outcome.is_err()).await;
     let mut outcome = outcome.and(setup::remove(context).await);
     if is_surveyed {
@@ -140,15 +150,27 @@ async fn examine(context: &Context, plan: &ResolvedPlan, is_aborted: bool) -> Op
     let result = judge(plan, context.cluster.fingerprint(), &records);
     let mut kept = None;
     if is_aborted || result.verdict >= Verdict::Inconclusive {
-        kept = context.cancel.run_until_cancelled(diagnostics::keep(context, plan, &result)).await.flatten();
+        // The experiment that confirms a screening has them.
+        if plan.screening.is_none() || result.faults.is_empty() {
+            kept =
+                context.cancel.run_until_cancelled(diagnostics::keep(context, plan, &result)).await.flatten();
+        }
         if context.keeps_failed && result.suspect.is_none() && !context.cancel.is_cancelled() {
             setup::leave_in_place(context).await;
-        } else if is_aborted || result.verdict == Verdict::Fail || result.spoiled() {
+        } else if is_aborted || result.verdict == Verdict::Fail || (result.spoiled() && !is_unharmed(&result))
+        {
             // If it fails, the removal says what is left.
             let unblocked = setup::finalizers::unblock(context, plan).await;
             tracing::debug!(?unblocked, "finalizers");
         }
     }
-    application.release_logs().await;
+    if plan.screening.is_none() {
+        application.release_logs().await;
+    }
     kept
+}
+
+/// True if no fault has taken effect, and no condition has failed.
+fn is_unharmed(result: &ExperimentResult) -> bool {
+    result.has_missed() && result.seen().is_empty()
 }

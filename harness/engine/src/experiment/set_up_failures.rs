@@ -3,7 +3,7 @@
 use recoup_clusters::ClusterError;
 use recoup_model::{
     plan::Plan,
-    record::event::{Event, Record, Stage},
+    record::event::{Event, Phase, Record, Stage},
     suite::Routing,
 };
 
@@ -45,8 +45,13 @@ impl SetUpFailures {
 
     /// Takes in the records of an experiment.
     pub(crate) fn note_experiment(&mut self, plan: &Plan, records: &[Record]) {
-        let is_healthy = |record: &Record| matches!(&record.event, Event::Health { stage: Stage::Before, problems } if problems.is_empty());
-        if records.iter().any(is_healthy) {
+        let is_set_up = |record: &Record| match &record.event {
+            Event::Health { stage: Stage::Before, problems } => problems.is_empty(),
+            // A screening checks no health.
+            Event::PhaseStarted { phase } => *phase == Phase::Baseline,
+            _ => false,
+        };
+        if records.iter().any(is_set_up) {
             self.in_a_row = 0;
             return;
         }

@@ -7,7 +7,7 @@ use std::{
 
 use recoup_clusters::{Cluster, ClusterError};
 use recoup_model::{action::Process, actions::ApiAction, cluster::client::Client, record::request::Instance};
-use recoup_proxy::{Admission, Peer};
+use recoup_proxy::{Admission, Admitted, Peer};
 
 use crate::{
     perform::{BRIEFLY, insist},
@@ -16,16 +16,15 @@ use crate::{
 
 pub(super) struct Clients {
     cluster: Arc<dyn Cluster>,
-    wanted: Vec<Client>,
+    pub wanted: BTreeSet<Client>,
     /// By uid; none for a pod that no client selects.
     pods: Mutex<BTreeMap<String, Option<Peer>>>,
 }
 
 impl Clients {
     /// Lists the pods that the clients have now.
-    pub async fn find(cluster: Arc<dyn Cluster>, wanted: BTreeSet<&Client>) -> Result<Clients, ClusterError> {
-        let clients =
-            Clients { cluster, wanted: wanted.into_iter().cloned().collect(), pods: Mutex::default() };
+    pub async fn find(cluster: Arc<dyn Cluster>, wanted: BTreeSet<Client>) -> Result<Clients, ClusterError> {
+        let clients = Clients { cluster, wanted, pods: Mutex::default() };
         clients.list_pods().await?;
         Ok(clients)
     }
@@ -38,23 +37,30 @@ impl Clients {
         self.wanted.iter().any(|client| client.pods().is_some())
     }
 
-    /// The uids of the selected pods on a node.
-    pub fn pods_on(&self, node: &str) -> Vec<String> {
-        let is_there = |peer: &Option<Peer>| peer.as_ref().is_some_and(|peer| peer.instance.node == node);
-        lock(&self.pods).iter().filter(|(_, peer)| is_there(peer)).map(|(uid, _)| uid.clone()).collect()
+    /// The selected pods that are known, by uid.
+    pub fn pods(&self) -> BTreeMap<String, Instance> {
+        lock(&self.pods)
+            .iter()
+            .filter_map(|(uid, peer)| Some((uid.clone(), peer.as_ref()?.instance.clone())))
+            .collect()
     }
 
-    async fn list_pods(&self) -> Result<(), ClusterError> {
+    pub async fn list_pods(&self) -> Result<(), ClusterError> {
         let mut found: BTreeMap<String, Peer> = BTreeMap::new();
         for client in &self.wanted {
             let Some(of) = client.pods() else { continue };
-            for pod in insist(&*self.cluster, &ApiAction::Pods { of: Some(of) }, BRIEFLY).await?.pods {
-                let (namespace, node) =
-                    (pod.namespace.unwrap_or_default(), pod.state.node.unwrap_or_default());
-                let peer = Peer {
-                    instance: Instance { name: pod.state.name, namespace, node },
-                    clients: Vec::new(),
+            let pods = match insist(&*self.cluster, &ApiAction::Pods { of: Some(of) }, BRIEFLY).await {
+                // The set-up has yet to create their Deployment.
+                Err(ClusterError::Api { failure, .. }) if failure.status == Some(404) => continue,
+                listed => listed?.pods,
+            };
+            for pod in pods {
+                let instance = Instance {
+                    name: pod.state.name,
+                    namespace: pod.namespace.unwrap_or_default(),
+                    node: pod.state.node.unwrap_or_default(),
                 };
+                let peer = Peer { instance, clients: Vec::new() };
                 found.entry(pod.uid.unwrap_or_default()).or_insert(peer).clients.push(client.clone());
             }
         }
@@ -63,37 +69,37 @@ impl Clients {
     }
 
     /// A pod exists in the API before it runs, so a new list has every selected pod that can connect.
-    async fn pod(&self, uid: String, node: &str) -> Option<Peer> {
-        if !lock(&self.pods).contains_key(&uid) {
-            self.list_pods()
-                .await
-                .inspect_err(|error| tracing::warn!(%error, "a pod passes the proxy"))
-                .ok()?;
+    async fn admit_pod(&self, uid: String, node: &str) -> Admitted {
+        let is_known = lock(&self.pods).contains_key(&uid);
+        if !is_known && let Err(error) = self.list_pods().await {
+            tracing::debug!(%error, "a pod must connect again, because it may be a client");
+            return Admitted::Unknown;
         }
-        let mut peer = lock(&self.pods).entry(uid).or_default().clone()?;
+        let Some(mut peer) = lock(&self.pods).entry(uid).or_default().clone() else {
+            return Admitted::Bystander;
+        };
         // It may have had no node when it was listed.
         node.clone_into(&mut peer.instance.node);
-        Some(peer)
+        Admitted::Client(peer)
+    }
+
+    async fn admit(self: Arc<Self>, node: String, pod: Option<String>, process: Option<Process>) -> Admitted {
+        let as_pod = match pod {
+            Some(uid) => self.admit_pod(uid, &node).await,
+            None => Admitted::Bystander,
+        };
+        let Some(process) = process else { return as_pod };
+        // kube-proxy is also a pod.
+        let mut clients = if let Admitted::Client(peer) = as_pod { peer.clients } else { Vec::new() };
+        clients.extend(self.wanted.iter().filter(|client| client.process() == Some(process)).cloned());
+        let instance = Instance { name: process.to_string(), namespace: String::new(), node };
+        Admitted::Client(Peer { instance, clients })
     }
 
     /// Decides for the relay on this node.
     pub fn admission(self: &Arc<Self>, node: &str) -> Admission {
-        let (this, node) = (Arc::clone(self), node.to_owned());
-        Arc::new(move |opened| {
-            let (this, node) = (Arc::clone(&this), node.clone());
-            Box::pin(async move {
-                let pod = match opened.pod {
-                    Some(uid) => this.pod(uid, &node).await,
-                    None => None,
-                };
-                let Some(process) = opened.process else { return pod };
-                // kube-proxy is also a pod.
-                let mut clients = pod.map(|peer| peer.clients).unwrap_or_default();
-                clients
-                    .extend(this.wanted.iter().filter(|client| client.process() == Some(process)).cloned());
-                let instance = Instance { name: process.to_string(), namespace: String::new(), node };
-                Some(Peer { instance, clients })
-            })
-        })
+        let clients = Arc::clone(self);
+        let node = node.to_owned();
+        Arc::new(move |opened| Box::pin(Arc::clone(&clients).admit(node.clone(), opened.pod, opened.process)))
     }
 }

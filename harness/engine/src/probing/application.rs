@@ -7,6 +7,7 @@ use recoup_clusters::{application::Application, kubernetes::is_refusal};
 use recoup_model::{
     analysis::application::History,
     cluster::application::{ApplicationPod, ApplicationState},
+    plan::Plan,
     record::event::Event,
 };
 use tokio::{sync::mpsc, task::JoinSet, time::sleep};
@@ -59,10 +60,13 @@ impl Readings {
 
 impl Tracker {
     /// Records the first state. None if the experiment has no application.
-    pub(crate) async fn start(context: &Context) -> Option<Tracker> {
+    pub(crate) async fn start(context: &Context, plan: &Plan) -> Option<Tracker> {
         // The players of a game day may change anything.
         let application = Arc::clone(context.application.get().filter(|_| !context.is_game)?);
-        application.hold_logs().await;
+        let keeps_logs = plan.screening.is_none();
+        if keeps_logs {
+            application.hold_logs().await;
+        }
         let (recorder, last) = (context.recorder.clone(), ApplicationState::default());
         let mut readings =
             Readings { application: Arc::clone(&application), recorder, last, is_unseen: false };
@@ -79,7 +83,7 @@ impl Tracker {
         };
         let saving = async move {
             let mut pods: Vec<ApplicationPod> = Vec::new();
-            while to_save.recv_many(&mut pods, usize::MAX).await > 0 {
+            while keeps_logs && to_save.recv_many(&mut pods, usize::MAX).await > 0 {
                 pods.sort_by(|a, b| a.uid.cmp(&b.uid));
                 pods.dedup_by(|a, b| a.uid == b.uid);
                 application.save_logs(&std::mem::take(&mut pods)).await;
@@ -93,16 +97,20 @@ impl Tracker {
 
     /// Waits until the application is whole, or will not be. On a cluster that is not healthy, that is pointless.
     pub(crate) async fn finish(mut self, recorder: &Recorder, is_healthy: bool) {
-        let (since, mut history, mut read) = (recorder.clock().now(), History::default(), 0);
-        for round in 0.. {
+        let since = recorder.clock().now();
+        let mut history = History::default();
+        let mut read = 0;
+        let mut said = None;
+        loop {
             let new = recorder.experiment_from(read);
             read += new.len();
             new.iter().for_each(|record| history.push(record));
             if !is_healthy || history.is_decided(since, recorder.clock().now()) {
                 break;
             }
-            if round == 3 {
-                recorder.progress("waiting until the application is whole again".to_owned());
+            if let Some(wait) = history.describe_wait().filter(|wait| Some(wait) != said.as_ref()) {
+                recorder.progress(format!("application: {wait}"));
+                said = Some(wait);
             }
             sleep(PERIOD).await;
         }

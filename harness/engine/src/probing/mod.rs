@@ -1,6 +1,8 @@
 //! Observes a cluster, the application, and recoup itself.
 
 pub(crate) mod application;
+pub(crate) mod following;
+pub(crate) mod objects;
 pub mod observe;
 pub mod overhead;
 pub mod probes;

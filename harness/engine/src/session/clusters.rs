@@ -22,7 +22,7 @@ use crate::{
     signals::unless_cancelled,
     undo::{
         heal::{self, heal_cluster},
-        undo_log::UndoLog,
+        undo_log::{Scope, UndoLog},
     },
 };
 
@@ -37,6 +37,7 @@ impl Session {
         self.set_up_failures_of(profile).check()?;
         if self.current.as_deref() != Some(profile) {
             self.remove_shared().await;
+            self.stop_relays().await;
         }
         self.notice_changed_nodes(profile).await;
         let known = self.clusters.get(profile).filter(|known| !known.reconnect);
@@ -172,7 +173,7 @@ impl Session {
         let name = &wanted.name;
         unless_cancelled(&cancel, self.lock(name)).await??;
         let mut lock = self.locks.get(name).cloned();
-        let own = self.shared.entries();
+        let own = [self.shared.entries(), self.undo_log.pending_in(Scope::Relay..)].concat();
         let healing =
             heal_cluster(&self.settings.runs, &*self.provider, name, lock.as_deref(), wanted.adopt, &own);
         for message in unless_cancelled(&cancel, healing).await?? {

@@ -11,6 +11,7 @@ use recoup_clusters::{Cluster, Profile, Provider};
 use recoup_model::{
     analysis::leftovers::ByNode, plan::Plan, record::event::Event, remedy::Remedy, result::RunResult,
 };
+use recoup_proxy::Proxy;
 use tokio::task::JoinSet;
 
 use super::{
@@ -21,6 +22,7 @@ use crate::{
     context::Context,
     error::EngineError,
     experiment::set_up_failures::SetUpFailures,
+    interception::{self, Interception},
     probing::overhead,
     record::{
         directory::start_record,
@@ -59,6 +61,8 @@ pub struct Session {
     /// Set while a program controls the experiment.
     pub(super) remote: Option<RemoteControl>,
     pub(super) shared: SharedSetup,
+    pub(super) proxy: Proxy,
+    interception: Interception,
     pub(super) overhead: JoinSet<()>,
     pub(super) reaper: Option<Reaper>,
     pub(super) in_flight: AbortOnDrop,
@@ -98,6 +102,8 @@ impl Session {
         Ok(Session {
             shared: settings.shared.clone().unwrap_or_default(),
             remote: None,
+            proxy: Proxy::default(),
+            interception: Interception::default(),
             settings,
             provider,
             dir,
@@ -137,24 +143,41 @@ impl Session {
 
     pub(super) fn context(&self, cluster: Arc<dyn Cluster>, seed: u64) -> Context {
         let lock = self.locks.get(&cluster.fingerprint().cluster).cloned();
-        let (recorder, undo_log) = (self.recorder.clone(), self.undo_log.clone());
-        Context::new(
+        let mut context = Context::new(
             cluster,
             lock,
-            recorder,
-            undo_log,
+            self.recorder.clone(),
+            self.undo_log.clone(),
             self.settings.cancel.clone(),
             self.in_flight.0.clone(),
             seed,
-        )
+        );
+        context.proxy = self.proxy.clone();
+        context.interception = self.interception.clone();
+        context
+    }
+
+    /// A context on the cluster that was used last.
+    fn last_context(&self) -> Option<Context> {
+        let known = self.clusters.get(self.current.as_ref()?)?;
+        Some(self.context(Arc::clone(&known.handle), 0))
+    }
+
+    /// Stops the relays that were kept on the cluster that was used last.
+    pub(super) async fn stop_relays(&self) {
+        if let Some(context) = self.last_context()
+            && let Err(error) = interception::stop(&context).await
+        {
+            self.recorder.note(error.to_string());
+            self.undo_the_rest().await;
+        }
     }
 
     /// Removes the shared set-up from the cluster that was used last.
     pub(super) async fn remove_shared(&self) {
-        let Some(known) = self.current.as_ref().and_then(|profile| self.clusters.get(profile)) else {
-            return;
-        };
-        if let Err(error) = self.shared.remove(&self.context(Arc::clone(&known.handle), 0)).await {
+        if let Some(context) = self.last_context()
+            && let Err(error) = self.shared.remove(&context).await
+        {
             self.recorder.note(error.to_string());
             self.undo_the_rest().await;
         }
@@ -200,6 +223,7 @@ impl Session {
         {
             self.remove_shared().await;
         }
+        self.stop_relays().await;
         self.overhead.abort_all();
         let interrupted = self.settings.cancel.is_cancelled();
         self.recorder.record(Event::RunFinished { interrupted });

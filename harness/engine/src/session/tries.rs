@@ -144,7 +144,9 @@ impl Session {
         let seed = trial_seed(self.settings.seed, &plan.id, plan.trial).wrapping_add(plan.suspects() as u64);
         let mut context = self.context(cluster, seed);
         if let Some(remote) = &self.remote {
-            (context.cancel, context.remote) = (remote.abort.clone(), Some(remote.clone()));
+            self.stop_relays().await;
+            context.cancel = remote.abort.clone();
+            context.remote = Some(remote.clone());
             context.proxy = remote.proxy.clone().unwrap_or_default();
         }
         context.is_game = plan.gameday.is_some();
@@ -158,6 +160,9 @@ impl Session {
         if context.has_kept.get().is_some() {
             self.kept = Some((plan.id.clone(), self.heal_command(context.cluster.fingerprint())));
         }
+        if plan.app.is_none() || self.remote.is_some() {
+            self.stop_relays().await;
+        }
         let failures = self.set_up_failures.entry(plan.profile.clone()).or_default();
         match &result {
             Ok(_) => failures.note_experiment(plan, &self.recorder.experiment()),
@@ -165,6 +170,7 @@ impl Session {
         }
         self.undo_the_rest().await;
         if result.as_ref().is_ok_and(|result| result.verdict == Verdict::Inconclusive)
+            && plan.screening.is_none()
             && let Some(known) = self.clusters.get_mut(&plan.profile)
         {
             known.reconnect = true;

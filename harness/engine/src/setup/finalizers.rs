@@ -49,7 +49,7 @@ pub(crate) async fn unblock(context: &Context, plan: &Plan) -> Result<(), Cluste
         Step::Exercise(exercise) => Some(&exercise.actions),
         _ => None,
     });
-    let exercised: Vec<ObjectRef> = exercises.flatten().filter_map(|action| action.object()).collect();
+    let exercised: Vec<ObjectRef> = exercises.flatten().filter_map(|action| action.created()).collect();
     let is_own_cluster = !context.cluster.fingerprint().profile.is_empty();
     for (object, found) in
         blocked.into_iter().filter(|(object, _)| is_own_cluster && exercised.contains(object))

@@ -37,9 +37,9 @@ const RESTART_LIMIT: Duration = Duration::from_secs(150);
 const RESTART_LIMIT_CANCELLED: Duration = Duration::from_secs(30);
 /// A node restores its flags and stops its relay by itself if the harness has not extended the deadline for this long.
 pub const FLAGS_LIFE: Duration = Duration::from_secs(180);
-const EXTEND_PERIOD: Duration = Duration::from_secs(45);
+pub(crate) const EXTEND_PERIOD: Duration = Duration::from_secs(45);
 
-/// Extends the nodes' deadlines for changed flags and relays until the returned task is dropped.
+/// Extends the nodes' deadlines for changed flags until the returned task is dropped.
 pub(crate) fn extend_deadlines(context: &Context) -> JoinSet<()> {
     let context = context.clone();
     let mut task = JoinSet::new();
@@ -48,13 +48,15 @@ pub(crate) fn extend_deadlines(context: &Context) -> JoinSet<()> {
             sleep(EXTEND_PERIOD).await;
             let _held = context.flag_deadlines.lock().await;
             let entries = context.undo_log.pending_in(Scope::Experiment..).into_iter();
+            // Relays outlive experiments, and extend their own.
+            let entries = entries.filter(|entry| entry.undo != Action::Node(NodeAction::RelayStop));
             join_all(entries.map(|entry| extend_deadline(&context, entry))).await;
         }
     });
     task
 }
 
-async fn extend_deadline(context: &Context, entry: Entry) {
+pub(crate) async fn extend_deadline(context: &Context, entry: Entry) {
     let Some(Action::Node(set)) = entry.note(FLAGS_LIFE) else { return };
     if let Err(error) = context.in_flight.act(&context.cluster, SETUP, &entry.node, set).await {
         context.recorder.note(format!("{} may undo its set-up too early: {error}", entry.node));

@@ -16,7 +16,7 @@ use super::flags;
 use crate::{
     context::Context,
     error::ExperimentError,
-    interception::stop_relays,
+    interception,
     perform::insist,
     steps::put_in_place,
     undo::{
@@ -102,7 +102,7 @@ async fn load_image(context: &Context, image: &str) -> Result<(), ExperimentErro
 pub(crate) async fn remove(context: &Context) -> Result<(), ExperimentError> {
     // Before the undo log is read: an undo that is being registered is not in it yet.
     context.in_flight.settle().await;
-    let restored = stop_relays(context).await.and(flags::restore(context).await);
+    let restored = interception::stop_unless_kept(context).await.and(flags::restore(context).await);
     let entries = context.undo_log.pending_in(Scope::Experiment..Scope::Session);
     let undone = in_order(entries, |entry, is_api_away| undo_change(context, entry, is_api_away)).await;
     let removed = undone.into_iter().try_for_each(|(_, outcome)| outcome.map(drop));

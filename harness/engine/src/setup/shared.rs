@@ -1,7 +1,8 @@
 //! The set-up of an application that experiments share. It is installed once, and again only if it is broken.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -30,6 +31,7 @@ use crate::{
 /// Pods with a readiness probe are not ready for one of its periods after their kubelet's restart.
 const WHOLE_LIMIT: Duration = Duration::from_secs(45);
 const PERIOD: Duration = Duration::from_secs(1);
+const SHARED: Range<Scope> = Scope::Session..Scope::Relay;
 
 /// The application that is installed, if any. Clones share it.
 #[derive(Clone, Default)]
@@ -49,8 +51,10 @@ struct Installation {
     aimed_at: BTreeSet<ObjectRef>,
     /// What the last experiment has left broken.
     damage: Option<String>,
-    /// The nodes on which its containers restarted in the last experiment, each with one of them.
-    restarted: Vec<(String, String)>,
+    /// The nodes of its pods that have restarted since their kubelets did, by pod.
+    restarted: BTreeMap<String, String>,
+    /// The same parts for all screenings, which follow each other while the pods of an exercise are still ending.
+    screened: Option<Arc<dyn Application>>,
 }
 
 impl SharedSetup {
@@ -61,15 +65,25 @@ impl SharedSetup {
 
     /// Has the next experiment install it again, for this reason.
     pub(crate) fn discard(&self, why: &str) {
-        let mut installed = lock(&self.0);
         // One that recoup did not install is used as it is.
-        let own = installed.iter_mut().filter(|one| !one.entries.is_empty());
-        own.for_each(|one| (one.damage, one.restarted) = (Some(why.to_owned()), Vec::new()));
+        if let Some(installed) = lock(&self.0).as_mut().filter(|installed| !installed.entries.is_empty()) {
+            installed.damage = Some(why.to_owned());
+            installed.restarted.clear();
+        }
     }
 
-    /// The nodes whose kubelets would delay its next restart, which a new installation would not suffer.
-    pub(crate) fn restarted(&self) -> Vec<(String, String)> {
-        lock(&self.0).iter().flat_map(|installed| installed.restarted.clone()).collect()
+    /// The nodes whose kubelets would delay its next restart, each with the reason. The caller must restart them.
+    pub(crate) fn take_restarted(&self) -> Vec<(String, String)> {
+        let restarted = lock(&self.0).as_mut().map(|installed| std::mem::take(&mut installed.restarted));
+        restarted.into_iter().flatten().map(|(pod, node)| (node, format!("{pod} has restarted"))).collect()
+    }
+
+    /// The application as the first screening of this installation has found it.
+    pub(crate) fn screened(&self, new: Arc<dyn Application>) -> Arc<dyn Application> {
+        match &mut *lock(&self.0) {
+            Some(installed) => Arc::clone(installed.screened.get_or_insert(new)),
+            None => new,
+        }
     }
 
     /// Makes sure that the cluster has the plan's application, whole, and no other.
@@ -89,9 +103,14 @@ impl SharedSetup {
                     app.name
                 )));
             }
+            if plan.screening.is_some() && installed.damage.is_none() {
+                // It may be a late harm of the last screening, of which the check must learn.
+                return Err(ExperimentError::Setup(format!("before any fault, {why}")));
+            }
             context.recorder.progress(format!("{} is installed again, because {why}", app.name));
         }
         self.remove(context).await?;
+        context.proxy.forget_requests();
         // Until it is complete, it has the scope of the experiment, which removes it after an error.
         objects::put(context, &app.name, plan.shared_setup()).await?;
         let whole = read(context, plan.app_scope()).await;
@@ -102,12 +121,13 @@ impl SharedSetup {
             name: app.name.clone(),
             cluster: context.cluster.fingerprint().cluster.clone(),
             steps: plan.shared_setup().to_vec(),
-            entries: context.undo_log.pending_in(Scope::Session..),
+            entries: context.undo_log.pending_in(SHARED),
             is_handed_over: false,
             whole,
             aimed_at: context.aimed_at.get_or_init(|| aimed_at).clone(),
             damage: None,
-            restarted: Vec::new(),
+            restarted: BTreeMap::new(),
+            screened: None,
         });
         Ok(())
     }
@@ -131,16 +151,19 @@ impl SharedSetup {
         let damage = damage.filter(|_| !installed.entries.is_empty());
         installed.damage =
             installed.damage.take().or(damage.map(|what| format!("{what} at the end of {}", plan.id)));
-        let pods = result.application.iter().flat_map(|own| &own.pods);
-        let restarted = pods.filter(|pod| pod.restarts > 0 && installed.damage.is_none());
-        installed.restarted =
-            restarted.map(|pod| (pod.node.clone(), format!("{} has restarted", pod.name))).collect();
+        for pod in result.application.iter().flat_map(|own| &own.pods) {
+            if pod.status == "Deleted" || installed.damage.is_some() {
+                installed.restarted.remove(&pod.name);
+            } else if pod.restarts > 0 {
+                installed.restarted.insert(pod.name.clone(), pod.node.clone());
+            }
+        }
     }
 
     /// Removes it from the cluster, if this session's undo log has it.
     pub(crate) async fn remove(&self, context: &Context) -> Result<(), ExperimentError> {
         let Some(Installation { name, .. }) = lock(&self.0).take() else { return Ok(()) };
-        if !context.undo_log.pending_in(Scope::Session..).is_empty() {
+        if !context.undo_log.pending_in(SHARED).is_empty() {
             context.recorder.progress(format!("{name}: removing the set-up"));
         }
         context.undo_log.set_scope(Scope::Experiment);
@@ -151,8 +174,7 @@ impl SharedSetup {
     /// `recoup heal` or another run removes it.
     pub(crate) async fn hand_over(&self, undo_log: &UndoLog) -> bool {
         lock(&self.0).iter_mut().for_each(|installed| installed.is_handed_over = true);
-        let write =
-            |log: &UndoLog| log.pending_in(Scope::Session..).iter().try_for_each(|entry| log.done(entry.id));
+        let write = |log: &UndoLog| log.pending_in(SHARED).iter().try_for_each(|entry| log.done(entry.id));
         undo_log.write_within_limit(write).await.is_ok()
     }
 

@@ -46,9 +46,9 @@ pub async fn begin(
 ) -> Result<Next, ExperimentError> {
     let context = &context.for_step(&plan.steps[..number as usize]);
     match step {
-        Step::Exercise(settings) => exercise::run(context, number, settings).await?,
+        Step::Exercise(settings) => exercise::run(context, plan, number, settings).await?,
         Step::Load(settings) => load::run(context, number, settings).await?,
-        Step::Requests(settings) => requests::run(context, number, settings).await?,
+        Step::Requests(settings) => requests::run(context, plan, number, settings).await?,
         Step::Services(settings) => services::run(context, number, *settings).await?,
         Step::SlowRequests(settings) => slow_requests::run(context, number, *settings).await?,
         Step::Wait(wait) => sleep(wait.0.0).await,

@@ -2,84 +2,139 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use futures::future::try_join_all;
+use recoup_clusters::ClusterError;
 use recoup_model::{
-    actions::{ApiAction, Part, PatchKind},
-    analysis::application::History,
+    actions::{ApiAction, Change, Part, PatchKind},
     cluster::{
-        digest::{Collection, Digest, Listing},
+        digest::{Collection, Listing},
         objects::ObjectRef,
     },
-    faults::{Creation, Exercise, ExerciseAction, Fault as _, Listings},
+    faults::{Creation, Difference, Exercise, ExerciseAction, Fault as _, Listings, Patch, PatchObject},
+    plan::ResolvedPlan,
     record::event::Event,
-    time::{Offset, Span},
+    time::Offset,
 };
-use tokio::time::{Instant, sleep};
+use serde_json::Value;
+use tokio::time::sleep;
 
 use super::put_in_place;
-use crate::{context::Context, error::ExperimentError, perform::insist};
+use crate::{
+    context::Context,
+    error::ExperimentError,
+    perform::insist,
+    probing::{following::Following, objects},
+};
 
-const PERIOD: Duration = Duration::from_millis(400);
-/// An earlier step may have taken the API away, and an API server's restart has a back-off.
-const API_LIMIT: Duration = Duration::from_secs(180);
-/// An action is over when its objects have not changed for this long.
-const QUIET: Duration = Duration::from_secs(5);
-/// The same if they are as expected.
-const QUIET_AS_EXPECTED: Duration = Duration::from_millis(1500);
 /// Objects that change all the time never come to rest.
 const RESTLESS: Duration = Duration::from_secs(20);
-/// A kubelet reports within this time that a rule has killed a container.
-const AFTER_HIT: Duration = Duration::from_secs(4);
-/// The longest time that does not count because the application's pods are not ready.
-const NOT_READY: Duration = Duration::from_secs(120);
+/// The longest time that does not count because the application cannot work.
+const HINDERED: Duration = Duration::from_secs(120);
+/// The request that a rule waits for may come after the objects are as expected.
+const LATE_REQUEST: Duration = Duration::from_secs(3);
+
+/// How closely an exercise follows its objects.
+struct Pace {
+    period: Duration,
+    /// An action is over when its objects have not changed for this long.
+    quiet: Duration,
+    /// The same if they are as expected.
+    quiet_as_expected: Duration,
+    /// The same if they are wrong in a way that no delay explains. The application may still mend that.
+    quiet_and_wrong: Duration,
+}
+
+impl Pace {
+    fn of(plan: &ResolvedPlan) -> Pace {
+        match plan.screening {
+            Some(screening) => Pace {
+                period: Duration::from_millis(120),
+                quiet: screening.quiet.0,
+                quiet_as_expected: Duration::from_millis(250),
+                quiet_and_wrong: Duration::from_secs(5),
+            },
+            None => Pace {
+                period: Duration::from_millis(400),
+                quiet: Duration::from_secs(5),
+                quiet_as_expected: Duration::from_millis(1500),
+                quiet_and_wrong: Duration::MAX,
+            },
+        }
+    }
+}
 
 struct Running<'a> {
     context: &'a Context,
     step: u32,
-    within: Span,
+    exercise: &'a Exercise,
     collections: BTreeSet<Collection>,
-    application: History,
-    last_hit: Offset,
-    /// The number of records that `application` and `last_hit` are made from.
-    read: usize,
+    pace: Pace,
+    following: Following,
+    /// When the current action began, if a rule began with it.
+    rule_began: Option<Offset>,
+    /// The objects of others that it has patched, as they were before.
+    originals: Vec<(ObjectRef, Value)>,
 }
 
-pub(super) async fn run(context: &Context, step: u32, exercise: &Exercise) -> Result<(), ExperimentError> {
+pub(super) async fn run(
+    context: &Context,
+    plan: &ResolvedPlan,
+    step: u32,
+    exercise: &Exercise,
+) -> Result<(), ExperimentError> {
     context.begin_step(step, "exercise", &[], exercise.describe(""));
-    let (within, collections) = (exercise.within, exercise.collections());
-    let (application, last_hit) = Default::default();
-    let mut running = Running { context, step, within, collections, application, last_hit, read: 0 };
-    let first = running.list().await?;
-    running.record(context.recorder.clock().now(), &Listing::new(), &first);
-    let mut before = first.clone();
-    for action in &exercise.actions {
-        running.carry_out(action, &before).await?;
-        let began = context.recorder.clock().now();
-        let now = running.await_consequences(action, &first, &before).await?;
-        running.record(began, &before, &now);
-        if !action.differences(Listings { first: &first, before: &before, now: &now }).is_empty() {
-            break;
-        }
-        before = now;
-    }
-    Ok(())
+    let mut running = Running {
+        context,
+        step,
+        exercise,
+        collections: exercise.collections(),
+        pace: Pace::of(plan),
+        following: Following::new(context, plan),
+        rule_began: None,
+        originals: Vec::new(),
+    };
+    let ended = running.act().await;
+    context.proxy.end_exercise();
+    ended
+}
+
+/// The API server's words if it has failed an action because a webhook did not answer.
+fn webhook_failure(error: &ExperimentError) -> Option<String> {
+    let ExperimentError::Cluster(ClusterError::Api { failure, .. }) = error else { return None };
+    (failure.status >= Some(500) && failure.message.contains("webhook")).then(|| failure.message.clone())
 }
 
 impl Running<'_> {
-    async fn list(&self) -> Result<Listing, ExperimentError> {
-        let each = self.collections.iter().map(async |of| {
-            let listed =
-                insist(&*self.context.cluster, &ApiAction::List { of: of.clone() }, API_LIMIT).await?;
-            let digests = listed.objects.into_iter().map(|object| {
-                let name = object["metadata"]["name"].as_str().unwrap_or_default().to_owned();
-                (
-                    ObjectRef { namespace: of.namespace.clone(), kind: of.kind.clone(), name },
-                    Digest::of(&object),
-                )
-            });
-            Ok::<_, ExperimentError>(digests.collect::<Vec<_>>())
-        });
-        Ok(try_join_all(each.collect::<Vec<_>>()).await?.into_iter().flatten().collect())
+    fn now(&self) -> Offset {
+        self.context.recorder.clock().now()
+    }
+
+    /// Carries out the actions, up to the first whose expectation is not met.
+    async fn act(&mut self) -> Result<(), ExperimentError> {
+        let first = self.list().await?;
+        self.record(self.now(), &Listing::new(), &first);
+        let mut before = first.clone();
+        for (number, action) in (1..).zip(&self.exercise.actions) {
+            let began = self.now();
+            self.rule_began = self.context.proxy.begin_action(number).then_some(began);
+            if let Err(error) = self.carry_out(action, &first, &before).await {
+                let why = webhook_failure(&error).ok_or(error)?;
+                self.context.recorder.record(Event::ActionBlocked { step: self.step, began, why });
+                break;
+            }
+            let began = self.now();
+            let now = self.await_consequences(action, &first, &before).await?;
+            self.record(began, &before, &now);
+            if !action.differences(Listings { first: &first, before: &before, now: &now }).is_empty() {
+                break;
+            }
+            before = now;
+        }
+        Ok(())
+    }
+
+    async fn list(&mut self) -> Result<Listing, ExperimentError> {
+        let pods = self.following.judge().application().pod_names();
+        objects::list(self.context, &self.collections, &pods, &self.exercise.actions).await
     }
 
     fn record(&self, began: Offset, before: &Listing, now: &Listing) {
@@ -89,35 +144,52 @@ impl Running<'_> {
         self.context.recorder.record(Event::Exercised { step: self.step, began, changed, gone });
     }
 
-    async fn carry_out(&self, action: &ExerciseAction, before: &Listing) -> Result<(), ExperimentError> {
+    async fn carry_out(
+        &mut self,
+        action: &ExerciseAction,
+        first: &Listing,
+        before: &Listing,
+    ) -> Result<(), ExperimentError> {
         let Some(object) = action.object() else { return Ok(()) };
+        let within = self.exercise.within;
         let request = match (&action.patch, &action.delete) {
-            (Some(patch), _) => {
-                let (part, kind) = (Part::Whole, PatchKind::Merge);
-                ApiAction::Patch { object, part, patch: patch.with.clone(), kind, dry_run: false }
-            }
+            (Some(patch), _) if first.contains_key(&object) => return self.patch_with_undo(patch).await,
+            (Some(patch), _) => patching(patch, false),
             (_, Some(_)) => {
                 let uid = before.get(&object).map(|digest| digest.uid.clone()).unwrap_or_default();
                 ApiAction::Delete { object, uid }
             }
-            _ => return put_in_place(self.context, &Creation { object, action, within: self.within }).await,
+            _ => return put_in_place(self.context, &Creation { object, action, within }).await,
         };
-        insist(&*self.context.cluster, &request, self.within.0).await?;
+        insist(&*self.context.cluster, &request, within.0).await?;
         Ok(())
     }
 
-    /// True if the application's pods are as before, and no rule has just hit one.
-    fn is_application_at_rest(&mut self) -> bool {
-        let recorder = &self.context.recorder;
-        for record in recorder.experiment_from(self.read) {
-            self.read += 1;
-            self.application.push(&record);
-            if matches!(record.event, Event::RuleHit(_)) {
-                self.last_hit = record.at;
-            }
+    /// Patches an object that the exercise has not created. A patch that only takes earlier ones back needs no undo.
+    async fn patch_with_undo(&mut self, patch: &PatchObject) -> Result<(), ExperimentError> {
+        let api = &*self.context.cluster;
+        let tried = insist(api, &patching(patch, true), self.exercise.within.0).await?.found;
+        let after = tried.after.unwrap_or_default();
+        let original = self.originals.iter().find(|(object, _)| *object == patch.object);
+        // Controllers keep notes in the metadata, which the patch may not be about.
+        let is_restored = |original: &Value| {
+            let change = Change::between(original, &after).after;
+            patch.with.as_object().into_iter().flatten().all(|(key, _)| change.get(key).is_none())
+        };
+        if original.is_some_and(|(_, original)| is_restored(original)) {
+            insist(api, &patching(patch, false), self.exercise.within.0).await?;
+            return Ok(());
         }
-        let now = recorder.clock().now();
-        self.application.is_at_rest(now) && now >= self.last_hit.plus(AFTER_HIT)
+        self.originals.push((patch.object.clone(), tried.now.unwrap_or_default()));
+        let change = Patch {
+            object: patch.object.clone(),
+            with: patch.with.clone(),
+            kind: PatchKind::Merge,
+            duration: None,
+            may_destroy_data: false,
+            effects: Vec::new(),
+        };
+        put_in_place(self.context, &change).await
     }
 
     /// Lists the objects until they are at rest and as expected, or the time is over.
@@ -127,31 +199,56 @@ impl Running<'_> {
         first: &Listing,
         before: &Listing,
     ) -> Result<Listing, ExperimentError> {
-        let quiet = if action.expect.is_some() { QUIET_AS_EXPECTED } else { QUIET };
-        let began = Instant::now();
-        let (mut last, mut changed, mut unfit, mut looked) = (Listing::new(), began, began, began);
+        let within = self.exercise.within;
+        let quiet = if action.expect.is_some() { self.pace.quiet_as_expected } else { self.pace.quiet };
+        let began = self.now();
+        let mut last = Listing::new();
+        let mut last_look = began;
+        let mut last_change = began;
+        let mut last_unfit = began;
         let mut excused = Duration::ZERO;
         loop {
-            sleep(PERIOD).await;
-            let now = self.list().await?;
-            let (listings, at) = (Listings { first, before, now: &now }, Instant::now());
-            let is_at_rest = self.is_application_at_rest();
-            if !is_at_rest {
-                excused = NOT_READY.min(excused + (at - looked));
+            // The longer nothing happens, the less a moment matters.
+            sleep((last_look.since(last_change) / 8).clamp(self.pace.period, Duration::from_millis(500)))
+                .await;
+            let objects = self.list().await?;
+            let listings = Listings { first, before, now: &objects };
+            let now = self.now();
+            let judge = self.following.judge();
+            let is_hindered = judge.is_hindered(now);
+            if is_hindered {
+                excused = HINDERED.min(excused + now.since(last_look));
             }
-            if now != last {
-                changed = at;
+            let awaits_hit = self.rule_began.is_some_and(|at| !judge.has_hit_since(at))
+                && now.since(last_unfit) < LATE_REQUEST;
+            let is_at_rest = !is_hindered && !awaits_hit && !judge.awaits_reaction(now);
+            let differences = action.differences(listings);
+            if objects != last {
+                last_change = now;
             }
-            let is_busy = action.expect.is_none() && listings.is_cleaning_up();
-            if is_busy || !action.differences(listings).is_empty() {
-                unfit = at;
+            if action.is_under_way(listings) || !differences.is_empty() {
+                last_unfit = now;
             }
-            let is_over =
-                is_at_rest && at - unfit >= quiet && (at - changed >= quiet || at - unfit >= RESTLESS);
-            if is_over || at - began >= self.within.0 + excused {
-                return Ok(now);
+            let is_done = now.since(last_unfit) >= quiet
+                && (now.since(last_change) >= quiet || now.since(last_unfit) >= RESTLESS);
+            let is_wrong = !differences.iter().all(Difference::may_be_lateness)
+                && now.since(last_change) >= self.pace.quiet_and_wrong;
+            let is_late = now.since(began) >= within.0 + excused && !judge.excuses_wait(began, now, within);
+            if is_late || (is_at_rest && (is_done || is_wrong)) {
+                return Ok(objects);
             }
-            (last, looked) = (now, at);
+            last = objects;
+            last_look = now;
         }
+    }
+}
+
+fn patching(patch: &PatchObject, dry_run: bool) -> ApiAction {
+    ApiAction::Patch {
+        object: patch.object.clone(),
+        part: Part::Whole,
+        patch: patch.with.clone(),
+        kind: PatchKind::Merge,
+        dry_run,
     }
 }

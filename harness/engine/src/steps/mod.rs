@@ -11,6 +11,7 @@ mod overlap;
 mod procedure;
 mod requests;
 mod services;
+mod shortcuts;
 mod slow_requests;
 mod targets;
 mod undo;

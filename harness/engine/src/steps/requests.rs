@@ -3,16 +3,18 @@
 use recoup_model::{
     actions::ApiAction,
     analysis::requests::describe_kinds,
-    cluster::client::Client,
+    cluster::{client::Client, lock::Lock},
     faults::{Fault as _, RequestsStep},
+    plan::Plan,
     record::{
         event::{Event, Record},
-        request::Exchange,
+        request::{Exchange, RuleHit},
     },
     time::{Offset, Span},
 };
 use recoup_proxy::Rule;
 
+use super::shortcuts::hasten_restart;
 use crate::{
     context::Context,
     error::ExperimentError,
@@ -21,6 +23,7 @@ use crate::{
 
 pub(super) async fn run(
     context: &Context,
+    plan: &Plan,
     number: u32,
     settings: &RequestsStep,
 ) -> Result<(), ExperimentError> {
@@ -37,7 +40,10 @@ pub(super) async fn run(
     let chosen = pod.as_ref().map(|pod| format!(": {pod}")).unwrap_or_default();
     let step = context.begin_step(number, "requests", &nodes, format!("{}{chosen}", settings.describe(&on)));
     let rule = Rule { step: number, settings: settings.clone(), nodes, pod, seed: context.draw(), revision };
-    let (began, armed) = (context.recorder.clock().now(), context.proxy.arm(rule.clone()));
+    let hastens_restart =
+        settings.kill.is_some() && plan.screening.is_some_and(|screening| screening.shortcuts);
+    let began = context.recorder.clock().now();
+    let armed = context.proxy.arm(rule.clone());
     context.spawn(async move {
         let hits = armed.finish(&step.context.reached).await;
         let (recorder, settings) = (&step.context.recorder, &rule.settings);
@@ -50,31 +56,38 @@ pub(super) async fn run(
         for node in rule.nodes.iter().map(String::as_str).chain(rule.nodes.is_empty().then_some("")) {
             step.record_evidence(node, &check, hits > 0, seen.clone());
         }
+        if hastens_restart && let Some(hit) = first_hit(&rule, &records) {
+            // Without it, the screening only takes longer.
+            let hastened = hasten_restart(&step.context, &settings.of, &hit.by).await;
+            tracing::debug!(?hastened, "shortcuts");
+        }
         Ok(())
     });
     Ok(())
 }
 
-/// The pod that holds the Lease, if the client is named that way.
+/// The pod that holds the lock, if the client is named that way: its last writer, or else the one that a Lease names.
 async fn holder(context: &Context, client: &Client) -> Result<Option<String>, ExperimentError> {
-    match client {
-        Client::Pods(of) if of.holder_of.is_some() => {
-            let pod = insist(&*context.cluster, &ApiAction::Pods { of: Some(of.clone()) }, BRIEFLY)
-                .await?
-                .pods
-                .pop();
-            Ok(Some(pod.ok_or_else(|| ExperimentError::NoTarget(format!("{of} was not found")))?.state.name))
-        }
-        _ => Ok(None),
+    let Client::Pods(of) = client else { return Ok(None) };
+    let Some(lock) = of.holder_of.as_deref().and_then(Lock::parse) else { return Ok(None) };
+    let mut name = context.proxy.holder(&lock).map(|instance| instance.name);
+    if name.is_none() && lock.is_lease() {
+        let mut listed =
+            insist(&*context.cluster, &ApiAction::Pods { of: Some(of.clone()) }, BRIEFLY).await?;
+        name = listed.pods.pop().map(|pod| pod.state.name);
     }
+    name.map(Some).ok_or_else(|| ExperimentError::NoTarget(format!("{of} was not found")))
+}
+
+fn first_hit<'r>(rule: &Rule, records: &'r [Record]) -> Option<&'r RuleHit> {
+    records.iter().find_map(|record| match &record.event {
+        Event::RuleHit(hit) if hit.step == rule.step => Some(&**hit),
+        _ => None,
+    })
 }
 
 fn describe_hits(rule: &Rule, records: &[Record], hits: u32) -> String {
-    let first = records.iter().find_map(|record| match &record.event {
-        Event::RuleHit(hit) if hit.step == rule.step => Some(hit),
-        _ => None,
-    });
-    let first = first.map(|hit| match &hit.request {
+    let first = first_hit(rule, records).map(|hit| match &hit.request {
         Some(request) => format!("`{request}` of {}", hit.by.title()),
         None => format!("that of {}", hit.by.title()),
     });

@@ -203,7 +203,7 @@ async fn heal_locked(
     if provider.kind().needs_context() && held.is_none() {
         return Ok(healed);
     }
-    healed.extend(heal_from_nodes(provider, cluster).await);
+    healed.extend(heal_from_nodes(provider, cluster, own).await);
     // The API may need some time after an undo on a node. If it stays away, the next experiment looks again.
     let patience =
         if healed.iter().any(|one| matches!(one.outcome, Ok(true))) { PATIENTLY } else { Duration::ZERO };
@@ -305,15 +305,18 @@ struct Noted {
     undo: Option<(u32, Action)>,
 }
 
-/// Undoes what a cluster's nodes list.
-async fn heal_from_nodes(provider: &dyn Provider, cluster: &str) -> Vec<Healed> {
+/// Undoes what a cluster's nodes list, except the entries of the caller.
+async fn heal_from_nodes(provider: &dyn Provider, cluster: &str, own: &[Entry]) -> Vec<Healed> {
     let noted = |NotedUndo { node, id, note }| Noted {
         id,
         node,
         undo: note.map(|note| (note.step, note.undo.into())),
     };
     match provider.noted_undos(cluster).await {
-        Ok(undos) => undo_noted(provider, cluster, undos.into_iter().map(noted).collect()).await,
+        Ok(mut undos) => {
+            undos.retain(|undo| own.iter().all(|entry| entry.deadline.as_ref() != Some(&undo.id)));
+            undo_noted(provider, cluster, undos.into_iter().map(noted).collect()).await
+        }
         Err(ClusterError::NoSuchCluster(_)) => Vec::new(),
         Err(error) => vec![unknown_run(cluster, error)],
     }

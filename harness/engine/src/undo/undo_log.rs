@@ -46,6 +46,8 @@ pub enum Scope {
     /// A set-up that experiments share. It is older than all other changes, so after a run's death the order of the
     /// entries is enough, and the file does not tell it from an experiment's.
     Session,
+    /// A relay that has started before a set-up, and outlasts it.
+    Relay,
 }
 
 /// One undo.
@@ -218,6 +220,8 @@ pub(crate) struct State {
     pending: BTreeMap<u64, Entry>,
     /// The entries up to this id have the scope of the session.
     last_shared: u64,
+    /// The relays have [`Scope::Relay`], and not that of the experiment.
+    keeps_relays: bool,
     clusters: BTreeMap<String, CreatedCluster>,
 }
 
@@ -403,6 +407,13 @@ impl UndoLog {
     pub(crate) fn pending_in(&self, scopes: impl RangeBounds<Scope>) -> Vec<Entry> {
         let state = lock(&self.state);
         let scope = |entry: &Entry| match entry.step {
+            SETUP if entry.undo == Action::Node(NodeAction::RelayStop) => {
+                if state.keeps_relays {
+                    Scope::Relay
+                } else {
+                    Scope::Experiment
+                }
+            }
             SETUP if entry.id <= state.last_shared => Scope::Session,
             SETUP => Scope::Experiment,
             _ => Scope::Step,
@@ -414,6 +425,11 @@ impl UndoLog {
     pub(crate) fn set_scope(&self, scope: Scope) {
         let mut state = lock(&self.state);
         state.last_shared = if scope == Scope::Session { state.last_id } else { 0 };
+    }
+
+    /// Gives the relays their own scope, or that of the experiment again.
+    pub(crate) fn keep_relays(&self, keeps: bool) {
+        lock(&self.state).keeps_relays = keeps;
     }
 
     /// Takes over an undo of another run, with its note on the cluster.

@@ -278,6 +278,7 @@ impl ApiAction {
             | ApiAction::Create { manifest: content, .. }
             | ApiAction::Recreate { manifest: content, .. }
             | ApiAction::Patch { patch: content, .. } => *content = Value::Null,
+            ApiAction::Install { helm, .. } | ApiAction::Render { helm, .. } => helm.hide_values(),
             ApiAction::Restore { change, .. } => *change = Change::default(),
             _ => {}
         }

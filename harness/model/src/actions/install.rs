@@ -23,12 +23,22 @@ pub struct Helm {
     /// Files of values.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub values: Vec<String>,
-    /// Single values, as in `{image.tag: dev}`.
+    /// Single values, as in `{image.tag: dev}`. The record has only their keys.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub set: BTreeMap<String, String>,
     /// Whether the chart's hooks run (default true).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hooks: Option<bool>,
+}
+
+impl Helm {
+    /// Stands for a value of `set` in the files of a run.
+    pub(crate) const HIDDEN: &str = "(hidden)";
+
+    /// Replaces the values of `set`, which may be passwords.
+    pub fn hide_values(&mut self) {
+        self.set.values_mut().for_each(|value| Helm::HIDDEN.clone_into(value));
+    }
 }
 
 /// A Helm release.

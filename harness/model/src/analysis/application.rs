@@ -1,6 +1,9 @@
 //! The states of the user's application over time, and whether it is as whole as before the fault.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use crate::{
     cluster::{
@@ -39,6 +42,8 @@ pub struct History {
     is_disturbed: bool,
     /// The state may be deceptive until then.
     in_doubt: Offset,
+    /// A screening is followed by others, which would show a container that keeps crashing.
+    is_screening: bool,
 }
 
 /// A part that has fewer ready pods than it had before and still asks for.
@@ -64,13 +69,19 @@ impl History {
                 };
                 let is_doubtful =
                     self.states.last().is_some_and(|(_, last)| last.as_ref().is_none_or(has_restarted));
-                self.in_doubt = self.in_doubt.max(at.plus(if is_doubtful { DOUBT } else { REACTION }));
+                let doubt = match (self.is_screening, is_doubtful) {
+                    (true, false) => Duration::ZERO,
+                    (true, true) | (false, false) => REACTION,
+                    (false, true) => DOUBT,
+                };
+                self.in_doubt = self.in_doubt.max(at.plus(doubt));
                 self.states.push((*at, Some(state.clone())));
             }
             Event::ApplicationUnseen { why, forbidden } => {
                 self.failure = Some((why.clone(), *forbidden));
                 self.states.push((*at, None));
             }
+            Event::ExperimentStarted { plan } => self.is_screening = plan.screening.is_some(),
             Event::ApplicationChecked => self.checked = Some(*at),
             // An undo at the very end has not shown in the pods yet.
             Event::Undone { .. } => self.in_doubt = self.in_doubt.max(at.plus(REACTION)),
@@ -102,6 +113,41 @@ impl History {
         self.states
             .iter()
             .flat_map(|(at, state)| state.iter().flat_map(|state| &state.pods).map(|pod| (*at, pod)))
+    }
+
+    /// The names of all pods that it has had.
+    pub fn pod_names(&self) -> Vec<String> {
+        let names: BTreeSet<&String> = self.pods().map(|(_, pod)| &pod.name).collect();
+        names.into_iter().cloned().collect()
+    }
+
+    /// True if a container has restarted or a pod has gone between these moments. The API shows that somewhat later, and
+    /// after an outage of its own only once it is back.
+    pub(crate) fn has_restart(&self, from: Offset, to: Offset) -> bool {
+        let is_unseen_then =
+            self.states.iter().rfind(|(at, _)| *at <= to).is_some_and(|(_, state)| state.is_none());
+        let seen = || self.states.iter().filter_map(|(at, state)| Some((*at, state.as_ref()?)));
+        let mut shown_by = to;
+        if is_unseen_then {
+            shown_by = seen().map(|(at, _)| at).find(|at| *at > to).unwrap_or(to);
+        }
+        let mut changes = seen().zip(seen().skip(1));
+        changes.any(|((_, before), (at, after))| {
+            let runs_on = |old: &ApplicationPod| {
+                after.pods.iter().any(|pod| pod.uid == old.uid && pod.restarts == old.restarts)
+            };
+            (from.minus(REACTION)..=shown_by.plus(DOUBT)).contains(&at) && !before.pods.iter().all(runs_on)
+        })
+    }
+
+    /// What keeps it from being ready, for a user who waits.
+    pub fn describe_wait(&self) -> Option<String> {
+        let Shortfall { part, needed, pod } = self.shortfalls(self.now()?).into_iter().next()?;
+        let state =
+            part.problem.clone().unwrap_or_else(|| format!("{} of {needed} pods are ready", part.ready));
+        let pod =
+            pod.map(|pod| format!(", and {} is in {}", pod.name, pod.status.word())).unwrap_or_default();
+        Some(format!("waiting for {}: {state}{pod}", part.object))
     }
 
     /// What is missing in a state.

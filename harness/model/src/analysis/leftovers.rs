@@ -65,8 +65,12 @@ pub fn find_leftovers(snapshots: &ByNode, healthy: bool) -> Vec<String> {
     for (node, found) in snapshots {
         match (&found.before, &found.after) {
             (Some(before), Some(after)) => {
+                // A relay that was there before is kept for the session, and its rules follow the pods.
+                let is_of_relay = |line: &String| line.contains("recoup:relay");
+                let has_relay = before.iter().any(is_of_relay);
                 let stays = |line: &&String| {
-                    !((found.restarted && line.starts_with(STARTED))
+                    !((has_relay && is_of_relay(line))
+                        || (found.restarted && line.starts_with(STARTED))
                         || (found.rebuilt && line.starts_with(MANIFEST)))
                 };
                 let stay = |all: &[String]| all.iter().filter(stays).cloned().collect::<Vec<_>>();

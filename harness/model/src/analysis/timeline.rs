@@ -14,6 +14,7 @@ use crate::{
     action::{NodeAction, ProcessId, ProcessState, ProxyWork},
     actions::Action,
     cluster::{
+        digest::Listing,
         membership::{Hashes, Membership},
         observation::{ContainerState, Failure, Observed},
         topology::{Fingerprint, Node, NodeRole},
@@ -177,6 +178,12 @@ pub struct Timeline {
     pub(crate) requests: Requests,
     /// The objects that exercises have listed.
     pub(crate) exercises: Exercises,
+    /// The exercises that a webhook has kept from an action: from when until when, and the API's answer.
+    pub(crate) blocked: BTreeMap<u32, (Offset, Offset, String)>,
+    /// The objects of the assertions `unchanged` before the first step.
+    pub(crate) objects_before: Option<Listing>,
+    /// The same at the end.
+    pub(crate) objects_after: Option<Listing>,
     /// The pods whose containers a fault has signalled, or whose requests it has hit.
     pub(crate) signalled: Vec<String>,
     /// The `waitFor` step that reached its time limit. The plan has no steps after it.
@@ -355,6 +362,15 @@ impl Timeline {
                     let (node, processes) = (String::new(), Vec::new());
                     trace.injected.push(Injection { node, began: *sent, ended: at, done: at, processes });
                 }
+            }
+            Event::ActionBlocked { step, began, why } => {
+                drop(self.blocked.insert(*step, (*began, at, why.clone())))
+            }
+            Event::ObjectsListed { stage: Stage::Before, objects } => {
+                self.objects_before = Some(objects.clone())
+            }
+            Event::ObjectsListed { stage: Stage::After, objects } => {
+                self.objects_after = Some(objects.clone())
             }
             Event::RuleHit(hit) => self.add_hit(hit, at),
             Event::RuleEnded { step } => {

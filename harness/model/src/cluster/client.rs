@@ -96,6 +96,14 @@ impl Client {
         }
     }
 
+    /// The same without `holderOf`.
+    pub fn all_replicas(&self) -> Client {
+        match (self, self.pods()) {
+            (Client::Pods(_), Some(pods)) => Client::Pods(pods),
+            _ => self.clone(),
+        }
+    }
+
     /// What a cluster must allow for it.
     pub fn needs(&self) -> Vec<Capability> {
         if *self == Client::LOCAL {

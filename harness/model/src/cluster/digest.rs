@@ -6,17 +6,21 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::objects::{ObjectRef, is_name};
-use crate::hash;
+use super::{
+    objects::{ObjectRef, is_name},
+    redaction::Redaction,
+};
 
 /// The most fields of one object. Those of its status come first.
 const MOST_FIELDS: usize = 200;
-/// Longer texts are hashed.
-const LONGEST_TEXT: usize = 48;
 /// Fields that count or explain attempts, and so differ after a fault that did no harm.
 const INCIDENTAL: [&str; 5] = ["observedGeneration", "resourceVersion", "uid", "message", "reason"];
-/// The text of a field whose path has one of these words is hashed.
-const PRIVATE: [&str; 8] = ["env", "args", "command", "pass", "token", "secret", "key", "credential"];
+/// The fields in which controllers say, by convention, how far an object has come.
+const PHASES: [&str; 4] = [".status.phase", ".status.state", ".status.status", ".status.ready"];
+/// The conditions that say the same.
+const READINESS: [&str; 2] = [".status.conditions[Ready].status", ".status.conditions[Available].status"];
+/// True if `.status.observedGeneration` is the object's generation.
+const IS_OBSERVED: &str = ".status.observedGeneration(current)";
 
 /// The objects of one kind: `NAMESPACE/KIND`, or `KIND` for a kind without namespaces.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
@@ -79,7 +83,7 @@ pub struct Digest {
     /// It is being deleted.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_deleted: bool,
-    /// Its finalizers, its labels, and everything outside of `metadata`. Of a Secret, only the keys.
+    /// Its finalizers, its labels, and everything outside of `metadata`, with most texts hidden.
     pub fields: Fields,
 }
 
@@ -88,17 +92,24 @@ impl Digest {
     pub const FINALIZERS: &str = ".metadata.finalizers";
 
     /// The digest of an object as the API has it.
-    pub fn of(object: &Value) -> Digest {
-        let (metadata, mut all) = (&object["metadata"], Vec::new());
+    pub fn of(object: &Value, redaction: Redaction<'_>) -> Digest {
+        let metadata = &object["metadata"];
+        let mut all = Vec::new();
         flatten(&metadata["finalizers"], Digest::FINALIZERS, &mut all);
+        if let Some(observed) = object["status"]["observedGeneration"].as_u64() {
+            all.push((IS_OBSERVED.to_owned(), Value::Bool(metadata["generation"] == observed)));
+        }
         flatten(&object["status"], ".status", &mut all);
         flatten(&metadata["labels"], ".metadata.labels", &mut all);
         for (key, value) in object.as_object().into_iter().flatten() {
-            if object["kind"] == "Secret" && key == "data" {
-                let keys = value.as_object().into_iter().flat_map(|data| data.keys());
-                all.extend(keys.map(|key| (format!(".data.{key}"), Value::from("set"))));
-            } else if !["apiVersion", "kind", "metadata", "status"].contains(&key.as_str()) {
+            if !["apiVersion", "kind", "metadata", "status"].contains(&key.as_str()) {
                 flatten(value, &format!(".{key}"), &mut all);
+            }
+        }
+        all.truncate(MOST_FIELDS);
+        for (path, value) in &mut all {
+            if let Value::String(text) = value {
+                *text = redaction.apply(path, text, object["kind"] == "Secret");
             }
         }
         let uid = |of: &Value| of["uid"].as_str().unwrap_or_default().to_owned();
@@ -106,9 +117,45 @@ impl Digest {
             uid: uid(metadata),
             owners: metadata["ownerReferences"].as_array().into_iter().flatten().map(uid).collect(),
             is_deleted: !metadata["deletionTimestamp"].is_null(),
-            fields: all.into_iter().take(MOST_FIELDS).collect(),
+            fields: all.into_iter().collect(),
         }
     }
+
+    /// The fields that say whether it has reached its goal: its phase, and its conditions. Beside a condition that is
+    /// True, those that are not are left out, because they tell of trouble on the way.
+    pub fn goal(&self) -> Fields {
+        let holds_any = self.fields.iter().any(|(path, value)| is_condition(path) && value == "True");
+        let mut goal = self.fields.clone();
+        goal.retain(|path, value| is_goal(path) && !(holds_any && is_condition(path) && value != "True"));
+        goal
+    }
+
+    /// True if it has a status.
+    pub fn has_status(&self) -> bool {
+        self.fields.keys().any(|path| path.starts_with(".status"))
+    }
+
+    /// True if its status says that its controller has not finished: it is not ready, or in a phase such as Provisioning.
+    pub fn is_under_way(&self) -> bool {
+        let is_passing = |value: &Value| match value.as_str().map(str::to_lowercase) {
+            Some(word) if word == "running" || word == "serving" => false,
+            Some(word) => {
+                word.ends_with("ing") || ["false", "unknown", "inprogress"].contains(&word.as_str())
+            }
+            None => *value == false,
+        };
+        let paths = PHASES.iter().chain(&READINESS).chain([&IS_OBSERVED]);
+        paths.filter_map(|path| self.fields.get(*path)).any(is_passing)
+    }
+}
+
+fn is_condition(path: &str) -> bool {
+    path.starts_with(".status.conditions[") && path.ends_with("].status")
+}
+
+/// True for a field that may be part of [`Digest::goal`].
+pub fn is_goal(path: &str) -> bool {
+    is_condition(path) || PHASES.contains(&path) || path == IS_OBSERVED
 }
 
 fn flatten(value: &Value, path: &str, all: &mut Vec<(String, Value)>) {
@@ -131,17 +178,8 @@ fn flatten(value: &Value, path: &str, all: &mut Vec<(String, Value)>) {
             }
         }
         Value::String(text) if is_time(text) => {}
-        Value::String(text) if is_hidden(text, path) => {
-            all.push((path.to_owned(), format!("hash:{:08x}", hash::stable(0, text) as u32).into()));
-        }
         _ => all.push((path.to_owned(), value.clone())),
     }
-}
-
-fn is_hidden(text: &str, path: &str) -> bool {
-    let lower = path.to_lowercase();
-    let is_private = text.contains("://") || PRIVATE.iter().any(|word| lower.contains(word));
-    path != Digest::FINALIZERS && (is_private || text.len() > LONGEST_TEXT)
 }
 
 /// True for a text that begins as RFC 3339 has it.
@@ -153,31 +191,63 @@ fn is_time(text: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::{hash::RandomState, sync::LazyLock};
+
     use serde_json::json;
 
     use super::*;
+
+    fn expecting(object: &Value, expected: Value) -> Digest {
+        static KEY: LazyLock<RandomState> = LazyLock::new(RandomState::new);
+        let expected: Fields = serde_json::from_value(expected).unwrap();
+        Digest::of(object, Redaction { key: &KEY, pods: &["web-1".to_owned()], expected: &[&expected] })
+    }
+
+    fn digest(object: &Value) -> Digest {
+        expecting(object, json!({}))
+    }
 
     #[test]
     fn times_orders_and_explanations_make_no_difference() {
         let widget = |conditions: Value, members: Value| {
             let status = json!({"conditions": conditions, "members": members});
-            Digest::of(&json!({"metadata": {"uid": "1"}, "spec": {"size": 2}, "status": status}))
+            digest(&json!({"metadata": {"uid": "1"}, "spec": {"size": 2}, "status": status}))
         };
         let ready = |at: &str, why: &str| json!({"type": "Ready", "status": "True", "at": at, "reason": why});
         let other = json!({"type": "Synced", "status": "False"});
         let one = widget(json!([ready("2026-01-01T10:00:00Z", "New"), other]), json!(["a", "b"]));
         assert_eq!(one, widget(json!([other, ready("2026-01-01T10:00:07Z", "Retried")]), json!(["b", "a"])));
         assert_eq!(one.fields[".status.conditions[Ready].status"], "True");
-        assert_eq!((&one.fields[".spec.size"], &one.fields[".status.members"]), (&json!(2), &json!("a, b")));
+        assert_eq!(one.fields[".spec.size"], 2);
+        assert_ne!(one, widget(json!([ready("2026-01-01T10:00:00Z", "New"), other]), json!(["a", "c"])));
     }
 
     #[test]
-    fn no_secret_is_in_a_digest() {
-        let secret = Digest::of(&json!({"kind": "Secret", "data": {"user": "aHVudGVy"}}));
-        assert_eq!(secret.fields, Fields::from([(".data.user".to_owned(), json!("set"))]));
-        let spec = json!({"env": [{"name": "A", "value": "hunter"}], "dbPassword": "hunter", "to": "pg://a:hunter@b"});
-        let digest = Digest::of(&json!({"spec": spec}));
-        assert_eq!(digest.fields.len(), 4);
-        assert!(!json!(digest).to_string().contains("hunter"), "{digest:?}");
+    fn no_secret_is_in_a_digest_and_its_hash_cannot_be_guessed() {
+        let spec = json!({"env": [{"name": "A", "value": "hunter"}], "pw": "hunter", "dsn": "user=a password=hunter"});
+        let object = json!({"spec": spec, "status": {"dsn": "a:hunter@b", "adminToken": "hunter"}});
+        let hidden = digest(&object);
+        assert_eq!(hidden.fields.len(), 6);
+        assert!(!json!(hidden).to_string().contains("hunter"), "{hidden:?}");
+        assert_ne!(
+            hidden,
+            Digest::of(&object, Redaction { key: &RandomState::new(), pods: &[], expected: &[] })
+        );
+    }
+
+    #[test]
+    fn a_new_password_is_a_difference_and_a_new_certificate_is_none() {
+        let secret = |value: &str| digest(&json!({"kind": "Secret", "data": {"a": value}}));
+        assert_ne!(secret("aHVudGVy"), secret("b3RoZXI="));
+        assert_eq!(secret("LS0tLS1CRUdJTiBDRVJUa"), secret("LS0tLS1CRUdJTiBDRVJUb"));
+    }
+
+    #[test]
+    fn what_a_suite_or_a_replay_of_0_3_expects_is_still_found() {
+        let object =
+            json!({"kind": "Secret", "type": "a b", "spec": {"url": "pg://b"}, "data": {"user": "aHVudGVy"}});
+        let former = format!("hash:{:08x}", crate::hash::stable(0, "pg://b") as u32);
+        let expected = json!({".type": "a b", ".spec.url": former, ".data.user": "set"});
+        assert_eq!(json!(expecting(&object, expected.clone()).fields), expected);
     }
 }

@@ -113,7 +113,8 @@ pub struct PodSelector {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deployment: Option<String>,
     /// The one pod that holds a Lease: `NAMESPACE/NAME`, or the name of a `lease` stream. The holder's identity must
-    /// begin with the pod's name, as with client-go.
+    /// begin with the pod's host name, as with client-go. In a step `requests`, it is the pod that has last written the
+    /// lock, which may be any object, as in `db/endpoints/pg`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub holder_of: Option<String>,
 }
@@ -146,7 +147,9 @@ impl PodSelector {
 impl fmt::Display for PodSelector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(lease) = &self.holder_of {
-            return write!(f, "the pod that holds the Lease {lease}");
+            let lock = super::lock::Lock::parse(lease)
+                .map_or_else(|| format!("the Lease {lease}"), |lock| lock.title());
+            return write!(f, "the pod that holds {lock}");
         }
         f.write_str("pods ")?;
         let terms = self.terms();

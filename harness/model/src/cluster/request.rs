@@ -55,6 +55,11 @@ impl ApiRequest {
         !["get", "list", "watch"].contains(&self.verb.as_str()) && !is_question && !self.dry_run
     }
 
+    /// True if it is about a Lease or an Event, which no user sees as the application's work.
+    pub fn is_bookkeeping(&self) -> bool {
+        ["events", "leases"].contains(&self.resource.as_str())
+    }
+
     /// The verb and the resource, as in `patch pods/status`.
     pub fn kind(&self) -> String {
         let slash = if self.subresource.is_empty() { "" } else { "/" };
@@ -114,11 +119,15 @@ pub struct RequestMatch {
     /// The object's name in the request's path or field selector. A `create` has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<AnyOf>,
+    /// For a step `requests`: the rule begins with this action of the next `exercise`, counted from 1, and ends with that
+    /// exercise at the latest.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from_action: Option<u32>,
 }
 
 impl RequestMatch {
     fn fields(&self) -> [(&'static str, &Option<AnyOf>); 5] {
-        let RequestMatch { verb, resource, subresource, namespace, name } = self;
+        let RequestMatch { verb, resource, subresource, namespace, name, .. } = self;
         [
             ("verb", verb),
             ("resource", resource),
@@ -179,6 +188,7 @@ impl fmt::Display for RequestMatch {
             let words = any.as_ref()?.words().iter().map(|word| if word.is_empty() { "none" } else { word });
             Some(format!("{field} {}", words.collect::<Vec<_>>().join(" or ")))
         });
+        let given = given.chain(self.from_action.map(|action| format!("from action {action}")));
         f.write_str(&given.collect::<Vec<_>>().join(", "))
     }
 }

@@ -10,7 +10,8 @@ use super::{
 use crate::{
     actions::{ApiAction, Change, Part},
     cluster::{
-        digest::{Collection, Digest},
+        digest::{Collection, Digest, Listing},
+        json::items,
         objects::{ObjectRef, is_name},
     },
     defaults::seconds,
@@ -38,19 +39,21 @@ pub struct Exercise {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ExerciseAction {
-    /// Creates a copy of an object, without its status, annotations, owners and finalizers.
+    /// Creates a copy of an object, without its status, owners and finalizers, and without the annotations that its
+    /// controller has added.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copy: Option<CopyObject>,
     /// Creates the object of a manifest, which names its namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub create: Option<Value>,
-    /// Changes an object that an earlier action has created.
+    /// Changes an object. One that no earlier action has created is restored at the end of the experiment.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub patch: Option<PatchObject>,
     /// Deletes an object that an earlier action has created. It must then go away.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delete: Option<ObjectRef>,
-    /// What must follow. Without it, the action is over when no object has changed for 5 s.
+    /// What must follow. Without it, the action is over when no object has changed for 5 s, and a copy must have reached
+    /// the phase and the conditions of its original.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expect: Option<Expectation>,
 }
@@ -77,7 +80,7 @@ pub struct PatchObject {
 
 impl ExerciseAction {
     /// The object that it creates.
-    fn created(&self) -> Option<ObjectRef> {
+    pub fn created(&self) -> Option<ObjectRef> {
         let copied = self.copy.as_ref().map(|copy| ObjectRef { name: copy.name.clone(), ..copy.of.clone() });
         let of =
             |manifest: &Value| ObjectRef::of_manifest(manifest, manifest["metadata"]["namespace"].as_str());
@@ -108,6 +111,27 @@ impl ExerciseAction {
         stays.into_iter().chain(self.expect.iter().flat_map(|expect| expect.differences(listings))).collect()
     }
 
+    /// For a `copy` without `expect`: the phase and the conditions of its original, if it has any.
+    pub fn goal_of_original(&self, listing: &Listing) -> Option<Expectation> {
+        let copy = self.copy.as_ref().filter(|_| self.expect.is_none())?;
+        let goal = Some(listing.get(&copy.of)?.goal()).filter(|goal| !goal.is_empty())?;
+        Some(Expectation { fields: [(self.created()?, goal)].into(), ..Expectation::default() })
+    }
+
+    /// For an action without `expect`: true while the objects show that more is to come.
+    pub fn is_under_way(&self, listings: Listings<'_>) -> bool {
+        let own = self.object().and_then(|object| listings.now.get(&object));
+        let original = self.copy.as_ref().and_then(|copy| listings.now.get(&copy.of));
+        let lacks_status = original.is_some_and(Digest::has_status) && !own.is_some_and(Digest::has_status);
+        let lacks_goal =
+            self.goal_of_original(listings.now).is_some_and(|goal| !goal.differences(listings).is_empty());
+        self.expect.is_none()
+            && (listings.is_cleaning_up()
+                || lacks_status
+                || lacks_goal
+                || own.is_some_and(Digest::is_under_way))
+    }
+
     /// Validates actions in the field `at`. `refuse` takes a condition, the field and a message.
     pub(crate) fn check_all(all: &[ExerciseAction], at: &str, refuse: &mut dyn FnMut(bool, &str, &str)) {
         let mut own: Vec<ObjectRef> = Vec::new();
@@ -136,10 +160,10 @@ impl ExerciseAction {
                 own.iter().find(|one| (&one.namespace, &one.name) == (&object.namespace, &object.name));
             let message = match same {
                 Some(same) => format!("write {same}, as the action that creates it does"),
-                None => format!("no earlier action creates {object}, and an exercise changes nothing else"),
+                None => format!("no earlier action creates {object}, and an exercise deletes nothing else"),
             };
             refuse(
-                !own.contains(&object),
+                !own.contains(&object) && (patch.is_none() || same.is_some()),
                 if patch.is_some() { ".patch.object" } else { ".delete" },
                 &message,
             );
@@ -211,9 +235,41 @@ impl Fault for Creation<'_> {
         if let Some(CopyObject { of, name }) = &self.action.copy {
             let original = site.answer()?.found.now.as_ref().ok_or_else(|| format!("there is no {of}"))?;
             manifest = Change::declared(original);
-            manifest["metadata"] = json!({ "name": name, "labels": original["metadata"]["labels"] });
+            manifest["metadata"] = json!({ "name": name, "labels": original["metadata"]["labels"], "annotations": annotations_of_users(original) });
         }
         let (action, undo) = create(site, &self.object, &manifest, self.within);
         Ok(Injection { actions: vec![action], undo: vec![undo], ..Injection::default() })
+    }
+}
+
+/// The annotations that came with the object's content. Those of other field managers are a controller's notes, and would
+/// tell it that the copy has been handled.
+fn annotations_of_users(object: &Value) -> Value {
+    let is_content = |key: &String| key != "f:metadata" && key != "f:status";
+    let managers = items(&object["metadata"]["managedFields"]).map(|entry| &entry["fieldsV1"]);
+    let is_author = |fields: &&Value| fields.as_object().is_some_and(|fields| fields.keys().any(is_content));
+    let (authors, others): (Vec<&Value>, Vec<&Value>) = managers.partition(is_author);
+    let mut annotations = object["metadata"]["annotations"].as_object().cloned().unwrap_or_default();
+    annotations.retain(|key, _| {
+        let owns = |fields: &&Value| fields["f:metadata"]["f:annotations"].get(format!("f:{key}")).is_some();
+        let is_of_tool = key.starts_with("kubectl.kubernetes.io/") || key.starts_with("meta.helm.sh/");
+        !is_of_tool && (authors.iter().any(owns) || !others.iter().any(owns))
+    });
+    annotations.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_copy_keeps_the_annotations_of_users_and_not_those_of_its_controller() {
+        let managers = json!([
+            {"fieldsV1": {"f:metadata": {"f:annotations": {"f:scope": {}}}, "f:spec": {}}},
+            {"fieldsV1": {"f:metadata": {"f:annotations": {"f:handled": {}}}, "f:status": {}}},
+        ]);
+        let annotations = json!({"scope": "wide", "handled": "yes", "meta.helm.sh/release-name": "a"});
+        let original = json!({"metadata": {"annotations": annotations, "managedFields": managers}});
+        assert_eq!(annotations_of_users(&original), json!({"scope": "wide"}));
     }
 }

@@ -10,9 +10,13 @@ use crate::{
     cluster::{
         digest::{Collection, Digest, Fields, Listing},
         objects::ObjectRef,
+        redaction::is_hidden,
     },
     streams::as_text,
 };
+
+/// The label of a Deployment's pods.
+const TEMPLATE_HASH: &str = ".metadata.labels.pod-template-hash";
 
 /// What must follow from an action of an exercise. `recoup check` learns it from runs without faults.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -23,7 +27,8 @@ pub struct Expectation {
     #[schemars(with = "BTreeMap<String, usize>")]
     pub created: BTreeMap<Collection, usize>,
     /// The values of fields, as in `{shop/widget/b: {.status.size: 1}}`. An entry of a list is written with its name or
-    /// type, as in `.status.conditions[Ready].status`.
+    /// type, as in `.status.conditions[Ready].status`. `(set)` stands for any value, and `(changed)` for another one than
+    /// before the action.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(with = "BTreeMap<String, Fields>")]
     pub fields: BTreeMap<ObjectRef, Fields>,
@@ -49,6 +54,20 @@ pub enum Difference {
 }
 
 impl Difference {
+    pub(crate) fn of_field(
+        object: &ObjectRef,
+        path: &str,
+        found: Option<&Value>,
+        wanted: &Value,
+    ) -> Difference {
+        Difference::Field {
+            object: object.clone(),
+            path: path.to_owned(),
+            found: found.cloned().into(),
+            wanted: wanted.clone(),
+        }
+    }
+
     /// True if a slow application would show it as well. Slowness creates no object twice.
     pub fn may_be_lateness(&self) -> bool {
         match self {
@@ -71,9 +90,18 @@ pub struct Listings<'a> {
 }
 
 impl<'a> Listings<'a> {
-    /// The objects that did not exist when the exercise began.
+    /// The objects that did not exist when the exercise began, except for further pods of a ReplicaSet that had some.
     pub fn created(self) -> impl Iterator<Item = (&'a ObjectRef, &'a Digest)> {
-        self.now.iter().filter(move |(object, _)| !self.first.contains_key(object))
+        let is_replacement = move |object: &ObjectRef, digest: &Digest| {
+            let is_sibling =
+                |(old, its): (&ObjectRef, &Digest)| old.kind == object.kind && its.owners == digest.owners;
+            object.kind == "pods"
+                && digest.fields.contains_key(TEMPLATE_HASH)
+                && self.first.iter().any(is_sibling)
+        };
+        self.now.iter().filter(move |(object, digest)| {
+            !self.first.contains_key(object) && !is_replacement(object, digest)
+        })
     }
 
     /// True while new objects are being deleted, or wait for the garbage collector.
@@ -85,6 +113,16 @@ impl<'a> Listings<'a> {
 }
 
 impl Expectation {
+    /// The expected value of a field that may have any.
+    pub const SET: &str = "(set)";
+    /// The expected value of a field that must have another one than before the action.
+    pub const CHANGED: &str = "(changed)";
+
+    /// True if it says nothing.
+    pub fn is_empty(&self) -> bool {
+        *self == Expectation::default()
+    }
+
     /// The collections that it is about.
     pub fn collections(&self) -> impl Iterator<Item = Collection> {
         self.fields.keys().chain(&self.same_uid).map(Collection::of).chain(self.created.keys().cloned())
@@ -92,7 +130,8 @@ impl Expectation {
 
     /// Everything that is not as expected.
     pub fn differences(&self, listings: Listings<'_>) -> Vec<Difference> {
-        let (Listings { before, now, .. }, mut all) = (listings, Vec::new());
+        let Listings { before, now, .. } = listings;
+        let mut all = Vec::new();
         for (of, wanted) in &self.created {
             let new = listings.created().filter(|(object, _)| Collection::of(object) == *of);
             let found: Vec<String> = new.map(|(object, _)| object.name.clone()).collect();
@@ -107,9 +146,15 @@ impl Expectation {
             };
             for (path, wanted) in fields {
                 let found = digest.fields.get(path);
-                if as_text(found) != as_text(Some(wanted)) {
-                    let (object, path, wanted) = (object.clone(), path.clone(), wanted.clone());
-                    all.push(Difference::Field { object, path, found: found.cloned().into(), wanted });
+                let is_met = match wanted.as_str() {
+                    Some(Expectation::SET) => found.is_some(),
+                    Some(Expectation::CHANGED) => {
+                        found != before.get(object).and_then(|old| old.fields.get(path))
+                    }
+                    _ => as_text(found) == as_text(Some(wanted)),
+                };
+                if !is_met {
+                    all.push(Difference::of_field(object, path, found, wanted));
                 }
             }
         }
@@ -130,7 +175,11 @@ impl Expectation {
 
 impl fmt::Display for Difference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let shown = |value: &Value| if value.is_null() { "missing".to_owned() } else { value.to_string() };
+        let shown = |value: &Value| match value {
+            Value::Null => "missing".to_owned(),
+            _ if is_hidden(value) => "another text".to_owned(),
+            _ => value.to_string(),
+        };
         match self {
             Difference::NotDeleted { object, finalizers } => {
                 write!(f, "{object} is still there, with the finalizers {finalizers}")
@@ -143,6 +192,15 @@ impl fmt::Display for Difference {
                 write!(f, "{of} has {number} ({}), and should have {wanted}", found.join(", "))
             }
             Difference::Missing { object } => write!(f, "{object} is missing"),
+            Difference::Field { object, path, wanted, .. } if wanted == Expectation::SET => {
+                write!(f, "{path} of {object} is missing")
+            }
+            Difference::Field { object, path, wanted, .. } if wanted == Expectation::CHANGED => {
+                write!(f, "{path} of {object} has not changed")
+            }
+            Difference::Field { object, path, found, wanted } if is_hidden(wanted) => {
+                write!(f, "{path} of {object} is now {}", shown(found))
+            }
             Difference::Field { object, path, found, wanted } => {
                 write!(f, "{path} of {object} is {}, and should be {}", shown(found), shown(wanted))
             }

@@ -51,7 +51,7 @@ pub struct RequestsStep {
     /// Whose headers and body a status has (default `apiServer`, and `loadBalancer` for 502).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<Sender>,
-    /// Holds each request back for this long.
+    /// Holds each request back for this long. With a status in `answer`, that status comes after this time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delay: Option<Span>,
     /// What happens to watches: `cut`, `silent`, `expired`, or `{late: 5s}`.
@@ -186,8 +186,9 @@ impl RequestsStep {
             Answer::Status(status) => Harm::Status(status, self.from.unwrap_or(Sender::ApiServer)),
             Answer::Missing(how) => Harm::NoAnswer(how),
         });
+        let delay = if matches!(answer, Some(Harm::Status(..))) { None } else { self.delay };
         let others = [
-            self.delay.map(Harm::Delay),
+            delay.map(Harm::Delay),
             self.watches.map(Harm::Watches),
             self.connections.map(|_| Harm::DeadConnections),
             self.view.map(|_| Harm::OldView),
@@ -269,7 +270,8 @@ impl Fault for RequestsStep {
         which.extend(self.nth.map(|nth| format!("from match {nth}")));
         which.extend(self.share.map(|share| format!("{share} of them")));
         let which = if which.is_empty() { String::new() } else { format!(" ({})", which.join(", ")) };
-        let harm = self.harm().map(Harm::describe).unwrap_or_default();
+        let mut harm = self.harm().map(Harm::describe).unwrap_or_default();
+        harm.extend(self.answer.and(self.delay).map(|delay| format!(" after {delay}")));
         format!("{how_many} of {}{on}{which} {harm}{}", self.of, lasting(self.duration))
     }
 

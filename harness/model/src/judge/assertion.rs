@@ -19,7 +19,7 @@ use crate::{
         states,
         timeline::{BoundedTime, Series, Timeline},
     },
-    cluster::observation::{Conn, Endpoint, Observation, Observed, Route},
+    cluster::observation::{Conn, Endpoint, FailureClass, Observation, Observed, Route},
     result::{AssertionResult, Cause, Kind, Measure, Outage, Topic, Verdict},
     suite::{Assertion, Gap, Share},
     time::{Offset, Span},
@@ -30,6 +30,9 @@ const MOMENT: Duration = Duration::from_secs(1);
 
 /// If no attempt may fail, recoup itself may lose one in this many. On an idle machine it loses almost none.
 const FEW: usize = 50;
+
+/// A shorter limit leaves an application no time for a restart or a failover, so its errors are not a late recovery.
+const RECOVERY: Span = Span::seconds(5);
 
 pub(crate) fn check(
     timeline: &Timeline,
@@ -60,6 +63,8 @@ pub(crate) fn check(
         Assertion::Growth(settings) => growth::growth(timeline, *settings),
         Assertion::NoRetries(_) => no_retries(timeline),
         Assertion::WatchesReturn(settings) => requests::watches_return(timeline, settings, fault.low),
+        Assertion::Resumes(settings) => requests::resumes(timeline, settings),
+        Assertion::Unchanged(settings) => super::unchanged::unchanged(timeline, settings),
         Assertion::NoRetryStorm(settings) => requests::no_retry_storm(timeline, settings, fault.low),
         Assertion::NoWritesWithoutLease(lease) => requests::no_writes_without_lease(timeline, lease),
     });
@@ -96,6 +101,8 @@ fn topic(assertion: &Assertion) -> Topic {
         Assertion::Growth(_) => Kind::Growth.of(""),
         Assertion::NoRetries(_) => Kind::NoRetries.of(""),
         Assertion::WatchesReturn(_) => Kind::WatchesReturn.of(""),
+        Assertion::Resumes(settings) => Kind::Resumes.of(settings.title()),
+        Assertion::Unchanged(_) => Kind::Unchanged.of(""),
         Assertion::NoRetryStorm(_) => Kind::NoRetryStorm.of(""),
         Assertion::NoWritesWithoutLease(lease) => Kind::NoWritesWithoutLease.of(lease),
     }
@@ -145,7 +152,10 @@ fn gap(timeline: &Timeline, settings: &Gap, fault: BoundedTime) -> Judged {
         let measure = Some(without_outage(&matching, fault, end));
         return Ok(AssertionOutcome { measure, ..AssertionOutcome::new(Verdict::Pass, detail) });
     };
-    outcome.detail += &format!("; {allowed}");
+    outcome.detail += &match outcome.limit {
+        Some(limit) => format!("; at most {limit} allowed, because a pod has restarted"),
+        None => format!("; {allowed}"),
+    };
     if let Some(unknown) = unknown.filter(|_| outcome.verdict == Verdict::Pass) {
         outcome.detail += &format!("; {unknown}");
         (outcome.verdict, outcome.cause) = (Verdict::Inconclusive, Cause::Spoiled);
@@ -200,8 +210,10 @@ fn check_outage(
     settings: &Gap,
     fault: BoundedTime,
 ) -> (AssertionOutcome, Span) {
-    let (end, max) = (timeline.ended(), settings.max);
+    let end = timeline.ended();
     let to = outage.to.unwrap_or(end);
+    let limit = if timeline.application.has_restart(outage.from, to) { settings.restart } else { None };
+    let max = limit.unwrap_or(settings.max);
     let low = outage.to.map_or(end, |_| outage.end_low).since(outage.start_high);
     let (value, high) = (Span(outage.length(end)), Span(to.since(outage.start_low)));
     let low = Span(low).min(value);
@@ -239,7 +251,10 @@ fn check_outage(
     let why = outage.error.as_ref().map_or_else(|| reasons.join(", "), |error| format!("{mostly}{error}"));
     let detail = format!("{what} {measure}, {count} ({why}){sent}{stalled}");
     let lasted = Some((outage.from, to));
-    (AssertionOutcome { verdict, detail, measure: Some(measure), lasted, cause }, value)
+    let is_only_late =
+        reasons.iter().all(|reason| *reason == Outage::SLOW || *reason == FailureClass::Timeout.to_string());
+    let is_wrong = matches!(observation, Observation::Declared { .. }) && !is_only_late && max < RECOVERY;
+    (AssertionOutcome { verdict, detail, measure: Some(measure), lasted, limit, is_wrong, cause }, value)
 }
 
 /// Per stream: how many attempts since the fault recoup itself lost or cut off, and the total number.
@@ -347,7 +362,8 @@ fn same_holder(timeline: &Timeline, lease: &str, fault: BoundedTime) -> Judged {
         let other = if other.is_empty() { "nobody" } else { other };
         let after = Span(done.since(fault.at));
         let detail = format!("{before} lost the lease: {other} held it {after} after the fault");
-        return fail(detail).map(|outcome| outcome.about(fault.low, *done));
+        let is_wrong = timeline.plan.lease_named(lease).is_some() && !timeline.requests.hits.is_empty();
+        return fail(detail).map(|outcome| AssertionOutcome { is_wrong, ..outcome.about(fault.low, *done) });
     }
     if since.len() < MIN_ATTEMPTS {
         return Err(format!("the lease was read only {} times after the fault", since.len()));

@@ -7,6 +7,7 @@ use crate::{
     analysis::timeline::Timeline,
     record::processors::Processors,
     result::{Cause, MachineUse, Measure, MilestoneResult, Verdict},
+    streams::is_declared,
     suite::{Assertion, MeshChange},
     time::{Offset, Span},
 };
@@ -77,6 +78,9 @@ const LEAD: Duration = Duration::from_secs(60);
 /// takes its servers back.
 const AFTERMATH: Duration = Duration::from_secs(15);
 
+/// The longest time for which contention keeps a running program from answering.
+const LONGEST_STALL: Duration = Duration::from_secs(5);
+
 /// The contention since the fault, or throughout an observation, if there was any.
 fn contention(
     used: Option<&MachineUse>,
@@ -139,6 +143,15 @@ impl Contention {
         inside.map(|(began, ended)| ended.since(*began)).sum()
     }
 
+    /// As [`Contention::explains`], for the user's application: contention at most doubles its limit, or adds
+    /// [`LONGEST_STALL`] to a short one.
+    pub(super) fn explains_application(&self, measure: Measure, limit: Span, time: (Offset, Offset)) -> bool {
+        let (Measure::Measured { low: least, .. } | Measure::Censored { more_than: least }) = measure else {
+            return false;
+        };
+        least.0 <= limit.0 + limit.0.max(LONGEST_STALL) && self.explains(measure, limit, time)
+    }
+
     /// True if a measurement might have stayed within its limit without contention. What never came is explained
     /// only by contention for at least half of the wait.
     pub(super) fn explains(&self, measure: Measure, limit: Span, (from, to): (Offset, Offset)) -> bool {
@@ -191,7 +204,15 @@ pub(crate) fn excuse(
     let lasted = outcome.lasted.unwrap_or((Offset(0), Offset(u64::MAX)));
     let explained =
         |limit| outcome.measure.is_some_and(|measure| contention.explains(measure, limit, lasted));
+    let explained_for_application = |limit| {
+        outcome.measure.is_some_and(|measure| contention.explains_application(measure, limit, lasted))
+    };
     let late = match assertion {
+        _ if outcome.is_wrong => false,
+        Assertion::Gap(gap) if is_declared(&gap.of.0) => {
+            explained_for_application(outcome.limit.unwrap_or(gap.max))
+        }
+        Assertion::Resumes(resumes) => explained_for_application(resumes.within),
         Assertion::Gap(gap) => explained(gap.max),
         Assertion::ComesBack(back) => explained(back.within),
         Assertion::WatchesReturn(back) => explained(back.within),
@@ -213,6 +234,7 @@ pub(crate) fn excuse(
         | Assertion::MetricMoves(_)
         | Assertion::NoRetries(_)
         | Assertion::NoRetryStorm(_)
+        | Assertion::Unchanged(_)
         | Assertion::NoWritesWithoutLease(_)
         | Assertion::Balance(_) => false,
     };

@@ -14,7 +14,7 @@ use super::{
     outcome::{AssertionOutcome, Judged},
     parties,
     precondition::{decisive, membership, missing, unsteady},
-    requests::awaits_watches,
+    requests::{awaits_resumption, awaits_watches},
 };
 use crate::{
     analysis::{
@@ -136,6 +136,7 @@ impl LiveJudge {
             match assertion {
                 Assertion::ComesBack(_) => verdict() != Verdict::Pass,
                 Assertion::WatchesReturn(settings) => awaits_watches(timeline, settings, now),
+                Assertion::Resumes(settings) => awaits_resumption(timeline, settings, now),
                 // It needs enough attempts after the recovery.
                 Assertion::Slowdown(settings) if settings.during == Window::After => {
                     verdict() == Verdict::Inconclusive
@@ -313,6 +314,9 @@ fn invariants(timeline: &Timeline) -> Vec<AssertionResult> {
 /// What an observation has not measured at all. It has no baseline whose attempts would be counted.
 fn unmeasured(result: &ExperimentResult, timeline: &Timeline) -> Option<String> {
     timeline.observation()?;
+    if timeline.plan.screening.is_some() {
+        return None;
+    }
     let silent = result.streams.iter().filter(|stream| stream.attempts == 0).map(|stream| &stream.name);
     if silent.clone().count() == result.streams.len() {
         return Some("nothing was measured: no request has a result".to_owned());

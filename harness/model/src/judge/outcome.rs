@@ -2,7 +2,7 @@
 
 use crate::{
     result::{AssertionResult, Cause, Measure, Topic, Verdict},
-    time::Offset,
+    time::{Offset, Span},
 };
 
 /// The reason for skipping a condition that depends on requests from recoup's pods on the nodes.
@@ -18,6 +18,10 @@ pub(crate) struct AssertionOutcome {
     pub(crate) measure: Option<Measure>,
     /// The time that was measured, if it is about a time.
     pub(crate) lasted: Option<(Offset, Offset)>,
+    /// The time limit that applied, if it is not the assertion's usual one.
+    pub(crate) limit: Option<Span>,
+    /// The application has done something wrong, which no delay explains.
+    pub(crate) is_wrong: bool,
     /// The cause, if it did not pass.
     pub(crate) cause: Cause,
 }
@@ -26,7 +30,15 @@ impl AssertionOutcome {
     /// A result that the cluster caused.
     pub(crate) fn new(verdict: Verdict, detail: impl Into<String>) -> AssertionOutcome {
         let detail = detail.into();
-        AssertionOutcome { verdict, detail, measure: None, lasted: None, cause: Cause::Finding }
+        AssertionOutcome {
+            verdict,
+            detail,
+            measure: None,
+            lasted: None,
+            limit: None,
+            is_wrong: false,
+            cause: Cause::Finding,
+        }
     }
 
     /// An inconclusive result for which the cluster is not the cause.

@@ -69,10 +69,10 @@ pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<Reason>
         }
     }
     let mut reasons = Vec::new();
-    if timeline.before.is_none() {
+    if timeline.before.is_none() && timeline.plan.screening.is_none() {
         reasons.push(Kind::Unrecorded.of("").spoiled("the cluster's health before is not recorded"));
     }
-    if timeline.after.is_none() {
+    if timeline.after.is_none() && timeline.plan.screening.is_none() {
         reasons.push(Kind::Unrecorded.of("").spoiled("the cluster's health afterwards is not recorded"));
     }
     effect(timeline, &mut reasons);

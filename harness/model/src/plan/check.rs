@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use crate::{
     cluster::{
+        lock::Lock,
         metrics,
-        objects::is_name,
         observation::LEASES,
         topology::{Node, NodeRole},
     },
@@ -122,12 +122,21 @@ pub(crate) fn variant(spec: &ExperimentSpec, variant: &Variant, at: &str, found:
         step(one, &variant.steps[..n], &format!("{at}.steps[{n}]"), found);
         one.with_leases(&mut |lease| {
             let is_stream = spec.streams.get(lease).is_some_and(|stream| stream.lease.is_some());
-            let is_lease =
-                lease.split_once('/').is_some_and(|(namespace, name)| is_name(namespace) && is_name(name));
+            let is_lease = Lock::parse(lease).is_some_and(|lock| {
+                lease.matches('/').count() == 1 || (!lock.is_lease() && matches!(one, Step::Requests(_)))
+            });
             let message =
                 format!("holderOf: {lease:?} is neither a `lease` stream nor a Lease as NAMESPACE/NAME");
             found.refuse(!is_stream && !is_lease, format!("{at}.steps[{n}].{}", one.key()), message);
         });
+        if let Step::Requests(rule) = one {
+            super::clients::check_action(
+                rule,
+                &variant.steps[n..],
+                &format!("{at}.steps[{n}].requests"),
+                found,
+            );
+        }
         if let Step::WaitFor(wait) = one {
             awaited(wait, n, spec, variant, &format!("{at}.steps[{n}].waitFor"), found);
         }
@@ -268,6 +277,8 @@ pub(super) fn assertion(
             let message =
                 "needs a `max` above 0s: one stream's failed attempt may fall between the others' attempts";
             found.refuse(gap.together && gap.max.0.is_zero(), format!("{at}.together"), message);
+            let is_shorter = gap.restart.is_some_and(|restart| restart < gap.max);
+            found.refuse(is_shorter, format!("{at}.restart"), "must not be shorter than `max`");
         }
         Assertion::NoReplacementDuringFault(_) => found.refuse(!lasts, &at, instant),
         Assertion::Mesh(Mesh { expect: MeshChange::OnlyZones }) => {
@@ -289,7 +300,13 @@ pub(super) fn assertion(
             let sends = variant.steps.iter().any(|step| matches!(step, Step::SlowRequests(_)));
             found.refuse(!sends, &at, format!("the variant {:?} has no step `slowRequests`", variant.name));
         }
-        Assertion::WatchesReturn(_) | Assertion::NoRetryStorm(_) | Assertion::NoWritesWithoutLease(_) => {
+        Assertion::Unchanged(settings) => {
+            found.refuse(settings.of.is_empty(), format!("{at}.of"), "needs a kind, as in [shop/secrets]");
+        }
+        Assertion::WatchesReturn(_)
+        | Assertion::Resumes(_)
+        | Assertion::NoRetryStorm(_)
+        | Assertion::NoWritesWithoutLease(_) => {
             super::clients::check_assertion(one, spec, variant, &at, found);
         }
         Assertion::Drained(settings) => {

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use super::Plan;
 use crate::{
-    cluster::{client::Client, objects::is_name, observation::LEASES},
-    faults::Step,
+    cluster::{client::Client, lock::Lock, observation::LEASES},
+    faults::{RequestsStep, Step},
     suite::{Assertion, ExperimentSpec, Variant, yaml::Findings},
 };
 
@@ -30,6 +30,25 @@ pub(super) fn check(spec: &ExperimentSpec, found: &mut Findings<'_>) {
     }
 }
 
+/// Checks that the exercise among the `later` steps has the action with which a rule begins.
+pub(super) fn check_action(rule: &RequestsStep, later: &[Step], at: &str, found: &mut Findings<'_>) {
+    let Some(action) = rule.matching.from_action else { return };
+    let actions = later.iter().find_map(|step| match step {
+        Step::Exercise(exercise) => Some(exercise.actions.len()),
+        _ => None,
+    });
+    let exists = (1..=actions.unwrap_or_default()).contains(&(action as usize));
+    let message = "must be the number of an action of the next step `exercise`, counted from 1";
+    found.refuse(!exists, format!("{at}.match.fromAction"), message);
+    found.refuse(
+        rule.within.is_some(),
+        format!("{at}.within"),
+        "is not for a rule that ends with an exercise",
+    );
+}
+
+const ONLY_FOR_RULES: &str = "is only for a step `requests`";
+
 /// Checks an assertion on requests.
 pub(super) fn check_assertion(
     assertion: &Assertion,
@@ -45,7 +64,18 @@ pub(super) fn check_assertion(
     let mut refuse =
         |condition, field: &str, message: &str| found.refuse(condition, format!("{at}{field}"), message);
     match assertion {
+        Assertion::Resumes(settings) => {
+            settings.matching.check(".match", &mut refuse);
+            refuse(settings.matching.from_action.is_some(), ".match.fromAction", ONLY_FOR_RULES);
+            let is_mixed = settings.is_of_watches()
+                && settings.matching.verb.as_ref().is_none_or(|verbs| verbs.words().len() > 1);
+            refuse(is_mixed, ".match", "needs a `verb`: either `watch`, or those of other requests");
+            refuse(settings.on_demand && !settings.is_of_watches(), ".onDemand", "is only for watches");
+            refuse(settings.count == 0, ".count", "must be at least 1");
+            refuse(settings.within.0.is_zero(), ".within", "must be longer than 0 s");
+        }
         Assertion::WatchesReturn(settings) => {
+            refuse(settings.matching.from_action.is_some(), ".match.fromAction", ONLY_FOR_RULES);
             settings.matching.check(".match", &mut refuse);
             refuse(!settings.matching.allows("watch"), ".match.verb", "can never match a watch");
             refuse(settings.within.0.is_zero(), ".within", "must be longer than 0 s");
@@ -54,7 +84,7 @@ pub(super) fn check_assertion(
         Assertion::NoWritesWithoutLease(lease) => {
             let is_known = LEASES.contains(&lease.as_str())
                 || spec.streams.get(lease).is_some_and(|stream| stream.lease.is_some())
-                || lease.split_once('/').is_some_and(|(namespace, name)| is_name(namespace) && is_name(name));
+                || Lock::parse(lease).is_some();
             let message = "must be a Lease as NAMESPACE/NAME, a `lease` stream, kube-controller-manager or kube-scheduler";
             refuse(!is_known, "", message);
         }

@@ -68,7 +68,7 @@ impl ApplicationFile {
             .any(|step| step.has(|effect| matches!(effect, Effect::NodeHangs | Effect::NodeStops)));
         for mut assertion in assertions {
             if let Assertion::Gap(gap) = &assertion {
-                plan.observe = plan.observe.max(Span(gap.max.0 + plan.stable.0));
+                plan.observe = plan.observe.max(Span(gap.restart.unwrap_or(gap.max).0 + plan.stable.0));
             }
             // A client on the lost node is lost with it, which says nothing about the application.
             if let Assertion::Gap(Gap { of, .. })

@@ -27,11 +27,11 @@ use crate::{
     action::KubeProxyMode,
     cluster::{client::Client, observation::Observation},
     defaults::{is_one, number},
-    faults::{Apply, Count, ManifestFault, Rebuild, Step, Upgrade},
+    faults::{Apply, Count, Helm, ManifestFault, Rebuild, RequestsStep, Step, Upgrade},
     plan::regression::RegressionCheck,
     probes::ProbeSpecs,
     streams::Streams,
-    suite::{Assertion, Expected, Flags, GameDay, Milestone, SetupStep, WorkloadSpec},
+    suite::{Assertion, Expected, Flags, GameDay, Milestone, Resumes, SetupStep, Unchanged, WorkloadSpec},
     time::Span,
 };
 
@@ -76,6 +76,9 @@ pub struct Plan {
     pub assertions: Vec<Assertion>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gameday: Option<GameDay>,
+    /// Set for a trial of `recoup check` that measures only the application.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub screening: Option<Screening>,
     /// From a baseline file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub regression: Option<RegressionCheck>,
@@ -108,6 +111,46 @@ impl Plan {
         }))
     }
 
+    /// Its assertions `resumes`.
+    pub fn resumptions(&self) -> impl Iterator<Item = &Resumes> {
+        self.assertions.iter().filter_map(|assertion| match assertion {
+            Assertion::Resumes(settings) => Some(settings),
+            _ => None,
+        })
+    }
+
+    /// Its assertions `unchanged`.
+    pub fn unchanged(&self) -> impl Iterator<Item = &Unchanged> {
+        self.assertions.iter().filter_map(|assertion| match assertion {
+            Assertion::Unchanged(settings) => Some(settings),
+            _ => None,
+        })
+    }
+
+    /// The settings of the step with this number, if it is a step `requests`.
+    pub fn rule(&self, step: u32) -> Option<&RequestsStep> {
+        match self.steps.get((step as usize).checked_sub(1)?)? {
+            Step::Requests(rule) => Some(rule),
+            _ => None,
+        }
+    }
+
+    /// Drops the manifests that were read for its set-up, once that is in place. A CRD may have megabytes, and a plan is often
+    /// copied.
+    pub fn unload_setup(&mut self) {
+        for step in &mut self.setup {
+            if let SetupStep::Apply(apply) = step {
+                apply.loaded = None;
+                apply.previewed.clear();
+            }
+        }
+    }
+
+    /// Hides the values that it gives to Helm, which may be passwords.
+    pub fn hide_values(&mut self) {
+        self.applies_mut().filter_map(|apply| apply.helm.as_mut()).for_each(Helm::hide_values);
+    }
+
     /// True if the verdict depends on this milestone. Those of a game day need no budget for that.
     pub(crate) fn depends_on(&self, milestone: &Milestone) -> bool {
         milestone.decides() || self.gameday.is_some()
@@ -133,6 +176,16 @@ impl Plan {
     pub fn lacks_release(&self) -> bool {
         self.steps.iter().any(|step| matches!(step, Step::Upgrade(Upgrade { to: None, .. })))
     }
+}
+
+/// The settings of an experiment that has no probes of the cluster, and no checks of it before and afterwards.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Screening {
+    /// recoup may free the Lease of a client that it has killed, and replace its pod to spare it the kubelet's back-off.
+    pub shortcuts: bool,
+    /// An action without `expect` is over when no object has changed for this long.
+    pub quiet: Span,
 }
 
 /// The parts of a plan that come from a file of `kind: Application`.

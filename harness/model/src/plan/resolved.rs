@@ -81,11 +81,13 @@ impl ResolvedPlan {
         plan
     }
 
-    /// Maximum observation after the last undo: `observe`, or longer if a prediction or `watchesReturn` needs it.
+    /// Maximum observation after the last undo: `observe`, or longer if a prediction or an assertion needs it.
     pub fn observed(&self) -> Span {
         let predicted = self.milestones.iter().filter(|m| m.within == Some(Within::Predicted));
         let watches = self.assertions.iter().filter_map(|one| match one {
             Assertion::WatchesReturn(settings) => Some(settings.within),
+            // A busy machine may double it.
+            Assertion::Resumes(settings) => Some(Span(settings.within.0 * 2)),
             _ => None,
         });
         let latest =

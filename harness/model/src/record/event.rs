@@ -27,7 +27,7 @@ use crate::{
 };
 
 /// The version of the record's format. A reader supports this one and all earlier ones.
-pub const FORMAT: u32 = 11;
+pub const FORMAT: u32 = 12;
 
 /// A line of a run's record.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -223,6 +223,12 @@ pub enum Event {
     RequestsOverflowed,
     /// The relay on this node has ended before the experiment, so the clients there connect directly.
     RelayLost { node: String },
+    /// These pods were running before the proxy, so recoup has closed their connections to the API.
+    ClientsInterrupted { pods: Vec<String> },
+    /// A webhook has kept an exercise from its next action, from `began` until now.
+    ActionBlocked { step: u32, began: Offset, why: String },
+    /// The objects of the assertions `unchanged`.
+    ObjectsListed { stage: Stage, objects: Listing },
     /// An exercise has listed its objects: first when it began, and then after each action. Only the differences from
     /// its last listing are recorded.
     Exercised { step: u32, began: Offset, changed: Listing, gone: Vec<ObjectRef> },

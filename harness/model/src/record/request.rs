@@ -37,8 +37,17 @@ pub struct Exchange {
     pub id: u64,
     /// Who has sent it.
     pub by: Instance,
+    /// A number that tells the sender's container from the one that a restart puts in its place; 0 if it is not known.
+    #[serde(default)]
+    pub container: u32,
     /// What it is about.
     pub request: ApiRequest,
+    /// For a `create`: a hash of the object's `name` or `generateName`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub new_object: Option<u32>,
+    /// Its `timeoutSeconds`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeout: Option<u32>,
     /// When it arrived.
     pub sent: Offset,
     /// The status that the client got; none if it got no answer.
@@ -53,6 +62,11 @@ impl Exchange {
     /// True if the API was out of order for it. An answer about the object, such as 404 or 409, is no failure.
     pub fn has_failed(&self) -> bool {
         self.status.is_none_or(|status| matches!(status, 401 | 403 | 429 | 500..))
+    }
+
+    /// True if its object is named after the pod that has sent it, as the pod itself or its heartbeat is.
+    pub fn is_about_sender(&self) -> bool {
+        !self.by.namespace.is_empty() && self.request.name.contains(&self.by.name)
     }
 
     /// True for a watch that was opened.

@@ -21,6 +21,9 @@ pub struct CheckResult {
     /// Why it could not begin or go on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
+    /// What the runs without faults have left in doubt. With any of these, the check does not pass.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub doubts: Vec<String>,
     /// The harm that it has found, by cause.
     pub findings: Vec<Finding>,
     /// What follows plainly from the manifests. It fails nothing.
@@ -78,7 +81,7 @@ pub enum TrialOutcome {
     NotRepeated,
     /// It did harm once, and its repetition gave no result; or twice it was unclear whether it did harm.
     Undecided,
-    /// It gave no result.
+    /// It gave no result, also when it was retried.
     Unmeasured,
     /// There was no time for it, or the cluster does not allow it.
     NotTried,
@@ -96,13 +99,16 @@ impl CheckResult {
         self.trials.iter().filter(|trial| matches!(trial.outcome, Harmless | Harmful | NotRepeated)).count()
     }
 
-    /// Fail with a finding that is not accepted. Inconclusive if nothing was measured, or a suspect is open.
+    /// The number of trials that were run, and have no result.
+    pub fn open(&self) -> usize {
+        self.with(TrialOutcome::Undecided).chain(self.with(TrialOutcome::Unmeasured)).count()
+    }
+
+    /// Fail with a finding that is not accepted. Inconclusive if nothing was measured, or anything is open.
     pub fn verdict(&self) -> Verdict {
         if self.findings.iter().any(|finding| !finding.accepted) {
             Verdict::Fail
-        } else if self.measured() == 0
-            || self.problem.is_some()
-            || self.with(TrialOutcome::Undecided).count() > 0
+        } else if self.measured() == 0 || self.problem.is_some() || !self.doubts.is_empty() || self.open() > 0
         {
             Verdict::Inconclusive
         } else {
@@ -112,15 +118,18 @@ impl CheckResult {
 
     /// Adds the result of another shard.
     pub(crate) fn merge(&mut self, other: CheckResult) {
-        (self.took, self.problem) = (self.took.max(other.took), self.problem.take().or(other.problem));
+        self.took = self.took.max(other.took);
+        self.problem = self.problem.take().or(other.problem);
         for finding in other.findings {
             match self.findings.iter_mut().find(|known| known.name == finding.name) {
                 Some(known) => known.also.extend(finding.also),
                 None => self.findings.push(finding),
             }
         }
-        let new: Vec<String> = other.advice.into_iter().filter(|one| !self.advice.contains(one)).collect();
-        self.advice.extend(new);
+        for (known, mut more) in [(&mut self.advice, other.advice), (&mut self.doubts, other.doubts)] {
+            more.retain(|sentence| !known.contains(sentence));
+            known.extend(more);
+        }
         self.trials.extend(other.trials);
     }
 }

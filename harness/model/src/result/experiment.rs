@@ -185,6 +185,11 @@ impl ExperimentResult {
         is_open(self.verdict) && self.faults.is_empty() && !observed
     }
 
+    /// True if it has no verdict only because a fault had no effect.
+    pub fn has_missed(&self) -> bool {
+        !self.grounds.is_empty() && self.grounds.iter().all(|ground| ground.topic.kind == Kind::NoEffect)
+    }
+
     /// How long a write to the API took before the fault: the median over the streams that write.
     pub fn write_time(&self) -> Option<Span> {
         let writing = self.streams.iter().filter(|stream| stream.name.starts_with("api/write/"));

@@ -34,8 +34,8 @@ pub struct ApplicationSpec {
     /// `oldHolderStaysOut`.
     #[serde(default, deserialize_with = "crate::defaults::if_empty")]
     pub assertions: Vec<Assertion>,
-    /// For `recoup check`: what its users do to objects (default: create and delete a copy of each kind of custom resource
-    /// in its manifests).
+    /// For `recoup check`: what its users do to objects (default: on recoup's own clusters, it is derived from those
+    /// objects in its manifests to which it reacts).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exercise: Option<Vec<ExerciseAction>>,
     /// For `recoup check`: its pods, as in `[{namespace: shop, deployment: web}]` (default: those of its manifests).

@@ -5,7 +5,10 @@ use std::fmt;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
 
-use super::request_assertion::{NoRetryStorm, WatchesReturn};
+use super::{
+    request_assertion::{NoRetryStorm, Resumes, WatchesReturn},
+    unchanged::Unchanged,
+};
 use crate::{
     action::StaticPod,
     quantity::{Factor, Frequency},
@@ -277,7 +280,13 @@ pub enum Assertion {
     NoRetryStorm(NoRetryStorm),
     /// A client behind the proxy sends no write after another one has taken this Lease from it, except for Leases and
     /// Events. The Lease is `NAMESPACE/NAME`, the name of a `lease` stream, `kube-controller-manager` or `kube-scheduler`.
+    /// Another lock is `NAMESPACE/RESOURCE/NAME`.
     NoWritesWithoutLease(String),
+    /// After the faults, the clients behind the proxy have a watch open, or send a regular request with success. It does not
+    /// matter what has interrupted them.
+    Resumes(Resumes),
+    /// The objects that exist before the first step have the same content at the end.
+    Unchanged(Unchanged),
 }
 
 /// No settings: `{}`, or the word by itself, as in `- noLostWrites`.
@@ -328,9 +337,19 @@ pub struct Gap {
     /// The longest allowed outage. With `0s`, only requests without any response count. For `converge` and `schedule`, an
     /// outage is as long as the operation took.
     pub max: Span,
+    /// The longest allowed outage during which a pod of the application restarts or is replaced (default `max`).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restart: Option<Span>,
     /// Count only the time in which all of the streams fail at once (default false).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub together: bool,
+}
+
+impl Gap {
+    /// The same limit for every outage of each of the streams.
+    pub fn at_most(of: &str, max: Span) -> Gap {
+        Gap { of: Pattern(of.to_owned()), max, restart: None, together: false }
+    }
 }
 
 /// The settings of `fails` and `succeeds`.
@@ -482,6 +501,8 @@ impl Assertion {
             | Assertion::Growth(_)
             | Assertion::WatchesReturn(_)
             | Assertion::NoRetryStorm(_)
+            | Assertion::Resumes(_)
+            | Assertion::Unchanged(_)
             | Assertion::NoWritesWithoutLease(_)
             | Assertion::NoRetries(_) => Vec::new(),
         }

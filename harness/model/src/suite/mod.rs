@@ -7,6 +7,7 @@ mod gameday;
 pub(crate) mod names;
 mod request_assertion;
 mod setup;
+mod unchanged;
 pub mod yaml;
 
 pub use application::{ApplicationFile, ApplicationSpec};
@@ -18,8 +19,9 @@ pub(crate) use expects::check;
 pub use expects::{CONTAINERS, ContainerRestarts, Expected};
 pub use gameday::GameDay;
 pub use names::beside;
-pub use request_assertion::{NoRetryStorm, WatchesReturn};
+pub use request_assertion::{NoRetryStorm, Resumes, WatchesReturn};
 pub use setup::SetupStep;
+pub use unchanged::Unchanged;
 
 use std::collections::BTreeMap;
 

@@ -3,7 +3,12 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{cluster::request::RequestMatch, quantity::Frequency, time::Span};
+use crate::{
+    cluster::request::{AnyOf, ApiRequest, RequestMatch},
+    defaults::{is_one, number},
+    quantity::Frequency,
+    time::Span,
+};
 
 /// The settings of `watchesReturn`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -22,4 +27,44 @@ pub struct WatchesReturn {
 pub struct NoRetryStorm {
     /// The highest rate at which one instance may repeat one request, over any 5 s, as in `10/s`.
     pub max: Frequency,
+}
+
+/// The settings of `resumes`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Resumes {
+    /// The watches, as in `{verb: watch, resource: widgets}`, or the requests that the clients send regularly.
+    #[serde(rename = "match")]
+    pub matching: RequestMatch,
+    /// Time limit, from the end of the last fault.
+    pub within: Span,
+    /// The number of different watches that must be open, or of instances that must send the request (default 1).
+    #[serde(default = "number::<1>", skip_serializing_if = "is_one")]
+    pub count: u32,
+    /// A client opens the watch only when it needs it, so only a container that had it and still runs must have it again
+    /// (default false).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub on_demand: bool,
+}
+
+impl Resumes {
+    /// True if it is about watches.
+    pub fn is_of_watches(&self) -> bool {
+        self.matching.allows("watch")
+    }
+
+    /// As in `watch widgets`, or `patch pods/status web`.
+    pub fn title(&self) -> String {
+        let words =
+            |field: &Option<AnyOf>| field.as_ref().map(|any| any.words().join(" or ")).unwrap_or_default();
+        let RequestMatch { verb, resource, subresource, name, .. } = &self.matching;
+        let request = ApiRequest {
+            verb: words(verb),
+            resource: words(resource),
+            subresource: words(subresource),
+            name: words(name),
+            ..ApiRequest::default()
+        };
+        request.to_string()
+    }
 }

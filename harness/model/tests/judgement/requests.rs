@@ -36,6 +36,7 @@ impl Requests {
             sent: at(seconds),
             status: Some(status),
             applied: status == 200,
+            ..Exchange::default()
         };
         self.0.push(record(seconds + 0.005, Event::Requested(Box::new(exchange.clone()))));
         exchange

@@ -9,7 +9,7 @@ use recoup_action::{
 
 use crate::{
     node::{Node, Result, remove_with_folder, to_json},
-    relay::{PROCESS_FILE, rules},
+    relay::{PROCESS_FILE, remove_rules},
 };
 
 const PERIOD: Duration = Duration::from_millis(10);
@@ -34,11 +34,11 @@ pub fn start(node: &Node, settings: &RelaySettings) -> Result<ActionReport> {
 
 /// Removes the rules first, so that a client whose connection ends finds its direct way.
 pub fn stop(node: &Node) -> Result<ActionReport> {
-    let mut changed = rules(node)?.remove()?;
+    let mut changed = remove_rules(node)?;
     if node.signal(Signal::Kill, process(node).into_iter().collect()).changed {
         node.wait_until(|| process(node).is_none(), 500, PERIOD);
         // It may have been adding them.
-        rules(node)?.remove()?;
+        remove_rules(node)?;
         changed = true;
     }
     changed |= remove_with_folder(&node.path(PROCESS_FILE))?;

@@ -3,22 +3,29 @@
 use std::{
     collections::BTreeMap,
     io::{self, Read as _, Write as _},
-    net::{Shutdown, SocketAddr, TcpStream},
+    net::{IpAddr, Shutdown, SocketAddr, TcpStream},
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
+    time::{Duration, Instant},
 };
 
 use recoup_action::{action::Signal, relay::RelaySettings};
-use recoup_node::relay_protocol::{Notice, Opened, Order};
+use recoup_node::relay_protocol::{Notice, Opened, Order, Proof};
 
 use super::{
     owner::{Owner, Owners},
+    pods::sandboxes,
     redirect::MARK,
     spawn,
+    upkeep::Upkeep,
 };
 use crate::{node::Node, sys};
+
+/// A connection within a node is made, and accepted, within this time.
+const PROOF_LIMIT: Duration = Duration::from_secs(3);
+const PROOF_LOOKS: u32 = 300;
 
 /// A connection that was offered to recoup.
 struct Offered {
@@ -32,6 +39,9 @@ struct Offered {
 pub struct Connections {
     node: Node,
     pub settings: RelaySettings,
+    pub upkeep: Upkeep,
+    /// When the last redirected connection came from each address.
+    arrivals: Mutex<BTreeMap<IpAddr, Instant>>,
     owners: Owners,
     control: Mutex<Option<TcpStream>>,
     next: AtomicU64,
@@ -44,8 +54,16 @@ pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl Connections {
     pub fn new(node: Node, settings: RelaySettings) -> Connections {
-        let (owners, control, next, offered) = Default::default();
-        Connections { node, settings, owners, control, next, offered }
+        Connections {
+            upkeep: Upkeep::new(node.clone()),
+            node,
+            settings,
+            arrivals: Mutex::default(),
+            owners: Owners::default(),
+            control: Mutex::default(),
+            next: AtomicU64::default(),
+            offered: Mutex::default(),
+        }
     }
 
     pub fn report_to(&self, control: TcpStream) {
@@ -57,9 +75,46 @@ impl Connections {
         lock(&self.control).as_mut().ok_or(io::ErrorKind::NotConnected)?.write_all(line.as_bytes())
     }
 
-    /// Connects to the server first, so that the client is reset if that is down, and waits if that is unreachable.
+    /// Connects to the Service `kubernetes` from the network of the pod with this uid, and tells where that leads. The
+    /// calling thread stays in that network.
+    pub fn prove(&self, pod: &str) -> Proof {
+        let Some((sandbox, service)) = sandboxes(&self.node).remove(pod).zip(self.settings.service) else {
+            return Proof::NotRunning;
+        };
+        let began = Instant::now();
+        let connected = sys::enter_network(&self.node.path(&format!("/proc/{}/ns/net", sandbox.pid)))
+            .and_then(|()| TcpStream::connect_timeout(&service, PROOF_LIMIT))
+            .and_then(|stream| Ok((stream.local_addr()?.ip(), stream)));
+        let (address, _open) = match connected {
+            Ok(connected) => connected,
+            Err(_) if self.node.find_process(&sandbox).is_none() => return Proof::NotRunning,
+            Err(error) => return Proof::Failed(error.to_string()),
+        };
+        let has_arrived = || lock(&self.arrivals).get(&address).is_some_and(|at| *at >= began);
+        self.node.wait_until(has_arrived, PROOF_LOOKS, PROOF_LIMIT / PROOF_LOOKS);
+        if has_arrived() { Proof::Intercepted } else { Proof::Bypassed }
+    }
+
+    /// Resets a client whose server cannot be reached. If that server refuses, so does the node from now on.
+    fn turn_away(&self, client: TcpStream, server: SocketAddr) -> io::Result<()> {
+        sys::reset_on_close(&client)?;
+        if self.upkeep.mirror_refusal(server) {
+            drop(client);
+            self.upkeep.await_return(server);
+        }
+        Ok(())
+    }
+
+    /// Connects to the server first, so that the client fails if that is down, and waits if that is unreachable.
     pub fn offer(&self, client: TcpStream, to: SocketAddr) -> io::Result<()> {
-        let server = sys::connect_with_mark(to, MARK).inspect_err(|_| drop(sys::reset_on_close(&client)))?;
+        lock(&self.arrivals).insert(client.peer_addr()?.ip(), Instant::now());
+        let server = match sys::connect_with_mark(to, MARK) {
+            Ok(server) => server,
+            Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
+                return self.turn_away(client, to);
+            }
+            Err(_) => return sys::reset_on_close(&client),
+        };
         server.set_nodelay(true)?;
         let owner = self.owners.find(&self.node, client.peer_addr()?, to);
         let process = owner.as_ref().and_then(|one| one.process(&self.node, &self.settings.processes));
@@ -70,9 +125,10 @@ impl Connections {
             return Ok(());
         };
         let id = self.next.fetch_add(1, Ordering::Relaxed);
+        let container = owner.container_number();
         lock(&self.offered)
             .insert(id, Offered { client, server: Some(server), owner, is_dead: Arc::default() });
-        self.tell(&Notice::Opened(Opened { id, process, pod }))
+        self.tell(&Notice::Opened(Opened { id, process, pod, container }))
     }
 
     pub fn hand_over_client(&self, id: u64, proxy: TcpStream) {
@@ -100,6 +156,13 @@ impl Connections {
             Order::Pass(id) => {
                 if let Some(Offered { client, server: Some(server), .. }) = offered.remove(&id) {
                     spawn(move || join(client, server, Arc::default()));
+                }
+            }
+            Order::Close(id) => {
+                if let Some(closed) = offered.remove(&id) {
+                    // Both fail if the client has closed it already.
+                    let _ = sys::reset_on_close(&closed.client);
+                    let _ = closed.client.shutdown(Shutdown::Both);
                 }
             }
             Order::Deaden(id) => {

@@ -6,9 +6,12 @@
 
 mod connections;
 mod owner;
+mod pods;
 mod redirect;
+mod upkeep;
 
 use std::{
+    collections::BTreeSet,
     io::{self, BufRead as _, BufReader, Read as _},
     net::{SocketAddr, TcpListener, TcpStream},
     sync::{Arc, mpsc},
@@ -22,10 +25,11 @@ use recoup_node::{
     relay_protocol::{Hello, Notice, RELAY_PORT, Wants},
 };
 
-use self::connections::Connections;
-pub use self::redirect::rules;
+pub use self::redirect::remove_rules;
+use self::{connections::Connections, redirect::Redirection};
 use crate::{
     node::{Node, Result, remove_with_folder, to_json, write},
+    packet_filter::API_PORT,
     process::this_process,
     sys,
 };
@@ -38,6 +42,8 @@ const HELLO_LIMIT: Duration = Duration::from_secs(5);
 const LONGEST_HELLO: usize = 512;
 /// A thread needs room for one buffer.
 const STACK: usize = 192 * 1024;
+const API_SERVER_MANIFEST: &str = "/etc/kubernetes/manifests/kube-apiserver.yaml";
+const HTTPS_PORT: u16 = 443;
 
 /// Runs the relay until recoup's control connection closes.
 pub fn run(node: &Node, settings: RelaySettings) -> Result<()> {
@@ -47,7 +53,34 @@ pub fn run(node: &Node, settings: RelaySettings) -> Result<()> {
     write(&file, &to_json(&this_process())?)?;
     let connections = Arc::new(Connections::new(node.clone(), settings));
     let (found, control) = mpsc::channel();
-    let accepting = Arc::clone(&connections);
+    accept(listener, address, Arc::clone(&connections), found.clone());
+    let mut for_pods = address;
+    if let Some((listener, address)) = listen_for_pods(node, &connections.settings) {
+        for_pods = address;
+        accept(listener, address, Arc::clone(&connections), found);
+    }
+    if let Ok(control) = control.recv_timeout(CONTROL_LIMIT) {
+        // Any error means that recoup is gone.
+        let _ = obey(node, &connections, &control, for_pods);
+    }
+    connections.upkeep.end()?;
+    remove_with_folder(&file).map(drop)
+}
+
+/// A NetworkPolicy sees the port after the redirection, and one that allows the API allows the API's usual ports.
+fn listen_for_pods(node: &Node, settings: &RelaySettings) -> Option<(TcpListener, SocketAddr)> {
+    settings.service?;
+    let port = if node.path(API_SERVER_MANIFEST).exists() { HTTPS_PORT } else { API_PORT };
+    let address = SocketAddr::new(settings.address, port);
+    Some((TcpListener::bind(address).ok()?, address))
+}
+
+fn accept(
+    listener: TcpListener,
+    own: SocketAddr,
+    connections: Arc<Connections>,
+    control: mpsc::Sender<TcpStream>,
+) {
     spawn(move || {
         loop {
             let Ok((stream, _)) = listener.accept() else {
@@ -55,16 +88,27 @@ pub fn run(node: &Node, settings: RelaySettings) -> Result<()> {
                 thread::sleep(Duration::from_millis(50));
                 continue;
             };
-            let (connections, found) = (Arc::clone(&accepting), found.clone());
-            spawn(move || drop(sort(stream, address, &connections, &found)));
+            let connections = Arc::clone(&connections);
+            let control = control.clone();
+            spawn(move || drop(sort(stream, own, &connections, &control)));
         }
     });
-    if let Ok(control) = control.recv_timeout(CONTROL_LIMIT) {
-        // Any error means that recoup is gone.
-        let _ = obey(node, &connections, &control);
-    }
-    rules(node)?.remove()?;
-    remove_with_folder(&file).map(drop)
+}
+
+/// Redirects new connections, and then closes the open ones of the clients. Returns the uids of the pods that had one.
+fn redirect(node: &Node, connections: &Arc<Connections>, for_pods: SocketAddr) -> Result<BTreeSet<String>> {
+    let settings = &connections.settings;
+    let bystanders = pods::bystanders(node, settings);
+    connections.upkeep.begin(Redirection {
+        for_node: SocketAddr::new(settings.address, RELAY_PORT),
+        for_pods,
+        service: settings.service,
+        bystanders: bystanders.keys().copied().collect(),
+        refusing: BTreeSet::new(),
+    })?;
+    let following = Arc::clone(connections);
+    spawn(move || following.upkeep.follow_bystanders(bystanders));
+    pods::close_connections(node, settings)
 }
 
 /// If there is no room for a thread, its connection is closed.
@@ -87,6 +131,7 @@ fn sort(
     match hello.wants {
         _ if hash_token(&hello.token) != connections.settings.token_hash => {}
         Wants::Control => drop(control.send(stream)),
+        Wants::Proof(pod) => serde_json::to_writer(stream, &connections.prove(&pod))?,
         Wants::Client(id) => connections.hand_over_client(id, stream),
         Wants::Server(id) => connections.hand_over_server(id, stream),
     }
@@ -105,10 +150,16 @@ fn read_hello(mut stream: &TcpStream) -> io::Result<Hello> {
     Ok(serde_json::from_slice(&line)?)
 }
 
-fn obey(node: &Node, connections: &Connections, control: &TcpStream) -> io::Result<()> {
+fn obey(
+    node: &Node,
+    connections: &Arc<Connections>,
+    control: &TcpStream,
+    for_pods: SocketAddr,
+) -> io::Result<()> {
     connections.report_to(control.try_clone()?);
-    if let Err(why) = redirect::begin(node, &connections.settings) {
-        return connections.tell(&Notice::Refused(why));
+    match redirect(node, connections, for_pods) {
+        Ok(pods) => connections.tell(&Notice::Interrupted(pods))?,
+        Err(why) => return connections.tell(&Notice::Refused(why)),
     }
     connections.tell(&Notice::Ready)?;
     for line in BufReader::new(control).lines() {

@@ -4,6 +4,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
+    hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
     net::{IpAddr, SocketAddr},
     sync::Mutex,
 };
@@ -94,6 +95,11 @@ impl Owner {
             };
             uid.char_indices().all(fits).then_some(uid)
         })
+    }
+
+    /// A number that tells its container from the one that a restart puts in its place.
+    pub fn container_number(&self) -> u32 {
+        BuildHasherDefault::<DefaultHasher>::new().hash_one(&self.groups) as u32
     }
 
     /// All processes of its container; outside a pod, only itself.

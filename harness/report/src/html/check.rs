@@ -48,8 +48,8 @@ pub(super) fn head(run: &RunResult, check: &CheckResult) -> Markup {
             details { summary { "Not tried (" (untried) ")" } (table("matrix", &["outcome", "fault", "details"], &rows(false))) }
         }
         p.quiet {
-            "The experiments below have verdicts of their own. One that is " (chip(Verdict::Fail))
-            " is a finding only if it shows harm to the application, and again on a fresh installation."
+            "The experiments below are the trials and their repetitions. One that is " (chip(Verdict::Fail))
+            " is a finding if the same harm comes again on a fresh installation."
         }
     }
 }

@@ -1,17 +1,31 @@
-//! Runs the suites of a check with the one runner, and writes its files.
+//! Runs the plans of a check with the one runner, and writes its files.
 
 use std::{
     fs,
+    io::{self, IsTerminal as _},
+    mem::take,
     path::{Component, Path, PathBuf},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use anyhow::{Context as _, Result};
-use recoup_check::{Lab, Ran};
-use recoup_model::{plan::from_suite, remedy::Remedy, suite::SetupStep};
+use recoup_check::{Lab, Progress, Ran};
+use recoup_clusters::Cluster;
+use recoup_model::{
+    actions::{ApiAction, ApiReport},
+    faults::Step,
+    figure,
+    plan::Plan,
+    remedy::Remedy,
+    suite::SetupStep,
+};
 use recoup_runner::{Options, Run};
 
-use crate::{input::user_file, output::terminal::terminal};
+use crate::{
+    input::user_file,
+    output::{bars::Status, terminal::terminal},
+};
 
 pub(super) struct RunningLab {
     pub run: Run,
@@ -22,17 +36,33 @@ pub(super) struct RunningLab {
     /// The options that a replay needs.
     pub flags: String,
     pub began: Instant,
+    /// That of the last experiment.
+    pub cluster: Option<Arc<dyn Cluster>>,
 }
 
 impl Lab for RunningLab {
     type Error = anyhow::Error;
 
-    async fn run(&mut self, suite: &str) -> Result<Result<Ran, String>> {
-        tracing::debug!(suite);
-        let (options, plans) = (self.options.clone(), from_suite::load("the suite of a trial", suite)?);
-        let plans = tokio::task::spawn_blocking(move || options.prepare(plans)).await??;
-        let result = self.run.experiment(plans.first().context("a trial has no variant")?, None).await?;
-        Ok(result.map(|result| Ran { result, records: self.run.recorder().experiment() }))
+    async fn run(&mut self, mut plan: Plan) -> Result<Ran> {
+        let mut options = self.options.clone();
+        // Without a fault, a stream of the application that fails would have it installed again. Candidates may fail.
+        if let Some(app) = &mut options.app
+            && plan.steps.iter().any(Step::is_fault)
+        {
+            app.spec.streams = take(&mut plan.declared);
+            app.spec.assertions = take(&mut plan.assertions);
+        }
+        let prepared = tokio::task::spawn_blocking(move || options.prepare(vec![plan])).await??;
+        let plan = prepared.first().context("a trial has no plan")?;
+        let cluster = self.cluster.insert(self.run.cluster(plan).await?);
+        Ok(match self.run.experiment(plan, None).await? {
+            Ok(result) => Ran::new(result, self.run.recorder().experiment(), cluster.fingerprint()),
+            Err(lacks) => Ran::skipped(lacks),
+        })
+    }
+
+    async fn read(&mut self, request: ApiAction) -> Option<ApiReport> {
+        self.cluster.as_ref()?.request(&request).await.ok()
     }
 
     fn reinstall(&mut self, why: &str) {
@@ -44,6 +74,12 @@ impl Lab for RunningLab {
             self.options.app.iter().flat_map(|app| app.spec.setup.clone()).collect();
         for step in &mut steps {
             let SetupStep::Apply(apply) = step else { continue };
+            // A run's directory is often published, as the action does.
+            if let Some(helm) = &mut apply.helm
+                && self.out == self.run.dir()
+            {
+                helm.hide_values();
+            }
             apply.paths_mut().into_iter().for_each(|path| *path = seen_from(&self.out, Path::new(path)));
         }
         steps
@@ -69,6 +105,16 @@ impl Lab for RunningLab {
 
     fn elapsed(&self) -> Duration {
         self.began.elapsed()
+    }
+
+    fn show(&self, progress: Progress<'_>) {
+        let Progress { trial, trials, fault, .. } = progress;
+        let left = figure::duration(Duration::from_secs(progress.left.as_secs()));
+        self.say(&format!("trial {trial} of {trials}, {left} left: {fault}"));
+        if io::stderr().is_terminal() {
+            let state = format!("{}, at most {left} left", figure::count(progress.findings, "finding"));
+            terminal().show(Status { experiment: Some((trial, trials, state)), ..Status::default() });
+        }
     }
 
     fn say(&self, progress: &str) {

@@ -6,15 +6,17 @@ mod lab;
 use std::{fs, sync::Arc, time::Instant};
 
 use anyhow::{Context as _, Result};
-use recoup_check::{Check, Knowledge, Limits};
-use recoup_engine::{EngineError, Listener, signals::Signals};
+use recoup_check::{Check, Knowledge, Limits, Ownership, slug};
+use recoup_clusters::manifests::{Programs, require_preview};
+use recoup_engine::{EngineError, Listener, runtime, signals::Signals};
 use recoup_model::{
-    plan::Plan,
+    plan::{Plan, predict::DEFAULT_MINOR},
     record::event::Event,
     remedy::{Remedy, quoted},
-    result::RunResult,
+    result::CheckTrial,
+    suite::{ApplicationFile, SetupStep},
 };
-use recoup_runner::{Options, Runner};
+use recoup_runner::{Options, Runner, RunnerError};
 
 use self::lab::RunningLab;
 use super::{launch, run::finish_and_show};
@@ -22,7 +24,7 @@ use crate::{
     args::check::Args,
     exit::{CliError, Exit},
     output::{
-        is_verbose, progress,
+        is_verbose, print, progress,
         terminal::{say, terminal},
     },
 };
@@ -40,15 +42,21 @@ pub fn check(args: &Args) -> Result<Exit> {
     options.app = Some(file.clone());
     let first = Plan { id: file.metadata.name.clone(), profile: "single".to_owned(), ..Plan::default() };
     file.spec.setup = options.prepare(vec![first.clone()])?[0].shared_setup().to_vec();
-    let known = Knowledge::of(file.clone()).map_err(|why| {
+    require_charts(&mut file, &options)?;
+    let ownership = if options.settings.adopt { Ownership::Foreign } else { Ownership::Own };
+    let known = Knowledge::of(file.clone(), ownership).map_err(|error| {
         CliError::new(
             Exit::Usage,
-            why,
+            error.to_string(),
             "name the manifests of its pods too, or list them under `pods` in an Application file",
         )
     })?;
     // Each trial has the streams and the assertions that suit its fault.
-    (file.spec.streams, file.spec.assertions, options.setup) = Default::default();
+    file.spec.streams.clear();
+    file.spec.assertions.clear();
+    options.setup.clear();
+    // The check itself retries, on a fresh installation.
+    options.settings.tries = 1;
     options.app = Some(file);
     let (runner, _) =
         launch::prepare(&args.options, options, vec![Plan { profile: known.profile().to_owned(), ..first }])?;
@@ -64,11 +72,35 @@ pub fn check(args: &Args) -> Result<Exit> {
     if let Some(out) = &args.out {
         fs::create_dir_all(out).with_context(|| out.display().to_string())?;
     }
-    let limits = Limits { time: args.time.0, seed: runner.options().settings.seed, shard: args.shard };
+    let limits = Limits {
+        time: args.time.0,
+        seed: runner.options().settings.seed,
+        shard: args.shard,
+        only: args.only.clone(),
+    };
     let check = Check::new(known, limits);
     let ended = runner.block_on(say, async |signals| run(&runner, args, check, began, &signals).await);
     terminal().finish();
-    Ok(Exit::of_verdict(ended??.verdict()))
+    ended?
+}
+
+/// A check learns from the manifests, so Helm's errors count unless the file names the pods itself.
+fn require_charts(file: &mut ApplicationFile, options: &Options) -> Result<(), RunnerError> {
+    let kubernetes = options.settings.version.clone().unwrap_or_else(|| format!("1.{DEFAULT_MINOR}"));
+    let programs = if options.consent.programs { Programs::Allowed } else { Programs::Refused };
+    for step in &mut file.spec.setup {
+        if let SetupStep::Apply(apply) = step
+            && file.spec.pods.is_empty()
+        {
+            runtime::real_time()?.block_on(require_preview(
+                &file.metadata.name,
+                apply,
+                &kubernetes,
+                programs,
+            ))?;
+        }
+    }
+    Ok(())
 }
 
 async fn run(
@@ -77,20 +109,39 @@ async fn run(
     mut check: Check,
     began: Instant,
     signals: &Signals,
-) -> Result<RunResult> {
-    let (run, options) = (runner.start(&[], listener(), Some(signals))?, runner.options().clone());
+) -> Result<Exit> {
+    let run = runner.start(&[], listener(), Some(signals))?;
+    let options = runner.options().clone();
     if let Some(shard) = args.shard {
         run.recorder().record(Event::Sharded { shard });
     }
-    let (out, flags) =
-        (args.out.clone().unwrap_or_else(|| run.dir().to_owned()), replay_flags(args, &options));
-    let mut lab = RunningLab { run, options, out, flags, began };
-    let ran = check.run(&mut lab).await;
+    let out = args.out.clone().unwrap_or_else(|| run.dir().to_owned());
+    let flags = replay_flags(args, &options);
+    let mut lab = RunningLab { run, options, out, flags, began, cluster: None };
+    let mut ran = check.plan(&mut lab).await;
+    let listed = if args.list && ran.is_ok() { check.waiting() } else { None };
+    if ran.is_ok() && !args.list {
+        ran = check.search(&mut lab).await;
+    }
     let error =
         ran.as_ref().err().filter(|error| !matches!(error.downcast_ref(), Some(EngineError::Interrupted)));
     let check = Box::new(check.finish(began.elapsed(), error.map(ToString::to_string)));
     lab.run.recorder().record(Event::Checked { check });
-    Ok(finish_and_show(lab.run, ran, signals).await?.1)
+    let Some(trials) = listed else {
+        return Ok(Exit::of_verdict(finish_and_show(lab.run, ran, signals).await?.1.verdict()));
+    };
+    lab.run.finish().await.tear_down(say, launch::name_kept).await?;
+    terminal().finish();
+    print(&table(&trials))?;
+    Ok(Exit::Passed)
+}
+
+/// A line for each trial: its kind and its name as `--only` takes them, and its fault.
+fn table(trials: &[CheckTrial]) -> String {
+    let line = |trial: &CheckTrial| {
+        format!("{:<26} {:<44} {}\n", slug(&trial.group), trial.id.trim_start_matches("check/"), trial.fault)
+    };
+    trials.iter().map(line).collect()
 }
 
 /// The options of the check that a suite file cannot hold, each after a space.
@@ -119,7 +170,9 @@ fn listener() -> Listener {
     Arc::new(move |record| {
         let is_wanted = match &record.event {
             Event::ClusterProgress { message } => {
-                !["learn/", "check/", "control/", "repeat/"].iter().any(|id| message.starts_with(id))
+                !["learn/", "check/", "again/", "longer/", "control/", "repeat/"]
+                    .iter()
+                    .any(|id| message.starts_with(id))
             }
             Event::ClusterReady { .. } => true,
             _ => false,

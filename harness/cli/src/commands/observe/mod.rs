@@ -178,7 +178,7 @@ fn plan(streams: Vec<Stream>, declared: Streams, budgets: &[Budget]) -> Resolved
             let patterns = std::iter::once(THROUGH_KUBECONFIG)
                 .chain(patterns)
                 .chain(declared.keys().map(String::as_str));
-            patterns.map(|of| Gap { of: Pattern(of.to_owned()), max: *max, together: false }).collect()
+            patterns.map(|of| Gap::at_most(of, *max)).collect()
         }
     });
     let assertions = gaps.map(Assertion::Gap).collect();
@@ -228,8 +228,7 @@ fn budget(text: &str) -> Result<Budget> {
         let help = "write a duration (5s), or one for some streams (api/write/lb/new=5s)";
         CliError::new(Exit::Usage, format!("--max-outage {text}: {error}"), help)
     })?;
-    Ok(of
-        .map_or(Budget::Bare(max), |of| Budget::Of(Gap { of: Pattern(of.to_owned()), max, together: false })))
+    Ok(of.map_or(Budget::Bare(max), |of| Budget::Of(Gap::at_most(of, max))))
 }
 
 /// Reads budgets from a file. They have the same fields as `gap` in suites.

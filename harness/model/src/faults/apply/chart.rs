@@ -16,6 +16,8 @@ use crate::{
 
 /// One for each [`ChartPart`].
 pub(super) const PHASES: u32 = 3;
+/// Objects of these kinds may exist although the application has never been installed.
+const SHARED_KINDS: [&str; 2] = ["Namespace", "CustomResourceDefinition"];
 
 pub(super) struct Chart<'a> {
     apply: &'a Apply,
@@ -112,7 +114,11 @@ impl Chart<'_> {
         let needs_own_kind =
             |one: &Wanted<'_>| one.1.namespaced.is_none() && apply.object(*one, &wanted).is_ok();
         if wanted.iter().any(|one| is_taken(one) || rendered.refusal.is_some() && needs_own_kind(one)) {
-            wanted.retain(|one| is_installed(one.0));
+            // An install hook, such as a migration, is meant for an application that has never run.
+            let is_live = wanted
+                .iter()
+                .any(|one| is_taken(one) && !SHARED_KINDS.iter().any(|kind| one.0["kind"] == *kind));
+            wanted.retain(|one| is_installed(one.0) && !(is_live && is_hook(one)));
             return apply.application(site, &wanted);
         }
         if let Some(refusal) = &rendered.refusal {

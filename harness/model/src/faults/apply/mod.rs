@@ -11,7 +11,7 @@ use super::{
     manifests::{header, needs_back_end, validate_manifest},
 };
 use crate::{
-    actions::{ApiAction, Release},
+    actions::{ApiAction, Helm, Release},
     cluster::objects::{ObjectRef, is_name},
     time::Span,
 };
@@ -53,6 +53,11 @@ impl Fault for Apply {
             self.helm.as_ref().is_some_and(|helm| !Release::is_name(&helm.release)),
             ".helm.release",
             "must have at most 53 lower-case letters, digits, `-` and `.`",
+        );
+        refuse(
+            self.helm.iter().flat_map(|helm| helm.set.values()).any(|value| value == Helm::HIDDEN),
+            ".helm.set",
+            "has values that a run's directory does not keep: write them in again, or give the check --out",
         );
         for (n, awaited) in self.until.iter().enumerate() {
             let is_status = |text: &str| ["true", "false", "unknown"].contains(&&*text.to_lowercase());

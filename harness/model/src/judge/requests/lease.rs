@@ -1,56 +1,87 @@
-//! `noWritesWithoutLease`: a replica that has lost its Lease writes no more.
+//! `noWritesWithoutLease`: a replica that has lost its lock writes no more.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeSet, time::Duration};
 
 use super::require_all;
 use crate::{
     analysis::timeline::Timeline,
-    cluster::observation::LEASES,
+    cluster::{lock::Lock, observation::LEASES},
     judge::outcome::{Judged, fail, inconclusive, pass},
     record::request::{Exchange, Instance},
     time::{Offset, Span},
 };
 
-/// Only a holder can write a Lease, so an instance has lost it when another one's write was applied. A write counts if
-/// it was sent after that one's answer, and before the instance asked for the Lease again with success.
-pub(in crate::judge) fn no_writes_without_lease(timeline: &Timeline, lease: &str) -> Judged {
-    let named = timeline.plan.lease_named(lease);
-    let named = named.unwrap_or_else(|| match LEASES.contains(&lease) {
-        true => format!("kube-system/{lease}"),
-        false => lease.to_owned(),
-    });
-    let writes = timeline.requests.exchanges.iter().filter(|(_, one)| one.request.is_write());
-    let holds = |one: &Exchange| {
-        let request = &one.request;
-        one.applied
-            && request.resource == "leases"
-            && named.split_once('/') == Some((&request.namespace, &request.name))
-    };
-    // By instance: from when until when it was without the Lease, and who had taken it.
-    let mut without: BTreeMap<&Instance, Vec<(Offset, Offset, &Instance)>> = BTreeMap::new();
-    let mut holder: Option<&Instance> = None;
-    for (answered, one) in writes.clone().filter(|(_, one)| holds(one)) {
-        let Some(old) = holder.replace(&one.by).filter(|old| **old != one.by) else { continue };
-        without.entry(old).or_default().push((*answered, Offset(u64::MAX), &one.by));
-        if let Some((_, until, _)) = without.get_mut(&one.by).and_then(|times| times.last_mut()) {
-            *until = one.sent;
+/// A new container may write for this long before it stands for election, for example to register its webhooks.
+const START: Duration = Duration::from_secs(10);
+
+/// A time in which a former holder was without the lock.
+struct Deposition<'t> {
+    /// Its last write of the lock.
+    renewal: &'t Exchange,
+    successor: &'t Instance,
+    from: Offset,
+    until: Offset,
+}
+
+/// Only a holder can write a lock, so an instance has lost it when another one's write was applied. That lasts from that
+/// one's answer until the instance asks for the lock again with success.
+fn depositions<'t>(timeline: &'t Timeline, lock: &Lock) -> Vec<Deposition<'t>> {
+    let mut all: Vec<Deposition<'t>> = Vec::new();
+    let mut last: Option<&Exchange> = None;
+    for (answered, exchange) in &timeline.requests.exchanges {
+        if !(exchange.applied && exchange.request.is_write() && lock.is_subject_of(&exchange.request)) {
+            continue;
         }
+        let Some(renewal) = last.replace(exchange).filter(|renewal| renewal.by != exchange.by) else {
+            continue;
+        };
+        if let Some(own) = all.iter_mut().rfind(|deposition| deposition.renewal.by == exchange.by) {
+            own.until = exchange.sent;
+        }
+        all.push(Deposition { renewal, successor: &exchange.by, from: *answered, until: Offset(u64::MAX) });
     }
-    // A candidate may go on writing Leases, and anybody may report Events.
-    for (_, one) in writes.filter(|(_, one)| !["leases", "events"].contains(&one.request.resource.as_str())) {
-        let mut times = without.get(&one.by).into_iter().flatten();
-        if let Some((from, _, new)) = times.find(|(from, until, _)| (*from..*until).contains(&one.sent)) {
-            let (old, new, later) = (one.by.title(), new.title(), Span(one.sent.since(*from)));
+    all
+}
+
+/// True if the write comes from another container than the one that has held the lock, and that one has just started.
+fn is_of_new_start(timeline: &Timeline, write: &Exchange, renewal: &Exchange) -> bool {
+    let mut exchanges = timeline.requests.exchanges.iter().map(|(_, exchange)| exchange);
+    let first = exchanges.find(|exchange| exchange.by == write.by && exchange.container == write.container);
+    write.container != renewal.container && first.is_some_and(|first| write.sent.since(first.sent) <= START)
+}
+
+pub(in crate::judge) fn no_writes_without_lease(timeline: &Timeline, lease: &str) -> Judged {
+    let named = timeline.plan.lease_named(lease).unwrap_or_else(|| {
+        if LEASES.contains(&lease) { format!("kube-system/{lease}") } else { lease.to_owned() }
+    });
+    let lock = Lock::parse(&named).ok_or_else(|| format!("{named} names no lock"))?;
+    let title = lock.title();
+    let depositions = depositions(timeline, &lock);
+    for (_, write) in timeline.requests.exchanges.iter().filter(|(_, exchange)| exchange.request.is_write()) {
+        // A candidate may go on asking for the lock, and anybody may report Events and its own state.
+        if write.request.is_bookkeeping() || lock.is_subject_of(&write.request) || write.is_about_sender() {
+            continue;
+        }
+        let violated = depositions.iter().find(|deposition| {
+            deposition.renewal.by == write.by
+                && (deposition.from..deposition.until).contains(&write.sent)
+                && !is_of_new_start(timeline, write, deposition.renewal)
+        });
+        if let Some(deposition) = violated {
             return fail(format!(
-                "{old} sent `{}` {later} after {new} had taken the Lease {named}",
-                one.request
+                "{} sent `{}` {} after {} had taken {title}",
+                write.by.title(),
+                write.request,
+                Span(write.sent.since(deposition.from)),
+                deposition.successor.title()
             ));
         }
     }
     require_all(timeline)?;
-    if without.is_empty() {
-        return inconclusive(format!("no client behind the proxy took the Lease {named} from another one"));
+    if depositions.is_empty() {
+        return inconclusive(format!("no client behind the proxy took {title} from another one"));
     }
-    let old: Vec<String> = without.keys().map(|one| one.title()).collect();
-    pass(format!("{} wrote nothing after losing the Lease {named}", old.join(" and ")))
+    let former: BTreeSet<String> =
+        depositions.iter().map(|deposition| deposition.renewal.by.title()).collect();
+    pass(format!("{} wrote nothing after losing {title}", Vec::from_iter(former).join(" and ")))
 }

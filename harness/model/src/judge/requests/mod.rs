@@ -1,10 +1,12 @@
 //! Assertions on the requests of the clients behind the proxy.
 
 mod lease;
+mod resumes;
 mod retries;
 mod watches;
 
 pub(super) use lease::no_writes_without_lease;
+pub(super) use resumes::{awaits_resumption, resumes};
 pub(super) use retries::no_retry_storm;
 pub(super) use watches::{awaits_watches, watches_return};
 
@@ -15,7 +17,7 @@ use crate::{
     },
     faults::Effect,
     result::{Kind, Reason},
-    time::Span,
+    time::{Offset, Span},
 };
 
 /// The default renew deadline of a leader, and one retry.
@@ -45,6 +47,16 @@ pub(super) fn lost_relays(timeline: &Timeline) -> impl Iterator<Item = Reason> {
     timeline.requests.lost_relays.iter().filter(move |node| !is_switched_off(node)).map(|node| {
         Kind::Unrecorded.of("").spoiled(format!("the relay on {node} ended, so its clients passed the proxy"))
     })
+}
+
+/// When the last request was over that a rule has delayed; none while one is held back.
+pub(super) fn last_release(timeline: &Timeline) -> Option<Offset> {
+    let requests = &timeline.requests;
+    let is_delaying = |step: &u32| timeline.plan.rule(*step).is_some_and(|rule| rule.delay.is_some());
+    let delayed = requests.hit.values().filter(|(_, step)| is_delaying(step)).count();
+    let is_delayed = |id: &u64| requests.hit.get(id).is_some_and(|(_, step)| is_delaying(step));
+    let over = requests.exchanges.iter().filter(|(_, exchange)| is_delayed(&exchange.id)).map(|(at, _)| *at);
+    (over.clone().count() >= delayed).then(|| over.max().unwrap_or_default())
 }
 
 /// An error if requests are missing from the record, so that nothing follows from their absence.

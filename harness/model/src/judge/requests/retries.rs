@@ -15,6 +15,9 @@ use crate::{
 /// Long enough for the first ten retries of a back-off that doubles from 5 ms, as client-go's work queues have it.
 const WINDOW: Duration = Duration::from_secs(5);
 
+/// The sender, the request, and the object that it creates.
+type Subject<'t> = (&'t Instance, &'t ApiRequest, Option<u32>);
+
 /// A retry is a request whose predecessor, of the same instance and about the same object, has failed or was hit.
 pub(in crate::judge) fn no_retry_storm(
     timeline: &Timeline,
@@ -22,9 +25,9 @@ pub(in crate::judge) fn no_retry_storm(
     fault: Offset,
 ) -> Judged {
     let requests = &timeline.requests;
-    let mut series: BTreeMap<(&Instance, &ApiRequest), Vec<&(Offset, Exchange)>> = BTreeMap::new();
+    let mut series: BTreeMap<Subject<'_>, Vec<&(Offset, Exchange)>> = BTreeMap::new();
     for entry in requests.exchanges.iter().filter(|(_, one)| one.sent < timeline.ended()) {
-        series.entry((&entry.1.by, &entry.1.request)).or_default().push(entry);
+        series.entry((&entry.1.by, &entry.1.request, entry.1.new_object)).or_default().push(entry);
     }
     let has_failed = |(answered, one): &(Offset, Exchange)| {
         requests.hit.contains_key(&one.id) || (*answered >= fault && one.has_failed())
@@ -37,7 +40,7 @@ pub(in crate::judge) fn no_retry_storm(
         let within = |(n, from): (usize, &Offset)| times[n..].partition_point(|at| at.since(*from) < WINDOW);
         (times.iter().enumerate().map(within).max().unwrap_or_default(), *key)
     });
-    let Some((count, (by, request))) = worst.max_by_key(|(count, _)| *count) else {
+    let Some((count, (by, request, _))) = worst.max_by_key(|(count, _)| *count) else {
         return inconclusive("no request failed, so none had to be retried");
     };
     let allowed = u64::from(settings.max.0) * WINDOW.as_secs() / 1000;

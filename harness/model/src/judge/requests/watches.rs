@@ -9,7 +9,7 @@ use super::require_all;
 use crate::{
     analysis::timeline::Timeline,
     cluster::request::ApiRequest,
-    faults::{Harm, Step},
+    faults::{Harm, RequestsStep},
     judge::outcome::{AssertionOutcome, Judged, inconclusive},
     record::request::{EndedBy, Exchange, Instance},
     result::{Measure, Verdict},
@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// A watch that the server ends within this time has not returned: its revision was too old.
-const HOLDS: Duration = Duration::from_secs(1);
+pub(super) const HOLDS: Duration = Duration::from_secs(1);
 /// A watch that the server ends this long after the last undo is not the fault's: every watch ends after some minutes.
 const AFTERMATH: Duration = Duration::from_secs(2);
 
@@ -39,10 +39,7 @@ fn losses<'t>(
     let requests = &timeline.requests;
     let watches: Vec<&(Offset, Exchange)> =
         requests.exchanges.iter().filter(|(_, one)| one.request.is_watch()).collect();
-    let harm = |step: u32| match timeline.plan.steps.get((step as usize).wrapping_sub(1)) {
-        Some(Step::Requests(rule)) => rule.harm(),
-        _ => None,
-    };
+    let harm = |step: u32| timeline.plan.rule(step).and_then(RequestsStep::harm);
     let mut lost: BTreeMap<(&Instance, &ApiRequest), Offset> = BTreeMap::new();
     let mut gone: BTreeSet<u64> = BTreeSet::new();
     for (_, hit) in requests.hits.iter().filter(|(_, hit)| harm(hit.step).is_some_and(Harm::ends_watch)) {

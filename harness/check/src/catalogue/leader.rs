@@ -1,0 +1,108 @@
+//! Trials with the loss of the leader. Their times follow from its lock.
+
+use std::time::Duration;
+
+use recoup_model::{
+    action::Signal,
+    cluster::{client::Client, objects::PodSelector, request::RequestMatch},
+    faults::{Answer, Kill, KillPods, RequestsStep, Step},
+    suite::Assertion,
+    time::Span,
+};
+
+use super::{Subject, WRITE_TIMEOUT, any_of, before_exercise};
+use crate::{
+    learn::Election,
+    trial::{Downtime, FaultKind, Trial},
+};
+
+/// For how long a former leader stays cut off after the takeover, to see whether it goes on working.
+const DEPOSED: Duration = Duration::from_secs(12);
+/// A leader that exits has a back-off before it stands for election again.
+const PATIENCE: Duration = Duration::from_secs(90);
+
+pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
+    let mut all = match &subject.seen.election {
+        Some(election) => vec![
+            cut_off(subject, election, None),
+            crash(subject, election),
+            cut_off(subject, election, Some(WRITE_TIMEOUT)),
+        ],
+        // It may have a leader that no request shows.
+        None if subject.workload.replicas > Some(1) => vec![crash_of_replica(subject)],
+        None => Vec::new(),
+    };
+    for trial in &mut all {
+        trial.downtime = Downtime::UntilReady;
+        trial.patience = PATIENCE;
+    }
+    all
+}
+
+fn next_renewal(election: &Election) -> Option<Span> {
+    Some(Span(election.pause * 2 + PATIENCE))
+}
+
+/// Whoever renews the lock is the leader, whatever it calls itself.
+fn crash(subject: Subject<'_>, election: &Election) -> Trial {
+    let rule = RequestsStep {
+        kill: Some(Kill::AfterWrite),
+        within: next_renewal(election),
+        ..subject.rule(election.renewal.matching())
+    };
+    let steps = before_exercise(subject.known, vec![Step::Requests(rule)], election.pause);
+    let trial =
+        subject.trial(FaultKind::LeaderLoss, "leader-killed", "leader-loss", "a crash of the leader", steps);
+    Trial { lasts: election.takeover(), ..trial }
+}
+
+fn crash_of_replica(subject: Subject<'_>) -> Trial {
+    let kill = KillPods {
+        of: Some(subject.workload.pods.clone()),
+        count: Some(1),
+        signal: Some(Signal::Kill),
+        ..KillPods::default()
+    };
+    let steps = vec![Step::KillPods(kill)];
+    let trial = subject.trial(
+        FaultKind::LeaderLoss,
+        "replica-killed",
+        "replica-loss",
+        "a crash of one replica",
+        steps,
+    );
+    Trial { lasts: subject.known.restart.0, ..trial }
+}
+
+/// The leader's requests for the lock fail, at once or after a delay, while all its others work.
+fn cut_off(subject: Subject<'_>, election: &Election, delay: Option<Span>) -> Trial {
+    let lock = &election.lock;
+    let matching = RequestMatch {
+        resource: any_of([&*lock.resource]),
+        name: any_of([&*lock.name]),
+        ..RequestMatch::default()
+    };
+    let expired = if election.has_standby { election.takeover() } else { election.duration + election.pause };
+    let length = if election.has_standby { expired + DEPOSED } else { expired };
+    let rule = RequestsStep {
+        // The lock may be in another namespace than the pods.
+        of: Client::Pods(PodSelector { holder_of: Some(lock.to_string()), ..subject.workload.pods.clone() }),
+        answer: Some(Answer::Status(if delay.is_some() { 504 } else { 500 })),
+        delay,
+        duration: Some(Span(length)),
+        within: next_renewal(election),
+        ..subject.rule(matching)
+    };
+    let name = if delay.is_some() { "leader-hanging" } else { "leader-cut-off" };
+    let verb = if delay.is_some() { "hang" } else { "fail" };
+    let fault = format!("{} s in which the leader's renewals of {} {verb}", length.as_secs(), lock.title());
+    let steps = before_exercise(subject.known, vec![Step::Requests(rule)], expired);
+    let mut trial = subject.trial(FaultKind::LeaderLoss, name, "leader-cut-off", &fault, steps);
+    if election.has_standby {
+        trial.lasts = length + election.pause;
+        trial.assertions.push(Assertion::NoWritesWithoutLease(lock.to_string()));
+    } else {
+        trial.lasts = length + election.takeover();
+    }
+    trial
+}

@@ -1,0 +1,69 @@
+//! Pairs of faults, and the order of all trials.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use recoup_model::hash::stable;
+
+use crate::trial::{FaultKind, Trial};
+
+/// The most pairs for each workload.
+const MOST_PAIRS: usize = 6;
+/// A trial that takes longer comes after all quick ones, unless it is the first of its kind.
+const QUICK: Duration = Duration::from_secs(20);
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Round {
+    FirstOfItsKind,
+    Quick,
+    Long,
+    Pairs,
+}
+
+/// A broken watch together with a lost answer or a crash.
+pub(super) fn pairs(singles: &[Trial], seed: u64) -> Vec<Trial> {
+    let certain = || singles.iter().filter(|trial| trial.may_miss.is_none());
+    let mut all = Vec::new();
+    for write in
+        certain().filter(|trial| matches!(trial.kind, FaultKind::LostAnswer | FaultKind::CrashAfterWrite))
+    {
+        for watch in certain().filter(|trial| trial.kind == FaultKind::BrokenWatch) {
+            all.push(Trial {
+                name: format!("{}-and-{}", write.name, watch.name),
+                kind: FaultKind::Pair,
+                cause: format!("{}-and-{}", write.cause, watch.cause),
+                fault: format!("{} together with {}", watch.fault, write.fault),
+                steps: [&watch.steps[..], &write.steps[..]].concat(),
+                parts: vec![watch.name.clone(), write.name.clone()],
+                ..write.clone()
+            });
+        }
+    }
+    all.sort_by_cached_key(|pair| stable(seed, &pair.name));
+    all.truncate(MOST_PAIRS);
+    all
+}
+
+/// Every kind of fault is tried once before any is tried twice. After that, each kind is spread evenly, so that crashes
+/// reset the back-off which a client has from the faults between them.
+pub(super) fn in_order(trials: Vec<Trial>) -> Vec<Trial> {
+    let mut by_kind: BTreeMap<FaultKind, Vec<Trial>> = BTreeMap::new();
+    for trial in trials {
+        by_kind.entry(trial.kind).or_default().push(trial);
+    }
+    let mut placed = Vec::new();
+    for (kind, trials) in by_kind {
+        let count = trials.len();
+        for (index, trial) in trials.into_iter().enumerate() {
+            let round = match index {
+                _ if kind == FaultKind::Pair => Round::Pairs,
+                0 => Round::FirstOfItsKind,
+                _ if trial.lasts <= QUICK => Round::Quick,
+                _ => Round::Long,
+            };
+            let permille = index * 1000 / count;
+            placed.push((round, permille, trial));
+        }
+    }
+    placed.sort_by_key(|(round, permille, _)| (*round, *permille));
+    placed.into_iter().map(|(.., trial)| trial).collect()
+}

@@ -1,0 +1,86 @@
+//! The files that a check writes: the replay of a finding, and the Application file.
+
+use recoup_model::{
+    faults::{ExerciseAction, Step},
+    plan::Plan,
+    suite::{API_VERSION, SetupStep},
+};
+use serde_json::{Value, json};
+
+use crate::{
+    Knowledge,
+    yaml::{entry, flow, list, setup_and_streams},
+};
+
+const PROPOSED: &str = "  \
+# recoup has not run this exercise. A copy names the same databases and other resources as its original, and its
+  # finalizer may delete them. If so, replace `copy` by a `create` of a harmless object before you check this file.
+";
+
+fn header(kind: &str, name: &str) -> String {
+    format!("apiVersion: {API_VERSION}\nkind: {kind}\nmetadata: {}\nspec:\n", flow(&json!({ "name": name })))
+}
+
+/// The suite file of an experiment with one variant.
+pub(crate) fn suite_text(plan: &Plan) -> String {
+    let mut text = header("Experiment", &plan.id);
+    text += &format!("  hypothesis: {}\n  profile: {}\n", json!(plan.hypothesis), plan.profile);
+    text += &setup_and_streams(&plan.setup, &plan.declared);
+    text += &list("clients", &json!(plan.clients));
+    for (key, time) in [("baseline", plan.baseline), ("stable", plan.stable), ("observe", plan.observe)] {
+        text += &format!("  {key}: {}\n", time.written());
+    }
+    text += &list("assertions", &json!(plan.assertions));
+    text += "  variants:\n    - name: default\n      steps:\n";
+    for step in &plan.steps {
+        text += &match step {
+            Step::Exercise(exercise) => format!(
+                "        - exercise:\n            within: {}\n{}",
+                exercise.within.written(),
+                actions_text("            ", "actions", &exercise.actions)
+            ),
+            _ => format!("        - {}\n", entry(&json!(step))),
+        };
+    }
+    text
+}
+
+/// The actions of an exercise, each with its expectation on a line of its own.
+fn actions_text(indent: &str, key: &str, actions: &[ExerciseAction]) -> String {
+    let mut text = format!("{indent}{key}:{}\n", if actions.is_empty() { " []" } else { "" });
+    for action in actions {
+        text += &format!("{indent}  - {}\n", entry(&json!(without_expectation(action))));
+        if let Some(expect) = &action.expect {
+            text += &format!("{indent}    expect: {}\n", flow(&json!(expect)));
+        }
+    }
+    text
+}
+
+fn without_expectation(action: &ExerciseAction) -> ExerciseAction {
+    ExerciseAction { expect: None, ..action.clone() }
+}
+
+impl Knowledge {
+    /// The Application file with all that was derived. The expectations of the exercise are learned again each time.
+    pub(crate) fn application_text(&self, setup: &[SetupStep]) -> String {
+        let spec = &self.file.spec;
+        let mut text =
+            "# Edit this file and check it, or put it under other experiments with --app.\n".to_owned();
+        text += &header("Application", self.name());
+        text += &setup_and_streams(setup, &self.streams);
+        text += &list("assertions", &json!(self.stream_assertions()));
+        text += &list("pods", &json!(spec.pods));
+        let derived: Vec<ExerciseAction> = self.exercise.iter().map(without_expectation).collect();
+        if let Some(written) = &spec.exercise {
+            text += &actions_text("  ", "exercise", written);
+        } else if !self.proposal.is_empty() {
+            text += PROPOSED;
+            text += &actions_text("  ", "exercise", &self.proposal);
+        } else if self.doubts.is_empty() && !derived.is_empty() {
+            // A doubt about a sample must come again if the file is checked as it is.
+            text += &actions_text("  ", "exercise", &derived);
+        }
+        text + &format!("  accepted: {}\n", flow(&Value::from(spec.accepted.clone())))
+    }
+}

@@ -1,0 +1,202 @@
+//! Doubts what was learned: a harm counts only if the same run without its fault does not show it.
+
+use std::time::Duration;
+
+use recoup_model::{
+    cluster::digest::is_goal,
+    faults::{Difference, ExerciseAction, Step, Wait},
+    judge::HarmKind,
+    time::Span,
+};
+
+use super::{
+    Behaviour, RequestKind,
+    exercise::disagreement,
+    expectations::forget,
+    objection,
+    requests::Requests,
+    rest::AT_REST,
+    untouched::{listings, object_of},
+};
+use crate::{Knowledge, Lab, Ran};
+
+/// The longest time for which a control waits for what might happen by itself.
+const LONGEST_WAIT: Duration = Duration::from_secs(120);
+
+/// What a run without faults says about what was learned.
+pub(crate) enum Control {
+    /// It is true.
+    Holds,
+    /// A part of it varies by itself, and is forgotten.
+    Varies,
+    /// The application does not work, or the run has no result.
+    Fails(String),
+}
+
+fn wait(time: Duration) -> Step {
+    Step::Wait(Wait(Span(time)))
+}
+
+/// True if the difference says that the application has not done its work.
+fn is_work_undone(difference: &Difference, action: &ExerciseAction) -> bool {
+    match difference {
+        Difference::NotDeleted { .. } => true,
+        Difference::Count { found, .. } => found.is_empty(),
+        _ => object_of(difference) == action.object().as_ref(),
+    }
+}
+
+impl Knowledge {
+    /// Looks for a harm without the fault. `lasted` is the duration of the run that has shown it.
+    pub(crate) async fn control<L: Lab>(
+        &mut self,
+        id: &str,
+        harm: &HarmKind,
+        lasted: Duration,
+        lab: &mut L,
+    ) -> Result<Control, L::Error> {
+        let lasted = lasted.min(LONGEST_WAIT);
+        let control = match harm {
+            HarmKind::Objects { action, difference: difference @ Difference::Field { path, found, .. } }
+                if is_goal(path) && !found.is_null() && !self.has_written_expectation(*action) =>
+            {
+                self.control_goal(id, *action, difference, lasted, lab).await?
+            }
+            HarmKind::Objects { .. } | HarmKind::WebhookDown => {
+                let ran = lab.run(self.exercising(id, self.exercise.clone())).await?;
+                self.compare_exercise(&ran)
+            }
+            HarmKind::Untouched { .. } => self.control_untouched(id, lasted, lab).await?,
+            HarmKind::StoppedRequest { request } => self.control_request(id, request, lab).await?,
+            HarmKind::LostWatch { resource } if self.is_watched_on_demand(resource) => {
+                self.control_watch(id, resource, lasted, lab).await?
+            }
+            // Nothing of these was learned, or the trial's own baseline has shown it.
+            _ => Control::Holds,
+        };
+        if let Control::Fails(why) = &control {
+            self.doubt(disagreement(why));
+        }
+        Ok(control)
+    }
+
+    fn has_written_expectation(&self, action: usize) -> bool {
+        self.file.spec.exercise.iter().flatten().nth(action).is_some_and(|written| written.expect.is_some())
+    }
+
+    /// Compares a run of the exercise without faults with what is expected.
+    pub(super) fn compare_exercise(&mut self, ran: &Ran) -> Control {
+        let mut control = objection(ran).map_or(Control::Holds, Control::Fails);
+        for harm in &ran.harms {
+            let HarmKind::Objects { action, difference } = &harm.kind else { continue };
+            if self.has_written_expectation(*action) || is_work_undone(difference, &self.exercise[*action]) {
+                return Control::Fails(harm.evidence.clone());
+            }
+            self.exercise[*action].expect.iter_mut().for_each(|expected| forget(expected, difference));
+            self.advice
+                .push(format!("this is not compared, because it also happens without a fault: {difference}"));
+            control = Control::Varies;
+        }
+        control
+    }
+
+    /// The expected state may itself be a passing one, which the object leaves if it is given the time.
+    async fn control_goal<L: Lab>(
+        &mut self,
+        id: &str,
+        action: usize,
+        difference: &Difference,
+        lasted: Duration,
+        lab: &mut L,
+    ) -> Result<Control, L::Error> {
+        // A trial may repeat the exercise.
+        let action = action % self.exercise.len();
+        let mut plan = self.exercising(id, self.exercise[..=action].to_vec());
+        plan.steps.push(wait(lasted));
+        let ran = lab.run(plan).await?;
+        if let Difference::Field { object, path, found, .. } = difference
+            && listings(&ran).last().and_then(|last| last.get(object)?.fields.get(path)) == Some(found)
+            && objection(&ran).is_none()
+            && let Some(fields) =
+                self.exercise[action].expect.as_mut().and_then(|expected| expected.fields.get_mut(object))
+        {
+            fields.insert(path.clone(), found.clone());
+            self.reaction = self.reaction.max(lasted / 2);
+            return Ok(Control::Varies);
+        }
+        Ok(self.compare_exercise(&ran))
+    }
+
+    /// The exercise, if there is one, and then a wait.
+    async fn linger<L: Lab>(&self, id: &str, time: Duration, lab: &mut L) -> Result<Ran, L::Error> {
+        let mut plan = self.exercising(id, self.exercise.clone());
+        if self.exercise.is_empty() {
+            plan.steps.clear();
+        }
+        plan.steps.push(wait(time));
+        lab.run(plan).await
+    }
+
+    async fn control_untouched<L: Lab>(
+        &mut self,
+        id: &str,
+        lasted: Duration,
+        lab: &mut L,
+    ) -> Result<Control, L::Error> {
+        let ran = self.linger(id, lasted, lab).await?;
+        Ok(if self.except_changes(std::slice::from_ref(&ran)) {
+            Control::Varies
+        } else {
+            self.compare_exercise(&ran)
+        })
+    }
+
+    /// What seemed regular may have been the work of a start.
+    async fn control_request<L: Lab>(
+        &mut self,
+        id: &str,
+        title: &str,
+        lab: &mut L,
+    ) -> Result<Control, L::Error> {
+        let regular =
+            self.behaviours().flat_map(|seen| &seen.regular).find(|(kind, _)| kind.title() == title);
+        let Some(pause) = regular.map(|(_, rhythm)| rhythm.pause) else { return Ok(Control::Holds) };
+        let ran = lab.run(self.without_faults(id, vec![wait(AT_REST + pause * 2)])).await?;
+        if let Some(why) = objection(&ran) {
+            return Ok(Control::Fails(why));
+        }
+        let requests = Requests::of([&ran]);
+        let mut recent = requests.all().filter(|exchange| requests.end.since(exchange.sent) <= pause * 2);
+        if recent.any(|exchange| RequestKind::of(exchange).title() == title) {
+            return Ok(Control::Holds);
+        }
+        for (_, seen) in &mut self.workloads {
+            seen.regular.retain(|kind, _| kind.title() != title);
+        }
+        Ok(Control::Varies)
+    }
+
+    /// A client may give up a watch that it does not need any more.
+    async fn control_watch<L: Lab>(
+        &mut self,
+        id: &str,
+        resource: &str,
+        lasted: Duration,
+        lab: &mut L,
+    ) -> Result<Control, L::Error> {
+        let ran = self.linger(id, lasted, lab).await?;
+        if let Some(why) = objection(&ran) {
+            return Ok(Control::Fails(why));
+        }
+        let requests = Requests::of([&ran]);
+        let open = |seen: &Behaviour| seen.watches.get(resource).map(|watched| watched.count);
+        let mut control = Control::Holds;
+        for (workload, seen) in &mut self.workloads {
+            if open(&Behaviour::at_rest(workload, &requests)) < open(seen) {
+                seen.watches.remove(resource);
+                control = Control::Varies;
+            }
+        }
+        Ok(control)
+    }
+}

@@ -1,0 +1,157 @@
+//! What must follow from an action: the goal that two runs without faults have reached, and not the way to it.
+
+use recoup_model::{
+    actions::MARK,
+    cluster::{
+        digest::{Collection, Digest, Fields, is_goal},
+        objects::ObjectRef,
+        redaction::is_hidden,
+    },
+    faults::{Difference, Exercise, ExerciseAction, Expectation, Listings},
+};
+use serde_json::Value;
+
+/// The most fields of one object that are expected, beside its goal.
+const MOST_FIELDS: usize = 20;
+
+/// Two runs of an action without faults have led its object to different goals.
+#[derive(Debug, thiserror::Error)]
+#[error("{0} had another phase or other conditions than in the other")]
+pub(super) struct Disagreement(ObjectRef);
+
+/// True for the fields of a user's object that its controller sets.
+pub(super) fn is_of_controller(path: &str) -> bool {
+    path.starts_with(".status") || path == Digest::FINALIZERS
+}
+
+/// What both runs of an action have led to. Other objects with one of the `varying` names change by themselves.
+pub(super) fn common(
+    action: &ExerciseAction,
+    exercise: &Exercise,
+    runs: [Listings<'_>; 2],
+    varying: &[&str],
+) -> Result<Expectation, Disagreement> {
+    let mut expected = Expectation::default();
+    // What is left at the end of an action may be gone a moment later.
+    if runs.iter().any(|run| run.is_cleaning_up()) {
+        return Ok(expected);
+    }
+    for of in exercise.collections() {
+        let [first, second] =
+            runs.map(|run| run.created().filter(|(new, _)| Collection::of(new) == of).count());
+        if first == second {
+            expected.created.insert(of, first);
+        }
+    }
+    for object in runs[0].now.keys().filter(|object| runs[1].now.contains_key(object)) {
+        let is_acted_on = action.object().as_ref() == Some(object);
+        if !is_acted_on && (object.kind == "pods" || varying.contains(&object.name.as_str())) {
+            continue;
+        }
+        let [mut fields, other] =
+            runs.map(|run| if is_acted_on { progress(object, run) } else { content(object, run) });
+        fields.retain(|path, value| other.get(path) == Some(value) && !path.contains(MARK));
+        if is_acted_on {
+            fields.extend(common_goal(object, runs)?);
+        }
+        let has_stayed =
+            |run: &Listings<'_>| run.before.get(object).is_some_and(|old| old.uid == run.now[object].uid);
+        if runs.iter().all(|run| has_stayed(run) && (!run.first.contains_key(object) || !fields.is_empty())) {
+            expected.same_uid.push(object.clone());
+        }
+        if !fields.is_empty() {
+            expected.fields.insert(object.clone(), fields);
+        }
+    }
+    Ok(expected)
+}
+
+/// None if it is still under way: a passing state is no goal.
+fn common_goal(object: &ObjectRef, runs: [Listings<'_>; 2]) -> Result<Fields, Disagreement> {
+    let [first, second] = runs.map(|run| &run.now[object]);
+    let mut goal = first.goal();
+    goal.retain(|path, value| !is_hidden(value) && second.fields.contains_key(path));
+    if first.is_under_way() && second.is_under_way() {
+        return Ok(Fields::new());
+    }
+    let agrees = first.is_under_way() == second.is_under_way()
+        && first.has_status() == second.has_status()
+        && goal.iter().all(|(path, value)| second.fields[path] == *value);
+    if agrees { Ok(goal) } else { Err(Disagreement(object.clone())) }
+}
+
+/// The fields that the action has changed, each with its former value. One that it has removed is null.
+fn changes<'a>(object: &ObjectRef, run: Listings<'a>) -> Vec<(&'a String, Option<&'a Value>, &'a Value)> {
+    let before = run.before.get(object).map(|digest| &digest.fields);
+    let now = &run.now[object].fields;
+    let set = now.iter().map(|(path, value)| (path, before.and_then(|fields| fields.get(path)), value));
+    let removed = before.into_iter().flatten().filter(|(path, _)| !now.contains_key(*path));
+    set.filter(|(_, old, new)| *old != Some(*new))
+        .chain(removed.map(|(path, old)| (path, Some(old), &Value::Null)))
+        .collect()
+}
+
+/// The expectation of a value that another run need not have.
+fn any_new_value(old: Option<&Value>) -> Value {
+    if old.is_some() { Expectation::CHANGED } else { Expectation::SET }.into()
+}
+
+/// What the application has written into an object of its own. Its status is another controller's.
+fn content(object: &ObjectRef, run: Listings<'_>) -> Fields {
+    let mut changed = changes(object, run);
+    changed.retain(|(path, ..)| !path.starts_with(".status"));
+    // The deeper a field is, the likelier it is a default.
+    changed.sort_by_key(|(path, ..)| path.matches('.').count());
+    let expected = changed.into_iter().map(|(path, old, new)| {
+        (path.clone(), if new.is_string() { any_new_value(old) } else { new.clone() })
+    });
+    expected.take(MOST_FIELDS).collect()
+}
+
+/// What shows that the action's object was handled, beside its goal. A field of the status has an exact value only if it
+/// follows the spec. Any other may count attempts or name the last error, and so keep a trace of a harmless fault.
+fn progress(object: &ObjectRef, run: Listings<'_>) -> Fields {
+    let digest = &run.now[object];
+    let mut changed = changes(object, run);
+    changed.retain(|(path, _, new)| {
+        is_of_controller(path) && !is_goal(path) && !path.starts_with(".status.conditions") && !new.is_null()
+    });
+    let has_better_sign =
+        !digest.goal().is_empty() || changed.iter().any(|(path, _, new)| follows_spec(digest, path, new));
+    let mut fields = Fields::new();
+    for (path, old, new) in changed {
+        let is_exact = path == Digest::FINALIZERS || follows_spec(digest, path, new);
+        if is_exact && !is_hidden(new) {
+            fields.insert(path.clone(), new.clone());
+        } else if is_exact
+            || (!digest.is_under_way() && (old.is_none() || !has_better_sign) && fields.len() < MOST_FIELDS)
+        {
+            fields.insert(path.clone(), any_new_value(old));
+        }
+    }
+    fields
+}
+
+/// True for a field such as `.status.readyReplicas` that has the name and the value of one in the spec.
+fn follows_spec(digest: &Digest, path: &str, value: &Value) -> bool {
+    let name = |path: &str| path.rsplit('.').next().unwrap_or_default().to_lowercase();
+    let mut spec = digest.fields.iter().filter(|(wanted, _)| wanted.starts_with(".spec"));
+    spec.any(|(wanted, its)| {
+        name(path).ends_with(&name(wanted)) && (its == value || (is_hidden(its) && value.is_string()))
+    })
+}
+
+/// Takes out of an expectation what has turned out to vary by itself.
+pub(super) fn forget(expected: &mut Expectation, difference: &Difference) {
+    match difference {
+        Difference::NotDeleted { .. } => {}
+        Difference::Count { of, .. } => drop(expected.created.remove(of)),
+        Difference::Field { object, path, .. } => {
+            expected.fields.get_mut(object).map(|fields| fields.remove(path));
+        }
+        Difference::Missing { object } | Difference::CreatedAgain { object } => {
+            expected.fields.remove(object);
+            expected.same_uid.retain(|other| other != object);
+        }
+    }
+}

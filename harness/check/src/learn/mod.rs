@@ -1,0 +1,79 @@
+//! The runs without faults, which show what the application does and what varies by itself.
+
+mod behaviour;
+mod control;
+mod election;
+mod exercise;
+mod expectations;
+mod requests;
+mod rest;
+mod samples;
+mod streams;
+mod untouched;
+
+pub(crate) use behaviour::{Behaviour, ExercisedRequest, RequestKind};
+pub(crate) use control::Control;
+pub(crate) use election::Election;
+pub(crate) use samples::{Sample, samples};
+
+use recoup_model::result::{Kind, Verdict};
+
+use self::requests::Requests;
+use crate::{Knowledge, Lab, Ran};
+
+/// Why learning has ended early.
+pub(crate) enum Stop<E> {
+    /// Nothing can be measured, for this reason.
+    Problem(String),
+    Lab(E),
+}
+
+impl<E> From<E> for Stop<E> {
+    fn from(error: E) -> Stop<E> {
+        Stop::Lab(error)
+    }
+}
+
+impl Knowledge {
+    /// Installs the application, and finds out what its trials must check.
+    pub(crate) async fn learn<L: Lab>(&mut self, lab: &mut L) -> Result<(), Stop<L::Error>> {
+        let mut runs = self.observe_at_rest(lab).await?;
+        if self.file.spec.exercise.is_none() {
+            runs.extend(self.derive_exercise(lab).await?);
+        } else if !self.exercise.is_empty() {
+            runs.push(self.try_written_exercise(lab).await?);
+        }
+        self.choose_untouched(lab).await;
+        if self.exercise.is_empty() {
+            runs.push(self.observe_untouched(lab).await?);
+        } else {
+            runs.extend(self.learn_consequences(lab).await?);
+        }
+        let requests = Requests::of(&runs);
+        for (workload, seen) in &mut self.workloads {
+            seen.confirm(workload, &requests);
+            seen.election = election::find(workload, seen, &requests, lab).await;
+        }
+        self.except_what_varies(&runs, &requests);
+        self.doubt_silence(&requests);
+        Ok(self.time_restart(lab).await?)
+    }
+}
+
+/// Why a run without faults does not count, if it has a reason against it that concerns the application or the run itself.
+fn objection(ran: &Ran) -> Option<String> {
+    if ran.result.verdict == Verdict::Skipped {
+        return Some(ran.reason());
+    }
+    let counts = |kind: Kind| kind.is_doubt() || matches!(kind, Kind::Exercise | Kind::Application);
+    let reason = ran.result.typed_reasons().into_iter().find(|reason| counts(reason.kind()))?;
+    Some(reason.detail().to_owned())
+}
+
+/// Ends the check if a run without faults does not count.
+fn usable<E>(ran: Ran) -> Result<Ran, Stop<E>> {
+    match objection(&ran) {
+        Some(why) => Err(Stop::Problem(format!("without any fault, {why}"))),
+        None => Ok(ran),
+    }
+}

@@ -1,0 +1,98 @@
+//! The first run: what the application does while nobody acts on it.
+
+use std::time::Duration;
+
+use recoup_model::{
+    faults::{Step, Wait},
+    plan::Plan,
+    result::Verdict,
+    streams::Streams,
+    time::Span,
+};
+
+use super::{Behaviour, Stop, requests::Requests, usable};
+use crate::{Knowledge, Lab, Ownership, Ran, manifests::Workload};
+
+/// Long enough for two requests that come every 10 s.
+pub(super) const AT_REST: Duration = Duration::from_secs(22);
+/// With this much more, it is long enough for two that come every minute.
+const LONGER: Duration = Duration::from_secs(105);
+
+impl Knowledge {
+    /// A screening without faults and without streams.
+    pub(super) fn without_faults(&self, id: &str, steps: Vec<Step>) -> Plan {
+        let mut plan = self.screening(self.plan(id.to_owned(), steps, Streams::new()), false);
+        plan.assertions.extend(self.untouched_assertion(Span::default()));
+        plan
+    }
+
+    fn first_run(&self) -> Plan {
+        let steps = vec![Step::Wait(Wait(Span(AT_REST)))];
+        self.screening(self.plan("learn/requests".to_owned(), steps, self.streams_to_try()), false)
+    }
+
+    /// Tries every candidate for a stream, and notes the watches and the regular requests.
+    pub(super) async fn observe_at_rest<L: Lab>(&mut self, lab: &mut L) -> Result<Vec<Ran>, Stop<L::Error>> {
+        lab.say("installing the application, and watching what it does without faults");
+        let mut first = lab.run(self.first_run()).await?;
+        if first.result.verdict == Verdict::Skipped {
+            self.unseen = Some(first.reason());
+            first = lab.run(self.first_run()).await?;
+        }
+        let mut runs = vec![usable(first)?];
+        self.choose_streams(&runs[0].result);
+        self.note_behaviour(&runs);
+        let requests = Requests::of(&runs);
+        // It may poll slowly, or wait for a Lease that an earlier installation has held.
+        let may_be_slow = |(workload, seen): &(Workload, Behaviour)| {
+            let is_client = workload.has_account() || requests.by(workload).next().is_some();
+            is_client && seen.watches.is_empty() && seen.regular_work().next().is_none()
+        };
+        if self.unseen.is_none() && self.workloads.iter().any(may_be_slow) {
+            lab.say("watching longer, in case it polls slowly");
+            let plan = self.without_faults("learn/slow-requests", vec![Step::Wait(Wait(Span(LONGER)))]);
+            runs.push(usable(lab.run(plan).await?)?);
+            self.note_behaviour(&runs);
+        }
+        Ok(runs)
+    }
+
+    fn note_behaviour(&mut self, runs: &[Ran]) {
+        let requests = Requests::of(runs);
+        for (workload, seen) in &mut self.workloads {
+            *seen = Behaviour::at_rest(workload, &requests);
+        }
+    }
+
+    /// Seeing no requests is a result only if recoup would have seen them, and has not ended them itself.
+    pub(super) fn doubt_silence(&mut self, requests: &Requests<'_>) {
+        if let Some(why) = &self.unseen {
+            if self.ownership == Ownership::Own
+                && self.workloads.iter().any(|(workload, _)| workload.has_account())
+            {
+                self.doubts.push(format!("its requests cannot be seen: {why}"));
+            }
+            return;
+        }
+        for (workload, seen) in &self.workloads {
+            if seen.watches.is_empty()
+                && seen.regular_work().next().is_none()
+                && requests.was_interrupted(workload)
+            {
+                self.doubts.push(format!(
+                    "recoup has closed the connections of {} to lead them through its proxy, and has seen no watch and no \
+                     regular request since; it may have stopped working, so restart it",
+                    workload.name
+                ));
+            }
+        }
+        if !self.exercise.is_empty()
+            && self.behaviours().all(|seen| seen.is_silent() && seen.exercised.is_empty())
+        {
+            self.doubts.push(
+                "something reacts to the exercise, but not through the proxy; list the controller's pods under `pods`, and \
+                 let them use the Service `kubernetes`".to_owned(),
+            );
+        }
+    }
+}

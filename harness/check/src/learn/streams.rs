@@ -1,0 +1,100 @@
+//! Which streams answer, and for how long a plain restart interrupts them.
+
+use std::time::Duration;
+
+use recoup_model::{
+    result::{ExperimentResult, Kind, Measure, Verdict},
+    streams::{StreamSpec, Streams},
+    suite::{Assertion, Gap},
+    time::Span,
+};
+
+use crate::{Knowledge, Lab, catalogue::restart_of, knowledge::RESTART};
+
+/// A candidate may fail for this long after the installation.
+const STARTING: Duration = Duration::from_secs(15);
+/// The longest start that is measured.
+const LONGEST_START: Span = Span::seconds(150);
+/// What a kubelet's back-off and a probe's period may add to a start.
+const BACK_OFF: u64 = 15;
+
+impl Knowledge {
+    /// The file's streams, and every way to every candidate.
+    pub(super) fn streams_to_try(&self) -> Streams {
+        let mut streams = self.streams.clone();
+        for candidates in &self.candidates {
+            for (number, way) in candidates.ways.iter().enumerate() {
+                // Such a stream need not answer before the baseline.
+                streams.insert(
+                    format!("{}-{number}", candidates.name),
+                    StreamSpec { fails_at_first: true, ..way.clone() },
+                );
+            }
+        }
+        streams
+    }
+
+    /// Keeps the first way to each port that has answered without a break since its start.
+    pub(super) fn choose_streams(&mut self, result: &ExperimentResult) {
+        let started = result.started.plus(STARTING);
+        let answers = |name: &str| {
+            let mut parts =
+                result.streams.iter().filter(|part| part.name.split('/').next() == Some(name)).peekable();
+            parts.peek().is_some()
+                && parts.all(|part| {
+                    part.attempts > part.failed
+                        && part.outages.iter().all(|outage| outage.to.is_some_and(|to| to <= started))
+                })
+        };
+        for candidates in std::mem::take(&mut self.candidates) {
+            let mut ways = candidates.ways.into_iter().enumerate();
+            if let Some((_, way)) = ways.find(|(number, _)| answers(&format!("{}-{number}", candidates.name)))
+            {
+                self.streams.insert(candidates.name, way);
+            }
+        }
+    }
+
+    /// Measures a restart on a healthy cluster, unless the file says how long one may take. A slow start then excuses that
+    /// much of an outage, and no more.
+    pub(super) async fn time_restart<L: Lab>(&mut self, lab: &mut L) -> Result<(), L::Error> {
+        let stated = self.file.spec.assertions.iter().filter_map(|assertion| match assertion {
+            Assertion::Gap(gap) => gap.restart,
+            _ => None,
+        });
+        if let Some(restart) = stated.max() {
+            self.restart = restart;
+            return Ok(());
+        }
+        if self.served().next().is_none() {
+            return Ok(());
+        }
+        lab.say("restarting its containers, to see how long its start takes");
+        let steps = self.workloads.iter().map(|(workload, _)| restart_of(workload)).collect();
+        let mut plan = self.plan("learn/restart".to_owned(), steps, self.streams.clone());
+        plan.hypothesis = format!("{} serves again after a restart.", self.name());
+        plan.assertions =
+            self.served().map(|stream| Assertion::Gap(Gap::at_most(stream, LONGEST_START))).collect();
+        plan.observe = LONGEST_START;
+        let result = lab.run(self.screening(plan, false)).await?.result;
+        if result.verdict > Verdict::Skipped {
+            // The trial with a restart will say why.
+            lab.reinstall("it has not recovered from a restart");
+            return Ok(());
+        }
+        let gaps = result.assertions.iter().filter(|assertion| assertion.kind() == Kind::Gap);
+        let outages = gaps.filter_map(|gap| match gap.measure? {
+            Measure::Measured { value, .. } => Some(value),
+            _ => None,
+        });
+        let start = outages.max().unwrap_or_default();
+        self.restart = RESTART.max(Span::seconds(start.0.as_secs() + BACK_OFF));
+        if start > RESTART {
+            self.advice.push(format!(
+                "its start is slow: a restart interrupts it for {start}, so up to {} count as no harm",
+                self.restart
+            ));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,121 @@
+//! The objects that the application leaves alone without faults, and so must leave alone with them.
+
+use std::collections::BTreeSet;
+
+use recoup_model::{
+    actions::ApiAction,
+    cluster::{
+        digest::{Collection, Listing},
+        objects::ObjectRef,
+    },
+    faults::{Difference, ExerciseAction, Step, Wait},
+    record::event::Event,
+    suite::{Assertion, Unchanged},
+    time::Span,
+};
+
+use super::{Behaviour, RequestKind, Stop, exercise::collection_of, requests::Requests, usable};
+use crate::{Knowledge, Lab, Ran, manifests::without_group};
+
+/// The kinds that hold data and settings.
+const STORES: [&str; 3] = ["secrets", "configmaps", "persistentvolumeclaims"];
+/// The kinds whose objects come, go and change with the pods.
+const FLEETING: [&str; 7] = ["pods", "jobs", "endpoints", "endpointslices", "nodes", "leases", "events"];
+
+/// The listings of a run's assertion `unchanged`.
+pub(super) fn listings(ran: &Ran) -> impl Iterator<Item = &Listing> {
+    ran.records.iter().filter_map(|record| match &record.event {
+        Event::ObjectsListed { objects, .. } => Some(objects),
+        _ => None,
+    })
+}
+
+impl Knowledge {
+    pub(crate) fn untouched_assertion(&self, within: Span) -> Option<Assertion> {
+        Some(Assertion::Unchanged(Unchanged { within, ..self.untouched.clone()? }))
+    }
+
+    /// Chooses the stores in its namespaces, and the kinds that it is exercised with or writes, as far as recoup may list them.
+    pub(super) async fn choose_untouched<L: Lab>(&mut self, lab: &mut L) {
+        let acted_on: Vec<ObjectRef> =
+            self.exercise.iter().chain(&self.proposal).filter_map(ExerciseAction::object).collect();
+        let mut wanted: BTreeSet<Collection> =
+            acted_on.iter().map(Collection::of).chain(self.written.clone()).collect();
+        let mut namespaces: BTreeSet<String> =
+            wanted.iter().filter_map(|collection| collection.namespace.clone()).collect();
+        namespaces.extend(self.workloads.iter().map(|(workload, _)| workload.pods.namespace.clone()));
+        for namespace in namespaces {
+            wanted.extend(
+                STORES.map(|kind| Collection { namespace: Some(namespace.clone()), kind: kind.to_owned() }),
+            );
+        }
+        let mut of = Vec::new();
+        for collection in
+            wanted.into_iter().filter(|collection| !FLEETING.contains(&without_group(&collection.kind)))
+        {
+            let listed = lab.read(ApiAction::List { of: collection.clone() }).await;
+            if listed.is_some_and(|report| !report.objects.is_empty()) {
+                of.push(collection);
+            }
+        }
+        let except = BTreeSet::from_iter(acted_on).into_iter().collect();
+        self.untouched = (!of.is_empty()).then_some(Unchanged { of, except, within: Span::default() });
+    }
+
+    /// For an application without an exercise: a run in which each of its regular requests comes once more.
+    pub(super) async fn observe_untouched<L: Lab>(&self, lab: &mut L) -> Result<Ran, Stop<L::Error>> {
+        let pauses =
+            self.behaviours().flat_map(|seen| seen.regular.values()).map(|rhythm| Span(rhythm.pause));
+        let wait = pauses.fold(Span::seconds(3), Span::max);
+        usable(lab.run(self.without_faults("learn/objects", vec![Step::Wait(Wait(wait))])).await?)
+    }
+
+    /// Excepts the objects that it writes regularly, and those that have changed in the runs without faults.
+    pub(super) fn except_what_varies(&mut self, runs: &[Ran], requests: &Requests<'_>) {
+        let mut varying = Vec::new();
+        for write in
+            requests.all().filter(|exchange| exchange.request.is_write() && !exchange.request.name.is_empty())
+        {
+            if self.behaviours().any(|seen: &Behaviour| seen.regular.contains_key(&RequestKind::of(write))) {
+                let Collection { namespace, kind } = collection_of(&write.request);
+                varying.push(ObjectRef { namespace, kind, name: write.request.name.clone() });
+            }
+        }
+        let expected = self.exercise.iter().flat_map(|action| &action.expect);
+        varying.extend(expected.flat_map(|expect| expect.fields.keys()).cloned());
+        self.except(varying);
+        self.except_changes(runs);
+    }
+
+    /// Excepts the objects that differ between the listings of these runs; true if there were any.
+    pub(super) fn except_changes(&mut self, runs: &[Ran]) -> bool {
+        let Some(untouched) = &self.untouched else { return false };
+        let all: Vec<&Listing> = runs.iter().flat_map(listings).collect();
+        let differences = all.windows(2).flat_map(|pair| untouched.differences(pair[0], pair[1]));
+        let changed: Vec<ObjectRef> =
+            differences.filter_map(|difference| object_of(&difference).cloned()).collect();
+        let has_changed = !changed.is_empty();
+        self.except(changed);
+        has_changed
+    }
+
+    fn except(&mut self, objects: Vec<ObjectRef>) {
+        let Some(untouched) = &mut self.untouched else { return };
+        for object in objects {
+            if untouched.of.contains(&Collection::of(&object)) && !untouched.except.contains(&object) {
+                untouched.except.push(object);
+            }
+        }
+    }
+}
+
+/// The one object that a difference is about.
+pub(super) fn object_of(difference: &Difference) -> Option<&ObjectRef> {
+    match difference {
+        Difference::Count { .. } => None,
+        Difference::NotDeleted { object, .. }
+        | Difference::Missing { object }
+        | Difference::Field { object, .. }
+        | Difference::CreatedAgain { object } => Some(object),
+    }
+}

@@ -1,0 +1,157 @@
+//! The names and the words for harms. Application files list these names under `accepted`, so they must not change.
+
+use recoup_model::{
+    faults::Difference,
+    judge::{Harm, HarmKind},
+    suite::Assertion,
+};
+
+use crate::{manifests::without_group, yaml::slug};
+
+pub(super) const LOST_WATCH: &str = "lost-watch";
+
+/// The harms of a trial that have one name.
+#[derive(Clone, Debug)]
+pub(super) struct NamedHarm {
+    /// The beginning of a finding's name.
+    pub name: String,
+    /// That of the first of them.
+    pub kind: HarmKind,
+    pub evidence: Vec<String>,
+    /// The assertions that they have failed.
+    pub assertions: Vec<Assertion>,
+}
+
+/// How directly a harm shows that the application has stopped working. None for any other harm.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Standstill {
+    Pods,
+    Watch,
+    Requests,
+    Work,
+}
+
+fn standstill(kind: &HarmKind) -> Option<Standstill> {
+    match kind {
+        HarmKind::NotReady => Some(Standstill::Pods),
+        HarmKind::LostWatch { .. } => Some(Standstill::Watch),
+        HarmKind::StoppedRequest { .. } => Some(Standstill::Requests),
+        HarmKind::WebhookDown => Some(Standstill::Work),
+        HarmKind::Objects { difference, .. } if difference.may_be_lateness() => Some(Standstill::Work),
+        _ => None,
+    }
+}
+
+/// Groups the harms of a trial by their names. Work that is left undone is one harm, and it is evidence for a lost watch or
+/// for pods that are down, if there are such.
+pub(super) fn named(harms: &[Harm]) -> Vec<NamedHarm> {
+    let mut ordered = Vec::from_iter(harms);
+    ordered.sort_by_key(|harm| standstill(&harm.kind));
+    let cause = ordered.iter().map(|harm| &harm.kind).find(|kind| standstill(kind).is_some());
+    let mut all: Vec<NamedHarm> = Vec::new();
+    for harm in &ordered {
+        let kind = match cause {
+            Some(cause) if standstill(&harm.kind) == Some(Standstill::Work) => cause,
+            _ => &harm.kind,
+        };
+        let name = name(kind);
+        let index = all.iter().position(|known| known.name == name).unwrap_or_else(|| {
+            all.push(NamedHarm { name, kind: kind.clone(), evidence: Vec::new(), assertions: Vec::new() });
+            all.len() - 1
+        });
+        let named = &mut all[index];
+        if !named.evidence.contains(&harm.evidence) {
+            named.evidence.push(harm.evidence.clone());
+        }
+        named.assertions.extend(harm.assertion.clone());
+    }
+    all
+}
+
+fn name(kind: &HarmKind) -> String {
+    let of = |word: &str, kind: &str| slug(&format!("{word} {}", without_group(kind)));
+    match kind {
+        HarmKind::TwoLeaders => "two-leaders".to_owned(),
+        HarmKind::RetryStorm => "retry-storm".to_owned(),
+        HarmKind::NotReady => "not-whole".to_owned(),
+        HarmKind::Outage => "outage".to_owned(),
+        HarmKind::LostWatch { .. } => LOST_WATCH.to_owned(),
+        HarmKind::StoppedRequest { .. } => "stopped-requests".to_owned(),
+        HarmKind::WebhookDown => "webhook-down".to_owned(),
+        HarmKind::Other { assertion } => slug(&format!("failed {assertion}")),
+        HarmKind::Untouched { difference: Difference::Field { object, .. } } => of("changed", &object.kind),
+        HarmKind::Untouched { difference: Difference::Missing { object } } => of("deleted", &object.kind),
+        HarmKind::Objects { difference, .. } | HarmKind::Untouched { difference } => match difference {
+            Difference::NotDeleted { .. } => "hanging-deletion".to_owned(),
+            Difference::Count { of: collection, wanted: 0, .. } => of("orphaned", &collection.kind),
+            Difference::Count { of: collection, found, wanted } if found.len() > *wanted => {
+                of("duplicate", &collection.kind)
+            }
+            Difference::Count { of: collection, .. } => of("missing", &collection.kind),
+            Difference::Missing { object } => of("missing", &object.kind),
+            Difference::Field { object, .. } => of("stale", &object.kind),
+            Difference::CreatedAgain { object } => of("recreated", &object.kind),
+        },
+    }
+}
+
+impl NamedHarm {
+    /// The first and the last of what was measured.
+    pub fn evidence(&self) -> String {
+        match &self.evidence[..] {
+            [first, .., last] => format!("{first}; besides, {last}"),
+            few => few.concat(),
+        }
+    }
+
+    /// The end of a finding's sentence.
+    pub fn describe(&self, application: &str) -> String {
+        match &self.kind {
+            HarmKind::TwoLeaders => format!("two replicas of {application} act as the leader"),
+            HarmKind::RetryStorm => format!("{application} retries without a back-off"),
+            HarmKind::NotReady => format!("the pods of {application} do not become ready again"),
+            HarmKind::Outage => format!("the users of {application} have an outage"),
+            HarmKind::LostWatch { resource } => {
+                format!("{application} is left without its watch of {resource}")
+            }
+            HarmKind::StoppedRequest { request } => format!("{application} stops sending `{request}`"),
+            HarmKind::WebhookDown => format!("a webhook of {application} stays down"),
+            HarmKind::Other { assertion } => format!("{application} fails its assertion `{assertion}`"),
+            HarmKind::Untouched { difference: Difference::Field { object, .. } } => {
+                format!(
+                    "{application} changes {} that it otherwise leaves alone",
+                    without_group(&object.kind)
+                )
+            }
+            HarmKind::Objects { difference, .. } | HarmKind::Untouched { difference } => {
+                describe(difference, application)
+            }
+        }
+    }
+}
+
+fn describe(difference: &Difference, application: &str) -> String {
+    match difference {
+        Difference::NotDeleted { object, .. } => {
+            format!("the deletion of {} hangs", without_group(&object.kind))
+        }
+        Difference::Count { of, wanted: 0, .. } => {
+            format!("{application} leaves {} behind", without_group(&of.kind))
+        }
+        Difference::Count { of, found, wanted } if found.len() > *wanted => {
+            format!("{application} creates too many {}", without_group(&of.kind))
+        }
+        Difference::Count { of, .. } => {
+            format!("{application} does not create its {}", without_group(&of.kind))
+        }
+        Difference::Missing { object } => {
+            format!("one of the {} of {application} is missing", without_group(&object.kind))
+        }
+        Difference::Field { object, .. } => {
+            format!("{application} does not bring {} up to date", without_group(&object.kind))
+        }
+        Difference::CreatedAgain { object } => {
+            format!("{application} deletes {} and creates them again", without_group(&object.kind))
+        }
+    }
+}

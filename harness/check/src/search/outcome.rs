@@ -1,0 +1,47 @@
+//! What the verdict on a trial means for the check.
+
+use recoup_model::result::{Kind, Verdict};
+
+use super::naming::{NamedHarm, named};
+use crate::Ran;
+
+/// What a trial has shown.
+#[derive(Debug)]
+pub(super) enum Outcome {
+    /// It has passed. Nothing else is harmless.
+    Harmless,
+    /// `open` is a condition that could not be judged beside the harms.
+    Harmed { harms: Vec<NamedHarm>, open: Option<String> },
+    /// The application has worked, and the fault has found nothing to hit.
+    Missed { why: String },
+    /// It is inconclusive, or the cluster has failed.
+    NoResult { why: String, is_before_fault: bool },
+    /// The cluster does not allow it.
+    Skipped { why: String },
+}
+
+impl Outcome {
+    pub fn of(ran: &Ran) -> Outcome {
+        let result = &ran.result;
+        match result.verdict {
+            Verdict::Pass => Outcome::Harmless,
+            Verdict::Skipped => Outcome::Skipped { why: ran.reason() },
+            Verdict::Fail if !ran.harms.is_empty() => {
+                let open = result
+                    .typed_reasons()
+                    .into_iter()
+                    .find(|reason| reason.ground.verdict == Verdict::Inconclusive);
+                Outcome::Harmed { harms: named(&ran.harms), open: open.map(|reason| reason.text) }
+            }
+            Verdict::Inconclusive if result.has_missed() && result.seen().is_empty() => {
+                Outcome::Missed { why: ran.reason() }
+            }
+            Verdict::Fail | Verdict::Inconclusive => {
+                let has_hit =
+                    result.faults.iter().flat_map(|fault| &fault.evidence).any(|(_, is_shown, _)| *is_shown);
+                let is_machine = result.grounds.iter().any(|ground| ground.topic.kind == Kind::BusyMachine);
+                Outcome::NoResult { why: ran.reason(), is_before_fault: !has_hit && !is_machine }
+            }
+        }
+    }
+}

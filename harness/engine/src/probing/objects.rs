@@ -1,0 +1,89 @@
+//! Lists the application's objects, for exercises and for the assertion `unchanged`.
+
+use std::{collections::BTreeSet, hash::RandomState, sync::LazyLock, time::Duration};
+
+use futures::future::try_join_all;
+use recoup_clusters::Poll;
+use recoup_model::{
+    actions::ApiAction,
+    cluster::{
+        digest::{Collection, Digest, Fields, Listing},
+        json::text,
+        objects::ObjectRef,
+        redaction::Redaction,
+    },
+    faults::{Difference, ExerciseAction},
+    plan::ResolvedPlan,
+    record::event::{Event, Stage},
+};
+
+use super::following::Following;
+use crate::{context::Context, error::ExperimentError, perform::insist};
+
+/// An earlier step may have taken the API away, and an API server's restart has a back-off.
+const API_LIMIT: Duration = Duration::from_secs(180);
+const PERIOD: Duration = Duration::from_millis(500);
+
+/// The key of the hashes that stand for texts. It ends with this process, so nobody can test a guess against a record.
+static KEY: LazyLock<RandomState> = LazyLock::new(RandomState::new);
+
+/// The objects as a record may have them. `pods` are the application's, and `actions` say what is expected.
+pub(crate) async fn list(
+    context: &Context,
+    collections: &BTreeSet<Collection>,
+    pods: &[String],
+    actions: &[ExerciseAction],
+) -> Result<Listing, ExperimentError> {
+    let requests: Vec<ApiAction> = collections.iter().map(|of| ApiAction::List { of: of.clone() }).collect();
+    let answers =
+        try_join_all(requests.iter().map(|request| insist(&*context.cluster, request, API_LIMIT))).await?;
+    let mut listing = Listing::new();
+    for (collection, answer) in collections.iter().zip(answers) {
+        for manifest in answer.objects {
+            let object = ObjectRef {
+                namespace: collection.namespace.clone(),
+                kind: collection.kind.clone(),
+                name: text(&manifest["metadata"]["name"]).to_owned(),
+            };
+            let expected: Vec<&Fields> =
+                actions.iter().filter_map(|action| action.expect.as_ref()?.fields.get(&object)).collect();
+            listing.insert(object, Digest::of(&manifest, Redaction { key: &KEY, pods, expected: &expected }));
+        }
+    }
+    Ok(listing)
+}
+
+async fn list_unchanged(context: &Context, plan: &ResolvedPlan) -> Result<Listing, ExperimentError> {
+    let collections = plan.unchanged().flat_map(|settings| settings.of.clone()).collect();
+    let pods = Following::new(context, plan).judge().application().pod_names();
+    list(context, &collections, &pods, &[]).await
+}
+
+/// Records the objects that are to stay unchanged, if there are any.
+pub(crate) async fn record_before(context: &Context, plan: &ResolvedPlan) -> Result<(), ExperimentError> {
+    if plan.unchanged().next().is_some() {
+        let objects = list_unchanged(context, plan).await?;
+        context.recorder.record(Event::ObjectsListed { stage: Stage::Before, objects });
+    }
+    Ok(())
+}
+
+/// Records them again, once they are as before or will not be.
+pub(crate) async fn record_after(context: &Context, plan: &ResolvedPlan) -> Result<(), ExperimentError> {
+    let Some(within) = plan.unchanged().map(|settings| settings.within).max() else { return Ok(()) };
+    let before = context.recorder.experiment().into_iter().find_map(|record| match record.event {
+        Event::ObjectsListed { objects, .. } => Some(objects),
+        _ => None,
+    });
+    let Some(before) = before else { return Ok(()) };
+    let poll = Poll::new(PERIOD, within.0);
+    loop {
+        let objects = list_unchanged(context, plan).await?;
+        let differences: Vec<Difference> =
+            plan.unchanged().flat_map(|settings| settings.differences(&before, &objects)).collect();
+        if !differences.iter().any(Difference::may_be_lateness) || !poll.again().await {
+            context.recorder.record(Event::ObjectsListed { stage: Stage::After, objects });
+            return Ok(());
+        }
+    }
+}
