@@ -47,7 +47,7 @@ const RULES: &[Rule] = &[
         package: "recoup-check",
         direct: false,
         forbidden: &["recoup-clusters", "recoup-engine", "tokio", "reqwest"],
-        why: "a check writes suites for the one runner, and cannot reach a cluster by itself",
+        why: "a check writes plans for the one runner, and cannot reach a cluster by itself",
     },
     Rule {
         package: "recoup-clusters",

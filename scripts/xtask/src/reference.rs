@@ -7,9 +7,10 @@ use recoup_model::{
     actions::Awaited,
     cluster::{
         metrics::{CATALOGUE, Kind, Metric},
+        request::RequestMatch,
         topology::{Node, NodeRole},
     },
-    faults::{Declared, Helm, PodSelector, Step, Target},
+    faults::{CopyObject, Declared, ExerciseAction, Expectation, Helm, PatchObject, PodSelector, Step, Target},
     limits,
     probes::{ProbeSpecs, RateSpec},
     streams::{Secret, StreamSpec},
@@ -58,6 +59,12 @@ pub fn page() -> Result<String> {
     for (name, rows) in step_fields()? {
         part(&format!("Step `{name}`"), "", key, rows);
     }
+    let actions = "The fields of each of an exercise's `actions`, and of each entry of an application's `exercise`.";
+    part("Actions of an exercise", actions, key, fields::<ExerciseAction>()?);
+    part("Action `copy`", "", key, fields::<CopyObject>()?);
+    part("Action `patch`", "", key, fields::<PatchObject>()?);
+    part("Expectations", "The fields of an action's `expect`.", key, fields::<Expectation>()?);
+    part("Requests", "The fields of `match`.", key, fields::<RequestMatch>()?);
     part("Targets", "The values of `on`, found when the step begins.", key, words::<Target>()?);
     part("Pods", "The fields of `of` and `nodeOf`.", key, fields::<PodSelector>()?);
     part("Charts", "The fields of `helm`.", key, fields::<Helm>()?);

@@ -205,7 +205,12 @@ impl Check {
                     return Ok(Conclusion(TrialOutcome::Harmless, String::new()));
                 }
                 (Outcome::Skipped { why }, _) => return Ok(Conclusion(TrialOutcome::NotTried, why)),
-                (Outcome::Missed { .. }, Some(why)) => Conclusion(TrialOutcome::NotTried, why.to_owned()),
+                // Its library decides how a client lists, so a second try would miss too.
+                (Outcome::Missed { .. }, Some(why)) if trial.kind == FaultKind::OldView => {
+                    lab.say(&format!("  not tried: {why}"));
+                    return Ok(Conclusion(TrialOutcome::NotTried, why.to_owned()));
+                }
+(Outcome::Missed { .. }, Some(why)) => Conclusion(TrialOutcome::NotTried, why.to_owned()),
                 (Outcome::Missed { why }, None) => {
                     lab.reinstall("a request did not come");
                     Conclusion(TrialOutcome::Unmeasured, why)

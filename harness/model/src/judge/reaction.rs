@@ -44,7 +44,7 @@ impl LiveJudge {
                 || timeline
                     .plan
                     .resumptions()
-                    .any(|settings| requests::awaits_resumption(timeline, settings, now));
+                    .any(|settings| requests::awaits_resumption_since(timeline, settings, *at, now));
         }
         let may_be_repeated = harm.is_some_and(Harm::follows_write)
             && hit.request.as_ref().is_some_and(|request| request.verb == "create");

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use super::require_all;
 use crate::{
     analysis::timeline::Timeline,
-    cluster::{lock::Lock, observation::LEASES},
+    cluster::{client::Client, lock::Lock, observation::LEASES},
     judge::outcome::{Judged, fail, inconclusive, pass},
     record::request::{Exchange, Instance},
     time::{Offset, Span},
@@ -16,20 +16,37 @@ const START: Duration = Duration::from_secs(10);
 
 /// A time in which a former holder was without the lock.
 struct Deposition<'t> {
-    /// Its last write of the lock.
+    /// Its last write of the lock, or its first attempt if the record has none.
     renewal: &'t Exchange,
     successor: &'t Instance,
     from: Offset,
     until: Offset,
 }
 
+fn is_applied_to(exchange: &Exchange, lock: &Lock) -> bool {
+    exchange.applied && exchange.request.is_write() && lock.is_subject_of(&exchange.request)
+}
+
+/// A request of the instance that held the lock before anybody has written it in this experiment. A rule for the holder
+/// shows which one that was.
+fn of_first_holder<'t>(timeline: &'t Timeline, lock: &Lock) -> Option<&'t Exchange> {
+    let requests = &timeline.requests;
+    let is_for_holder = |step: u32| match timeline.plan.rule(step).map(|rule| &rule.of) {
+        Some(Client::Pods(pods)) => pods.holder_of.as_deref().and_then(Lock::parse).as_ref() == Some(lock),
+        _ => false,
+    };
+    let is_hit = |exchange: &Exchange| requests.hit.get(&exchange.id).is_some_and(|(_, step)| is_for_holder(*step));
+    let exchanges = requests.exchanges.iter().map(|(_, exchange)| exchange);
+    exchanges.filter(|exchange| is_hit(exchange) || is_applied_to(exchange, lock)).min_by_key(|exchange| exchange.sent).filter(|exchange| is_hit(exchange))
+}
+
 /// Only a holder can write a lock, so an instance has lost it when another one's write was applied. That lasts from that
 /// one's answer until the instance asks for the lock again with success.
 fn depositions<'t>(timeline: &'t Timeline, lock: &Lock) -> Vec<Deposition<'t>> {
     let mut all: Vec<Deposition<'t>> = Vec::new();
-    let mut last: Option<&Exchange> = None;
+    let mut last = of_first_holder(timeline, lock);
     for (answered, exchange) in &timeline.requests.exchanges {
-        if !(exchange.applied && exchange.request.is_write() && lock.is_subject_of(&exchange.request)) {
+        if !is_applied_to(exchange, lock) {
             continue;
         }
         let Some(renewal) = last.replace(exchange).filter(|renewal| renewal.by != exchange.by) else {

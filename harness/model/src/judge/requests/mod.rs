@@ -6,7 +6,7 @@ mod retries;
 mod watches;
 
 pub(super) use lease::no_writes_without_lease;
-pub(super) use resumes::{awaits_resumption, resumes};
+pub(super) use resumes::{awaits_resumption, awaits_resumption_since, resumes};
 pub(super) use retries::no_retry_storm;
 pub(super) use watches::{awaits_watches, watches_return};
 

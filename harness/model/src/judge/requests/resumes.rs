@@ -143,7 +143,11 @@ fn absences<'t>(timeline: &'t Timeline, settings: &Resumes, from: Offset) -> Vec
 
 /// True while it may still resume in time, or a new watch has yet to show that it lasts.
 pub(in crate::judge) fn awaits_resumption(timeline: &Timeline, settings: &Resumes, now: Offset) -> bool {
-    let Some(from) = end_of_faults(timeline) else { return true };
+    end_of_faults(timeline).is_none_or(|from| awaits_resumption_since(timeline, settings, from, now))
+}
+
+/// The same for one fault that has ended at `from`, whatever other rules still wait for.
+pub(in crate::judge) fn awaits_resumption_since(timeline: &Timeline, settings: &Resumes, from: Offset, now: Offset) -> bool {
     let Some(last) = absences(timeline, settings, from).pop() else { return false };
     if last.to != NEVER {
         return settings.is_of_watches() && now.since(last.to) < HOLDS;
