@@ -8,7 +8,7 @@ use std::{
 };
 
 use futures::{StreamExt as _, channel::mpsc};
-use http_body_util::{BodyExt as _, Empty, Full, StreamBody};
+use http_body_util::{BodyExt as _, Full, StreamBody};
 use hyper::{
     Request, Response,
     body::{Bytes, Frame, Incoming},
@@ -36,7 +36,9 @@ struct Bench {
     received: Arc<Mutex<Vec<String>>>,
     watches: Arc<Mutex<Vec<mpsc::UnboundedSender<&'static str>>>>,
     events: Arc<Mutex<Vec<Event>>>,
-    _observing: Observing,
+    /// The body of each request.
+    body: &'static str,
+_observing: Observing,
 }
 
 impl Bench {
@@ -67,7 +69,7 @@ impl Bench {
             )
         });
         let _observing = proxy.observe(|_| Offset(0), move |event| told.lock().unwrap().push(event));
-        Bench { proxy, local: local.unwrap(), received, watches, events, _observing }
+        Bench { proxy, local: local.unwrap(), received, watches, events, body: "", _observing }
     }
 
     fn arm(&self, mut settings: Value) -> Armed {
@@ -103,7 +105,7 @@ impl Bench {
         let io = TokioIo::new(connecting.await.unwrap());
         let request = Request::builder().method(method).uri(format!("{}{path}", self.local.url()));
         let request =
-            request.header("authorization", format!("Bearer {token}")).body(Empty::<Bytes>::new()).unwrap();
+            request.header("authorization", format!("Bearer {token}")).body(Full::<Bytes>::from(self.body)).unwrap();
         if is_h2 {
             let (mut sender, connection) = http2::handshake(TokioExecutor::new(), io).await?;
             tokio::spawn(connection);
@@ -290,5 +292,34 @@ async fn a_rule_ends_after_its_hits_its_time_or_its_limit() {
         assert_eq!(bench.status("GET", PODS).await, Some(500));
         assert_eq!(armed.finish(&never).await, 1);
         assert_eq!(bench.status("GET", PODS).await, Some(200));
+    }
+}
+
+#[tokio::test]
+async fn an_object_that_is_said_to_exist_does_exist() {
+    for (body, created) in [(r#"{"metadata":{"name":"a"}}"#, 1), (r#"{"metadata":{"generateName":"a-"}}"#, 0)] {
+        let bench = Bench { body, ..Bench::new() };
+        let _armed = bench.arm(json!({"answer": 409}));
+        assert_eq!(bench.status("POST", PODS).await, Some(409));
+        assert_eq!(bench.received.lock().unwrap().len(), created, "{body}");
+    }
+}
+
+#[tokio::test]
+async fn an_error_may_come_after_a_delay() {
+    let bench = Bench::new();
+    let _armed = bench.arm(json!({"answer": 504, "delay": "300ms"}));
+    let began = Instant::now();
+    assert_eq!(bench.status("POST", PODS).await, Some(504));
+    assert!(began.elapsed() >= SILENCE && bench.received.lock().unwrap().is_empty());
+}
+
+#[tokio::test]
+async fn a_rule_for_an_action_waits_for_it() {
+    let bench = Bench::new();
+    let _armed = bench.arm(json!({"answer": 500, "match": {"fromAction": 2}}));
+    for (action, status) in [(1, 200), (2, 500)] {
+        bench.proxy.begin_action(action);
+        assert_eq!(bench.status("POST", PODS).await, Some(status));
     }
 }

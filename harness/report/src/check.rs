@@ -28,7 +28,10 @@ pub(crate) fn counts(check: &CheckResult) -> String {
     let accepted = if accepted > 0 { format!(" and {accepted} accepted") } else { String::new() };
     let minutes = check.took.0.as_secs().div_ceil(60);
     if check.trials.is_empty() && check.findings.is_empty() {
-        return format!("the check of {} has ended before its first trial, after {minutes} min", check.application);
+        return format!(
+            "the check of {} has ended before its first trial, after {minutes} min",
+            check.application
+        );
     }
     let mut text = format!(
         "{} has {findings}{accepted}, after {} of {} in {minutes} min",

@@ -10,7 +10,9 @@ use recoup_model::{
         request::RequestMatch,
         topology::{Node, NodeRole},
     },
-    faults::{CopyObject, Declared, ExerciseAction, Expectation, Helm, PatchObject, PodSelector, Step, Target},
+    faults::{
+        CopyObject, Declared, ExerciseAction, Expectation, Helm, PatchObject, PodSelector, Step, Target,
+    },
     limits,
     probes::{ProbeSpecs, RateSpec},
     streams::{Secret, StreamSpec},
@@ -59,7 +61,8 @@ pub fn page() -> Result<String> {
     for (name, rows) in step_fields()? {
         part(&format!("Step `{name}`"), "", key, rows);
     }
-    let actions = "The fields of each of an exercise's `actions`, and of each entry of an application's `exercise`.";
+    let actions =
+        "The fields of each of an exercise's `actions`, and of each entry of an application's `exercise`.";
     part("Actions of an exercise", actions, key, fields::<ExerciseAction>()?);
     part("Action `copy`", "", key, fields::<CopyObject>()?);
     part("Action `patch`", "", key, fields::<PatchObject>()?);

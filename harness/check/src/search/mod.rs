@@ -210,7 +210,7 @@ impl Check {
                     lab.say(&format!("  not tried: {why}"));
                     return Ok(Conclusion(TrialOutcome::NotTried, why.to_owned()));
                 }
-(Outcome::Missed { .. }, Some(why)) => Conclusion(TrialOutcome::NotTried, why.to_owned()),
+                (Outcome::Missed { .. }, Some(why)) => Conclusion(TrialOutcome::NotTried, why.to_owned()),
                 (Outcome::Missed { why }, None) => {
                     lab.reinstall("a request did not come");
                     Conclusion(TrialOutcome::Unmeasured, why)

@@ -42,7 +42,13 @@ impl Requests {
         exchange
     }
 
-    fn hit(&mut self, seconds: f64, Exchange { id, by, request, .. }: Exchange) {
+    /// The request that was just sent.
+    fn last(&mut self) -> &mut Exchange {
+        let Some(Record { event: Event::Requested(exchange), .. }) = self.0.last_mut() else { panic!("no request") };
+        exchange
+    }
+
+fn hit(&mut self, seconds: f64, Exchange { id, by, request, .. }: Exchange) {
         let hit = RuleHit { step: 1, by, ids: vec![id], request: Some(request) };
         self.0.push(record(seconds, Event::RuleHit(Box::new(hit))));
     }
@@ -198,4 +204,85 @@ fn a_leader_that_the_proxy_has_delayed_is_no_steady_state() {
     assert!(late.reasons[0].contains("had not renewed its Lease through the proxy"), "{:?}", late.reasons);
     assert_eq!(judged("kube-scheduler", FAULT - 4.0).verdict, Verdict::Pass);
     assert_eq!(judged("kubelet", FAULT - 9.5).verdict, Verdict::Pass);
+}
+
+#[test]
+fn a_rule_for_the_holder_shows_who_has_held_the_lock() {
+    let verdict = |of: &str| {
+        let mut requests = Requests::default();
+        let refused = requests.send(HIT, "a", "update configmaps lock", 500);
+        requests.hit(HIT, refused);
+        requests.send(25.0, "b", "update configmaps lock", 200);
+        requests.send(26.0, "a", "patch pods x", 200);
+        let step = format!("requests: {{of: {{{of}}}, answer: 500, for: 16s}}");
+        requests.judged(&step, "noWritesWithoutLease: db/configmaps/lock").verdict
+    };
+    assert_eq!(verdict("namespace: db, holderOf: db/configmaps/lock"), Verdict::Fail);
+    assert_eq!(verdict("namespace: db"), Verdict::Inconclusive);
+}
+
+#[test]
+fn only_the_start_of_a_new_container_excuses_a_write_without_the_lease() {
+    let verdict = |container: u32, seconds: f64| {
+        let mut requests = Requests::with_cut_watch();
+        requests.send(5.0, "a", "update leases lock", 200);
+        requests.send(20.0, "b", "update leases lock", 200);
+        for (seconds, request) in [(22.0, "get leases lock"), (seconds, "patch pods x")] {
+            requests.send(seconds, "a", request, 200);
+            requests.last().container = container;
+        }
+        requests.judged(CUT, "noWritesWithoutLease: db/lock").verdict
+    };
+    assert_eq!([verdict(1, 23.0), verdict(1, 40.0), verdict(0, 23.0)], [Verdict::Pass, Verdict::Fail, Verdict::Fail]);
+}
+
+#[test]
+fn creations_of_different_objects_are_no_retries() {
+    let verdict = |objects: u32| {
+        let mut requests = Requests::default();
+        for number in 0..80 {
+            let seconds = HIT + f64::from(number) * 0.05;
+            let refused = requests.send(seconds, "a", "create pods", 500);
+            requests.last().new_object = Some(number % objects);
+            requests.hit(seconds, refused);
+        }
+        requests.judged("requests: {of: {namespace: db}, answer: 500, for: 16s}", "noRetryStorm: {max: 10/s}").verdict
+    };
+    assert_eq!([1, 40].map(verdict), [Verdict::Fail, Verdict::Pass]);
+}
+
+#[test]
+fn a_request_has_resumed_when_enough_instances_succeed_for_good() {
+    let verdict = |sent: &[(f64, &str, u16)]| {
+        let mut requests = Requests::with_cut_watch();
+        requests.0.push(record(30.0, Event::PhaseStarted { phase: Phase::Recovery }));
+        for (seconds, pod, status) in sent {
+            requests.send(*seconds, pod, "get pods x", *status);
+        }
+        requests.judged(CUT, "resumes: {match: {verb: get}, count: 2, within: 20s}").verdict
+    };
+    assert_eq!(verdict(&[(31.0, "a", 200), (32.0, "b", 200)]), Verdict::Pass);
+    assert_eq!(verdict(&[(31.0, "a", 200), (32.0, "a", 200)]), Verdict::Fail);
+    assert_eq!(verdict(&[(31.0, "a", 200), (55.0, "b", 200)]), Verdict::Fail);
+    assert_eq!(verdict(&[(31.0, "a", 200), (32.0, "b", 200), (33.0, "b", 500)]), Verdict::Fail);
+}
+
+#[test]
+fn an_exercise_passes_only_what_it_has_compared_and_fails_if_a_webhook_stays_down() {
+    let judged = |last: &str| {
+        let step = "exercise: {within: 10s, actions: [{patch: {object: a/widget/b, with: {}}}]}";
+        let mut records = vec![record(0.0, Event::Health { stage: Stage::Before, problems: Vec::new() })];
+        let started = r#""event":"stepStarted","key":"exercise","targets":[],"description":"""#;
+        for (seconds, event) in [(1, started), (2, LISTED), (20, last)] {
+            let line = format!(r#"{{"at":{seconds}000000,"step":1,{event}}}"#);
+            records.push(Record::from_json(line.as_bytes()).unwrap());
+        }
+        let result = judge(&plan(step, "").into(), &cluster(), &records);
+        result.assertions.into_iter().find(|assertion| assertion.name.contains("exercise")).unwrap()
+    };
+    const LISTED: &str = r#""event":"exercised","began":0,"changed":{},"gone":[]"#;
+    let empty = judged(LISTED);
+    assert!(empty.verdict != Verdict::Pass && empty.detail.starts_with("nothing was compared"), "{empty:?}");
+    let blocked = judged(r#""event":"actionBlocked","began":2000000,"why":"failed calling webhook""#);
+    assert!(blocked.verdict == Verdict::Fail && blocked.detail.contains("webhook"), "{blocked:?}");
 }

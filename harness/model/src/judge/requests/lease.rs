@@ -35,9 +35,13 @@ fn of_first_holder<'t>(timeline: &'t Timeline, lock: &Lock) -> Option<&'t Exchan
         Some(Client::Pods(pods)) => pods.holder_of.as_deref().and_then(Lock::parse).as_ref() == Some(lock),
         _ => false,
     };
-    let is_hit = |exchange: &Exchange| requests.hit.get(&exchange.id).is_some_and(|(_, step)| is_for_holder(*step));
+    let is_hit =
+        |exchange: &Exchange| requests.hit.get(&exchange.id).is_some_and(|(_, step)| is_for_holder(*step));
     let exchanges = requests.exchanges.iter().map(|(_, exchange)| exchange);
-    exchanges.filter(|exchange| is_hit(exchange) || is_applied_to(exchange, lock)).min_by_key(|exchange| exchange.sent).filter(|exchange| is_hit(exchange))
+    exchanges
+        .filter(|exchange| is_hit(exchange) || is_applied_to(exchange, lock))
+        .min_by_key(|exchange| exchange.sent)
+        .filter(|exchange| is_hit(exchange))
 }
 
 /// Only a holder can write a lock, so an instance has lost it when another one's write was applied. That lasts from that

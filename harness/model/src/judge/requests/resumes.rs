@@ -147,7 +147,12 @@ pub(in crate::judge) fn awaits_resumption(timeline: &Timeline, settings: &Resume
 }
 
 /// The same for one fault that has ended at `from`, whatever other rules still wait for.
-pub(in crate::judge) fn awaits_resumption_since(timeline: &Timeline, settings: &Resumes, from: Offset, now: Offset) -> bool {
+pub(in crate::judge) fn awaits_resumption_since(
+    timeline: &Timeline,
+    settings: &Resumes,
+    from: Offset,
+    now: Offset,
+) -> bool {
     let Some(last) = absences(timeline, settings, from).pop() else { return false };
     if last.to != NEVER {
         return settings.is_of_watches() && now.since(last.to) < HOLDS;

@@ -1,0 +1,160 @@
+//! A lab that answers each plan with the record of the experiment of that id.
+
+use std::{
+    collections::BTreeMap,
+    path::Path,
+    pin::pin,
+    task::{Context, Poll, Waker},
+    time::Duration,
+};
+
+use recoup_check::{Check, Knowledge, Lab, Limits, Ownership, Progress, Ran};
+use recoup_engine::reader::Records;
+use recoup_model::{
+    actions::{ApiAction, ApiReport},
+    cluster::{digest::Collection, topology::Fingerprint},
+    faults::Step,
+    judge::judge,
+    plan::Plan,
+    record::event::{Event, Record},
+    result::{CheckResult, ExperimentResult},
+    suite::{ApplicationFile, SetupStep},
+};
+use serde_json::json;
+
+use crate::programs::Program;
+
+pub struct RecordedLab {
+    pub file: ApplicationFile,
+    pub ownership: Ownership,
+    pub limits: Limits,
+    pub lease_seconds: u32,
+    /// By id. Any other experiment is skipped.
+    pub experiments: BTreeMap<String, Vec<Record>>,
+    /// What the check has asked for.
+    pub plans: Vec<Plan>,
+    /// What the check has written, by name.
+    pub files: BTreeMap<String, String>,
+    cluster: Fingerprint,
+    is_fresh: bool,
+}
+
+impl RecordedLab {
+    /// For the trials with these names or kinds; all if there is none.
+    pub fn new(program: Program, only: &[&str]) -> RecordedLab {
+        let run = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/recorded").join(program.recording);
+        let mut cluster = None;
+        let mut id = String::new();
+        let mut experiments: BTreeMap<String, Vec<Record>> = BTreeMap::new();
+        for record in Records::open(&run).unwrap().map(Result::unwrap) {
+            match &record.event {
+                Event::ClusterReady { fingerprint, .. } => cluster = Some((**fingerprint).clone()),
+                Event::ExperimentStarted { plan } => id.clone_from(&plan.id),
+                _ => {}
+            }
+            experiments.entry(id.clone()).or_default().push(record);
+        }
+        let only = only.iter().map(ToString::to_string).collect();
+        RecordedLab {
+            file: program.application(),
+            ownership: Ownership::Own,
+            limits: Limits { time: Duration::from_secs(3600), seed: 1, shard: None, only },
+            lease_seconds: 15,
+            experiments,
+            plans: Vec::new(),
+            files: BTreeMap::new(),
+            cluster: cluster.unwrap(),
+            is_fresh: true,
+        }
+    }
+
+    pub fn check(&mut self) -> CheckResult {
+        let known = Knowledge::of(self.file.clone(), self.ownership).unwrap();
+        let mut check = Check::new(known, self.limits.clone());
+        let mut context = Context::from_waker(Waker::noop());
+        assert_eq!(pin!(check.plan(self)).poll(&mut context), Poll::Ready(Ok(())));
+        assert_eq!(pin!(check.search(self)).poll(&mut context), Poll::Ready(Ok(())));
+        check.finish(Duration::ZERO, None)
+    }
+
+    /// Lets an experiment go as another one did.
+    pub fn copy(&mut self, from: &str, to: &str) {
+        self.experiments.insert(to.to_owned(), self.experiments[from].clone());
+    }
+
+    pub fn plan(&self, id: &str) -> &Plan {
+        self.plans.iter().find(|plan| plan.id == id).unwrap()
+    }
+
+    /// The records of an experiment, and their verdict under the steps and the assertions of a plan.
+    pub fn judged(&self, id: &str, wanted: &Plan) -> Option<(ExperimentResult, Vec<Record>)> {
+        let mut records = self.experiments.get(id)?.clone();
+        let Event::ExperimentStarted { plan } = &mut records[0].event else { return None };
+        plan.input.id.clone_from(&wanted.id);
+        plan.input.steps.clone_from(&wanted.steps);
+        plan.input.assertions.clone_from(&wanted.assertions);
+        let has_fault = wanted.steps.iter().any(Step::is_fault);
+        plan.input.app.as_mut()?.assertions = 0..if has_fault { wanted.assertions.len() } else { 0 };
+        let plan = plan.clone();
+        Some((judge(&plan, &self.cluster, &records), records))
+    }
+
+    fn has_listed(&self, collection: &Collection) -> bool {
+        self.experiments.values().flatten().any(|record| match &record.event {
+            Event::ObjectsListed { objects, .. } => objects.keys().any(|object| Collection::of(object) == *collection),
+            _ => false,
+        })
+    }
+}
+
+impl Lab for RecordedLab {
+    type Error = ();
+
+    async fn run(&mut self, plan: Plan) -> Result<Ran, ()> {
+        let is_first_repetition = plan.id.starts_with("repeat/") && plan.id.ends_with("-1");
+        assert!(std::mem::take(&mut self.is_fresh) || !is_first_repetition, "{} needs a fresh installation", plan.id);
+        let ran = match self.judged(&plan.id, &plan) {
+            Some((result, records)) => Ran::new(result, records, &self.cluster),
+            None => Ran::skipped(format!("{} is not recorded", plan.id)),
+        };
+        self.plans.push(plan);
+        Ok(ran)
+    }
+
+    async fn read(&mut self, request: ApiAction) -> Option<ApiReport> {
+        let mut report = ApiReport::default();
+        match request {
+            ApiAction::List { of } if self.has_listed(&of) => report.objects.push(json!({})),
+            ApiAction::Get { object, .. } if object.kind.starts_with("leases") => {
+                report.found.now = Some(json!({"spec": {"leaseDurationSeconds": self.lease_seconds}}));
+            }
+            _ => {}
+        }
+        Some(report)
+    }
+
+    fn reinstall(&mut self, _: &str) {
+        self.is_fresh = true;
+    }
+
+    fn setup(&self) -> Vec<SetupStep> {
+        self.file.spec.setup.clone()
+    }
+
+    fn keep(&mut self, stem: &str, text: &str) -> Result<String, ()> {
+        self.files.insert(stem.to_owned(), text.to_owned());
+        Ok(stem.to_owned())
+    }
+
+    fn command(&self, path: &str) -> String {
+        path.to_owned()
+    }
+
+    fn elapsed(&self) -> Duration {
+        Duration::from_secs(self.plans.len() as u64)
+    }
+
+    fn say(&self, _: &str) {}
+
+    fn show(&self, _: Progress<'_>) {}
+}

@@ -1,0 +1,90 @@
+//! What a check learns, and which trials it plans from that.
+
+use recoup_check::Ownership;
+use recoup_model::{faults::Step, result::Verdict, suite::{ApplicationFile, Assertion}, time::Span};
+use serde_json::json;
+
+use crate::{
+    lab::RecordedLab,
+    programs::{DUPLICATE, FLAKY, Program, SINGLETON, SLOW_OPERATOR, SOUND_LEADER},
+};
+
+/// The steps of all trials, as JSON.
+fn steps(lab: &RecordedLab) -> String {
+    let trials = lab.plans.iter().filter(|plan| plan.id.starts_with("check/"));
+    trials.map(|plan| json!(plan.steps).to_string()).collect()
+}
+
+fn checked(program: Program) -> RecordedLab {
+    let mut lab = RecordedLab::new(program, &[]);
+    lab.check();
+    lab
+}
+
+#[test]
+fn on_a_foreign_cluster_the_exercise_is_only_proposed_and_no_empty_dir_is_given_up() {
+    let mut lab = RecordedLab::new(DUPLICATE, &[]);
+    lab.ownership = Ownership::Foreign;
+    lab.copy("learn/requests", "learn/objects");
+    assert_eq!(lab.check().problem, None);
+    assert!(lab.plans.iter().all(|plan| !plan.screening.is_some_and(|screening| screening.shortcuts)));
+    assert!(lab.plans.iter().flat_map(|plan| &plan.steps).all(|step| !matches!(step, Step::Exercise(_))));
+    assert!(steps(&checked(DUPLICATE)).contains("drain") && !steps(&lab).contains("drain"));
+    let file = ApplicationFile::load("app.yaml", &lab.files["e06"]).unwrap();
+    assert_eq!(file.spec.exercise.unwrap()[0].title(), "the creation of e06/widgets.e06.example.com/a-copy");
+}
+
+#[test]
+fn only_what_it_watches_is_exercised() {
+    let steps = steps(&checked(DUPLICATE));
+    assert!(steps.contains("a-copy") && !steps.contains("certificates") && !steps.contains("issuers"));
+}
+
+#[test]
+fn a_singleton_is_changed_instead_of_copied() {
+    let steps = steps(&checked(SINGLETON));
+    assert!(steps.contains(r#""with":{"spec":{"size":2}}"#) && !steps.contains("copy"));
+}
+
+#[test]
+fn a_passing_state_is_not_expected() {
+    let steps = steps(&checked(SLOW_OPERATOR));
+    assert!(steps.contains(r#"".status.phase":"Ready""#) && !steps.contains("Provisioning"), "{steps}");
+}
+
+#[test]
+fn runs_without_faults_that_disagree_prevent_a_pass() {
+    let result = RecordedLab::new(FLAKY, &[]).check();
+    assert_eq!(result.verdict(), Verdict::Inconclusive);
+    assert!(result.problem.unwrap().contains("disagree on whether it works"));
+}
+
+#[test]
+fn a_request_that_hangs_gets_504_after_34_seconds() {
+    let lab = checked(DUPLICATE);
+    let mut rules = lab.plans.iter().flat_map(|plan| &plan.steps).map(|step| json!(step)["requests"].clone());
+    assert!(rules.any(|rule| rule["delay"] == "34s" && rule["answer"] == 504));
+    assert!(!steps(&lab).contains("never"));
+}
+
+#[test]
+fn the_time_for_a_takeover_follows_from_the_lease() {
+    let allowed = |lease_seconds: u32| {
+        let mut lab = RecordedLab::new(SOUND_LEADER, &["restart"]);
+        lab.lease_seconds = lease_seconds;
+        lab.check();
+        let limits = lab.plan("check/restart").assertions.iter().filter_map(|assertion| match assertion {
+            Assertion::Resumes(resumes) => Some(resumes.within),
+            _ => None,
+        });
+        limits.min().unwrap()
+    };
+    assert!(allowed(137).0 > allowed(15).0 + Span::seconds(115).0);
+}
+
+#[test]
+fn a_renewal_that_hangs_is_checked_for_two_leaders() {
+    let lab = checked(SOUND_LEADER);
+    let wanted = Assertion::NoWritesWithoutLease("kube-system/lock".to_owned());
+    assert!(lab.plan("check/leader-hanging").assertions.contains(&wanted));
+}
