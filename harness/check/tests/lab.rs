@@ -101,7 +101,9 @@ impl RecordedLab {
 
     fn has_listed(&self, collection: &Collection) -> bool {
         self.experiments.values().flatten().any(|record| match &record.event {
-            Event::ObjectsListed { objects, .. } => objects.keys().any(|object| Collection::of(object) == *collection),
+            Event::ObjectsListed { objects, .. } => {
+                objects.keys().any(|object| Collection::of(object) == *collection)
+            }
             _ => false,
         })
     }
@@ -112,7 +114,11 @@ impl Lab for RecordedLab {
 
     async fn run(&mut self, plan: Plan) -> Result<Ran, ()> {
         let is_first_repetition = plan.id.starts_with("repeat/") && plan.id.ends_with("-1");
-        assert!(std::mem::take(&mut self.is_fresh) || !is_first_repetition, "{} needs a fresh installation", plan.id);
+        assert!(
+            std::mem::take(&mut self.is_fresh) || !is_first_repetition,
+            "{} needs a fresh installation",
+            plan.id
+        );
         let ran = match self.judged(&plan.id, &plan) {
             Some((result, records)) => Ran::new(result, records, &self.cluster),
             None => Ran::skipped(format!("{} is not recorded", plan.id)),

@@ -1,7 +1,12 @@
 //! What a check learns, and which trials it plans from that.
 
 use recoup_check::Ownership;
-use recoup_model::{faults::Step, result::Verdict, suite::{ApplicationFile, Assertion}, time::Span};
+use recoup_model::{
+    faults::Step,
+    result::Verdict,
+    suite::{ApplicationFile, Assertion},
+    time::Span,
+};
 use serde_json::json;
 
 use crate::{

@@ -37,7 +37,8 @@ pub const NEW_PASSWORD: Program = operator("new-password", "password");
 /// It ignores some Widgets.
 pub const FLAKY: Program = operator("flaky", "flaky");
 /// Sound. Its Lease is in kube-system, and a new container writes once before the election.
-pub const SOUND_LEADER: Program = Program { replicas: 2, samples: &[], ..operator("sound-leader", "soundlead") };
+pub const SOUND_LEADER: Program =
+    Program { replicas: 2, samples: &[], ..operator("sound-leader", "soundlead") };
 
 impl Program {
     pub fn application(self) -> ApplicationFile {
@@ -47,10 +48,12 @@ impl Program {
             "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "operator", "namespace": namespace},
             "spec": {"replicas": self.replicas, "template": template},
         })];
-        objects.extend(self.samples.iter().map(|(kind, name)| json!({
-            "apiVersion": format!("{namespace}.example.com/v1"), "kind": kind,
-            "metadata": {"name": name, "namespace": namespace}, "spec": {"size": 1},
-        })));
+        objects.extend(self.samples.iter().map(|(kind, name)| {
+            json!({
+                "apiVersion": format!("{namespace}.example.com/v1"), "kind": kind,
+                "metadata": {"name": name, "namespace": namespace}, "spec": {"size": 1},
+            })
+        }));
         let file = json!({
             "apiVersion": "recoup/v1", "kind": "Application", "metadata": {"name": namespace},
             "spec": {"setup": [{"apply": {"objects": objects}}]},

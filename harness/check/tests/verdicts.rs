@@ -4,14 +4,20 @@ use std::time::Duration;
 
 use recoup_model::{
     plan::{from_suite::load, shard::Shard},
-    record::{event::{Event, Record}, processors::Processors},
+    record::{
+        event::{Event, Record},
+        processors::Processors,
+    },
     result::{CheckResult, TrialOutcome, Verdict},
     suite::ApplicationFile,
 };
 
 use crate::{
     lab::RecordedLab,
-    programs::{DEAD_POLLER, DEAD_WATCH, DUPLICATE, NEW_PASSWORD, Program, SINGLETON, SLOW_OPERATOR, SOUND_LEADER, TWO_LEADERS},
+    programs::{
+        DEAD_POLLER, DEAD_WATCH, DUPLICATE, NEW_PASSWORD, Program, SINGLETON, SLOW_OPERATOR, SOUND_LEADER,
+        TWO_LEADERS,
+    },
 };
 
 const BROKEN: [(Program, &str); 5] = [
@@ -50,7 +56,11 @@ fn each_broken_program_has_its_one_finding() {
 fn sound_programs_pass_every_recorded_trial() {
     for (program, trials) in [(SLOW_OPERATOR, 9), (SINGLETON, 9), (SOUND_LEADER, 3)] {
         let result = RecordedLab::new(program, &[]).check();
-        assert_eq!((result.verdict(), result.with(TrialOutcome::Harmless).count()), (Verdict::Pass, trials), "{result:?}");
+        assert_eq!(
+            (result.verdict(), result.with(TrialOutcome::Harmless).count()),
+            (Verdict::Pass, trials),
+            "{result:?}"
+        );
     }
 }
 
@@ -93,7 +103,8 @@ fn a_suspect_is_dropped_only_if_its_repetitions_pass() {
     let checked = |passes: u32| {
         let mut lab = RecordedLab::new(DUPLICATE, &[]);
         lab.experiments.remove(&format!("repeat/{LOST}-1"));
-        (1..=passes).for_each(|round| lab.copy("check/create-configmaps-1-1-403", &format!("repeat/{LOST}-{round}")));
+        (1..=passes)
+            .for_each(|round| lab.copy("check/create-configmaps-1-1-403", &format!("repeat/{LOST}-{round}")));
         let result = lab.check();
         (outcome(&result, LOST), result.verdict())
     };
@@ -122,18 +133,25 @@ fn an_accepted_finding_fails_nothing_and_hides_no_other_harm_of_its_trial() {
         lab.file.spec.accepted.push(accepted.to_owned());
         lab.copy("learn/control-1", &format!("control/{LOST}-deleted-widgets-1"));
         for id in [format!("check/{LOST}"), format!("repeat/{LOST}-1")] {
-            let listings = lab.experiments.get_mut(&id).unwrap().iter_mut().filter_map(|record| match &mut record.event {
-                Event::ObjectsListed { objects, .. } => Some(objects),
-                _ => None,
+            let listings = lab.experiments.get_mut(&id).unwrap().iter_mut().filter_map(|record| {
+                match &mut record.event {
+                    Event::ObjectsListed { objects, .. } => Some(objects),
+                    _ => None,
+                }
             });
-            listings.skip(1).for_each(|objects| objects.retain(|object, _| !loses_objects || object.name != "a"));
+            listings
+                .skip(1)
+                .for_each(|objects| objects.retain(|object, _| !loses_objects || object.name != "a"));
         }
         lab.check()
     };
     let alone = checked(false);
     assert_eq!((alone.verdict(), names(&alone)), (Verdict::Pass, vec![accepted]));
     let both = checked(true);
-    assert_eq!((both.verdict(), names(&both)), (Verdict::Fail, vec![accepted, "deleted-widgets-after-interrupted-write"]));
+    assert_eq!(
+        (both.verdict(), names(&both)),
+        (Verdict::Fail, vec![accepted, "deleted-widgets-after-interrupted-write"])
+    );
 }
 
 #[test]

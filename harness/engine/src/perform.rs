@@ -37,7 +37,24 @@ pub(crate) async fn insist(
     action: &ApiAction,
     limit: Duration,
 ) -> Result<ApiReport, ClusterError> {
-    let mut last_away = None;
+    insist_since(api, action, limit, None).await
+}
+
+/// As [`insist`], if the API server may have started just now.
+pub(crate) async fn insist_after_outage(
+    api: &dyn Objects,
+    action: &ApiAction,
+    limit: Duration,
+) -> Result<ApiReport, ClusterError> {
+    insist_since(api, action, limit, Some(Instant::now())).await
+}
+
+async fn insist_since(
+    api: &dyn Objects,
+    action: &ApiAction,
+    limit: Duration,
+    mut last_away: Option<Instant>,
+) -> Result<ApiReport, ClusterError> {
     let is_final = |failure: &Failure| {
         if !is_refusal(failure) {
             last_away = Some(Instant::now());
@@ -84,6 +101,15 @@ mod tests {
             let api = Starting { began: Instant::now(), down, forbidden };
             let answer = insist(&api, &ApiAction::Notes, PATIENTLY).await;
             assert_eq!((answer.is_ok(), api.began.elapsed().as_secs()), expected);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn after_an_outage_even_the_first_403_is_not_final() {
+        for (forbidden, succeeds) in [(2, true), (100, false)] {
+            let api = Starting { began: Instant::now(), down: 0, forbidden };
+            let answer = insist_after_outage(&api, &ApiAction::Revision, Duration::from_secs(180)).await;
+            assert_eq!(answer.is_ok(), succeeds);
         }
     }
 }

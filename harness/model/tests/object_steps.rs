@@ -195,7 +195,7 @@ fn helm_gets_no_chart_of_which_an_object_or_the_release_exists() {
     assert_eq!(undos(false, &[]).unwrap(), ["uninstalling the release default/r"]);
     assert_eq!(undos(false, &["first"]).unwrap(), ["removing default/Secret/app"]);
     assert!(undos(false, &["app"]).unwrap().is_empty(), "no install hook runs against a live installation");
-assert!(undos(true, &["app"]).unwrap().is_empty());
+    assert!(undos(true, &["app"]).unwrap().is_empty());
     assert!(undos(true, &[]).unwrap_err().contains("leaves it alone"));
 }
 

@@ -38,7 +38,7 @@ struct Bench {
     events: Arc<Mutex<Vec<Event>>>,
     /// The body of each request.
     body: &'static str,
-_observing: Observing,
+    _observing: Observing,
 }
 
 impl Bench {
@@ -104,8 +104,10 @@ impl Bench {
             tokio_rustls::TlsConnector::from(Arc::new(tls)).connect("127.0.0.1".try_into().unwrap(), tcp);
         let io = TokioIo::new(connecting.await.unwrap());
         let request = Request::builder().method(method).uri(format!("{}{path}", self.local.url()));
-        let request =
-            request.header("authorization", format!("Bearer {token}")).body(Full::<Bytes>::from(self.body)).unwrap();
+        let request = request
+            .header("authorization", format!("Bearer {token}"))
+            .body(Full::<Bytes>::from(self.body))
+            .unwrap();
         if is_h2 {
             let (mut sender, connection) = http2::handshake(TokioExecutor::new(), io).await?;
             tokio::spawn(connection);
@@ -297,7 +299,8 @@ async fn a_rule_ends_after_its_hits_its_time_or_its_limit() {
 
 #[tokio::test]
 async fn an_object_that_is_said_to_exist_does_exist() {
-    for (body, created) in [(r#"{"metadata":{"name":"a"}}"#, 1), (r#"{"metadata":{"generateName":"a-"}}"#, 0)] {
+    for (body, created) in [(r#"{"metadata":{"name":"a"}}"#, 1), (r#"{"metadata":{"generateName":"a-"}}"#, 0)]
+    {
         let bench = Bench { body, ..Bench::new() };
         let _armed = bench.arm(json!({"answer": 409}));
         assert_eq!(bench.status("POST", PODS).await, Some(409));

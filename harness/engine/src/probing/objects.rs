@@ -18,7 +18,7 @@ use recoup_model::{
 };
 
 use super::following::Following;
-use crate::{context::Context, error::ExperimentError, perform::insist};
+use crate::{context::Context, error::ExperimentError, perform::insist_after_outage};
 
 /// An earlier step may have taken the API away, and an API server's restart has a back-off.
 const API_LIMIT: Duration = Duration::from_secs(180);
@@ -35,8 +35,10 @@ pub(crate) async fn list(
     actions: &[ExerciseAction],
 ) -> Result<Listing, ExperimentError> {
     let requests: Vec<ApiAction> = collections.iter().map(|of| ApiAction::List { of: of.clone() }).collect();
-    let answers =
-        try_join_all(requests.iter().map(|request| insist(&*context.cluster, request, API_LIMIT))).await?;
+    let answers = try_join_all(
+        requests.iter().map(|request| insist_after_outage(&*context.cluster, request, API_LIMIT)),
+    )
+    .await?;
     let mut listing = Listing::new();
     for (collection, answer) in collections.iter().zip(answers) {
         for manifest in answer.objects {

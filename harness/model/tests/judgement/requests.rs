@@ -44,11 +44,13 @@ impl Requests {
 
     /// The request that was just sent.
     fn last(&mut self) -> &mut Exchange {
-        let Some(Record { event: Event::Requested(exchange), .. }) = self.0.last_mut() else { panic!("no request") };
+        let Some(Record { event: Event::Requested(exchange), .. }) = self.0.last_mut() else {
+            panic!("no request")
+        };
         exchange
     }
 
-fn hit(&mut self, seconds: f64, Exchange { id, by, request, .. }: Exchange) {
+    fn hit(&mut self, seconds: f64, Exchange { id, by, request, .. }: Exchange) {
         let hit = RuleHit { step: 1, by, ids: vec![id], request: Some(request) };
         self.0.push(record(seconds, Event::RuleHit(Box::new(hit))));
     }
@@ -233,7 +235,10 @@ fn only_the_start_of_a_new_container_excuses_a_write_without_the_lease() {
         }
         requests.judged(CUT, "noWritesWithoutLease: db/lock").verdict
     };
-    assert_eq!([verdict(1, 23.0), verdict(1, 40.0), verdict(0, 23.0)], [Verdict::Pass, Verdict::Fail, Verdict::Fail]);
+    assert_eq!(
+        [verdict(1, 23.0), verdict(1, 40.0), verdict(0, 23.0)],
+        [Verdict::Pass, Verdict::Fail, Verdict::Fail]
+    );
 }
 
 #[test]
@@ -246,7 +251,9 @@ fn creations_of_different_objects_are_no_retries() {
             requests.last().new_object = Some(number % objects);
             requests.hit(seconds, refused);
         }
-        requests.judged("requests: {of: {namespace: db}, answer: 500, for: 16s}", "noRetryStorm: {max: 10/s}").verdict
+        requests
+            .judged("requests: {of: {namespace: db}, answer: 500, for: 16s}", "noRetryStorm: {max: 10/s}")
+            .verdict
     };
     assert_eq!([1, 40].map(verdict), [Verdict::Fail, Verdict::Pass]);
 }

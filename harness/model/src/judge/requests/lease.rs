@@ -78,7 +78,10 @@ pub(in crate::judge) fn no_writes_without_lease(timeline: &Timeline, lease: &str
     let lock = Lock::parse(&named).ok_or_else(|| format!("{named} names no lock"))?;
     let title = lock.title();
     let depositions = depositions(timeline, &lock);
-    for (_, write) in timeline.requests.exchanges.iter().filter(|(_, exchange)| exchange.request.is_write()) {
+    // The last such write shows for how long there were two leaders.
+    for (_, write) in
+        timeline.requests.exchanges.iter().rev().filter(|(_, exchange)| exchange.request.is_write())
+    {
         // A candidate may go on asking for the lock, and anybody may report Events and its own state.
         if write.request.is_bookkeeping() || lock.is_subject_of(&write.request) || write.is_about_sender() {
             continue;
