@@ -24,11 +24,11 @@ const OUTAGE: Span = Span::seconds(1);
 /// A container that has exited serves again within this time: a back-off of 10 s, and its start.
 pub(crate) const RESTART: Span = Span::seconds(20);
 /// Thirty attempts of the fastest probe, and sixteen of a derived stream.
-const BASELINE: Span = Span::seconds(4);
+pub(crate) const BASELINE: Span = Span::seconds(4);
 /// The same for a screening, which has no probes.
 const SCREENING_BASELINE: Span = Span::seconds(2);
 /// A stream needs so many attempts before the fault.
-const BASELINE_ATTEMPTS: u32 = 5;
+pub(crate) const BASELINE_ATTEMPTS: u32 = 5;
 /// A controller that waits for events has reacted within this time.
 const REACTION: Duration = Duration::from_secs(2);
 

@@ -183,3 +183,22 @@ fn shards_have_each_trial_once() {
     };
     assert_eq!(ids(&[1, 2, 3].map(|number| Some(Shard { number, of: 3 }))), ids(&[None]));
 }
+
+#[test]
+fn a_control_waits_as_the_repetition_does_and_a_duplicate_in_it_prevents_a_pass() {
+    let control = format!("control/{LOST}-duplicate-configmaps-1");
+    let mut lab = RecordedLab::new(DUPLICATE, &[]);
+    for record in lab.experiments.get_mut(&control).unwrap() {
+        if let Event::Exercised { changed, .. } = &mut record.event
+            && let Some((object, digest)) =
+                changed.iter().find(|(object, _)| object.name.starts_with("a-copy-"))
+        {
+            let mut twin = object.clone();
+            twin.name.push('2');
+            changed.insert(twin, digest.clone());
+        }
+    }
+    let result = lab.check();
+    assert_eq!((result.verdict(), result.doubts.len()), (Verdict::Inconclusive, 1));
+    assert_eq!(lab.plan(&control).baseline, lab.plan(&format!("repeat/{LOST}-1")).baseline);
+}

@@ -6,6 +6,7 @@ use recoup_model::{
     cluster::digest::is_goal,
     faults::{Difference, ExerciseAction, Step, Wait},
     judge::HarmKind,
+    plan::Plan,
     time::Span,
 };
 
@@ -18,7 +19,7 @@ use super::{
     rest::AT_REST,
     untouched::{listings, object_of},
 };
-use crate::{Knowledge, Lab, Ran};
+use crate::{Knowledge, Lab, Ran, knowledge::BASELINE};
 
 /// The longest time for which a control waits for what might happen by itself.
 const LONGEST_WAIT: Duration = Duration::from_secs(120);
@@ -63,8 +64,15 @@ impl Knowledge {
                 self.control_goal(id, *action, difference, lasted, lab).await?
             }
             HarmKind::Objects { .. } | HarmKind::WebhookDown => {
-                let ran = lab.run(self.exercising(id, self.exercise.clone())).await?;
-                self.compare_exercise(&ran)
+                let ran = lab.run(self.control_plan(id, self.exercise.clone())).await?;
+                // Every run before has agreed on the numbers, and to forget one would let its duplicates pass.
+                let miscount = ran.harms.iter().find(|harm| {
+                    matches!(harm.kind, HarmKind::Objects { difference: Difference::Count { .. }, .. })
+                });
+                match miscount {
+                    Some(harm) => Control::Fails(harm.evidence.clone()),
+                    None => self.compare_exercise(&ran),
+                }
             }
             HarmKind::Untouched { .. } => self.control_untouched(id, lasted, lab).await?,
             HarmKind::StoppedRequest { request } => self.control_request(id, request, lab).await?,
@@ -78,6 +86,12 @@ impl Knowledge {
             self.doubt(disagreement(why));
         }
         Ok(control)
+    }
+
+    /// A control follows a fresh installation, whose first work may not be done. It waits as long as the repetition did.
+    fn control_plan(&self, id: &str, actions: Vec<ExerciseAction>) -> Plan {
+        let plan = self.exercising(id, actions);
+        Plan { baseline: plan.baseline.max(BASELINE), ..plan }
     }
 
     fn has_written_expectation(&self, action: usize) -> bool {
@@ -111,7 +125,7 @@ impl Knowledge {
     ) -> Result<Control, L::Error> {
         // A trial may repeat the exercise.
         let action = action % self.exercise.len();
-        let mut plan = self.exercising(id, self.exercise[..=action].to_vec());
+        let mut plan = self.control_plan(id, self.exercise[..=action].to_vec());
         plan.steps.push(wait(lasted));
         let ran = lab.run(plan).await?;
         if let Difference::Field { object, path, found, .. } = difference
@@ -129,7 +143,7 @@ impl Knowledge {
 
     /// The exercise, if there is one, and then a wait.
     async fn linger<L: Lab>(&self, id: &str, time: Duration, lab: &mut L) -> Result<Ran, L::Error> {
-        let mut plan = self.exercising(id, self.exercise.clone());
+        let mut plan = self.control_plan(id, self.exercise.clone());
         if self.exercise.is_empty() {
             plan.steps.clear();
         }
