@@ -14,6 +14,7 @@ use recoup_model::{
         topology::Fingerprint,
     },
     faults::{LoadStep, LoadVerb},
+    plan::ImageNodes,
     probes::Stream,
     record::{
         event::{RouteTime, SlowRequests, WatchEvent},
@@ -218,9 +219,9 @@ pub trait Cluster: Observer + Nodes + Objects {
         Vec::new()
     }
 
-    /// Copies an image from this machine into every node that does not have it as it is here. False if the nodes cannot be
+    /// Copies an image from this machine into those of the nodes that do not have it as it is here. False if the nodes cannot be
     /// reached that way, and must pull it.
-    async fn load_image(&self, _image: &str) -> Result<bool, ClusterError> {
+    async fn load_image(&self, _image: &str, _nodes: ImageNodes) -> Result<bool, ClusterError> {
         Ok(false)
     }
 

@@ -18,6 +18,7 @@ use recoup_model::{
         observation::{ContainerState, Endpoint, Failure, Observation, Observed},
         topology::{Fingerprint, ProviderKind},
     },
+    plan::ImageNodes,
     probes::Stream,
     record::{event::SlowRequests, processors::Processors},
     streams::Streams,
@@ -394,8 +395,8 @@ impl Cluster for Faulty {
         self.interceptor.stopping_containers(&self.inner).await
     }
 
-    async fn load_image(&self, image: &str) -> Result<bool, ClusterError> {
-        self.inner.load_image(image).await
+    async fn load_image(&self, image: &str, nodes: ImageNodes) -> Result<bool, ClusterError> {
+        self.inner.load_image(image, nodes).await
     }
 
     async fn operate(&self, action: &DriverAction) -> Result<ActionReport, ClusterError> {

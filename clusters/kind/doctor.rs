@@ -26,6 +26,12 @@ const WATCHES: u64 = 65_536;
 const OPEN_FILES: u64 = 1024;
 /// Memory of an idle node (5 nodes took 1.9 GiB), rounded up.
 const MEMORY_PER_NODE: u64 = 512 << 20;
+/// The same with room for an application, and for the machine's other work.
+const MEMORY_PER_WORKING_NODE: u64 = 1536 << 20;
+/// Three nodes at rest use a third of a core.
+const NODES_PER_CORE: u64 = 3;
+/// A stock kernel's limit of inotify instances.
+const DEFAULT_INSTANCES: u64 = 128;
 /// An image, and what five nodes write.
 const DISK: u64 = 5 << 30;
 
@@ -125,6 +131,22 @@ pub async fn resource_warnings(docker: &Docker, profile: &Profile) -> Vec<String
     failed.map(|Check { name, found, remedy, .. }| format!("WARNING: {name}: {found}; {remedy}")).collect()
 }
 
+/// How many clusters of a profile can work at once on Docker's machine; at least one.
+pub async fn room_for(profile: &Profile) -> usize {
+    let Ok(docker) = Docker::connect().await else { return 1 };
+    let Ok(info) = docker.info().await else { return 1 };
+    let cores = info.ncpu.unwrap_or_default().unsigned_abs();
+    let memory = info.mem_total.unwrap_or_default().unsigned_abs();
+    let instances = Machine::find(&docker, info).await.inotify_limit("max_user_instances").await;
+    let nodes = room_for_nodes(cores, memory, instances.unwrap_or(DEFAULT_INSTANCES));
+    (usize::try_from(nodes).unwrap_or_default() / profile.nodes.len().max(1)).max(1)
+}
+
+fn room_for_nodes(cores: u64, memory: u64, inotify_instances: u64) -> u64 {
+    let by_inotify = inotify_instances.saturating_sub(INSTANCES_BESIDE) / INSTANCES_PER_NODE;
+    by_inotify.min(cores * NODES_PER_CORE).min(memory / MEMORY_PER_WORKING_NODE)
+}
+
 fn is_supported(version: &str) -> bool {
     parse_release(version) >= Some((0, 27))
 }
@@ -215,12 +237,8 @@ impl<'a> Machine<'a> {
         for (key, needed, advised) in
             [("max_user_instances", instances, 512), ("max_user_watches", WATCHES, 524_288)]
         {
-            let (path, name) = (format!("/proc/sys/fs/inotify/{key}"), format!("fs.inotify.{key}"));
-            let text = match &self.node {
-                Some(node) => self.docker.read_file(&node.name, &path).await.ok(),
-                None => fs::read(&path).ok().filter(|_| self.here),
-            };
-            let value = text.and_then(|text| String::from_utf8_lossy(&text).trim().parse::<u64>().ok());
+            let name = format!("fs.inotify.{key}");
+            let value = self.inotify_limit(key).await;
             let remedy = "above the limit, kubelets crash although kind reports success";
             checks.push(value.map_or_else(
                 || Check::unknown(&name),
@@ -241,6 +259,16 @@ impl<'a> Machine<'a> {
             None => Check::unknown("disk"),
         });
         checks
+    }
+
+    async fn inotify_limit(&self, key: &str) -> Option<u64> {
+        let path = format!("/proc/sys/fs/inotify/{key}");
+        let text = match &self.node {
+            Some(node) => self.docker.read_file(&node.name, &path).await.ok()?,
+            None if self.here => fs::read(&path).ok()?,
+            None => return None,
+        };
+        String::from_utf8_lossy(&text).trim().parse().ok()
     }
 
     /// Bytes that are free for the engine.
@@ -359,6 +387,13 @@ fn gib(bytes: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_scarcest_resource_limits_the_nodes() {
+        assert_eq!(room_for_nodes(2, 16 << 30, 512), 6);
+        assert_eq!(room_for_nodes(8, 7 << 30, 512), 4);
+        assert_eq!(room_for_nodes(8, 16 << 30, 128), 3);
+    }
 
     #[test]
     fn kinds_version_is_compared_by_number() {

@@ -26,7 +26,7 @@ mod release;
 mod runtime_use;
 mod workload_image;
 
-pub use doctor::{Check, doctor};
+pub use doctor::{Check, doctor, room_for};
 pub use provider::KindProvider;
 pub use release::find_release;
 pub use workload_image::Archive;

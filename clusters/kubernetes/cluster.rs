@@ -13,6 +13,7 @@ use recoup_model::{
         observation::{ContainerState, Endpoint, Failure, Observation, Observed},
         topology::{Fingerprint, NodeRole},
     },
+    plan::ImageNodes,
     probes::Stream,
     record::{event::SlowRequests, processors::Processors},
     streams::Streams,
@@ -146,9 +147,23 @@ impl Cluster for KubernetesCluster {
         self.find_closed_workers().await
     }
 
-    async fn load_image(&self, image: &str) -> Result<bool, ClusterError> {
+    async fn load_image(&self, image: &str, wanted: ImageNodes) -> Result<bool, ClusterError> {
         let Some(hosts) = &self.hosts else { return Ok(false) };
-        let nodes = Vec::from_iter(self.fingerprint.nodes.iter().map(|node| &*node.name));
+        let mut nodes = Vec::from_iter(self.fingerprint.nodes.iter().map(|node| &*node.name));
+        if wanted == ImageNodes::Untainted {
+            // If they cannot be listed, all get it.
+            for state in
+                self.list_nodes().await.unwrap_or_default().iter().map(super::objects::states::node_state)
+            {
+                if state
+                    .taints
+                    .iter()
+                    .any(|taint| taint == "node-role.kubernetes.io/control-plane:NoSchedule")
+                {
+                    nodes.retain(|name| *name != state.name);
+                }
+            }
+        }
         hosts.load_local_image(&nodes, image).await
     }
 

@@ -30,7 +30,7 @@ use crate::{
 /// How often an undo reads an object again that somebody else has just changed.
 const CONFLICTS: u32 = 10;
 /// A new CustomResourceDefinition is served, and a new namespace known to every API server, within this time.
-const KNOWN_LIMIT: Duration = Duration::from_secs(10);
+const KNOWN_LIMIT: Duration = Duration::from_secs(30);
 
 impl ObjectApi {
     async fn post(&self, object: &ObjectRef, manifest: &Value) -> Result<(), Failure> {

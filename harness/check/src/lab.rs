@@ -51,6 +51,11 @@ impl Ran {
         all
     }
 
+    /// Why it has not passed; none if it has.
+    pub fn obstacle(&self) -> Option<String> {
+        (self.result.verdict != Verdict::Pass).then(|| self.reason())
+    }
+
     /// Why it has not passed.
     pub(crate) fn reason(&self) -> String {
         self.result.reasons.first().cloned().unwrap_or_default()
@@ -62,17 +67,19 @@ impl Ran {
 pub struct Progress<'a> {
     /// The number of the trial that begins, from 1.
     pub trial: usize,
+    /// The number of trials that are over.
+    pub done: usize,
     /// The number of all trials.
     pub trials: usize,
     /// Its fault.
     pub fault: &'a str,
     /// The findings so far.
     pub findings: usize,
-    /// What is left of the check's time.
+    /// About how long the check will go on.
     pub left: Duration,
 }
 
-/// Runs experiments with the application installed, and keeps files.
+/// Runs experiments on one cluster with the application installed, and keeps files.
 pub trait Lab {
     /// What ends the whole check, such as Ctrl-C.
     type Error;
@@ -85,6 +92,12 @@ pub trait Lab {
 
     /// Has the next experiment install the application again, for this reason.
     fn reinstall(&mut self, why: &str);
+
+    /// True if the next experiment will install the application.
+    fn will_install(&self) -> bool;
+
+    /// Waits a moment for the other labs.
+    fn pause(&self) -> impl Future<Output = ()>;
 
     /// The application's set-up, with paths as the files of [`Lab::keep`] need them.
     fn setup(&self) -> Vec<SetupStep>;

@@ -15,14 +15,17 @@ use recoup_model::{
 
 use crate::{
     Knowledge,
+    catalogue::Pruning,
     knowledge::is_about,
     learn::{Behaviour, Election, RequestKind},
 };
 
 /// A takeover with the usual Lease of 15 s, for which every trial's patience has room.
 const USUAL_TAKEOVER: Duration = Duration::from_secs(25);
-/// What an ordinary experiment takes beside its steps.
-const CEREMONY: Duration = Duration::from_secs(20);
+/// The longest duration of a quick trial.
+const QUICK: Duration = Duration::from_secs(20);
+/// For how long an experiment observes beyond its limits.
+const OVERTIME: Duration = Duration::from_secs(20);
 /// An application may notice a fault only in the next round of its loop.
 const NEXT_ROUND: Span = Span::seconds(12);
 /// A client that gives up after a fault does that within this time.
@@ -80,10 +83,22 @@ impl FaultKind {
         }
     }
 
-    /// False for faults of the cluster, whose evidence and whose undo need the probes and checks of an ordinary experiment.
-    fn can_be_screened(self) -> bool {
-        !matches!(self, FaultKind::ApiOutage | FaultKind::RestartWithoutApi | FaultKind::Drain)
+    /// False if the kubelet's back-off or the wait for a Lease is a part of what is tried.
+    fn allows_shortcuts(self) -> bool {
+        !matches!(
+            self,
+            FaultKind::LeaderLoss | FaultKind::Restart | FaultKind::ApiOutage | FaultKind::RestartWithoutApi
+        )
     }
+}
+
+/// Why a sound client may not send what a fault waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Miss {
+    /// A second try may hit.
+    Sometimes(&'static str),
+    /// Its library decides that, so a second try would miss too.
+    Always(&'static str),
 }
 
 /// For how long the application's users may go without it.
@@ -118,8 +133,9 @@ pub(crate) struct Trial {
     pub assertions: Vec<Assertion>,
     /// The names of the trials with a part of its fault. They come first, and a harm that they do is theirs.
     pub parts: Vec<String>,
-    /// Why a sound client may not send the request that it waits for.
-    pub may_miss: Option<&'static str>,
+    pub may_miss: Option<Miss>,
+    /// The rule by which another trial stands for it.
+    pub pruned: Option<Pruning>,
     /// A wait at the end, after which the exercise is run again.
     pub aftermath: Option<Span>,
     /// Why it must not be tried.
@@ -142,6 +158,7 @@ impl Trial {
             assertions: Vec::new(),
             parts: Vec::new(),
             may_miss: None,
+            pruned: None,
             aftermath: None,
             refusal: None,
         }
@@ -149,20 +166,22 @@ impl Trial {
 
     /// About how long it takes if it does no harm.
     pub fn estimate(&self, known: &Knowledge) -> Duration {
-        let ceremony = if self.kind.can_be_screened() { Duration::ZERO } else { CEREMONY };
-        ceremony + self.lasts + known.reaction * 2
+        self.lasts + known.reaction * 2
+    }
+
+    /// True if it mostly waits, and so leaves the machine to other jobs.
+    pub fn is_long(&self) -> bool {
+        self.lasts > QUICK
     }
 
     /// The cheapest experiment that shows its harm. It has the same steps and assertions as the ordinary one.
     pub fn screening(&self, id: String, known: &Knowledge) -> Plan {
         let mut plan = self.experiment(id, known);
-        if !self.kind.can_be_screened() {
-            return plan;
-        }
+
         if plan.declared.is_empty() && self.downtime == Downtime::None {
             plan.stable = GIVEN_UP;
         }
-        known.screening(plan, !matches!(self.kind, FaultKind::LeaderLoss | FaultKind::Restart))
+        known.screening(plan, self.kind.allows_shortcuts())
     }
 
     /// The ordinary experiment, which is also its replay.
@@ -177,7 +196,7 @@ impl Trial {
         assertions.extend(known.untouched_assertion(RESTORED));
         let mut plan = known.plan(id, self.steps.clone(), streams);
         plan.hypothesis = format!("{} takes no harm from {}.", known.name(), self.fault);
-        plan.observe = Span(patience.0 + CEREMONY);
+        plan.observe = Span(patience.0 + OVERTIME);
         let exercise = |actions| Step::Exercise(Exercise { actions, within: patience, records: Vec::new() });
         if !known.exercise.is_empty() {
             // After a fault in the last action, only more work shows that the application still does any.

@@ -72,6 +72,8 @@ pub struct Context {
     pub application: Arc<OnceLock<Arc<dyn Application>>>,
     /// The set-up stays in place if the experiment does not pass.
     pub keeps_failed: bool,
+    /// The run has further clusters on this machine.
+    pub has_other_jobs: bool,
     /// Set if it has stayed.
     pub has_kept: Arc<OnceLock<()>>,
     /// The objects that steps delete and create again.
@@ -121,6 +123,7 @@ impl Context {
             unmended: Arc::default(),
             application: Arc::default(),
             keeps_failed: false,
+            has_other_jobs: false,
             has_kept: Arc::default(),
             recreated: Vec::new(),
             overdue: Arc::default(),

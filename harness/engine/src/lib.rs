@@ -29,7 +29,7 @@ pub use record::{
 };
 pub use remote::RemoteControl;
 pub use session::{
-    settings::{Settings, TRIES, profile_of_file},
+    settings::{Job, Settings, TRIES, profile_of_file},
     state::Session,
     teardown::Teardown,
 };

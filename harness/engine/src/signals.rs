@@ -55,7 +55,7 @@ impl PendingUndos {
 pub struct Signals {
     /// The number of signals so far.
     received: Receiver<u32>,
-    undoing: Arc<Mutex<Option<PendingUndos>>>,
+    undoing: Arc<Mutex<Vec<PendingUndos>>>,
 }
 
 /// Listens for signals. The first one cancels the run. Each further one only prints, through `say`, what is still being
@@ -71,7 +71,7 @@ pub fn listen(cancel: CancellationToken, say: impl Fn(&str) + Send + Sync + 'sta
         say("interrupted: undoing all faults, then writing the reports");
         cancel.cancel();
         while received.changed().await.is_ok() {
-            let lines = lock(&undoing).as_ref().map(PendingUndos::lines).unwrap_or_default();
+            let lines: Vec<String> = lock(&undoing).iter().flat_map(PendingUndos::lines).collect();
             say(&summary(first.elapsed(), lines.len()));
             lines.iter().for_each(|line| say(&format!("  {line}")));
         }
@@ -94,9 +94,11 @@ impl Signals {
         Ok(Signals { received, undoing: Arc::default() })
     }
 
-    /// Sets the run whose pending undos are printed.
+    /// Adds a session whose pending undos are printed, and forgets those that have ended.
     pub fn watch_undos(&self, undoing: PendingUndos) {
-        *lock(&self.undoing) = Some(undoing);
+        let mut all = lock(&self.undoing);
+        all.retain(|earlier| Arc::strong_count(&earlier.undo_log) > 1);
+        all.push(undoing);
     }
 
     /// Waits for the next signal from now on.

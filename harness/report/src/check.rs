@@ -91,6 +91,9 @@ pub(crate) fn notes(check: &CheckResult) -> Vec<(&'static str, String)> {
             if why.is_empty() { "for lack of time (--for)".to_owned() } else { format!("because {why}") };
         all.push(("Not tried", sentence(&format!("{why}: {groups}"))));
     }
+    for (rule, number) in &check.pruned {
+        all.push(("Left out", format!("{}, because {rule}.", count(*number, "more fault"))));
+    }
     all.extend((!check.learned.is_empty()).then(|| ("Learned", format!("{}.", check.learned.join("; ")))));
     all
 }

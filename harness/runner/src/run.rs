@@ -8,7 +8,8 @@ use std::{
 
 use recoup_clusters::{Cluster, Discarded, Provider};
 use recoup_engine::{
-    EngineError, RemoteControl, Session, Teardown, reader::read_run, recorder::Recorder, signals::Signals,
+    EngineError, Job, RemoteControl, Session, Teardown, reader::read_run, recorder::Recorder,
+    signals::Signals,
 };
 use recoup_model::{
     acceptance::LEFT_OUT,
@@ -40,6 +41,11 @@ impl Run {
     /// Has the next experiment install the application again, for this reason.
     pub fn reinstall(&self, why: &str) {
         self.session.reinstall(why);
+    }
+
+    /// Removes the application, as [`Run::finish`] would.
+    pub async fn uninstall(&self) {
+        self.session.remove_shared().await;
     }
 
     /// The provider of its clusters.
@@ -88,7 +94,11 @@ impl Run {
         let (dir, simulated) = (self.dir().to_owned(), self.provider.kind().simulated());
         let (results, teardown) = self.session.finish().await;
         let recorded = results.as_ref().ok().cloned().or_else(|| Some(read_run(&dir, false).ok()?.recorded));
-        let written = recorded.as_ref().map_or(Ok(Vec::new()), |recorded| write_all(&dir, recorded));
+        let written = match (&recorded, &self.options.settings.job) {
+            // The reports of the first job cover the others.
+            (None, _) | (_, Some(Job::Further { .. })) => Ok(Vec::new()),
+            (Some(recorded), _) => write_all(&dir, recorded),
+        };
         Finished { recorded, written, results, teardown, simulated, signals: self.signals }
     }
 }

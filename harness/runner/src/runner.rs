@@ -10,7 +10,7 @@ use recoup_clusters::{
     select::{SelectedProvider, select_provider},
 };
 use recoup_engine::{
-    EngineError, Listener, Session, runtime,
+    EngineError, Job, Listener, Session, runtime,
     signals::{self, Signals},
 };
 use recoup_model::cluster::topology::ProviderKind;
@@ -62,6 +62,15 @@ impl Runner {
     pub fn with_seed(&self, seed: u64) -> Runner {
         let mut other = self.clone();
         other.options.settings.seed = seed;
+        other
+    }
+
+    /// The same as one of several jobs, on the cluster of that name.
+    #[must_use]
+    pub fn for_job(&self, job: Job, cluster: String) -> Runner {
+        let mut other = self.clone();
+        other.options.settings.job = Some(job);
+        other.options.settings.name = Some(cluster);
         other
     }
 

@@ -3,12 +3,14 @@
 mod control_plane;
 mod leader;
 mod order;
+mod pruning;
 mod requests;
 mod watches;
 
 use std::time::Duration;
 
 pub(crate) use control_plane::restart_of;
+pub(crate) use pruning::Pruning;
 use recoup_model::{
     cluster::{
         client::Client,
@@ -103,7 +105,7 @@ fn action_number(index: usize) -> Option<u32> {
     u32::try_from(index + 1).ok()
 }
 
-/// All trials, in the order in which they are tried. The seed chooses the pairs.
+/// All trials, in the order in which they are tried, and then the pruned ones. The seed chooses the pairs.
 pub(crate) fn trials(known: &Knowledge, seed: u64) -> Vec<Trial> {
     let mut all = control_plane::outages(known);
     for (workload, seen) in &known.workloads {
@@ -114,5 +116,6 @@ pub(crate) fn trials(known: &Knowledge, seed: u64) -> Vec<Trial> {
         all.extend(order::pairs(&singles, seed));
         all.extend(singles);
     }
-    order::in_order(all)
+    let pruned: Vec<Trial> = all.extract_if(.., |trial| trial.pruned.is_some()).collect();
+    [order::in_order(all), pruned].concat()
 }

@@ -1,6 +1,6 @@
 //! Pairs of faults, and the order of all trials.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::collections::BTreeMap;
 
 use recoup_model::hash::stable;
 
@@ -8,20 +8,17 @@ use crate::trial::{FaultKind, Trial};
 
 /// The most pairs for each workload.
 const MOST_PAIRS: usize = 6;
-/// A trial that takes longer comes after all quick ones, unless it is the first of its kind.
-const QUICK: Duration = Duration::from_secs(20);
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Round {
     FirstOfItsKind,
     Quick,
     Long,
-    Pairs,
 }
 
 /// A broken watch together with a lost answer or a crash.
 pub(super) fn pairs(singles: &[Trial], seed: u64) -> Vec<Trial> {
-    let certain = || singles.iter().filter(|trial| trial.may_miss.is_none());
+    let certain = || singles.iter().filter(|trial| trial.may_miss.is_none() && trial.pruned.is_none());
     let mut all = Vec::new();
     for write in
         certain().filter(|trial| matches!(trial.kind, FaultKind::LostAnswer | FaultKind::CrashAfterWrite))
@@ -51,14 +48,13 @@ pub(super) fn in_order(trials: Vec<Trial>) -> Vec<Trial> {
         by_kind.entry(trial.kind).or_default().push(trial);
     }
     let mut placed = Vec::new();
-    for (kind, trials) in by_kind {
+    for trials in by_kind.into_values() {
         let count = trials.len();
         for (index, trial) in trials.into_iter().enumerate() {
             let round = match index {
-                _ if kind == FaultKind::Pair => Round::Pairs,
                 0 => Round::FirstOfItsKind,
-                _ if trial.lasts <= QUICK => Round::Quick,
-                _ => Round::Long,
+                _ if trial.is_long() => Round::Long,
+                _ => Round::Quick,
             };
             let permille = index * 1000 / count;
             placed.push((round, permille, trial));

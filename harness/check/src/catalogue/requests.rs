@@ -11,10 +11,12 @@ use recoup_model::{
     time::Span,
 };
 
-use super::{NO_RETRY_STORM, READ_TIMEOUT, Subject, WRITE_TIMEOUT, action_number, any_of, before_exercise};
+use super::{
+    NO_RETRY_STORM, Pruning, READ_TIMEOUT, Subject, WRITE_TIMEOUT, action_number, any_of, before_exercise,
+};
 use crate::{
     learn::{ExercisedRequest, RequestKind},
-    trial::{Downtime, FaultKind, Trial},
+    trial::{Downtime, FaultKind, Miss, Trial},
 };
 
 /// Clients expect an API server to be overloaded, and seldom to refuse them.
@@ -134,21 +136,20 @@ pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
 }
 
 fn of_regular(subject: Subject<'_>, kind: &RequestKind, pause: Duration, mishap: Mishap) -> Option<Trial> {
-    let is_left_out = match mishap {
-        // A restart is that.
-        Mishap::Crash => true,
-        // The leader may rightly lose its lock meanwhile, for which there is a trial of its own.
-        Mishap::Timeout => subject.seen.election.is_some() && subject.seen.is_of_election(kind),
-        Mishap::LostAnswer => !kind.is_write(),
-        Mishap::Status(_) | Mishap::Delay => false,
-    };
-    if is_left_out {
+    if mishap.interrupts_write() && !kind.is_write() {
         return None;
     }
+    let is_of_lock = subject.seen.election.is_some() && subject.seen.is_of_election(kind);
+    let pruned = match mishap {
+        Mishap::Crash => Some(Pruning::CrashAtRest),
+        Mishap::Timeout if is_of_lock => Some(Pruning::HangingRenewal),
+        _ => None,
+    };
     let rule = RequestsStep { within: Some(Span(pause * 2 + CRASH)), ..subject.rule(kind.matching()) };
     let trial = mishap.trial(subject, kind, rule, &kind.title(), &format!("`{}`", kind.title()));
     Some(Trial {
         lasts: trial.lasts + pause,
+        pruned,
         steps: before_exercise(subject.known, trial.steps.clone(), pause),
         ..trial
     })
@@ -161,16 +162,15 @@ fn rule_for(subject: Subject<'_>, request: &ExercisedRequest) -> RequestsStep {
 
 fn of_exercised(subject: Subject<'_>, request: &ExercisedRequest, mishap: Mishap) -> Option<Trial> {
     let ExercisedRequest { kind, action, nth } = request;
+    if mishap.interrupts_write() && !kind.is_write() {
+        return None;
+    }
     let alike: Vec<&ExercisedRequest> =
         subject.seen.exercised.iter().filter(|other| other.kind == *kind).collect();
     let is_for_each =
         kind.is_write() && (mishap.interrupts_write() || mishap == Mishap::Status(COMMON_STATUS));
     let most = if kind.verb == "create" { MOST_CREATIONS } else { MOST_CHANGES };
-    let is_wanted =
-        if is_for_each { *nth <= most } else { alike[0] == request && !mishap.interrupts_write() };
-    if !is_wanted {
-        return None;
-    }
+    let is_wanted = if is_for_each { *nth <= most } else { alike[0] == request };
     let mut words = format!("`{}`", kind.title());
     if *nth > 1 {
         words += &format!(" number {nth}");
@@ -181,7 +181,10 @@ fn of_exercised(subject: Subject<'_>, request: &ExercisedRequest, mishap: Mishap
     let name = format!("{} {} {nth}", kind.title(), action + 1);
     let mut trial = mishap.trial(subject, kind, rule_for(subject, request), &name, &words);
     if alike[0] != request || !kind.is_write() {
-        trial.may_miss = Some("the client does not send that request every time");
+        trial.may_miss = Some(Miss::Sometimes("the client does not send that request every time"));
+    }
+    if !is_wanted {
+        trial.pruned = Some(Pruning::RepeatedRequest);
     }
     Some(trial)
 }
@@ -245,7 +248,7 @@ fn old_view(subject: Subject<'_>) -> Option<Trial> {
         lasts: CRASH,
         downtime: Downtime::Restart,
         parts: vec![crash.name],
-        may_miss: Some("the client accepts no outdated list"),
+        may_miss: Some(Miss::Always("the client accepts no outdated list")),
         ..subject.trial(FaultKind::OldView, "old-view", "old-view", &fault, steps)
     })
 }

@@ -8,10 +8,10 @@ use recoup_model::{
     time::Span,
 };
 
-use super::{NO_RETRY_STORM, Subject, action_number, any_of, before_exercise};
+use super::{NO_RETRY_STORM, Pruning, Subject, action_number, any_of, before_exercise};
 use crate::{
     manifests::is_resource,
-    trial::{FaultKind, Trial},
+    trial::{FaultKind, Miss, Trial},
 };
 
 /// client-go notices a dead connection after 45 s, and other clients a silent watch after little more than a minute.
@@ -40,16 +40,20 @@ pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
     let mut all = Vec::new();
     for resource in &resources {
         let mut trials = vec![cut(subject, resource)];
-        // The watches of a client share their code, which tells the statuses apart. Its main watch gets each of them.
-        let statuses = if *resource == main { &STATUSES[..] } else { &STATUSES[..1] };
-        trials.extend(statuses.iter().map(|status| refused(subject, resource, *status)));
+        for status in STATUSES {
+            let is_pruned = *resource != main && status != STATUSES[0];
+            trials.push(Trial {
+                pruned: is_pruned.then_some(Pruning::FurtherWatch),
+                ..refused(subject, resource, status)
+            });
+        }
         trials.extend(expired(subject, resource));
-        trials.extend(late(subject, resource));
+        trials.push(late(subject, resource));
         trials.extend(silent(subject, resource));
         if subject.known.is_watched_on_demand(resource) {
-            trials
-                .iter_mut()
-                .for_each(|trial| trial.may_miss = Some("the client does not have that watch all the time"));
+            for trial in &mut trials {
+                trial.may_miss = Some(Miss::Sometimes("the client does not have that watch all the time"));
+            }
         }
         all.extend(trials);
     }
@@ -131,13 +135,11 @@ fn expired(subject: Subject<'_>, resource: &str) -> Vec<Trial> {
     if all.is_empty() { vec![during(None)] } else { all }
 }
 
-/// None if the exercise causes no events of that resource.
-fn late(subject: Subject<'_>, resource: &str) -> Option<Trial> {
+fn late(subject: Subject<'_>, resource: &str) -> Trial {
     let known = subject.known;
     let is_written = known.written.iter().any(|collection| is_resource(&collection.kind, resource));
-    if !(is_written || known.exercises(resource) || (resource == "pods" && !known.written.is_empty())) {
-        return None;
-    }
+    let has_events =
+        is_written || known.exercises(resource) || (resource == "pods" && !known.written.is_empty());
     let mut rule = RequestsStep {
         duration: Some(Span(LATE.0 * 5)),
         ..strike(subject, Some(resource), WatchFault::Late(LATE))
@@ -151,7 +153,7 @@ fn late(subject: Subject<'_>, resource: &str) -> Option<Trial> {
         &fault,
         vec![Step::Requests(rule)],
     );
-    Some(Trial { lasts: LATE.0 * 3, ..trial })
+    Trial { lasts: LATE.0 * 3, pruned: (!has_events).then_some(Pruning::NoEvents), ..trial }
 }
 
 /// None for a watch with a timeout, which the server ends after that time by design.
@@ -205,7 +207,11 @@ fn dead_connections(subject: Subject<'_>) -> Trial {
     Trial {
         lasts: NOTICING.max(timeout),
         patience: NOTICED.max(timeout + AFTER_TIMEOUT),
-        may_miss: subject.seen.watches.is_empty().then_some("the client keeps no connection open"),
+        may_miss: subject
+            .seen
+            .watches
+            .is_empty()
+            .then_some(Miss::Sometimes("the client keeps no connection open")),
         ..subject.trial(
             FaultKind::DeadConnections,
             "dead-connections",

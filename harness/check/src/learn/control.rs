@@ -7,6 +7,7 @@ use recoup_model::{
     faults::{Difference, ExerciseAction, Step, Wait},
     judge::HarmKind,
     plan::Plan,
+    result::Verdict,
     time::Span,
 };
 
@@ -86,6 +87,22 @@ impl Knowledge {
             self.doubt(disagreement(why));
         }
         Ok(control)
+    }
+
+    /// Brings a fresh installation into the state in which the application was learned: its first work is done, and the
+    /// watches are open that only the exercise needs. True if that has gone as expected.
+    pub(crate) async fn warm_up<L: Lab>(&mut self, id: &str, lab: &mut L) -> Result<bool, L::Error> {
+        let ran = self.linger(id, Duration::ZERO, lab).await?;
+        // Other differences may be those of a first time.
+        for harm in &ran.harms {
+            if let HarmKind::Objects { action, difference } = &harm.kind
+                && is_work_undone(difference, &self.exercise[*action])
+            {
+                self.doubt(disagreement(&harm.evidence));
+                lab.reinstall("it has failed without a fault");
+            }
+        }
+        Ok(ran.result.verdict == Verdict::Pass)
     }
 
     /// A control follows a fresh installation, whose first work may not be done. It waits as long as the repetition did.

@@ -26,6 +26,11 @@ impl Knowledge {
         plan
     }
 
+    /// A run that only installs it.
+    pub(crate) fn installation(&self, id: &str) -> Plan {
+        self.without_faults(id, vec![Step::Wait(Wait(Span::seconds(1)))])
+    }
+
     fn first_run(&self) -> Plan {
         let steps = vec![Step::Wait(Wait(Span(AT_REST)))];
         self.screening(self.plan("learn/requests".to_owned(), steps, self.streams_to_try()), false)

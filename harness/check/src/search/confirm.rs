@@ -1,21 +1,19 @@
 //! From a suspect to a finding: the same harm in an ordinary experiment on a fresh installation, and not without the fault.
 
 use recoup_model::{
+    judge::HarmKind,
     plan::Plan,
     result::{Finding, TrialOutcome},
     suite::Assertion,
-    time::Span,
 };
 
-use super::{Check, Conclusion, naming::NamedHarm, outcome::Outcome};
-use crate::{Lab, files::suite_text, knowledge::is_about, learn::Control, trial::Trial};
+use super::{job::Job, naming::NamedHarm, outcome::Outcome, schedule::Suspicion};
+use crate::{Lab, Ran, files::suite_text, knowledge::is_about, learn::Control, trial::Trial};
 
 /// The most repetitions of a trial.
 const MOST_REPETITIONS: u32 = 3;
 /// A suspect is dropped once so many of them have not shown it.
 const CLEARED: u32 = 2;
-/// For how long a trial is observed further if the next one has found the application broken.
-const AFTERMATH: Span = Span::seconds(30);
 
 /// A harm that was seen once.
 struct Suspect {
@@ -24,33 +22,94 @@ struct Suspect {
     absent: u32,
 }
 
-impl Check {
-    /// Repeats a trial until each of its harms is a finding or is dropped. `experiment` is the id of the one that has shown them.
-    pub(super) async fn confirm<L: Lab>(
-        &mut self,
+fn evidence_of(harms: &[NamedHarm]) -> String {
+    harms.iter().map(NamedHarm::evidence).collect::<Vec<_>>().join("; ")
+}
+
+impl<L: Lab> Job<'_, L> {
+    /// Files the known harms of a screening, and leaves the others for a repetition. Returns why it must be screened again.
+    pub(super) fn suspect(
+        &self,
         trial: &Trial,
         harms: Vec<NamedHarm>,
-        experiment: &str,
-        lab: &mut L,
-    ) -> Result<Conclusion, L::Error> {
-        let evidence = harms.iter().map(NamedHarm::evidence).collect::<Vec<_>>().join("; ");
-        let mut waived = Vec::new();
-        let mut suspects = Vec::new();
-        for harm in harms {
-            if !self.file_if_known(trial, &harm, experiment, &mut waived, lab) {
-                lab.say(&format!("  suspect: {}", harm.evidence()));
-                suspects.push(Suspect { harm, absent: 0 });
+        open: Option<String>,
+        experiment: String,
+    ) -> Option<String> {
+        let mut findings = Vec::new();
+        for harm in &harms {
+            let draft = self.draft(trial, harm, &experiment);
+            if !self.file_if_known(trial, harm, &draft) {
+                self.lab.say(&format!("  suspect: {}", harm.evidence()));
+                findings.push(draft.name);
             }
         }
+        self.board.borrow_mut().schedule.postpone(&trial.cause);
+        let suspicion = Suspicion { trial: trial.clone(), harms, findings, experiment, open };
+        if suspicion.findings.is_empty() {
+            return self.conclude_harmful(&suspicion);
+        }
+        self.conclude(
+            trial,
+            TrialOutcome::Undecided,
+            format!("{}; it was not repeated", evidence_of(&suspicion.harms)),
+        );
+        self.board.borrow_mut().schedule.add(suspicion);
+        None
+    }
+
+    /// An accepted harm must not hide what could not be judged beside it, which is returned.
+    fn conclude_harmful(&self, suspicion: &Suspicion) -> Option<String> {
+        let trial = &suspicion.trial;
+        let is_accepted = self.board.borrow().findings.accepts(trial);
+        if is_accepted && let Some(why) = &suspicion.open {
+            self.conclude(trial, TrialOutcome::Undecided, why);
+            return Some(why.clone());
+        }
+        self.conclude(trial, TrialOutcome::Harmful, evidence_of(&suspicion.harms));
+        None
+    }
+
+    /// Repeats a trial until each of its harms is a finding or is dropped.
+    pub(super) async fn confirm(&mut self, suspicion: Suspicion) -> Result<(), L::Error> {
+        let trial = &suspicion.trial;
+        let evidence = evidence_of(&suspicion.harms);
+        let obstacle = self.repeat(&suspicion).await?;
+        let has_finding = self.board.borrow().findings.has(trial);
+        if let Some(obstacle) = obstacle {
+            self.lab.say(&format!("  undecided: {obstacle}"));
+            self.conclude(trial, TrialOutcome::Undecided, format!("{evidence}; {obstacle}"));
+            self.board.borrow_mut().undecided.insert(trial.name.clone(), suspicion);
+        } else if has_finding {
+            self.conclude_harmful(&suspicion);
+        } else {
+            self.lab.say("  dropped: its repetitions have passed");
+            self.conclude(
+                trial,
+                TrialOutcome::NotRepeated,
+                format!("{evidence}; its repetitions have passed"),
+            );
+        }
+        Ok(())
+    }
+
+    /// Returns what has kept a suspect from being decided.
+    async fn repeat(&mut self, suspicion: &Suspicion) -> Result<Option<String>, L::Error> {
+        let trial = &suspicion.trial;
+        let mut waived = Vec::new();
+        // Another job may have confirmed them by now.
+        let unknown = self.unknown(trial, suspicion.harms.clone(), &suspicion.experiment, &mut waived);
+        let mut suspects: Vec<Suspect> =
+            unknown.into_iter().map(|harm| Suspect { harm, absent: 0 }).collect();
+        if suspects.is_empty() {
+            return Ok(None);
+        }
+        self.lab.reinstall("a suspect is repeated");
         let mut obstacle = "its repetitions did not agree".to_owned();
-        let mut rounds = 1..=MOST_REPETITIONS;
-        while !suspects.is_empty()
-            && let Some(round) = rounds.next()
-        {
-            lab.say("  repeating it in an ordinary experiment");
-            let plan =
-                without(trial.experiment(format!("repeat/{}-{round}", trial.name), &self.known), &waived);
-            let (outcome, ran) = self.run(plan.clone(), lab).await?;
+        for _ in 0..MOST_REPETITIONS {
+            self.lab.say(&format!("repeating in an ordinary experiment: {}", trial.fault));
+            let id = self.board.borrow_mut().new_id(&format!("repeat/{}", trial.name));
+            let plan = without(trial.experiment(id, &self.known), &waived);
+            let (outcome, ran) = self.run(plan.clone()).await?;
             let (harms, open) = match outcome {
                 Outcome::Harmless => (Vec::new(), None),
                 Outcome::Harmed { harms, open } => (harms, open),
@@ -62,128 +121,101 @@ impl Check {
                 Some(why) => obstacle = format!("its repetition gave no result: {why}"),
                 None => suspects.iter_mut().for_each(|suspect| suspect.absent += 1),
             }
-            for harm in harms {
-                if self.file_if_known(trial, &harm, &plan.id, &mut waived, lab) {
-                    continue;
-                }
+            for harm in self.unknown(trial, harms, &plan.id, &mut waived) {
                 let Some(index) = suspects.iter().position(|suspect| suspect.harm.name == harm.name) else {
                     suspects.push(Suspect { harm, absent: 0 });
                     continue;
                 };
-                let lasted = ran.result.ended.since(ran.result.started);
-                let id = format!("control/{}-{}-{round}", trial.name, harm.name);
-                match self.known.control(&id, &harm.kind, lasted, lab).await? {
+                match self.control(trial, &harm, &ran).await? {
                     Control::Holds => {
                         suspects.remove(index);
-                        self.add_finding(trial, &harm, &plan, lab)?;
+                        self.add_finding(trial, &harm, &plan)?;
                     }
                     // The next repetition does without it, and shows what it has hidden.
-                    Control::Varies => suspects[index].absent = CLEARED - 1,
+                    Control::Varies => {
+                        suspects[index].absent = CLEARED - 1;
+                        self.board.borrow_mut().correct(&self.known);
+                    }
                     Control::Fails(why) => {
-                        lab.reinstall("it has failed without a fault");
-                        return Ok(Conclusion(
-                            TrialOutcome::Undecided,
-                            format!("{evidence}; and without the fault, {why}"),
-                        ));
+                        self.lab.reinstall("it has failed without a fault");
+                        return Ok(Some(format!("and without the fault, {why}")));
                     }
                 }
             }
             suspects.retain(|suspect| suspect.absent < CLEARED);
+            if suspects.is_empty() {
+                return Ok(None);
+            }
         }
-        Ok(if !suspects.is_empty() {
-            Conclusion(TrialOutcome::Undecided, format!("{evidence}; {obstacle}"))
-        } else if self.harms.contains_key(&trial.name) {
-            Conclusion(TrialOutcome::Harmful, evidence)
-        } else {
-            lab.say("  dropped: its repetitions have passed");
-            Conclusion(TrialOutcome::NotRepeated, format!("{evidence}; its repetitions have passed"))
-        })
+        Ok(Some(obstacle))
     }
 
-    /// The application was broken before the next fault, so the trial before it may have ended too early to show its harm.
-    pub(super) async fn look_for_late_harm<L: Lab>(
-        &mut self,
-        trial: &Trial,
-        why: &str,
-        lab: &mut L,
-    ) -> Result<(), L::Error> {
-        lab.say(&format!("  trying the trial before it again, and for longer: {why}"));
-        let longer = Trial { aftermath: Some(AFTERMATH), ..trial.clone() };
-        let plan = longer.screening(format!("longer/{}", trial.name), &self.known);
-        if let (Outcome::Harmed { harms, .. }, ran) = self.run(plan, lab).await? {
-            let conclusion = self.confirm(&longer, harms, &ran.result.id, lab).await?;
-            self.note(trial, conclusion);
-        }
-        Ok(())
-    }
-
-    /// Files a harm that needs no repetition, because its finding exists or is accepted. The assertions of an accepted one are
-    /// waived, so that the replay of another finding passes once that is fixed.
-    fn file_if_known<L: Lab>(
+    /// Looks for the harm of a repetition without its fault. Work that is left undone may be due to this cluster at this
+    /// moment. For wrong work, the warm-ups of fresh installations have been that very run.
+    async fn control(
         &mut self,
         trial: &Trial,
         harm: &NamedHarm,
+        repetition: &Ran,
+    ) -> Result<Control, L::Error> {
+        let is_wrong_work =
+            matches!(&harm.kind, HarmKind::Objects { difference, .. } if !difference.may_be_lateness());
+        let warm_ups = self.board.borrow().warm_ups.clone();
+        if is_wrong_work && !warm_ups.is_empty() && !warm_ups.contains(&false) {
+            return Ok(Control::Holds);
+        }
+        let lasted = repetition.result.ended.since(repetition.result.started);
+        let id = self.board.borrow_mut().new_id(&format!("control/{}-{}", trial.name, harm.name));
+        self.known.control(&id, &harm.kind, lasted, self.lab).await
+    }
+
+    /// Files the harms that need no repetition, and returns the others. The assertions of an accepted one are waived, so that
+    /// the replay of another finding passes once that is fixed.
+    fn unknown(
+        &self,
+        trial: &Trial,
+        mut harms: Vec<NamedHarm>,
         experiment: &str,
         waived: &mut Vec<Assertion>,
-        lab: &L,
-    ) -> bool {
-        let finding = self.finding(trial, harm, experiment);
-        let is_filed = self.harms.get(&trial.name).is_some_and(|harms| harms.contains_key(&harm.name));
-        if finding.accepted {
-            // `unchanged` stands for harms of many names.
-            waived.extend(
-                harm.assertions
-                    .iter()
-                    .filter(|assertion| !matches!(assertion, Assertion::Unchanged(_)))
-                    .cloned(),
-            );
-        }
-        match self.result.findings.iter_mut().find(|known| known.name == finding.name) {
-            _ if is_filed => return true,
-            Some(known) => known.also.push(trial.fault.clone()),
-            None if finding.accepted => self.result.findings.push(finding.clone()),
-            None => return false,
-        }
-        self.attribute(trial, harm, finding.name, lab);
-        true
+    ) -> Vec<NamedHarm> {
+        harms.retain(|harm| {
+            let draft = self.draft(trial, harm, experiment);
+            if draft.accepted {
+                // `unchanged` stands for harms of many names.
+                let own =
+                    harm.assertions.iter().filter(|assertion| !matches!(assertion, Assertion::Unchanged(_)));
+                waived.extend(own.cloned());
+            }
+            !self.file_if_known(trial, harm, &draft)
+        });
+        harms
     }
 
-    fn add_finding<L: Lab>(
-        &mut self,
-        trial: &Trial,
-        harm: &NamedHarm,
-        plan: &Plan,
-        lab: &mut L,
-    ) -> Result<(), L::Error> {
-        let mut finding = self.finding(trial, harm, &plan.id);
+    fn draft(&self, trial: &Trial, harm: &NamedHarm, experiment: &str) -> Finding {
+        self.board.borrow().findings.draft(trial, harm, experiment)
+    }
+
+    fn file_if_known(&self, trial: &Trial, harm: &NamedHarm, draft: &Finding) -> bool {
+        let is_known = self.board.borrow().findings.is_known(draft);
+        if is_known && self.board.borrow_mut().findings.file(trial, harm, draft.clone()) {
+            self.lab.say(&format!("  known: {}, by {}", draft.name, trial.fault));
+        }
+        is_known
+    }
+
+    fn add_finding(&mut self, trial: &Trial, harm: &NamedHarm, plan: &Plan) -> Result<(), L::Error> {
+        let mut finding = self.draft(trial, harm, &plan.id);
         let replay = Plan {
             id: format!("{}/{}", self.known.name(), finding.name),
-            setup: lab.setup(),
+            setup: self.lab.setup(),
             ..plan.clone()
         };
-        let path = lab.keep(&finding.name, &format!("# {}\n{}", finding.sentence, suite_text(&replay)))?;
-        finding.replay = lab.command(&path);
-        self.attribute(trial, harm, finding.name.clone(), lab);
-        self.result.findings.push(finding);
+        let path =
+            self.lab.keep(&finding.name, &format!("# {}\n{}", finding.sentence, suite_text(&replay)))?;
+        finding.replay = self.lab.command(&path);
+        self.lab.say(&format!("  finding: {}", finding.name));
+        self.board.borrow_mut().findings.file(trial, harm, finding);
         Ok(())
-    }
-
-    fn finding(&self, trial: &Trial, harm: &NamedHarm, experiment: &str) -> Finding {
-        let name = self.finding_name(trial, harm);
-        Finding {
-            accepted: self.known.file.spec.accepted.contains(&name),
-            name,
-            sentence: format!("After {}, {}.", trial.fault, harm.describe(self.known.name())),
-            evidence: harm.evidence(),
-            experiment: experiment.to_owned(),
-            ..Finding::default()
-        }
-    }
-
-    fn attribute<L: Lab>(&mut self, trial: &Trial, harm: &NamedHarm, finding: String, lab: &L) {
-        lab.say(&format!("  finding: {finding}"));
-        self.harms.entry(trial.name.clone()).or_default().insert(harm.name.clone(), finding);
-        self.queue.postpone(&trial.cause);
     }
 }
 

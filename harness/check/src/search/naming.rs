@@ -9,6 +9,7 @@ use recoup_model::{
 use crate::{manifests::without_group, yaml::slug};
 
 pub(super) const LOST_WATCH: &str = "lost-watch";
+pub(super) const STOPPED_REQUESTS: &str = "stopped-requests";
 
 /// The harms of a trial that have one name.
 #[derive(Clone, Debug)]
@@ -76,7 +77,7 @@ fn name(kind: &HarmKind) -> String {
         HarmKind::NotReady => "not-whole".to_owned(),
         HarmKind::Outage => "outage".to_owned(),
         HarmKind::LostWatch { .. } => LOST_WATCH.to_owned(),
-        HarmKind::StoppedRequest { .. } => "stopped-requests".to_owned(),
+        HarmKind::StoppedRequest { .. } => STOPPED_REQUESTS.to_owned(),
         HarmKind::WebhookDown => "webhook-down".to_owned(),
         HarmKind::Other { assertion } => slug(&format!("failed {assertion}")),
         HarmKind::Untouched { difference: Difference::Field { object, .. } } => of("changed", &object.kind),

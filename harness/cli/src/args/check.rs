@@ -31,6 +31,10 @@ pub struct Args {
     /// Learn what the application does, and print the names and kinds of its trials instead of running them.
     #[arg(long)]
     pub list: bool,
+    /// Run trials on this many kind clusters at once [default: what the machine has room for, up to 4; 1 with --only,
+    /// --name, --kind-config, --adopt or --disrupt].
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=16))]
+    pub jobs: Option<u8>,
     /// Split the trials into N parts, and run part K.
     #[arg(long, value_name = "K/N")]
     pub shard: Option<Shard>,

@@ -20,6 +20,7 @@ use super::{
     checks::{check_afterwards, check_health, list_members, record_containers},
     gameday,
     leftovers::{self, Snapshots, take_snapshots},
+    prepare::stops_component,
     requirements::unobserved_stream,
 };
 use crate::{
@@ -100,6 +101,9 @@ pub(super) async fn screen(
     if let Some(reason) = unobserved_stream(plan, &**cluster, fixture) {
         return Err(ExperimentError::Unmet(reason));
     }
+    if stops_component(plan) && !unless_cancelled(cancel, check_health(context, Stage::Before)).await? {
+        return Ok(());
+    }
     unless_cancelled(cancel, setup::keep_fields(context, plan)).await??;
     unless_cancelled(cancel, cluster.declare(&plan.declared, &plan.streams)).await??;
     let _observing = unless_cancelled(cancel, interception::observe(context, plan)).await??;
@@ -109,7 +113,13 @@ pub(super) async fn screen(
     if let Some(tracker) = tracker {
         unless_cancelled(cancel, tracker.finish(recorder, true)).await?;
     }
-    unless_cancelled(cancel, objects::record_after(context, plan)).await?
+    unless_cancelled(cancel, objects::record_after(context, plan)).await??;
+    if stops_component(plan) {
+        // The scheduler and the controller-manager exit without the API, and would wait for their back-off.
+        unless_cancelled(cancel, setup::backoff::clear(cluster, &context.in_flight, Vec::new())).await?;
+        unless_cancelled(cancel, check_health(context, Stage::After)).await?;
+    }
+    Ok(())
 }
 
 /// Probes from the baseline until everything is undone.
@@ -118,7 +128,7 @@ async fn probe(context: &Context, plan: &ResolvedPlan) -> Result<(), ExperimentE
     let watchers = Watchers::start(&plan.streams, cluster, recorder);
     let observer: Arc<dyn Observer> = cluster.clone();
     let mut probes = probes::start(&plan.streams, &observer, recorder, context.latest.clone());
-    let _processors = overhead::watch_machine(cluster, recorder);
+    let _processors = overhead::watch_machine(cluster, recorder, context.has_other_jobs);
     let _background = context.stop_on_drop();
     let injected = tokio::select! {
         ended = inject_and_recover(context.clone(), plan.clone()) => ended,

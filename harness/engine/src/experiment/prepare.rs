@@ -51,7 +51,7 @@ pub(super) async fn prepare(
     // The kubelets first: their restart has settled by the time that the workload serves.
     let restarted = if ignores_backoff(plan) { Vec::new() } else { shared.take_restarted() };
     let mut backoffs = Vec::new();
-    if plan.screening.is_none() || !restarted.is_empty() {
+    if plan.screening.is_none() || stops_component(plan) || !restarted.is_empty() {
         backoffs = backoff::clear(cluster, &context.in_flight, restarted).await;
     }
     let mut prepared = Prepared {
@@ -91,6 +91,11 @@ pub(super) async fn prepare(
     prepared
 }
 
+/// True if it takes a part of the control plane away. Even a screening must then look after the cluster.
+pub(super) fn stops_component(plan: &Plan) -> bool {
+    plan.steps.iter().any(|step| matches!(step, Step::StaticPod(_)))
+}
+
 /// True for a screening that times no outage, and whose only restart is one that a shortcut hastens.
 fn ignores_backoff(plan: &Plan) -> bool {
     plan.screening.is_some_and(|screening| screening.shortcuts)
@@ -128,7 +133,7 @@ async fn put_setup(
         });
     }
     provided?;
-    setup::put(context, &plan.id, &plan.setup[plan.shared_setup().len()..]).await
+    setup::put(context, plan, &plan.id, &plan.setup[plan.shared_setup().len()..]).await
 }
 
 pub(super) fn record_settings(context: &Context, configuration: &Configuration) {

@@ -6,7 +6,7 @@ use futures::future::join;
 use recoup_clusters::{application::Application, kubernetes::is_refusal};
 use recoup_model::{
     analysis::application::History,
-    cluster::application::{ApplicationPod, ApplicationState},
+    cluster::application::{ApplicationPod, ApplicationState, PodStatus},
     plan::Plan,
     record::event::Event,
 };
@@ -16,6 +16,8 @@ use crate::{context::Context, record::recorder::Recorder};
 
 /// The time between two readings, for every [`PODS`] pods.
 const PERIOD: Duration = Duration::from_secs(1);
+/// The same while a screening waits for a pod.
+const AWAITED_PERIOD: Duration = Duration::from_millis(400);
 const PODS: usize = 50;
 /// The least time between two savings of logs, each of which costs a node some CPU time.
 const SAVE_PERIOD: Duration = Duration::from_secs(4);
@@ -63,7 +65,8 @@ impl Tracker {
     pub(crate) async fn start(context: &Context, plan: &Plan) -> Option<Tracker> {
         // The players of a game day may change anything.
         let application = Arc::clone(context.application.get().filter(|_| !context.is_game)?);
-        let keeps_logs = plan.screening.is_none();
+        let is_screening = plan.screening.is_some();
+        let keeps_logs = !is_screening;
         if keeps_logs {
             application.hold_logs().await;
         }
@@ -77,7 +80,10 @@ impl Tracker {
         let (changed, mut to_save) = mpsc::unbounded_channel();
         let reading = async move {
             loop {
-                sleep(PERIOD.mul_f64((1 + readings.last.pods.len() / PODS) as f64)).await;
+                let is_awaited =
+                    is_screening && readings.last.pods.iter().any(|pod| pod.status != PodStatus::Ready);
+                let period = if is_awaited { AWAITED_PERIOD } else { PERIOD };
+                sleep(period.mul_f64((1 + readings.last.pods.len() / PODS) as f64)).await;
                 readings.next().await.into_iter().for_each(|pod| drop(changed.send(pod)));
             }
         };

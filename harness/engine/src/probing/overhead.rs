@@ -39,7 +39,11 @@ pub(crate) fn watch(recorder: &Recorder) -> JoinSet<()> {
 }
 
 /// Records the CPU use of the nodes' machine until the returned task is dropped. Does nothing if it is unavailable.
-pub(crate) fn watch_machine(cluster: &Arc<dyn Cluster>, recorder: &Recorder) -> JoinSet<()> {
+pub(crate) fn watch_machine(
+    cluster: &Arc<dyn Cluster>,
+    recorder: &Recorder,
+    has_other_jobs: bool,
+) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
     let (cluster, recorder) = (Arc::clone(cluster), recorder.clone());
     // The simulation runs on virtual time, so this process' CPU time is meaningless there.
@@ -53,7 +57,11 @@ pub(crate) fn watch_machine(cluster: &Arc<dyn Cluster>, recorder: &Recorder) -> 
                 Ok(Some(processors)) => {
                     let own = used().filter(|_| !simulated);
                     let harness_ms = own.map_or(0, |used| used.cpu_ms + used.children_ms);
-                    recorder.record(Event::Processors(Processors { harness_ms, ..processors }));
+                    recorder.record(Event::Processors(Processors {
+                        harness_ms,
+                        has_other_jobs,
+                        ..processors
+                    }));
                 }
                 Ok(None) => return,
                 // The next reading covers the time since the last one.

@@ -13,11 +13,15 @@ use recoup_model::{
     limits,
     record::event::{Event, FORMAT, Record},
     result::{RunResult, Verdict},
+    trials::merge::add_job,
 };
 use serde::{Deserialize, de::Error};
 use zstd::Decoder;
 
-use super::lines::{EVENTS, Lines, is_sample};
+use super::{
+    directory::job_dirs,
+    lines::{EVENTS, Lines, is_sample},
+};
 
 /// The record's file name before format 8, which introduced compression.
 const OLD_EVENTS: &str = "events.jsonl";
@@ -232,19 +236,36 @@ impl Reading {
     }
 }
 
-/// Reads a run's record. With `again`, judges every experiment again from its samples.
+/// Reads a run's record, and in its directory also those of its further jobs. With `again`, judges every experiment again from its samples.
 ///
 /// # Errors
 /// If the record is unreadable. An incomplete last line is only a warning.
 pub fn read_run(run: &Path, again: bool) -> Result<Reading, ReadError> {
-    read(Records::open(run)?, again)
+    with_jobs(run, |dir| read(Records::open(dir)?, again))
 }
 
 /// Reads the results of a run that has ended. They are in its record, so samples are skipped, and this process
 /// wrote it, so it may have any size.
 pub(crate) fn read_results(run: &Path) -> Result<RunResult, ReadError> {
-    let records = Records { skip_samples: true, most_bytes: u64::MAX, ..Records::open(run)? };
-    read(records, false).map(|reading| reading.recorded)
+    let read_one =
+        |dir: &Path| read(Records { skip_samples: true, most_bytes: u64::MAX, ..Records::open(dir)? }, false);
+    Ok(with_jobs(run, read_one)?.recorded)
+}
+
+fn with_jobs(
+    run: &Path,
+    read_one: impl Fn(&Path) -> Result<Reading, ReadError>,
+) -> Result<Reading, ReadError> {
+    let mut whole = read_one(run)?;
+    for dir in job_dirs(run) {
+        let job = read_one(&dir)?;
+        let folder = dir.strip_prefix(run).unwrap_or(&dir).to_string_lossy();
+        add_job(&mut whole.recorded, job.recorded, &folder);
+        add_job(&mut whole.judged, job.judged, &folder);
+        whole.unjudged.extend(job.unjudged);
+        whole.warnings.extend(job.warnings);
+    }
+    Ok(whole)
 }
 
 fn read(mut records: Records, again: bool) -> Result<Reading, ReadError> {

@@ -18,11 +18,25 @@ pub const TRIES: u32 = 2;
 /// Builds the command that starts the reaper for a run's directory.
 pub type ReaperCommand = Arc<dyn Fn(&Path) -> Command + Send + Sync>;
 
+/// One of several sessions that run at once, each on a cluster of its own, and that have one result.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Job {
+    /// Its directory is that of the run.
+    First,
+    /// Its directory is within that of the first.
+    Further {
+        /// The directory of the first.
+        run: PathBuf,
+    },
+}
+
 /// The settings of a run.
 #[derive(Clone, Default)]
 pub struct Settings {
     /// The directory of all runs. The run creates its own in it: `<started>-<seed>`.
     pub runs: PathBuf,
+    /// Its part, if the run uses several clusters at once.
+    pub job: Option<Job>,
     /// The seed of all random choices.
     pub seed: u64,
     /// The cluster's name; by default [`Profile::cluster_name`].

@@ -15,7 +15,7 @@ use recoup_proxy::Proxy;
 use tokio::task::JoinSet;
 
 use super::{
-    settings::Settings,
+    settings::{Job, Settings},
     teardown::{Locks, Teardown},
 };
 use crate::{
@@ -25,7 +25,7 @@ use crate::{
     interception::{self, Interception},
     probing::overhead,
     record::{
-        directory::start_record,
+        directory::{JOBS, start_record},
         reader::read_results,
         recorder::{Listener, Recorder},
     },
@@ -90,7 +90,11 @@ impl Session {
         experiments
             .iter()
             .try_for_each(|plan| recoup_clusters::kubernetes::check_local_inputs(&plan.declared))?;
-        let (dir, recorder) = start_record(&settings.runs, settings.seed, experiments, listener)?;
+        let parent = match &settings.job {
+            Some(Job::Further { run }) => run.join(JOBS),
+            Some(Job::First) | None => settings.runs.clone(),
+        };
+        let (dir, recorder) = start_record(&parent, settings.seed, experiments, listener)?;
         let undo_log = UndoLog::open(&dir)?;
         let (mut overhead, mut reaper) = (JoinSet::new(), None);
         // Under virtual time, this process' CPU time means nothing.
@@ -152,6 +156,7 @@ impl Session {
             self.in_flight.0.clone(),
             seed,
         );
+        context.has_other_jobs = self.settings.job.is_some();
         context.proxy = self.proxy.clone();
         context.interception = self.interception.clone();
         context
@@ -174,7 +179,7 @@ impl Session {
     }
 
     /// Removes the shared set-up from the cluster that was used last.
-    pub(super) async fn remove_shared(&self) {
+    pub async fn remove_shared(&self) {
         if let Some(context) = self.last_context()
             && let Err(error) = self.shared.remove(&context).await
         {

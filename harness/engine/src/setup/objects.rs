@@ -6,7 +6,7 @@ use recoup_clusters::ClusterError;
 use recoup_model::{
     actions::{Action, ApiAction},
     faults::{Apply, KeepField},
-    plan::Plan,
+    plan::{ImageNodes, Plan},
     suite::SetupStep,
     time::Span,
 };
@@ -30,11 +30,16 @@ const ROLLOUT_LIMIT: Span = Span::seconds(150);
 const PROGRESS_PERIOD: Duration = Duration::from_secs(3);
 
 /// Puts the set-up in place, step by step. It comes before everything that needs pods, which it may give their network.
-pub(crate) async fn put(context: &Context, of: &str, steps: &[SetupStep]) -> Result<(), ExperimentError> {
+pub(crate) async fn put(
+    context: &Context,
+    plan: &Plan,
+    of: &str,
+    steps: &[SetupStep],
+) -> Result<(), ExperimentError> {
     for step in steps {
         context.recorder.progress(format!("{of}: set-up: {}", step.describe()));
         let done = match step {
-            SetupStep::LoadImage(image) => load_image(context, image).await,
+            SetupStep::LoadImage(image) => load_image(context, image, plan.nodes_for_image(image)).await,
             SetupStep::Apply(apply) => install(context, apply).await,
         };
         done.map_err(ExperimentError::in_setup)?;
@@ -85,9 +90,21 @@ async fn install(context: &Context, apply: &Apply) -> Result<(), ExperimentError
     Ok(())
 }
 
-async fn load_image(context: &Context, image: &str) -> Result<(), ExperimentError> {
+/// For an application that an earlier experiment has installed: this one may take its pods to further nodes.
+pub(super) async fn spread_images(context: &Context, plan: &Plan) -> Result<(), ExperimentError> {
+    for step in plan.shared_setup() {
+        if let SetupStep::LoadImage(image) = step
+            && plan.nodes_for_image(image) == ImageNodes::All
+        {
+            context.cluster.load_image(image, ImageNodes::All).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn load_image(context: &Context, image: &str, nodes: ImageNodes) -> Result<(), ExperimentError> {
     let copying = || Some(format!("copying the image {image} into the nodes"));
-    if !with_progress(context, copying, context.cluster.load_image(image)).await? {
+    if !with_progress(context, copying, context.cluster.load_image(image, nodes)).await? {
         context
             .recorder
             .progress(format!("recoup cannot copy {image} into these nodes: they must have it, or pull it"));

@@ -95,6 +95,9 @@ impl SharedSetup {
         if let Some(installed) = installed {
             let Some(why) = installed.problem(context).await? else {
                 context.aimed_at.get_or_init(|| installed.aimed_at);
+                if plan.screening.is_none() {
+                    objects::spread_images(context, plan).await?;
+                }
                 return Ok(());
             };
             if installed.entries.is_empty() {
@@ -112,7 +115,7 @@ impl SharedSetup {
         self.remove(context).await?;
         context.proxy.forget_requests();
         // Until it is complete, it has the scope of the experiment, which removes it after an error.
-        objects::put(context, &app.name, plan.shared_setup()).await?;
+        objects::put(context, plan, &app.name, plan.shared_setup()).await?;
         let whole = read(context, plan.app_scope()).await;
         let clients = read(context, plan.app_clients()).await.map(|(_, state)| state).unwrap_or_default();
         let aimed_at = whole.as_ref().map(|(_, state)| state.main_parts(&clients)).unwrap_or_default();

@@ -231,10 +231,14 @@ impl Running<'_> {
             }
             let is_done = now.since(last_unfit) >= quiet
                 && (now.since(last_change) >= quiet || now.since(last_unfit) >= RESTLESS);
-            let is_wrong = !differences.iter().all(Difference::may_be_lateness)
-                && now.since(last_change) >= self.pace.quiet_and_wrong;
-            let is_late = now.since(began) >= within.0 + excused && !judge.excuses_wait(began, now, within);
-            if is_late || (is_at_rest && (is_done || is_wrong)) {
+            let may_be_lateness = differences.iter().all(Difference::may_be_lateness);
+            let is_wrong = !may_be_lateness && now.since(last_change) >= self.pace.quiet_and_wrong;
+            let is_late = now.since(began) >= within.0 + excused
+                && !(may_be_lateness && judge.excuses_wait(began, now, within));
+            if is_late
+                || differences.iter().any(Difference::is_final)
+                || (is_at_rest && (is_done || is_wrong))
+            {
                 return Ok(objects);
             }
             last = objects;

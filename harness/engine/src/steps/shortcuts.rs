@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use recoup_clusters::ClusterError;
+use recoup_clusters::{ClusterError, Poll};
 use recoup_model::{
     actions::{ApiAction, Part, PatchKind},
     cluster::{client::Client, objects::ObjectRef},
@@ -18,6 +18,10 @@ use crate::{
 
 /// The relay has killed a container within this time.
 const KILLED: Duration = Duration::from_millis(200);
+const PROBE_PERIOD: Duration = Duration::from_millis(400);
+/// A pod that takes longer to become ready is left to its kubelet.
+const START: Duration = Duration::from_secs(15);
+const TOUCHED: &str = "recoup.dev/touched";
 
 /// Frees the Leases of a killed instance. A kubelet restarts a container at once only the first time, so a pod that has
 /// restarted before is replaced.
@@ -40,5 +44,32 @@ pub(super) async fn hasten_restart(
         insist(api, &free, BRIEFLY).await?;
     }
     pods.retain(|pod| pod.state.name == killed.name && pod.state.restarts > 0 && pod.controller.is_some());
-    insist(api, &ApiAction::DeletePods { pods, grace: None, own_grace: false }, BRIEFLY).await.map(drop)
+    insist(api, &ApiAction::DeletePods { pods, grace: None, own_grace: false }, BRIEFLY).await?;
+    hasten_readiness(context, client, killed).await
+}
+
+/// A kubelet probes an unready container whenever its pod changes, and otherwise only once in each period.
+async fn hasten_readiness(context: &Context, client: &Client, killed: &Instance) -> Result<(), ClusterError> {
+    let api = &*context.cluster;
+    let poll = Poll::new(PROBE_PERIOD, START);
+    while poll.again().await {
+        let mut pods = insist(api, &ApiAction::Pods { of: client.pods() }, BRIEFLY).await?.pods;
+        // A pod that had restarted before is being replaced.
+        let is_noticed = pods.iter().all(|pod| pod.state.name != killed.name || pod.state.restarts > 0);
+        if is_noticed && pods.iter().all(|pod| pod.state.serves()) {
+            break;
+        }
+        pods.retain(|pod| !pod.state.ready && !pod.state.deleting);
+        for pod in pods {
+            let touch = ApiAction::Patch {
+                object: ObjectRef::namespaced(&killed.namespace, "Pod", &pod.state.name),
+                part: Part::Whole,
+                patch: json!({ "metadata": { "annotations": { TOUCHED: poll.elapsed().as_millis().to_string() } } }),
+                kind: PatchKind::Merge,
+                dry_run: false,
+            };
+            insist(api, &touch, BRIEFLY).await?;
+        }
+    }
+    Ok(())
 }

@@ -28,7 +28,10 @@ use recoup_model::{
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
-use crate::sync::{blocking, lock};
+use crate::{
+    record::directory::job_dirs,
+    sync::{blocking, lock},
+};
 
 /// The undo log's file name in a run's directory.
 pub const FILE: &str = "ledger.jsonl";
@@ -547,7 +550,12 @@ pub fn find(runs: &Path) -> Result<FoundUndoLogs, UndoLogError> {
     };
     // Most undo logs are empty or missing: nothing was ever registered.
     let has_undo_log = |dir: &PathBuf| std::fs::metadata(dir.join(FILE)).is_ok_and(|file| file.len() > 0);
-    let mut dirs: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).filter(has_undo_log).collect();
+    let mut dirs: Vec<PathBuf> = Vec::new();
+    for run in entries.flatten().map(|entry| entry.path()) {
+        dirs.extend(job_dirs(&run));
+        dirs.push(run);
+    }
+    dirs.retain(has_undo_log);
     dirs.sort();
     for dir in dirs {
         match UndoLog::open(&dir) {

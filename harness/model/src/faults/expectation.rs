@@ -68,6 +68,11 @@ impl Difference {
         }
     }
 
+    /// True if no wait can mend it.
+    pub fn is_final(&self) -> bool {
+        matches!(self, Difference::CreatedAgain { .. })
+    }
+
     /// True if a slow application would show it as well. Slowness creates no object twice.
     pub fn may_be_lateness(&self) -> bool {
         match self {

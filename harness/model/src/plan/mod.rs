@@ -7,6 +7,7 @@ pub mod check;
 mod clients;
 mod from_application;
 pub mod from_suite;
+mod images;
 pub mod load_schedule;
 pub mod majority;
 mod milestones;
@@ -17,6 +18,7 @@ mod resolved;
 pub mod room;
 pub mod shard;
 
+pub use images::ImageNodes;
 pub use resolved::{EarlierTry, ResolvedPlan};
 
 use std::{collections::BTreeMap, ops::Range};

@@ -1,5 +1,7 @@
 //! The result of `recoup check`.
 
+use std::collections::BTreeMap;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -30,6 +32,9 @@ pub struct CheckResult {
     pub advice: Vec<String>,
     /// Every fault that it has tried or would have tried.
     pub trials: Vec<CheckTrial>,
+    /// The number of further faults that it has left out because a trial stands for them, by the rule that says so.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub pruned: BTreeMap<String, usize>,
 }
 
 /// Harm that a fault has done twice, the second time on a fresh installation.
@@ -131,5 +136,9 @@ impl CheckResult {
             known.extend(more);
         }
         self.trials.extend(other.trials);
+        for (rule, number) in other.pruned {
+            let sum = self.pruned.entry(rule).or_default();
+            *sum = sum.saturating_add(number);
+        }
     }
 }

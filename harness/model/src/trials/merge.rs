@@ -3,6 +3,19 @@
 use super::repetition::repetitions;
 use crate::result::{Overhead, RunResult};
 
+/// Adds the experiments of a job, which has run on another cluster. `folder` is its directory within that of the run.
+pub fn add_job(run: &mut RunResult, job: RunResult, folder: &str) {
+    run.incomplete |= job.incomplete;
+    run.clusters.extend(job.clusters);
+    for mut experiment in job.experiments {
+        if let Some(diagnostics) = &mut experiment.diagnostics {
+            diagnostics.folder = format!("{folder}/{}", diagnostics.folder);
+        }
+        run.experiments.push(experiment);
+    }
+    run.experiments.sort_by_key(|experiment| experiment.started);
+}
+
 /// The merged results, in order; none without runs. The trials of each experiment are renumbered consecutively.
 pub fn merge(runs: Vec<RunResult>) -> Option<RunResult> {
     let number = runs.len();

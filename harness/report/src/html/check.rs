@@ -9,8 +9,26 @@ use crate::{
     figures::{INCOMPLETE, sentence},
 };
 
+/// The most experiments with a section, beside those of findings. A section has about 20 kB.
+const MOST_SECTIONS: usize = 100;
+
+/// The places of the experiments that have a section: those of findings, and the first others that have not passed.
+pub(super) fn detailed(run: &RunResult, check: &CheckResult) -> Vec<usize> {
+    let mut of_findings = Vec::new();
+    let mut others = Vec::new();
+    for (place, experiment) in run.experiments.iter().enumerate() {
+        if check.findings.iter().any(|finding| finding.experiment == experiment.id) {
+            of_findings.push(place);
+        } else if experiment.verdict > Verdict::Skipped && others.len() < MOST_SECTIONS {
+            others.push(place);
+        }
+    }
+    [of_findings, others].concat()
+}
+
 pub(super) fn head(run: &RunResult, check: &CheckResult) -> Markup {
-    let link = |id: &str, text: &str| match run.experiments.iter().position(|one| one.id == id) {
+    let detailed = detailed(run, check);
+    let link = |id: &str, text: &str| match detailed.iter().find(|place| run.experiments[**place].id == id) {
         Some(place) => html! { a href=(format!("#e{}", place + 1)) { (prose(text)) } },
         None => prose(text),
     };
@@ -48,7 +66,8 @@ pub(super) fn head(run: &RunResult, check: &CheckResult) -> Markup {
             details { summary { "Not tried (" (untried) ")" } (table("matrix", &["outcome", "fault", "details"], &rows(false))) }
         }
         p.quiet {
-            "The experiments below are the trials and their repetitions. One that is " (chip(Verdict::Fail))
+            "This page shows the experiments of findings, and up to " (MOST_SECTIONS) " others that have not passed; "
+            "results.json has all. One that is " (chip(Verdict::Fail))
             " is a finding if the same harm comes again on a fresh installation."
         }
     }

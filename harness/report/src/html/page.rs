@@ -57,20 +57,33 @@ pub(super) fn page(run: &RunResult, answers: &[Answered<'_>]) -> Markup {
                     (head(run, &names))
                     @if !answers.is_empty() { (answers_html(answers)) }
                     @for debrief in run.experiments.iter().filter_map(|one| one.debrief.as_ref()) { (debrief_html(debrief)) }
-                    (compared(run))
-                    (compared_services(run))
-                    @for group in &Group::all(run) {
-                        div.experiment {
-                            @if let Some(repetition) = group.repetition { (trials(run, group, repetition)) }
-                            @for (place, experiment) in group.reported().take(DETAILED) {
-                                (section(place + 1, experiment, &repetition::trial_number(run, experiment), &names))
-                            }
+                    @if let Some(check) = &run.check {
+                        @for place in super::check::detailed(run, check) {
+                            div.experiment { (section(place + 1, &run.experiments[place], "", &names)) }
                         }
+                    } @else {
+                        (experiments(run, &names))
                     }
                     @if run.experiments.len() < 2 { (about(run)) }
                     (foot())
                 }
                 script { (PreEscaped(SCRIPT)) }
+            }
+        }
+    }
+}
+
+/// The comparisons, and a section for each experiment.
+fn experiments(run: &RunResult, names: &Names) -> Markup {
+    html! {
+        (compared(run))
+        (compared_services(run))
+        @for group in &Group::all(run) {
+            div.experiment {
+                @if let Some(repetition) = group.repetition { (trials(run, group, repetition)) }
+                @for (place, experiment) in group.reported().take(DETAILED) {
+                    (section(place + 1, experiment, &repetition::trial_number(run, experiment), names))
+                }
             }
         }
     }

@@ -2,11 +2,10 @@
 
 use std::{
     fs,
-    io::{self, IsTerminal as _},
     mem::take,
     path::{Component, Path, PathBuf},
     sync::Arc,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use anyhow::{Context as _, Result};
@@ -15,29 +14,46 @@ use recoup_clusters::Cluster;
 use recoup_model::{
     actions::{ApiAction, ApiReport},
     faults::Step,
-    figure,
     plan::Plan,
-    remedy::Remedy,
+    remedy::{Remedy, quoted},
     suite::SetupStep,
 };
 use recoup_runner::{Options, Run};
 
-use crate::{
-    input::user_file,
-    output::{bars::Status, terminal::terminal},
-};
+use super::progress::Narration;
+use crate::{args::check::Args, input::user_file};
+
+const PAUSE: Duration = Duration::from_millis(250);
 
 pub(super) struct RunningLab {
     pub run: Run,
-    /// With the application.
-    pub options: Options,
     /// The folder of the files.
     pub out: PathBuf,
+    /// That is the run's directory, which is often published, as the action does.
+    hides_values: bool,
+    /// With the application.
+    options: Options,
     /// The options that a replay needs.
-    pub flags: String,
-    pub began: Instant,
+    flags: String,
+    narration: Narration,
     /// That of the last experiment.
-    pub cluster: Option<Arc<dyn Cluster>>,
+    cluster: Option<Arc<dyn Cluster>>,
+    will_install: bool,
+}
+
+impl RunningLab {
+    pub fn new(run: Run, options: Options, args: &Args, narration: Narration) -> RunningLab {
+        RunningLab {
+            out: args.out.clone().unwrap_or_else(|| run.dir().to_owned()),
+            hides_values: args.out.is_none(),
+            flags: replay_flags(args, &options),
+            run,
+            options,
+            narration,
+            cluster: None,
+            will_install: true,
+        }
+    }
 }
 
 impl Lab for RunningLab {
@@ -55,6 +71,7 @@ impl Lab for RunningLab {
         let prepared = tokio::task::spawn_blocking(move || options.prepare(vec![plan])).await??;
         let plan = prepared.first().context("a trial has no plan")?;
         let cluster = self.cluster.insert(self.run.cluster(plan).await?);
+        self.will_install = false;
         Ok(match self.run.experiment(plan, None).await? {
             Ok(result) => Ran::new(result, self.run.recorder().experiment(), cluster.fingerprint()),
             Err(lacks) => Ran::skipped(lacks),
@@ -67,6 +84,15 @@ impl Lab for RunningLab {
 
     fn reinstall(&mut self, why: &str) {
         self.run.reinstall(why);
+        self.will_install = true;
+    }
+
+    fn will_install(&self) -> bool {
+        self.will_install
+    }
+
+    async fn pause(&self) {
+        tokio::time::sleep(PAUSE).await;
     }
 
     fn setup(&self) -> Vec<SetupStep> {
@@ -74,9 +100,8 @@ impl Lab for RunningLab {
             self.options.app.iter().flat_map(|app| app.spec.setup.clone()).collect();
         for step in &mut steps {
             let SetupStep::Apply(apply) = step else { continue };
-            // A run's directory is often published, as the action does.
             if let Some(helm) = &mut apply.helm
-                && self.out == self.run.dir()
+                && self.hides_values
             {
                 helm.hide_values();
             }
@@ -104,22 +129,36 @@ impl Lab for RunningLab {
     }
 
     fn elapsed(&self) -> Duration {
-        self.began.elapsed()
+        self.narration.elapsed()
     }
 
     fn show(&self, progress: Progress<'_>) {
-        let Progress { trial, trials, fault, .. } = progress;
-        let left = figure::duration(Duration::from_secs(progress.left.as_secs()));
-        self.say(&format!("trial {trial} of {trials}, {left} left: {fault}"));
-        if io::stderr().is_terminal() {
-            let state = format!("{}, at most {left} left", figure::count(progress.findings, "finding"));
-            terminal().show(Status { experiment: Some((trial, trials, state)), ..Status::default() });
-        }
+        self.narration.show(progress);
     }
 
-    fn say(&self, progress: &str) {
-        terminal().say(&format!("{:>9}  {progress}", self.run.recorder().clock().now().to_string()));
+    fn say(&self, text: &str) {
+        self.narration.say(text);
     }
+}
+
+/// The options of the check that a suite file cannot hold, each after a space.
+fn replay_flags(args: &Args, options: &Options) -> String {
+    let given = &args.options;
+    let path = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
+    let with_values = [
+        ("--profile", given.profile.clone()),
+        ("--kind-config", path(&given.kind_config.file)),
+        ("--adopt", given.adopt.clone()),
+        ("--disrupt", given.disrupt.clone()),
+        ("--kubeconfig", path(&given.kubeconfig)),
+        ("--workload-image", given.workload_image.clone()),
+    ];
+    let with_values =
+        with_values.into_iter().filter_map(|(flag, value)| Some(format!(" {flag} {}", quoted(&value?))));
+    let switches = [(" --node-agent", given.node_agent), (" --allow-programs", options.consent.programs)];
+    with_values
+        .chain(switches.into_iter().filter(|(_, is_on)| *is_on).map(|(flag, _)| flag.to_owned()))
+        .collect()
 }
 
 /// A path as a file in that folder names it. It begins with a dot, as that of a chart must.

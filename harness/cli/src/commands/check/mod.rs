@@ -1,30 +1,32 @@
 //! `recoup check`: finds the weaknesses of an application.
 
 mod input;
+mod jobs;
 mod lab;
+mod progress;
 
-use std::{fs, sync::Arc, time::Instant};
+use std::{fs, time::Instant};
 
 use anyhow::{Context as _, Result};
 use recoup_check::{Check, Knowledge, Limits, Ownership, slug};
 use recoup_clusters::manifests::{Programs, require_preview};
-use recoup_engine::{EngineError, Listener, runtime, signals::Signals};
+use recoup_engine::{EngineError, runtime, signals::Signals};
 use recoup_model::{
     plan::{Plan, predict::DEFAULT_MINOR},
     record::event::Event,
-    remedy::{Remedy, quoted},
+    remedy::Remedy,
     result::CheckTrial,
     suite::{ApplicationFile, SetupStep},
 };
-use recoup_runner::{Options, Runner, RunnerError};
+use recoup_runner::{Options, RunnerError};
 
-use self::lab::RunningLab;
+use self::jobs::Jobs;
 use super::{launch, run::finish_and_show};
 use crate::{
     args::check::Args,
     exit::{CliError, Exit},
     output::{
-        is_verbose, print, progress,
+        print,
         terminal::{say, terminal},
     },
 };
@@ -35,6 +37,7 @@ pub fn check(args: &Args) -> Result<Exit> {
         let help = "name the application as the PATH, and use --keep-failed with the suite of a finding";
         return Err(CliError::new(Exit::Usage, "check has neither --app nor --keep-failed", help).into());
     }
+    jobs::validate(args)?;
     let mut options = launch::options(&args.options.without_repeats()?)?;
     let (mut file, names_programs) = input::application(args)?;
     options.consent.programs |= names_programs;
@@ -58,7 +61,7 @@ pub fn check(args: &Args) -> Result<Exit> {
     // The check itself retries, on a fresh installation.
     options.settings.tries = 1;
     options.app = Some(file);
-    let (runner, _) =
+    let (runner, plans) =
         launch::prepare(&args.options, options, vec![Plan { profile: known.profile().to_owned(), ..first }])?;
     if runner.selected().kind.simulated() {
         let help = format!("`{}` shows what is missing; or name a cluster with --disrupt", Remedy::Doctor);
@@ -79,7 +82,10 @@ pub fn check(args: &Args) -> Result<Exit> {
         only: args.only.clone(),
     };
     let check = Check::new(known, limits);
-    let ended = runner.block_on(say, async |signals| run(&runner, args, check, began, &signals).await);
+    let ended = runner.block_on(say, async |signals| {
+        let jobs = Jobs::start(&runner, args, &plans[0].profile, began, &signals).await?;
+        run(jobs, args, check, began, &signals).await
+    });
     terminal().finish();
     ended?
 }
@@ -104,33 +110,28 @@ fn require_charts(file: &mut ApplicationFile, options: &Options) -> Result<(), R
 }
 
 async fn run(
-    runner: &Runner,
+    mut jobs: Jobs,
     args: &Args,
     mut check: Check,
     began: Instant,
     signals: &Signals,
 ) -> Result<Exit> {
-    let run = runner.start(&[], listener(), Some(signals))?;
-    let options = runner.options().clone();
+    let recorder = jobs.first.run.recorder();
     if let Some(shard) = args.shard {
-        run.recorder().record(Event::Sharded { shard });
+        recorder.record(Event::Sharded { shard });
     }
-    let out = args.out.clone().unwrap_or_else(|| run.dir().to_owned());
-    let flags = replay_flags(args, &options);
-    let mut lab = RunningLab { run, options, out, flags, began, cluster: None };
-    let mut ran = check.plan(&mut lab).await;
+    let ran = if args.list { check.plan(&mut jobs.first).await } else { jobs.run(&mut check).await };
     let listed = if args.list && ran.is_ok() { check.waiting() } else { None };
-    if ran.is_ok() && !args.list {
-        ran = check.search(&mut lab).await;
-    }
     let error =
         ran.as_ref().err().filter(|error| !matches!(error.downcast_ref(), Some(EngineError::Interrupted)));
     let check = Box::new(check.finish(began.elapsed(), error.map(ToString::to_string)));
-    lab.run.recorder().record(Event::Checked { check });
+    recorder.record(Event::Checked { check });
+    let (run, cleaned_up) = jobs.finish().await;
     let Some(trials) = listed else {
-        return Ok(Exit::of_verdict(finish_and_show(lab.run, ran, signals).await?.1.verdict()));
+        let (_, results) = finish_and_show(run, cleaned_up.and(ran), signals).await?;
+        return Ok(Exit::of_verdict(results.verdict()));
     };
-    lab.run.finish().await.tear_down(say, launch::name_kept).await?;
+    run.finish().await.tear_down(say, launch::name_kept).await?;
     terminal().finish();
     print(&table(&trials))?;
     Ok(Exit::Passed)
@@ -142,43 +143,4 @@ fn table(trials: &[CheckTrial]) -> String {
         format!("{:<26} {:<44} {}\n", slug(&trial.group), trial.id.trim_start_matches("check/"), trial.fault)
     };
     trials.iter().map(line).collect()
-}
-
-/// The options of the check that a suite file cannot hold, each after a space.
-fn replay_flags(args: &Args, options: &Options) -> String {
-    let given = &args.options;
-    let path = |path: &Option<std::path::PathBuf>| path.as_ref().map(|path| path.display().to_string());
-    let with_values = [
-        ("--profile", given.profile.clone()),
-        ("--kind-config", path(&given.kind_config.file)),
-        ("--adopt", given.adopt.clone()),
-        ("--disrupt", given.disrupt.clone()),
-        ("--kubeconfig", path(&given.kubeconfig)),
-        ("--workload-image", given.workload_image.clone()),
-    ];
-    let with_values =
-        with_values.into_iter().filter_map(|(flag, value)| Some(format!(" {flag} {}", quoted(&value?))));
-    let switches = [(" --node-agent", given.node_agent), (" --allow-programs", options.consent.programs)];
-    with_values
-        .chain(switches.into_iter().filter(|(_, is_on)| *is_on).map(|(flag, _)| flag.to_owned()))
-        .collect()
-}
-
-/// Without `--verbose`, the check itself says what each trial does and what came of it.
-fn listener() -> Listener {
-    let all = progress::listener();
-    Arc::new(move |record| {
-        let is_wanted = match &record.event {
-            Event::ClusterProgress { message } => {
-                !["learn/", "check/", "again/", "longer/", "control/", "repeat/"]
-                    .iter()
-                    .any(|id| message.starts_with(id))
-            }
-            Event::ClusterReady { .. } => true,
-            _ => false,
-        };
-        if is_wanted || is_verbose() {
-            all(record);
-        }
-    })
 }

@@ -1,0 +1,26 @@
+//! The rules by which one trial stands for others.
+
+/// Why a fault is left out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Pruning {
+    RepeatedRequest,
+    FurtherWatch,
+    NoEvents,
+    CrashAtRest,
+    HangingRenewal,
+}
+
+impl Pruning {
+    /// As it follows the word `because`.
+    pub fn reason(self) -> &'static str {
+        match self {
+            Pruning::RepeatedRequest => "an earlier request of the same kind gets the same fault",
+            Pruning::FurtherWatch => {
+                "the watches of a client share their code, and its main watch gets every status"
+            }
+            Pruning::NoEvents => "events cannot be late where the exercise causes none",
+            Pruning::CrashAtRest => "a crash after a regular request is like a restart",
+            Pruning::HangingRenewal => "a request for the lock that hangs is tried as a loss of the leader",
+        }
+    }
+}

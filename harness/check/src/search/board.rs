@@ -1,0 +1,148 @@
+//! What the jobs of a check share. They take turns on one thread.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use recoup_model::result::{CheckTrial, TrialOutcome};
+
+use super::{
+    findings::Findings,
+    schedule::{Schedule, Suspicion, Task},
+};
+use crate::{Knowledge, Progress, trial::Trial};
+
+/// No trial begins in the last eighth of the time, or in this much of it: the clean-up needs it.
+const RESERVE: Duration = Duration::from_secs(30);
+
+/// What came of a trial.
+#[derive(Debug)]
+pub(super) struct Conclusion {
+    pub outcome: TrialOutcome,
+    /// The harm, or why there is no result.
+    pub detail: String,
+}
+
+impl Conclusion {
+    pub fn new(outcome: TrialOutcome, detail: impl Into<String>) -> Conclusion {
+        Conclusion { outcome, detail: detail.into() }
+    }
+
+    pub fn is_open(&self) -> bool {
+        matches!(self.outcome, TrialOutcome::Undecided | TrialOutcome::Unmeasured)
+    }
+
+    /// As the result of a check lists it.
+    pub fn entry(self, trial: &Trial) -> CheckTrial {
+        CheckTrial {
+            id: format!("check/{}", trial.name),
+            group: trial.kind.title().to_owned(),
+            fault: trial.fault.clone(),
+            outcome: self.outcome,
+            detail: self.detail,
+        }
+    }
+}
+
+/// The state of the search.
+#[derive(Debug)]
+pub(super) struct Board {
+    pub known: Knowledge,
+    pub schedule: Schedule,
+    pub findings: Findings,
+    pub trials: Vec<CheckTrial>,
+    /// The trials that have run, and have no result.
+    pub open: Vec<Trial>,
+    /// By trial: the suspicions whose repetitions gave no result.
+    pub undecided: BTreeMap<String, Suspicion>,
+    /// The number of trials that are to be run.
+    pub planned: usize,
+    /// For each fresh installation that was exercised without a fault: whether that went as expected.
+    pub warm_ups: Vec<bool>,
+    /// The time of the check.
+    time: Duration,
+    /// The last number of the experiments whose ids begin alike.
+    numbers: BTreeMap<String, u32>,
+}
+
+impl Board {
+    pub fn new(known: Knowledge, time: Duration) -> Board {
+        Board {
+            findings: Findings::new(&known),
+            known,
+            schedule: Schedule::default(),
+            trials: Vec::new(),
+            open: Vec::new(),
+            undecided: BTreeMap::new(),
+            planned: 0,
+            warm_ups: Vec::new(),
+            time,
+            numbers: BTreeMap::new(),
+        }
+    }
+
+    /// The time that is left for trials.
+    pub fn left(&self, elapsed: Duration) -> Duration {
+        (self.time - RESERVE.min(self.time / 8)).saturating_sub(elapsed)
+    }
+
+    pub fn next_task(&mut self, job: usize, elapsed: Duration) -> Task {
+        let left = self.left(elapsed);
+        self.schedule.next(job, &self.known, left)
+    }
+
+    /// The progress when a trial has been taken.
+    pub fn progress<'t>(&self, trial: &'t Trial, elapsed: Duration) -> Progress<'t> {
+        let begun = self.planned - self.schedule.waiting.len();
+        let needed = self.schedule.estimate(&self.known).max(trial.estimate(&self.known));
+        Progress {
+            trial: begun,
+            done: begun.saturating_sub(self.schedule.under_way()),
+            trials: self.planned,
+            fault: &trial.fault,
+            findings: self.findings.all.len(),
+            left: needed.min(self.left(elapsed)),
+        }
+    }
+
+    /// An id that no experiment of any job has.
+    pub fn new_id(&mut self, stem: &str) -> String {
+        let number = self.numbers.entry(stem.to_owned()).or_default();
+        *number += 1;
+        format!("{stem}-{number}")
+    }
+
+    /// Sets what came of a trial.
+    pub fn conclude(&mut self, trial: &Trial, conclusion: Conclusion) {
+        self.open.retain(|open| open.name != trial.name);
+        if conclusion.is_open() {
+            self.open.push(trial.clone());
+        }
+        let entry = conclusion.entry(trial);
+        match self.trials.iter_mut().find(|known| known.id == entry.id) {
+            Some(known) => *known = entry,
+            None => self.trials.push(entry),
+        }
+    }
+
+    /// Gives up the trials that wait. `why` is empty if there is no time for them.
+    pub fn give_up_waiting(&mut self, why: &str) {
+        for trial in std::mem::take(&mut self.schedule.waiting) {
+            self.conclude(&trial, Conclusion::new(TrialOutcome::NotTried, why));
+        }
+    }
+
+    /// Takes over the doubts and the advice of a job.
+    pub fn add_remarks(&mut self, of_job: &Knowledge) {
+        of_job.doubts.iter().for_each(|doubt| self.known.doubt(doubt.clone()));
+        for advice in &of_job.advice {
+            if !self.known.advice.contains(advice) {
+                self.known.advice.push(advice.clone());
+            }
+        }
+    }
+
+    /// Takes over what a job has found to vary by itself.
+    pub fn correct(&mut self, of_job: &Knowledge) {
+        let former = std::mem::replace(&mut self.known, of_job.clone());
+        self.add_remarks(&former);
+    }
+}

@@ -1,0 +1,211 @@
+//! Screens trials on one cluster.
+
+use std::{cell::RefCell, time::Duration};
+
+use recoup_model::{
+    plan::Plan,
+    result::{Kind, Measure, TrialOutcome},
+    time::Span,
+};
+
+use super::{
+    board::{Board, Conclusion},
+    outcome::Outcome,
+    schedule::Task,
+};
+use crate::{
+    Knowledge, Lab, Ran,
+    catalogue::NOTICED,
+    trial::{FaultKind, Miss, Trial},
+};
+
+/// For how long a trial is observed further if the next one has found the application broken.
+const AFTERMATH: Span = Span::seconds(30);
+/// The patience of a quick trial that will probably only add a fault to a finding.
+const SHORT_PATIENCE: Duration = Duration::from_secs(20);
+
+/// One cluster's share of the search.
+pub(super) struct Job<'a, L> {
+    pub lab: &'a mut L,
+    pub board: &'a RefCell<Board>,
+    /// A copy of the board's, from the beginning of the current task.
+    pub known: Knowledge,
+    /// From 1. The first job is the one that has learned.
+    number: usize,
+    /// Its installation has been exercised.
+    is_warm: bool,
+    /// The last trial, if it has passed and its installation is still in use.
+    previous: Option<Trial>,
+}
+
+impl<'a, L: Lab> Job<'a, L> {
+    pub fn new(number: usize, lab: &'a mut L, board: &'a RefCell<Board>) -> Job<'a, L> {
+        let known = board.borrow().known.clone();
+        Job { lab, board, known, number, is_warm: number == 1, previous: None }
+    }
+
+    /// Takes tasks until there is none. After an error, the other jobs end with their current tasks.
+    pub async fn work(&mut self) -> Result<(), L::Error> {
+        loop {
+            let task = self.board.borrow_mut().next_task(self.number, self.lab.elapsed());
+            let ended = match task {
+                Task::Screen(trial) => self.begin().try_trial(&trial).await,
+                Task::Confirm(suspicion) => self.begin().confirm(suspicion).await,
+                Task::Wait => {
+                    self.lab.pause().await;
+                    continue;
+                }
+                Task::End => return Ok(()),
+            };
+            let mut board = self.board.borrow_mut();
+            board.add_remarks(&self.known);
+            ended.inspect_err(|_| board.schedule.stop())?;
+        }
+    }
+
+    /// Other jobs may have kept the machine too busy for a verdict, so the open trials get a try without them. Beyond the
+    /// check's time, this goes on only while it can still lead to a pass.
+    pub async fn retry_alone(&mut self) -> Result<(), L::Error> {
+        let open = self.board.borrow().open.clone();
+        let mut has_helped = true;
+        for trial in open {
+            let has_time = !self.board.borrow().left(self.lab.elapsed()).is_zero();
+            let may_pass =
+                has_helped && self.board.borrow().findings.all.iter().all(|finding| finding.accepted);
+            if !has_time && !may_pass {
+                break;
+            }
+            self.lab.say(&format!("once more, without the other jobs: {}", trial.fault));
+            let suspicion = self.board.borrow_mut().undecided.remove(&trial.name);
+            match suspicion {
+                Some(suspicion) => self.begin().confirm(suspicion).await?,
+                None => self.begin().screen(&trial, &["alone"]).await?,
+            }
+            self.board.borrow_mut().add_remarks(&self.known);
+            self.work().await?;
+            has_helped &= self.board.borrow().open.iter().all(|open| open.name != trial.name);
+        }
+        Ok(())
+    }
+
+    fn begin(&mut self) -> &mut Self {
+        self.known = self.board.borrow().known.clone();
+        self
+    }
+
+    pub fn conclude(&self, trial: &Trial, outcome: TrialOutcome, detail: impl Into<String>) {
+        self.board.borrow_mut().conclude(trial, Conclusion::new(outcome, detail));
+    }
+
+    /// Runs a plan, and sees to it that the next one gets a sound installation.
+    pub async fn run(&mut self, plan: Plan) -> Result<(Outcome, Ran), L::Error> {
+        self.previous = None;
+        let ran = self.lab.run(plan).await?;
+        let outcome = Outcome::of(&ran);
+        if matches!(outcome, Outcome::Harmed { .. } | Outcome::NoResult { .. }) {
+            self.lab.reinstall("the last trial may have damaged it");
+        }
+        Ok((outcome, ran))
+    }
+
+    async fn run_screening(&mut self, trial: &Trial, area: &str) -> Result<(Outcome, Ran), L::Error> {
+        if self.lab.will_install() || !self.is_warm {
+            let id = self.board.borrow_mut().new_id("learn/warm-up");
+            let is_as_expected = self.known.warm_up(&id, self.lab).await?;
+            self.board.borrow_mut().warm_ups.push(is_as_expected);
+            self.is_warm = true;
+        }
+        let mut trial = trial.clone();
+        let is_brief =
+            matches!(trial.kind, FaultKind::BrokenWatch | FaultKind::WatchError | FaultKind::FailedRequest);
+        if is_brief && self.board.borrow().findings.has_standstill_like(&trial) {
+            trial.patience = SHORT_PATIENCE;
+        }
+        self.run(trial.screening(format!("{area}/{}", trial.name), &self.known)).await
+    }
+
+    async fn try_trial(&mut self, trial: &Trial) -> Result<(), L::Error> {
+        let cannot_differ = self.board.borrow().findings.has_lost_watch_in_part_of(trial);
+        if let Some(why) =
+            trial.refusal.or(cannot_differ.then_some("a part of their fault is enough to end the watch"))
+        {
+            self.conclude(trial, TrialOutcome::NotTried, why);
+            return Ok(());
+        }
+        self.conclude(trial, TrialOutcome::NotTried, super::ENDED_EARLY);
+        self.lab.show(self.board.borrow().progress(trial, self.lab.elapsed()));
+        self.screen(trial, &["check", "again"]).await
+    }
+
+    /// Screens a trial until it has a result. Each try has the next of these areas in its id.
+    async fn screen(&mut self, trial: &Trial, areas: &[&str]) -> Result<(), L::Error> {
+        for area in areas {
+            let previous = self.previous.take();
+            let (outcome, ran) = self.run_screening(trial, area).await?;
+            let (outcome, why) = match (outcome, trial.may_miss) {
+                (Outcome::Harmless, _) => {
+                    self.advise_on_timeouts(trial, &ran);
+                    self.previous = Some(trial.clone());
+                    self.conclude(trial, TrialOutcome::Harmless, "");
+                    break;
+                }
+                (Outcome::Skipped { why }, _) => {
+                    self.conclude(trial, TrialOutcome::NotTried, why);
+                    break;
+                }
+                (Outcome::Missed { .. }, Some(Miss::Always(why))) => {
+                    self.conclude(trial, TrialOutcome::NotTried, why);
+                    break;
+                }
+                (Outcome::Missed { .. }, Some(Miss::Sometimes(why))) => {
+                    (TrialOutcome::NotTried, why.to_owned())
+                }
+                (Outcome::Missed { why }, None) => {
+                    self.lab.reinstall("a request did not come");
+                    (TrialOutcome::Unmeasured, why)
+                }
+                (Outcome::NoResult { why, is_before_fault }, _) => {
+                    if is_before_fault && let Some(previous) = previous {
+                        self.look_for_late_harm(previous, &why).await?;
+                    }
+                    (TrialOutcome::Unmeasured, why)
+                }
+                (Outcome::Harmed { harms, open }, _) => match self.suspect(trial, harms, open, ran.result.id)
+                {
+                    Some(why) => (TrialOutcome::Undecided, why),
+                    None => break,
+                },
+            };
+            self.lab.say(&format!("  no result: {why}"));
+            self.conclude(trial, outcome, why);
+        }
+        Ok(())
+    }
+
+    /// The application was broken before the next fault, so the trial before it may have ended too early to show its harm.
+    async fn look_for_late_harm(&mut self, trial: Trial, why: &str) -> Result<(), L::Error> {
+        self.lab.say(&format!("  trying the trial before it again, and for longer: {why}"));
+        let longer = Trial { aftermath: Some(AFTERMATH), ..trial };
+        if let (Outcome::Harmed { harms, open }, ran) = self.run_screening(&longer, "longer").await? {
+            self.suspect(&longer, harms, open, ran.result.id);
+        }
+        Ok(())
+    }
+
+    /// A client that waits for its watch's timeout recovers by design, but much later than it could.
+    fn advise_on_timeouts(&mut self, trial: &Trial, ran: &Ran) {
+        let resumed = ran.result.assertions.iter().filter(|assertion| assertion.kind() == Kind::Resumes);
+        let times = resumed.filter_map(|assertion| match assertion.measure? {
+            Measure::Measured { value, .. } => Some(value),
+            _ => None,
+        });
+        let longest = times.max().unwrap_or_default();
+        if trial.kind == FaultKind::DeadConnections && trial.patience > NOTICED && longest.0 > NOTICED {
+            self.known.advice.push(format!(
+                "after {}, it recovers only after {longest}, when its watches time out; give them a shorter `timeoutSeconds` \
+                 (in kube-rs, `watcher::Config::timeout`)",
+                trial.fault
+            ));
+        }
+    }
+}

@@ -1,0 +1,149 @@
+//! The work that waits, and which job gets which part of it.
+
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use super::naming::NamedHarm;
+use crate::{
+    Knowledge,
+    trial::{FaultKind, Trial},
+};
+
+/// A screening that has shown harm.
+#[derive(Debug)]
+pub(super) struct Suspicion {
+    pub trial: Trial,
+    pub harms: Vec<NamedHarm>,
+    /// The names of the new findings that they would be.
+    pub findings: Vec<String>,
+    /// The id of the screening.
+    pub experiment: String,
+    /// A condition that could not be judged beside the harms.
+    pub open: Option<String>,
+}
+
+/// What a job does next.
+pub(super) enum Task {
+    Screen(Trial),
+    Confirm(Suspicion),
+    /// What is left depends on the work of another job.
+    Wait,
+    End,
+}
+
+/// The task that a job has taken.
+#[derive(Debug)]
+struct Taken {
+    trial: String,
+    /// The findings that it may confirm.
+    findings: Vec<String>,
+}
+
+/// The trials and the suspicions that wait.
+#[derive(Debug, Default)]
+pub(super) struct Schedule {
+    /// In the order in which a single job would try them.
+    pub waiting: Vec<Trial>,
+    /// The number of jobs.
+    pub jobs: usize,
+    suspicions: Vec<Suspicion>,
+    /// By the number of the job.
+    taken: BTreeMap<usize, Taken>,
+    begun: BTreeSet<FaultKind>,
+    /// The causes that have done harm. More of the same comes last.
+    harmful: BTreeSet<String>,
+    has_confirmed: bool,
+    is_stopped: bool,
+}
+
+impl Schedule {
+    /// The next task of the job with this number, whose last one is over. `left` is the time for further trials.
+    pub fn next(&mut self, job: usize, known: &Knowledge, left: Duration) -> Task {
+        self.taken.remove(&job);
+        if self.is_stopped {
+            return Task::End;
+        }
+        let choice = self.choose(job, known, left);
+        let is_new_kind = choice.is_some_and(|trial| !self.begun.contains(&trial.kind));
+        let index = choice.and_then(|trial| self.index_of_first_part(trial));
+        if (!is_new_kind || self.can_spare_job())
+            && let Some(suspicion) = self.take_suspicion()
+        {
+            let taken = Taken { trial: suspicion.trial.name.clone(), findings: suspicion.findings.clone() };
+            self.taken.insert(job, taken);
+            self.has_confirmed = true;
+            return Task::Confirm(suspicion);
+        }
+        let Some(index) = index else {
+            return if self.taken.is_empty() { Task::End } else { Task::Wait };
+        };
+        let trial = self.waiting.remove(index);
+        self.begun.insert(trial.kind);
+        self.taken.insert(job, Taken { trial: trial.name.clone(), findings: Vec::new() });
+        Task::Screen(trial)
+    }
+
+    /// Every kind of fault is tried once before any is tried twice. The first job begins with the quick trials, which need
+    /// the CPU, while the others sit out the longest waits.
+    fn choose(&self, job: usize, known: &Knowledge, left: Duration) -> Option<&Trial> {
+        let possible = self.waiting.iter().filter(|trial| {
+            trial.estimate(known) <= left && !trial.parts.iter().any(|part| self.is_under_way(part))
+        });
+        possible.min_by_key(|trial| {
+            let wait = if job > 1 && trial.is_long() { trial.lasts } else { Duration::ZERO };
+            (self.begun.contains(&trial.kind), self.harmful.contains(&trial.cause), Reverse(wait))
+        })
+    }
+
+    /// The parts of a fault come before the whole.
+    fn index_of_first_part(&self, trial: &Trial) -> Option<usize> {
+        let mut names = trial.parts.iter().chain([&trial.name]);
+        names.find_map(|name| self.waiting.iter().position(|other| other.name == *name))
+    }
+
+    fn is_under_way(&self, trial: &str) -> bool {
+        self.taken.values().any(|taken| taken.trial == trial)
+            || self.suspicions.iter().any(|suspicion| suspicion.trial.name == trial)
+    }
+
+    /// The first suspect is confirmed at once. Further ones must leave a job for the kinds that are yet to be tried.
+    fn can_spare_job(&self) -> bool {
+        let confirming = self.taken.values().filter(|taken| !taken.findings.is_empty()).count();
+        !self.has_confirmed || confirming + 1 < self.jobs
+    }
+
+    /// No two jobs confirm the same finding.
+    fn take_suspicion(&mut self) -> Option<Suspicion> {
+        let is_taken = |name: &String| self.taken.values().any(|taken| taken.findings.contains(name));
+        let index = self.suspicions.iter().position(|suspicion| !suspicion.findings.iter().any(is_taken))?;
+        Some(self.suspicions.remove(index))
+    }
+
+    pub fn add(&mut self, suspicion: Suspicion) {
+        self.suspicions.push(suspicion);
+    }
+
+    /// Puts the trials with a cause last, because it has done harm.
+    pub fn postpone(&mut self, cause: &str) {
+        self.harmful.insert(cause.to_owned());
+    }
+
+    /// Gives out no further task.
+    pub fn stop(&mut self) {
+        self.is_stopped = true;
+    }
+
+    /// The number of trials that have begun, and are not over.
+    pub fn under_way(&self) -> usize {
+        self.taken.len() + self.suspicions.len()
+    }
+
+    /// About how long the jobs need for the trials that wait.
+    pub fn estimate(&self, known: &Knowledge) -> Duration {
+        let all: Duration = self.waiting.iter().map(|trial| trial.estimate(known)).sum();
+        all.div_f64(self.jobs.max(1) as f64)
+    }
+}

@@ -1,0 +1,117 @@
+//! The clusters of a check: how many there are, and how each one's run begins and ends.
+
+use std::time::Instant;
+
+use anyhow::Result;
+use futures::future::{join, join_all};
+use recoup_check::{Check, Lab as _};
+use recoup_clusters::kind::room_for;
+use recoup_engine::{EngineError, Job, signals::Signals};
+use recoup_model::plan::Plan;
+use recoup_runner::{Run, Runner};
+
+use super::{lab::RunningLab, progress::Narration};
+use crate::{
+    args::check::Args,
+    commands::launch,
+    exit::{CliError, Exit},
+    output::terminal::say,
+};
+
+/// With more jobs, the longest trial and the learning decide how long a check takes.
+const MOST_BY_DEFAULT: usize = 4;
+
+/// The labs of a check.
+pub(super) struct Jobs {
+    /// It learns, and its directory is the run's.
+    pub first: RunningLab,
+    further: Vec<RunningLab>,
+}
+
+/// Refuses several jobs where there can be only one cluster.
+pub(super) fn validate(args: &Args) -> Result<(), CliError> {
+    if args.jobs > Some(1) && (args.options.adopt.is_some() || args.options.disrupt.is_some()) {
+        let message = "--jobs creates further clusters, and --adopt and --disrupt name the only one to use";
+        return Err(CliError::new(
+            Exit::Usage,
+            message,
+            "leave --jobs out, or give each of your clusters a --shard",
+        ));
+    }
+    Ok(())
+}
+
+impl Jobs {
+    /// Begins a run for each job. No cluster is touched yet.
+    pub async fn start(
+        runner: &Runner,
+        args: &Args,
+        profile: &str,
+        began: Instant,
+        signals: &Signals,
+    ) -> Result<Jobs> {
+        let settings = &runner.options().settings;
+        let wanted = settings.wanted(profile)?;
+        // A kind configuration may claim ports of this machine.
+        let is_one_cluster = settings.name.is_some() || settings.kind_config.is_some();
+        let count = match args.jobs {
+            _ if args.list => 1,
+            Some(count) => usize::from(count),
+            None if is_one_cluster || !args.only.is_empty() => 1,
+            None => room_for(&wanted.profile).await.min(MOST_BY_DEFAULT),
+        };
+        let start = |runner: &Runner, job: usize| -> Result<RunningLab> {
+            let narration = Narration::new(job, count, began);
+            let run = runner.start(&[], narration.listener(), Some(signals))?;
+            Ok(RunningLab::new(run, runner.options().clone(), args, narration))
+        };
+        if count == 1 {
+            return Ok(Jobs { first: start(runner, 1)?, further: Vec::new() });
+        }
+        say(&format!(
+            "{count} jobs, each with a cluster and an installation of its own; --jobs sets their number"
+        ));
+        let first = start(&runner.for_job(Job::First, wanted.name.clone()), 1)?;
+        let mut further = Vec::new();
+        for number in 2..=count {
+            let job = Job::Further { run: first.run.dir().to_owned() };
+            let mut lab = start(&runner.for_job(job, format!("{}-{number}", wanted.name)), number)?;
+            lab.out.clone_from(&first.out);
+            further.push(lab);
+        }
+        Ok(Jobs { first, further })
+    }
+
+    /// Lets the first job learn while the others install the application, and then all of them search.
+    pub async fn run(&mut self, check: &mut Check) -> Result<()> {
+        let installing = (2..).zip(&mut self.further).map(|(job, lab)| install(lab, check.installation(job)));
+        let (ready, planned) = join(join_all(installing), check.plan(&mut self.first)).await;
+        planned?;
+        let mut labs = vec![&mut self.first];
+        labs.extend(ready.into_iter().flatten());
+        check.search(labs).await
+    }
+
+    /// Ends the further jobs. Returns the run of the first, and the first error of the others.
+    pub async fn finish(self) -> (Run, Result<()>) {
+        let finishing = self
+            .further
+            .into_iter()
+            .map(async |lab| lab.run.finish().await.tear_down(say, launch::name_kept).await);
+        let (ended, ()) = join(join_all(finishing), self.first.run.uninstall()).await;
+        let error = ended.into_iter().find_map(Result::err);
+        (self.first.run, error.map_or(Ok(()), |error| Err(error.into())))
+    }
+}
+
+/// None if that fails: the check can do without a further job.
+async fn install(lab: &mut RunningLab, plan: Plan) -> Option<&mut RunningLab> {
+    let obstacle = match lab.run(plan).await {
+        Ok(ran) => ran.obstacle(),
+        Err(error) if matches!(error.downcast_ref(), Some(EngineError::Interrupted)) => return None,
+        Err(error) => Some(error.to_string()),
+    };
+    let Some(why) = obstacle else { return Some(lab) };
+    lab.say(&format!("this job gets no trials: {why}"));
+    None
+}

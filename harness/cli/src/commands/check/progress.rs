@@ -1,0 +1,74 @@
+//! What a job of a check says on stderr.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::{Duration, Instant},
+};
+
+use recoup_check::Progress;
+use recoup_engine::Listener;
+use recoup_model::{figure, record::event::Event, time::Offset};
+
+use crate::output::{bars::Status, describe::join_lines, is_verbose, progress, terminal::terminal};
+
+/// The voice of one job.
+#[derive(Clone, Copy)]
+pub(super) struct Narration {
+    /// From 1; none if it is the only one.
+    job: Option<usize>,
+    began: Instant,
+}
+
+impl Narration {
+    pub fn new(job: usize, jobs: usize, began: Instant) -> Narration {
+        Narration { job: (jobs > 1).then_some(job), began }
+    }
+
+    /// The time since the check began.
+    pub fn elapsed(self) -> Duration {
+        self.began.elapsed()
+    }
+
+    pub fn say(self, text: &str) {
+        let time = Offset::default().plus(self.elapsed()).to_string();
+        let job = self.job.map(|job| format!("[{job}] ")).unwrap_or_default();
+        terminal().say(&format!("{time:>9}  {job}{text}"));
+    }
+
+    /// A line for a trial that begins, and at a terminal a bar.
+    pub fn show(self, progress: Progress<'_>) {
+        let Progress { trial, done, trials, fault, findings, left } = progress;
+        let left = format!("about {} min left", left.as_secs() / 60 + 1);
+        self.say(&format!("trial {trial} of {trials}, {left}: {fault}"));
+        let state = format!("trials done, {}, {left}", figure::count(findings, "finding"));
+        terminal().show(Status { experiment: Some((done + 1, trials, state)), ..Status::default() });
+    }
+
+    /// Without `--verbose`, it tells only of the cluster and of the first job's first installation. The check itself says
+    /// what each trial does and what came of it.
+    pub fn listener(self) -> Listener {
+        if is_verbose() {
+            return progress::listener();
+        }
+        let is_quiet = AtomicBool::new(self.job > Some(1));
+        Arc::new(move |record| match &record.event {
+            Event::ClusterReady { fingerprint, .. } => {
+                self.say(&format!(
+                    "cluster {} is ready: Kubernetes {}",
+                    fingerprint.cluster, fingerprint.kubernetes
+                ));
+            }
+            Event::ExperimentStarted { .. } => is_quiet.store(true, Ordering::Relaxed),
+            Event::ClusterProgress { message } => {
+                let is_of_start = !is_quiet.load(Ordering::Relaxed) && !message.starts_with("learn/");
+                if is_of_start || message.starts_with("application: ") {
+                    self.say(&join_lines(message));
+                }
+            }
+            _ => {}
+        })
+    }
+}

@@ -1,0 +1,74 @@
+//! The nodes on which pods can use an image of the set-up.
+
+use serde_json::{Value, json};
+
+use super::Plan;
+use crate::{
+    cluster::json::{items, text},
+    faults::Step,
+    suite::SetupStep,
+};
+
+/// With one of these words, a step may open a control plane to pods.
+const OPENING_WORDS: [&str; 3] = ["tolerations", "nodeName", "taints"];
+
+/// The nodes that get an image.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ImageNodes {
+    /// Every node.
+    All,
+    /// Those without the taint of a control plane.
+    Untainted,
+}
+
+impl Plan {
+    /// All nodes, unless the manifests show every use of the image, and none of these can be on a control plane.
+    pub fn nodes_for_image(&self, image: &str) -> ImageNodes {
+        if self.steps.iter().any(may_open_control_planes) {
+            return ImageNodes::All;
+        }
+        let mut manifests = Vec::new();
+        for step in &self.setup {
+            let SetupStep::Apply(apply) = step else { continue };
+            if apply.helm.is_some() && apply.previewed.is_empty() {
+                return ImageNodes::All;
+            }
+            manifests.extend(apply.manifests());
+        }
+        // A manifest may name it with or without its registry.
+        let name = image.rsplit('/').next().unwrap_or(image);
+        let users: Vec<&Value> =
+            manifests.iter().copied().filter(|manifest| mentions(manifest, name) > 0).collect();
+        let is_confined = !users.is_empty()
+            && users.iter().all(|manifest| runs_only_on_untainted_nodes(manifest, name))
+            && !manifests.into_iter().any(allows_daemon_sets);
+        if is_confined { ImageNodes::Untainted } else { ImageNodes::All }
+    }
+}
+
+fn mentions(value: &Value, word: &str) -> usize {
+    value.to_string().matches(word).count()
+}
+
+fn may_open_control_planes(step: &Step) -> bool {
+    matches!(step, Step::Apply(_)) || OPENING_WORDS.iter().any(|word| mentions(&json!(step), word) > 0)
+}
+
+/// False if the manifest names the image anywhere else than as that of a container, as it does to tell an operator of it.
+fn runs_only_on_untainted_nodes(manifest: &Value, image: &str) -> bool {
+    let pod =
+        if manifest["kind"] == "Pod" { &manifest["spec"] } else { &manifest["spec"]["template"]["spec"] };
+    let containers = items(&pod["containers"]).chain(items(&pod["initContainers"]));
+    let uses: usize = containers.map(|container| mentions(&container["image"], image)).sum();
+    let mut tolerated = items(&pod["tolerations"]).map(|toleration| text(&toleration["key"]));
+    uses == mentions(manifest, image)
+        && pod["nodeName"].is_null()
+        && !tolerated.any(|key| key.is_empty() || key.starts_with("node-role.kubernetes.io/"))
+}
+
+/// An operator may run its own image on every node.
+fn allows_daemon_sets(manifest: &Value) -> bool {
+    let mut resources = items(&manifest["rules"]).flat_map(|rule| items(&rule["resources"]));
+    resources.any(|resource| resource == "daemonsets" || resource == "*")
+        || ["cluster-admin", "admin", "edit"].contains(&text(&manifest["roleRef"]["name"]))
+}
