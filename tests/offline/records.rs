@@ -26,6 +26,18 @@ async fn judging_the_record_gives_the_recorded_result_in_every_figure() {
     assert_eq!(reading.judged, ran_at.run);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_run_has_the_experiments_of_its_further_jobs() {
+    let lab = Lab::new().unwrap();
+    let first = lab.run(&[plan(ID).unwrap()], 3).await.unwrap();
+    let further = lab.run(&[plan("kubelet/down").unwrap()], 4).await.unwrap();
+    fs::create_dir(first.dir.join("jobs")).unwrap();
+    fs::rename(&further.dir, first.dir.join("jobs/further")).unwrap();
+    let reading = read_run(&first.dir, true).unwrap();
+    assert_eq!(reading.judged.experiments.len(), 2);
+    assert!(reading.recorded.experiments.contains(&further.run.experiments[0]));
+}
+
 /// The whole record.
 fn text(dir: &Path) -> String {
     String::from_utf8(zstd::decode_all(File::open(dir.join(EVENTS)).unwrap()).unwrap()).unwrap()

@@ -1,13 +1,8 @@
 //! A lab that answers each plan with the record of the experiment of that id.
 
-use std::{
-    collections::BTreeMap,
-    path::Path,
-    pin::pin,
-    task::{Context, Poll, Waker},
-    time::Duration,
-};
+use std::{collections::BTreeMap, future::poll_fn, path::Path, task::Poll, time::Duration};
 
+use futures::executor::block_on;
 use recoup_check::{Check, Knowledge, Lab, Limits, Ownership, Progress, Ran};
 use recoup_engine::reader::Records;
 use recoup_model::{
@@ -24,6 +19,7 @@ use serde_json::json;
 
 use crate::programs::Program;
 
+#[derive(Clone)]
 pub struct RecordedLab {
     pub file: ApplicationFile,
     pub ownership: Ownership,
@@ -35,6 +31,8 @@ pub struct RecordedLab {
     pub plans: Vec<Plan>,
     /// What the check has written, by name.
     pub files: BTreeMap<String, String>,
+    /// The experiment that ends with an error.
+    pub fails_at: Option<&'static str>,
     cluster: Fingerprint,
     is_fresh: bool,
 }
@@ -60,6 +58,7 @@ impl RecordedLab {
             ownership: Ownership::Own,
             limits: Limits { time: Duration::from_secs(3600), seed: 1, shard: None, only },
             lease_seconds: 15,
+            fails_at: None,
             experiments,
             plans: Vec::new(),
             files: BTreeMap::new(),
@@ -69,12 +68,16 @@ impl RecordedLab {
     }
 
     pub fn check(&mut self) -> CheckResult {
+        self.check_with(&mut [])
+    }
+
+    /// With a further job for each of the other labs.
+    pub fn check_with(&mut self, others: &mut [RecordedLab]) -> CheckResult {
         let known = Knowledge::of(self.file.clone(), self.ownership).unwrap();
         let mut check = Check::new(known, self.limits.clone());
-        let mut context = Context::from_waker(Waker::noop());
-        assert_eq!(pin!(check.plan(self)).poll(&mut context), Poll::Ready(Ok(())));
-        assert_eq!(pin!(check.search(self)).poll(&mut context), Poll::Ready(Ok(())));
-        check.finish(Duration::ZERO, None)
+        block_on(check.plan(self)).unwrap();
+        let ended = block_on(check.search([self].into_iter().chain(others).collect()));
+        check.finish(Duration::ZERO, ended.err().map(|()| "a lab has failed".to_owned()))
     }
 
     /// Lets an experiment go as another one did.
@@ -113,6 +116,10 @@ impl Lab for RecordedLab {
     type Error = ();
 
     async fn run(&mut self, plan: Plan) -> Result<Ran, ()> {
+        self.pause().await;
+        if self.fails_at == Some(&plan.id) {
+            return Err(());
+        }
         let is_first_repetition = plan.id.starts_with("repeat/") && plan.id.ends_with("-1");
         assert!(
             std::mem::take(&mut self.is_fresh) || !is_first_repetition,
@@ -141,6 +148,20 @@ impl Lab for RecordedLab {
 
     fn reinstall(&mut self, _: &str) {
         self.is_fresh = true;
+    }
+
+    fn will_install(&self) -> bool {
+        self.is_fresh
+    }
+
+    /// Gives every other lab one turn.
+    async fn pause(&self) {
+        let mut has_paused = false;
+        poll_fn(|context| {
+            context.waker().wake_by_ref();
+            if std::mem::replace(&mut has_paused, true) { Poll::Ready(()) } else { Poll::Pending }
+        })
+        .await;
     }
 
     fn setup(&self) -> Vec<SetupStep> {

@@ -2,6 +2,7 @@
 //! check plans now.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+mod jobs;
 mod lab;
 mod learning;
 mod programs;

@@ -20,7 +20,7 @@ use crate::{
     },
 };
 
-const BROKEN: [(Program, &str); 5] = [
+pub const BROKEN: [(Program, &str); 5] = [
     (DEAD_WATCH, "lost-watch-after-watch-error"),
     (TWO_LEADERS, "two-leaders-after-leader-cut-off"),
     (DEAD_POLLER, "stopped-requests-after-failed-patch-configmaps"),
@@ -28,18 +28,18 @@ const BROKEN: [(Program, &str); 5] = [
     (NEW_PASSWORD, "changed-secrets-after-restart"),
 ];
 /// The trial that harms [`DUPLICATE`].
-const LOST: &str = "create-configmaps-1-1-lost";
+pub const LOST: &str = "create-configmaps-1-1-lost";
 
-fn names(result: &CheckResult) -> Vec<&str> {
+pub fn names(result: &CheckResult) -> Vec<&str> {
     result.findings.iter().map(|finding| finding.name.as_str()).collect()
 }
 
-fn outcome(result: &CheckResult, name: &str) -> TrialOutcome {
+pub fn outcome(result: &CheckResult, name: &str) -> TrialOutcome {
     result.trials.iter().find(|trial| trial.id == format!("check/{name}")).unwrap().outcome
 }
 
 /// Lets the requests of an experiment pass the proxy unseen.
-fn lose_relay(lab: &mut RecordedLab, id: &str) {
+pub fn lose_relay(lab: &mut RecordedLab, id: &str) {
     let records = lab.experiments.get_mut(id).unwrap();
     records.insert(1, Record { at: records[0].at, event: Event::RelayLost { node: "worker".into() } });
 }
@@ -201,4 +201,30 @@ fn a_control_waits_as_the_repetition_does_and_a_duplicate_in_it_prevents_a_pass(
     let result = lab.check();
     assert_eq!((result.verdict(), result.doubts.len()), (Verdict::Inconclusive, 1));
     assert_eq!(lab.plan(&control).baseline, lab.plan(&format!("repeat/{LOST}-1")).baseline);
+}
+
+#[test]
+fn other_jobs_count_as_contention_only_if_they_use_the_machine_up() {
+    let is_contended = |has_other_jobs: bool, idle_percent: u64| {
+        let mut lab = RecordedLab::new(DUPLICATE, &[LOST]);
+        lab.check();
+        let id = format!("repeat/{LOST}-1");
+        for record in lab.experiments.get_mut(&id).unwrap() {
+            if let Event::Processors(used) = &mut record.event {
+                let all_ms = record.at.0 / 500;
+                let idle_ms = all_ms * idle_percent / 100;
+                *used = Processors {
+                    count: 2,
+                    busy_ms: all_ms - idle_ms,
+                    idle_ms,
+                    has_other_jobs,
+                    ..Processors::default()
+                };
+            }
+        }
+        !lab.judged(&id, lab.plan(&id)).unwrap().0.machine.unwrap().contended.0.is_zero()
+    };
+    assert!(is_contended(false, 30));
+    assert!(!is_contended(true, 30));
+    assert!(is_contended(true, 5));
 }

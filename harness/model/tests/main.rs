@@ -3,6 +3,7 @@
 mod application_file;
 mod bad_suites;
 mod exercise;
+mod images;
 mod judgement;
 mod limits;
 mod object_steps;

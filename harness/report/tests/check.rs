@@ -28,3 +28,19 @@ fn findings_decide_every_report_and_failed_trials_do_not() {
     assert_eq!(accepted.verdict(), Verdict::Pass);
     assert!(!junit(&accepted).unwrap().contains("<failure"));
 }
+
+#[test]
+fn the_page_of_1000_trials_has_the_experiment_of_a_finding_and_few_others() {
+    let mut checked = run(false);
+    checked.check.as_mut().unwrap().findings[0].experiment = "check/999".to_owned();
+    let trial = |number: u32| ExperimentResult {
+        id: format!("check/{number}"),
+        verdict: if number < 500 { Verdict::Pass } else { Verdict::Fail },
+        ..ExperimentResult::default()
+    };
+    checked.experiments = (0..1000).map(trial).collect();
+    let page = html(&checked);
+    assert_eq!(page.matches(r#"<div class="experiment">"#).count(), 101);
+    assert!(page.contains(r##"href="#e1000""##) && page.contains(r#"id="e1000""#));
+    assert!(!page.contains(r#"id="e1""#));
+}

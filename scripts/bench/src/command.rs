@@ -6,7 +6,7 @@ use clap::Parser;
 use super::{
     accuracy,
     args::{Accuracy, Delay, Http, Load, Mesh, Overhead},
-    baseline, delay, http, mesh, open_loop, overhead, peers, proxy, serve, soak,
+    baseline, check, delay, http, mesh, open_loop, overhead, peers, proxy, serve, soak,
 };
 
 /// Measures recoup itself.
@@ -19,6 +19,8 @@ pub enum Bench {
     Overhead(Overhead),
     /// Measure the CPU time that the probes of a baseline add to a kind cluster at rest, recoup included.
     Baseline(baseline::Args),
+    /// Show where the time of `recoup check` goes, for several builds of recoup.
+    Check(check::Args),
     /// Measure what a suite's HTTP streams cost, and compare their outages with a stopwatch in the server.
     Http(Http),
     /// Measure the cost per node of the `mesh` probe, with different numbers of simulated nodes.
@@ -65,6 +67,7 @@ impl Bench {
                     self,
                     Bench::Soak(_)
                         | Bench::Baseline(_)
+                        | Bench::Check(_)
                         | Bench::Peers(_)
                         | Bench::Mesh(_)
                         | Bench::Http(_)
@@ -78,6 +81,7 @@ impl Bench {
             Bench::Accuracy(args) => accuracy::run(args),
             Bench::Overhead(args) => overhead::run(args),
             Bench::Baseline(args) => baseline::run(args),
+            Bench::Check(args) => check::run(args),
             Bench::Http(args) => http::run(args),
             Bench::Mesh(args) => mesh::run(args),
             Bench::Delay(args) => delay::run(args),

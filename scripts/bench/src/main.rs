@@ -8,6 +8,7 @@ mod accuracy;
 mod args;
 mod baseline;
 mod cell;
+mod check;
 mod cluster;
 mod command;
 mod delay;

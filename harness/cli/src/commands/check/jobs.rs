@@ -20,6 +20,7 @@ use crate::{
 
 /// With more jobs, the longest trial and the learning decide how long a check takes.
 const MOST_BY_DEFAULT: usize = 4;
+const WITHOUT_TRIALS: &str = "this job gets no trials";
 
 /// The labs of a check.
 pub(super) struct Jobs {
@@ -84,7 +85,17 @@ impl Jobs {
 
     /// Lets the first job learn while the others install the application, and then all of them search.
     pub async fn run(&mut self, check: &mut Check) -> Result<()> {
-        let installing = (2..).zip(&mut self.further).map(|(job, lab)| install(lab, check.installation(job)));
+        // One after the other: clusters that start together on a small machine come close to kubeadm's timeouts.
+        self.first.connect(check.installation(1)).await?;
+        let mut installing = Vec::new();
+        for (job, lab) in (2..).zip(&mut self.further) {
+            let plan = check.installation(job);
+            match lab.connect(plan.clone()).await {
+                Ok(()) => installing.push(install(lab, plan)),
+                Err(error) if is_interruption(&error) => return Err(error),
+                Err(error) => lab.say(&format!("{WITHOUT_TRIALS}: {error}")),
+            }
+        }
         let (ready, planned) = join(join_all(installing), check.plan(&mut self.first)).await;
         planned?;
         let mut labs = vec![&mut self.first];
@@ -104,14 +115,18 @@ impl Jobs {
     }
 }
 
+pub(super) fn is_interruption(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref(), Some(EngineError::Interrupted))
+}
+
 /// None if that fails: the check can do without a further job.
 async fn install(lab: &mut RunningLab, plan: Plan) -> Option<&mut RunningLab> {
     let obstacle = match lab.run(plan).await {
         Ok(ran) => ran.obstacle(),
-        Err(error) if matches!(error.downcast_ref(), Some(EngineError::Interrupted)) => return None,
+        Err(error) if is_interruption(&error) => return None,
         Err(error) => Some(error.to_string()),
     };
     let Some(why) = obstacle else { return Some(lab) };
-    lab.say(&format!("this job gets no trials: {why}"));
+    lab.say(&format!("{WITHOUT_TRIALS}: {why}"));
     None
 }

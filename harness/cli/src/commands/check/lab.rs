@@ -18,7 +18,7 @@ use recoup_model::{
     remedy::{Remedy, quoted},
     suite::SetupStep,
 };
-use recoup_runner::{Options, Run};
+use recoup_runner::{Options, Prepared, Run};
 
 use super::progress::Narration;
 use crate::{args::check::Args, input::user_file};
@@ -54,6 +54,18 @@ impl RunningLab {
             will_install: true,
         }
     }
+
+    /// Gets the cluster of a plan, and creates it if there is none.
+    pub async fn connect(&mut self, plan: Plan) -> Result<()> {
+        let plan = prepare(self.options.clone(), plan).await?;
+        self.cluster = Some(self.run.cluster(&plan).await?);
+        Ok(())
+    }
+}
+
+async fn prepare(options: Options, plan: Plan) -> Result<Prepared> {
+    let mut prepared = tokio::task::spawn_blocking(move || options.prepare(vec![plan])).await??;
+    prepared.pop().context("a trial has no plan")
 }
 
 impl Lab for RunningLab {
@@ -68,8 +80,7 @@ impl Lab for RunningLab {
             app.spec.streams = take(&mut plan.declared);
             app.spec.assertions = take(&mut plan.assertions);
         }
-        let prepared = tokio::task::spawn_blocking(move || options.prepare(vec![plan])).await??;
-        let plan = prepared.first().context("a trial has no plan")?;
+        let plan = &prepare(options, plan).await?;
         let cluster = self.cluster.insert(self.run.cluster(plan).await?);
         self.will_install = false;
         Ok(match self.run.experiment(plan, None).await? {

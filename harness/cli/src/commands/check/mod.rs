@@ -10,7 +10,7 @@ use std::{fs, time::Instant};
 use anyhow::{Context as _, Result};
 use recoup_check::{Check, Knowledge, Limits, Ownership, slug};
 use recoup_clusters::manifests::{Programs, require_preview};
-use recoup_engine::{EngineError, runtime, signals::Signals};
+use recoup_engine::{runtime, signals::Signals};
 use recoup_model::{
     plan::{Plan, predict::DEFAULT_MINOR},
     record::event::Event,
@@ -122,8 +122,7 @@ async fn run(
     }
     let ran = if args.list { check.plan(&mut jobs.first).await } else { jobs.run(&mut check).await };
     let listed = if args.list && ran.is_ok() { check.waiting() } else { None };
-    let error =
-        ran.as_ref().err().filter(|error| !matches!(error.downcast_ref(), Some(EngineError::Interrupted)));
+    let error = ran.as_ref().err().filter(|error| !jobs::is_interruption(error));
     let check = Box::new(check.finish(began.elapsed(), error.map(ToString::to_string)));
     recorder.record(Event::Checked { check });
     let (run, cleaned_up) = jobs.finish().await;

@@ -53,9 +53,10 @@ impl Narration {
         if is_verbose() {
             return progress::listener();
         }
-        let is_quiet = AtomicBool::new(self.job > Some(1));
+        let is_quiet = AtomicBool::new(false);
         Arc::new(move |record| match &record.event {
             Event::ClusterReady { fingerprint, .. } => {
+                is_quiet.fetch_or(self.job > Some(1), Ordering::Relaxed);
                 self.say(&format!(
                     "cluster {} is ready: Kubernetes {}",
                     fingerprint.cluster, fingerprint.kubernetes

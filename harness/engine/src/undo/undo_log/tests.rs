@@ -27,6 +27,15 @@ fn pending_undos_are_found_by_the_next_process_latest_first() {
 }
 
 #[test]
+fn the_undos_of_a_further_job_are_found() {
+    let runs = tempfile::tempdir().unwrap();
+    let dir = runs.path().join("run/jobs/job");
+    std::fs::create_dir_all(&dir).unwrap();
+    register_undo(&UndoLog::open(&dir).unwrap(), "a");
+    assert_eq!(find(runs.path()).unwrap().unhealed[0].0, dir);
+}
+
+#[test]
 fn a_line_truncated_by_a_crash_is_skipped_and_later_lines_are_read() {
     let dir = tempfile::tempdir().unwrap();
     let undo_log = UndoLog::open(dir.path()).unwrap();

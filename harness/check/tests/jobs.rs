@@ -1,0 +1,119 @@
+//! The order of the work, and how several jobs share it.
+
+use recoup_model::result::{CheckResult, TrialOutcome, Verdict};
+
+use crate::{
+    lab::RecordedLab,
+    programs::{DEAD_POLLER, DUPLICATE, SINGLETON},
+    verdicts::{BROKEN, LOST, lose_relay, names, outcome},
+};
+
+/// The result of three jobs, and the ids of each one's experiments.
+fn with_three_jobs(mut first: RecordedLab) -> (CheckResult, Vec<Vec<String>>) {
+    let mut others = [first.clone(), first.clone()];
+    let result = first.check_with(&mut others);
+    (result, [first].iter().chain(&others).map(ids).collect())
+}
+
+fn ids(lab: &RecordedLab) -> Vec<String> {
+    lab.plans.iter().map(|plan| plan.id.clone()).collect()
+}
+
+fn count(jobs: &[Vec<String>], area: &str) -> usize {
+    jobs.iter().flatten().filter(|id| id.starts_with(area)).count()
+}
+
+#[test]
+fn three_jobs_find_what_one_does_and_run_nothing_twice() {
+    for (program, finding) in BROKEN {
+        let alone = RecordedLab::new(program, &[]).check();
+        let (result, jobs) = with_three_jobs(RecordedLab::new(program, &[]));
+        assert_eq!(names(&result), [finding]);
+        assert_eq!(result.trials.len(), alone.trials.len());
+        assert!(alone.trials.iter().all(|trial| result.trials.contains(trial)), "{result:?}");
+        let mut all = jobs.concat();
+        all.sort();
+        assert!(all.windows(2).all(|pair| pair[0] != pair[1]), "{all:?}");
+    }
+}
+
+#[test]
+fn a_further_job_warms_up_and_then_takes_the_longest_wait() {
+    let (_, jobs) = with_three_jobs(RecordedLab::new(SINGLETON, &[]));
+    assert_eq!(jobs[1][..2], ["learn/warm-up-1", "check/long-api-outage"]);
+}
+
+#[test]
+fn a_trial_without_a_result_gets_a_try_without_the_other_jobs() {
+    let mut lab = RecordedLab::new(SINGLETON, &[]);
+    lab.copy("check/watch-widgets-cut", "alone/watch-widgets-cut");
+    lose_relay(&mut lab, "check/watch-widgets-cut");
+    lab.copy("check/watch-widgets-cut", "again/watch-widgets-cut");
+    let (result, jobs) = with_three_jobs(lab);
+    assert_eq!(outcome(&result, "watch-widgets-cut"), TrialOutcome::Harmless);
+    assert_eq!(jobs[0].last().unwrap(), "alone/watch-widgets-cut");
+}
+
+#[test]
+fn a_suspect_is_repeated_without_the_other_jobs_and_not_cleared_by_a_screening() {
+    let mut lab = RecordedLab::new(DUPLICATE, &[LOST]);
+    lab.copy(&format!("repeat/{LOST}-1"), &format!("repeat/{LOST}-4"));
+    lab.experiments.remove(&format!("repeat/{LOST}-1"));
+    let (result, jobs) = with_three_jobs(lab);
+    assert_eq!(names(&result), [BROKEN[3].1]);
+    assert_eq!(count(&jobs, "alone/"), 0);
+}
+
+#[test]
+fn the_error_of_one_job_ends_all_and_prevents_a_pass() {
+    let mut lab = RecordedLab::new(SINGLETON, &[]);
+    let planned = lab.clone().check().trials.len();
+    lab.fails_at = Some("check/long-api-outage");
+    let (result, jobs) = with_three_jobs(lab);
+    assert_eq!(result.verdict(), Verdict::Inconclusive);
+    assert_eq!(result.trials.len(), planned);
+    assert!(count(&jobs, "check/") < 8, "{jobs:?}");
+}
+
+#[test]
+fn only_warm_ups_that_have_all_passed_stand_for_a_control() {
+    let controls = |passed: u32| {
+        let mut lab = RecordedLab::new(DUPLICATE, &[]);
+        (1..=passed).for_each(|number| lab.copy("learn/control-1", &format!("learn/warm-up-{number}")));
+        let (result, jobs) = with_three_jobs(lab);
+        assert_eq!(names(&result), [BROKEN[3].1]);
+        count(&jobs, "control/")
+    };
+    assert_eq!([1, 9].map(controls), [1, 0]);
+}
+
+#[test]
+fn a_second_suspect_waits_until_every_kind_of_fault_is_tried() {
+    let mut lab = RecordedLab::new(DUPLICATE, &[]);
+    lab.copy(&format!("check/{LOST}"), "check/writes-failing");
+    lab.check();
+    let place = |id: &str| ids(&lab).iter().position(|other| other == id).unwrap();
+    assert_eq!(place(&format!("repeat/{LOST}-1")), place(&format!("check/{LOST}")) + 1);
+    assert!(place("check/writes-failing") < place("check/drain"));
+    assert!(place("check/drain") < place("repeat/writes-failing-1"));
+}
+
+#[test]
+fn only_a_finding_that_fails_the_check_shortens_the_limits_of_similar_trials() {
+    let is_shortened = |accepted: &[&str]| {
+        let mut lab = RecordedLab::new(DEAD_POLLER, &["failed-requests"]);
+        lab.file.spec.accepted.extend(accepted.iter().map(ToString::to_string));
+        lab.check();
+        let mut similar = lab.plans.iter().filter(|plan| plan.id.starts_with("check/patch-configmaps"));
+        similar.next().unwrap().observe > similar.next().unwrap().observe
+    };
+    assert!(is_shortened(&[]));
+    assert!(!is_shortened(&[BROKEN[2].1]));
+}
+
+#[test]
+fn a_pruned_fault_is_counted_by_its_rule_and_not_run() {
+    let mut lab = RecordedLab::new(DEAD_POLLER, &[]);
+    assert_eq!(lab.check().pruned["a crash after a regular request is like a restart"], 1);
+    assert!(ids(&lab).iter().all(|id| !id.ends_with("-crash")));
+}

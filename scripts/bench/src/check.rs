@@ -1,0 +1,118 @@
+//! Where the time of `recoup check` goes, for several builds of recoup side by side.
+
+use std::{
+    collections::BTreeMap,
+    fmt::Write as _,
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+use anyhow::{Context as _, Result, ensure};
+use recoup_engine::reader::read_run;
+use recoup_model::result::{ExperimentResult, RunResult, Verdict};
+use serde::Serialize;
+
+use crate::{machine::Machine, table::write};
+
+/// Arguments of `check`.
+#[derive(clap::Args, Clone, Debug)]
+pub struct Args {
+    /// Builds of recoup, which run one after the other; or the directories of checks that they have run.
+    #[arg(required = true)]
+    builds: Vec<PathBuf>,
+    /// Output directory for check.md, check.json and the runs.
+    #[arg(long, default_value = "target/bench")]
+    out: PathBuf,
+    /// The arguments of `recoup check`.
+    #[arg(last = true)]
+    arguments: Vec<String>,
+}
+
+/// The times of one check, in seconds.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Profile {
+    version: String,
+    whole: u64,
+    /// From the installed application to the first trial.
+    learning: f64,
+    /// By the kind of a trial that has passed, and by the purpose of any other experiment; the shortest first.
+    experiments: BTreeMap<String, Vec<f64>>,
+}
+
+/// Runs the builds, and writes a table for each.
+pub fn run(args: &Args) -> Result<()> {
+    let mut text = format!("{}\n", Machine::read().describe());
+    let mut profiles = Vec::new();
+    for build in &args.builds {
+        let dir = if build.is_dir() { build.clone() } else { run_check(build, args)? };
+        let profile = Profile::of(&read_run(&dir, false)?.recorded)
+            .with_context(|| format!("{} has no trial of a check", dir.display()))?;
+        profile.describe(&mut text)?;
+        profiles.push(profile);
+    }
+    write(&args.out, "check", &text, &serde_json::to_string_pretty(&profiles)?)
+}
+
+/// Returns the run's directory.
+fn run_check(program: &Path, args: &Args) -> Result<PathBuf> {
+    fs::create_dir_all(&args.out)?;
+    let runs = tempfile::Builder::new().prefix("check-").tempdir_in(&args.out)?.keep();
+    let mut command = Command::new(program);
+    command.args(["check", "--runs"]).arg(&runs).args(&args.arguments);
+    let status = command.status().with_context(|| program.display().to_string())?;
+    ensure!(matches!(status.code(), Some(0 | 1 | 3)), "{} has no verdict: {status}", program.display());
+    Ok(fs::read_dir(&runs)?.next().context("the check has written no run")??.path())
+}
+
+impl Profile {
+    /// An experiment's time begins with the end of the one before it on its cluster, so that its preparation counts.
+    fn of(run: &RunResult) -> Option<Profile> {
+        let check = run.check.as_ref()?;
+        let mut previous: BTreeMap<&str, &ExperimentResult> = BTreeMap::new();
+        let mut experiments: BTreeMap<String, Vec<f64>> = BTreeMap::new();
+        for experiment in &run.experiments {
+            let began = previous
+                .insert(&experiment.instance, experiment)
+                .map(|before| before.ended)
+                .unwrap_or_default();
+            let group = match check.trials.iter().find(|trial| trial.id == experiment.id) {
+                Some(trial) if experiment.verdict == Verdict::Pass => &trial.group,
+                Some(_) => "trials that did not pass",
+                None => experiment.id.split('/').next()?,
+            };
+            experiments
+                .entry(group.to_owned())
+                .or_default()
+                .push(experiment.ended.since(began).as_secs_f64());
+        }
+        experiments.values_mut().for_each(|times| times.sort_by(f64::total_cmp));
+        let first_trial = run.experiments.iter().find(|experiment| experiment.id.starts_with("check/"))?;
+        let first_run =
+            run.experiments.iter().find(|experiment| experiment.instance == first_trial.instance)?;
+        Some(Profile {
+            version: run.recoup.clone(),
+            whole: check.took.0.as_secs(),
+            learning: first_trial.started.since(first_run.started).as_secs_f64(),
+            experiments,
+        })
+    }
+
+    fn describe(&self, text: &mut String) -> Result<()> {
+        let Profile { version, whole, learning, experiments } = self;
+        writeln!(text, "\n## recoup {version}\n")?;
+        writeln!(
+            text,
+            "The check took {whole} s. Its first trial began {learning:.0} s after the installation.\n"
+        )?;
+        writeln!(text, "| experiments | number | median | sum |\n| --- | ---: | ---: | ---: |")?;
+        for (group, times) in experiments {
+            let number = times.len();
+            let median = f64::midpoint(times[(number - 1) / 2], times[number / 2]);
+            let sum: f64 = times.iter().sum();
+            writeln!(text, "| {group} | {number} | {median:.1} s | {sum:.0} s |")?;
+        }
+        Ok(())
+    }
+}
