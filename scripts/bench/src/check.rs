@@ -10,7 +10,10 @@ use std::{
 
 use anyhow::{Context as _, Result, ensure};
 use recoup_engine::reader::read_run;
-use recoup_model::result::{ExperimentResult, RunResult, Verdict};
+use recoup_model::{
+    result::{RunResult, Verdict},
+    time::Offset,
+};
 use serde::Serialize;
 
 use crate::{machine::Machine, table::write};
@@ -67,16 +70,14 @@ fn run_check(program: &Path, args: &Args) -> Result<PathBuf> {
 }
 
 impl Profile {
-    /// An experiment's time begins with the end of the one before it on its cluster, so that its preparation counts.
+    /// An experiment's time lasts until the next one starts on its cluster, so that the repair of its damage counts.
     fn of(run: &RunResult) -> Option<Profile> {
         let check = run.check.as_ref()?;
-        let mut previous: BTreeMap<&str, &ExperimentResult> = BTreeMap::new();
+        let mut next_starts: BTreeMap<&str, Offset> = BTreeMap::new();
         let mut experiments: BTreeMap<String, Vec<f64>> = BTreeMap::new();
-        for experiment in &run.experiments {
-            let began = previous
-                .insert(&experiment.instance, experiment)
-                .map(|before| before.ended)
-                .unwrap_or_default();
+        for experiment in run.experiments.iter().rev() {
+            let end =
+                next_starts.insert(&experiment.instance, experiment.started).unwrap_or(experiment.ended);
             let group = match check.trials.iter().find(|trial| trial.id == experiment.id) {
                 Some(trial) if experiment.verdict == Verdict::Pass => &trial.group,
                 Some(_) => "trials that did not pass",
@@ -85,7 +86,7 @@ impl Profile {
             experiments
                 .entry(group.to_owned())
                 .or_default()
-                .push(experiment.ended.since(began).as_secs_f64());
+                .push(end.since(experiment.started).as_secs_f64());
         }
         experiments.values_mut().for_each(|times| times.sort_by(f64::total_cmp));
         let first_trial = run.experiments.iter().find(|experiment| experiment.id.starts_with("check/"))?;
