@@ -235,10 +235,9 @@ impl Running<'_> {
             let is_wrong = !may_be_lateness && now.since(last_change) >= self.pace.quiet_and_wrong;
             let is_late = now.since(began) >= within.0 + excused
                 && !(may_be_lateness && judge.excuses_wait(began, now, within));
-            if is_late
-                || differences.iter().any(Difference::is_final)
-                || (is_at_rest && (is_done || is_wrong))
-            {
+            // Every difference is reported as a harm, so the others get their time.
+            let is_final = !differences.is_empty() && differences.iter().all(Difference::is_final);
+            if is_late || is_final || (is_at_rest && (is_done || is_wrong)) {
                 return Ok(objects);
             }
             last = objects;
