@@ -12,6 +12,7 @@ use anyhow::{Context as _, Result, ensure};
 use recoup_engine::reader::read_run;
 use recoup_model::{
     result::{RunResult, Verdict},
+    stats::special::median,
     time::Offset,
 };
 use serde::Serialize;
@@ -110,7 +111,7 @@ impl Profile {
         writeln!(text, "| experiments | number | median | sum |\n| --- | ---: | ---: | ---: |")?;
         for (group, times) in experiments {
             let number = times.len();
-            let median = f64::midpoint(times[(number - 1) / 2], times[number / 2]);
+            let median = median(times);
             let sum: f64 = times.iter().sum();
             writeln!(text, "| {group} | {number} | {median:.1} s | {sum:.0} s |")?;
         }
