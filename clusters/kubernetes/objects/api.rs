@@ -122,6 +122,20 @@ impl ObjectApi {
         Ok(resources)
     }
 
+    /// An API server that has just started answers requests before it lists all its kinds. If it does not let recoup ask
+    /// whether it is that far, its list counts.
+    async fn require_whole_discovery(&self, limit: Duration) -> Result<(), Failure> {
+        let mut request = hyper::Request::new(Vec::new());
+        *request.uri_mut() = hyper::Uri::from_static("/readyz/poststarthook/apiservice-discovery-controller");
+        match self.within(limit, self.client().request_text(request)).await {
+            Err(failure) if failure.status >= Some(500) => Err(Failure::answered(
+                503,
+                "the API server is starting, and does not list its kinds yet".to_owned(),
+            )),
+            _ => Ok(()),
+        }
+    }
+
     /// The resource of a kind, in this version or the preferred one.
     ///
     /// # Errors
@@ -135,7 +149,11 @@ impl ObjectApi {
         if let Some(known) = lock(&self.resources).find(kind, version) {
             return Ok(known.clone());
         }
-        let resources = self.discover(limit).await?;
+        let mut resources = self.discover(limit).await?;
+        if resources.find(kind, version).is_none() {
+            self.require_whole_discovery(limit).await?;
+            resources = self.discover(limit).await?;
+        }
         resources.find(kind, version).cloned().ok_or_else(|| {
             if resources.is_stale(kind) {
                 return Failure::answered(503, format!("the API of {kind} is unavailable"));

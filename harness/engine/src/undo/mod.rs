@@ -1,5 +1,6 @@
 //! The undo log, and everything that carries out its undos: a live run, its reaper and `recoup heal`.
 
+pub(crate) mod controllers;
 pub mod heal;
 pub(crate) mod in_flight;
 pub(crate) mod order;

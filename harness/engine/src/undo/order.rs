@@ -17,7 +17,10 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::undo_log::{Entry, SETUP, UndoLog};
+use super::{
+    controllers::restart_for_finalizers,
+    undo_log::{Entry, SETUP, UndoLog},
+};
 use crate::perform::{PATIENTLY, insist, is_unanswered};
 
 /// A command that a dead harness has sent may still be on its way to the node, so undos are repeated after this long.
@@ -41,6 +44,7 @@ pub(crate) async fn undo_all(
     let (setup, steps): (Vec<Entry>, Vec<Entry>) = entries.into_iter().partition(|entry| entry.step == SETUP);
     let mut finished = Vec::new();
     for entries in [steps, setup] {
+        restart_controllers(provider, &entries).await;
         let mut outcomes = undo_once(provider, &entries, |_| !in_flight).await;
         // Entries that still changed something in the last pass.
         let mut still_changing: BTreeSet<u64> = BTreeSet::new();
@@ -80,6 +84,19 @@ pub(crate) async fn undo_all(
         }
     }
     finished
+}
+
+/// If this fails, the removals say what is left.
+async fn restart_controllers(provider: &dyn Provider, entries: &[Entry]) {
+    let removals: Vec<Entry> =
+        entries.iter().filter(|entry| entry.step == SETUP && is_removal(entry)).cloned().collect();
+    for of_cluster in removals.chunk_by(|entry, next| entry.cluster == next.cluster) {
+        if let Ok(api) = provider.objects(&of_cluster[0].cluster).await
+            && let Err(error) = restart_for_finalizers(&*api, of_cluster, PATIENTLY).await
+        {
+            tracing::debug!(%error, "the controllers were not restarted");
+        }
+    }
 }
 
 fn is_removal(entry: &Entry) -> bool {
