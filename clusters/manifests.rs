@@ -112,6 +112,12 @@ pub async fn load(plan: &mut Plan, programs: Programs) -> Result<(), ManifestErr
             let sources = recoup_model::faults::Fault::describe(apply, "");
             return Err(problem(Path::new(&id), format!("{sources}: that has no manifest")).into());
         }
+        // A scaffold's sample has only a comment in its `spec`, and its CRD requires one.
+        for spec in manifests.iter_mut().filter_map(|manifest| manifest.get_mut("spec")) {
+            if spec.is_null() {
+                *spec = serde_json::json!({});
+            }
+        }
         apply.loaded = Some(manifests);
     }
     Ok(())
@@ -144,6 +150,12 @@ fn problem(path: &Path, message: impl ToString) -> SuiteError {
     Problem::of_file(&path.display().to_string(), message.to_string()).into()
 }
 
+/// True for a file that is read as a part of its folder. Hidden ones are the settings of tools, or the metadata of macOS.
+pub fn is_manifest(file: &Path) -> bool {
+    let is_hidden = file.file_name().is_some_and(|name| name.to_string_lossy().starts_with('.'));
+    !is_hidden && file.extension().is_some_and(|end| end == "yaml" || end == "yml" || end == "json")
+}
+
 /// The file itself, or the manifests in a folder, by name.
 fn files(path: &Path) -> Result<Vec<PathBuf>, SuiteError> {
     if !path.is_dir() {
@@ -152,9 +164,8 @@ fn files(path: &Path) -> Result<Vec<PathBuf>, SuiteError> {
     let entries = fs::read_dir(path)
         .and_then(Iterator::collect::<Result<Vec<_>, _>>)
         .map_err(|error| problem(path, error))?;
-    let is_manifest =
-        |file: &PathBuf| file.extension().is_some_and(|end| end == "yaml" || end == "yml" || end == "json");
-    let mut files: Vec<PathBuf> = entries.iter().map(fs::DirEntry::path).filter(is_manifest).collect();
+    let mut files: Vec<PathBuf> =
+        entries.iter().map(fs::DirEntry::path).filter(|file| is_manifest(file)).collect();
     files.sort();
     if files
         .iter()
@@ -262,6 +273,16 @@ mod tests {
             ["ConfigMap", "Secret"]
         );
         assert_eq!((&all[0]["mode"], &all[0]["text"]), (&420.into(), &"0644".into()));
+    }
+
+    #[tokio::test]
+    async fn hidden_files_are_left_out_and_an_empty_spec_stays() {
+        let sample = "apiVersion: example.com/v1\nkind: Widget\nmetadata: {name: a}\nspec:\n  # fields\n";
+        let all = of_folder(&[(".golangci.yml", "linters: {}"), ("._a.yaml", "\0"), ("a.yaml", sample)])
+            .await
+            .unwrap();
+        assert_eq!(all.len(), 1);
+        assert!(all[0]["spec"].is_object());
     }
 
     #[tokio::test]

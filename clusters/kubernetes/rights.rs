@@ -57,10 +57,8 @@ impl Rights {
         let mut named = Vec::new();
         for plan in plans {
             check_consent(&plan.declared)?;
-            for step in &plan.setup {
-                if let SetupStep::Apply(apply) = step {
-                    rights.add_apply(apply, &mut named);
-                }
+            for apply in plan.setup.iter().filter_map(SetupStep::applied) {
+                rights.add_apply(apply, &mut named);
             }
             plan.proxied().into_iter().for_each(|client| rights.add_client(client));
             plan.steps.iter().for_each(|step| rights.add_step(step, &mut named));

@@ -1,16 +1,22 @@
-# recoup with kind and Docker's command, for machines on which only containers reach the nodes' addresses:
+# recoup with kind, Helm, kubectl and Docker's command, for machines on which only containers reach the nodes' addresses:
 # docs/start/install.md. To build it, in the root of the repository:
 #   docker build --tag recoup --file scripts/container/Dockerfile .
 FROM rust:1.95-trixie AS build
 # kind runs Docker's command. The timer that wakes a paused node is a shell script, which BusyBox runs.
-RUN apt-get update && apt-get install --yes --no-install-recommends busybox docker-cli
+RUN apt-get update && apt-get install --yes --no-install-recommends busybox docker-cli kubectl
+# Debian has no Helm.
+ARG HELM=v3.19.0
+RUN cd /tmp && archive=helm-$HELM-linux-$(dpkg --print-architecture).tar.gz && \
+    curl --fail --silent --show-error --remote-name-all "https://get.helm.sh/$archive" "https://get.helm.sh/$archive.sha256sum" && \
+    sha256sum --check "$archive.sha256sum" && \
+    tar --extract --file "$archive" --directory /usr/local/bin --strip-components 1 --wildcards '*/helm'
 WORKDIR /src
 COPY . .
 RUN scripts/setup --kind
 RUN cargo install --locked --path harness/cli --features etcd-client
 # The programs, the libraries that they load, and the certificates of public authorities.
 RUN mkdir -p /image/usr/bin /image/tmp /image/root && chmod 1777 /image/tmp && ln -s usr/bin /image/bin && \
-    for name in busybox docker kind recoup; do cp "$(command -v $name)" /image/usr/bin || exit; done && \
+    for name in busybox docker helm kind kubectl recoup; do cp "$(command -v $name)" /image/usr/bin || exit; done && \
     cp --parents --dereference $(ldd /image/usr/bin/* | grep -o '/lib[^ ]*' | sort -u) \
         /etc/ssl/certs/ca-certificates.crt /image && \
     busybox --install -s /image/usr/bin

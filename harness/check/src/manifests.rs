@@ -23,7 +23,7 @@ impl Manifest {
     pub fn all(setup: &[SetupStep]) -> Vec<Manifest> {
         let applies = setup.iter().filter_map(|step| match step {
             SetupStep::Apply(apply) => Some(apply),
-            SetupStep::LoadImage(_) => None,
+            SetupStep::LoadImage(_) | SetupStep::Prerequisite(_) | SetupStep::ReplaceImage(_) => None,
         });
         let each = applies.flat_map(|apply| {
             apply.manifests().into_iter().map(|value| Manifest {

@@ -82,6 +82,12 @@ impl Options {
         self.consent.assign_drivers(&mut plans)?;
         assign_release(&mut plans, self.upgrade_to.as_deref())?;
         read_manifests(&mut plans, self.consent.programs)?;
+        for plan in &mut plans {
+            plan.replace_images();
+            if creates {
+                plan.prefer_loaded_images();
+            }
+        }
         Ok(plans.into_iter().map(Prepared).collect())
     }
 

@@ -67,10 +67,10 @@ impl Runner {
 
     /// The same as one of several jobs, on the cluster of that name.
     #[must_use]
-    pub fn for_job(&self, job: Job, cluster: String) -> Runner {
+    pub fn for_job(&self, job: Job, cluster: Option<String>) -> Runner {
         let mut other = self.clone();
         other.options.settings.job = Some(job);
-        other.options.settings.name = Some(cluster);
+        other.options.settings.name = cluster;
         other
     }
 

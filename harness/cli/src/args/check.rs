@@ -9,19 +9,30 @@ use super::options::{RunOptions, hidden};
 #[derive(Debug, clap::Args)]
 #[command(mut_args(hidden(["repeat", "retries", "fail_fast", "keep_failed", "app", "upgrade_to", "driver", "ingress_class"])))]
 pub struct Args {
-    /// The application: files or folders of manifests, a kustomization or a chart, in the order of their installation; or one
-    /// file of `kind: Application`. Naming a chart or a kustomization allows `helm` or `kubectl` to run.
+    /// The application: the folder of a kubebuilder or operator-sdk project; or files or folders of manifests, a kustomization
+    /// or a chart, in the order of their installation; or one file of `kind: Application`. Naming a project, a chart or a
+    /// kustomization allows `helm` or `kubectl` to run.
     #[arg(value_name = "PATH", required = true)]
     pub paths: Vec<PathBuf>,
     /// Copy this image from this machine's Docker into the nodes; may be repeated.
     #[arg(long, value_name = "IMAGE")]
     pub load_image: Vec<String>,
+    /// Use the image NEW where the manifests have OLD, or else for the container `manager`; may be repeated. It is loaded if
+    /// this machine's Docker has it.
+    #[arg(long, value_name = "[OLD=]NEW")]
+    pub use_image: Vec<String>,
+    /// Install these manifests, this kustomization or this chart first, and do not check it; may be repeated.
+    #[arg(long, value_name = "PATH")]
+    pub prerequisite: Vec<PathBuf>,
     /// The namespace of a chart, and of manifests that name none [default: default].
     #[arg(short, long, value_name = "NAME")]
     pub namespace: Option<String>,
     /// A file of values for the chart; may be repeated.
     #[arg(long, value_name = "FILE")]
     pub values: Vec<PathBuf>,
+    /// A single value for the chart; may be repeated.
+    #[arg(long, value_name = "KEY=VALUE", value_parser = key_and_value)]
+    pub set: Vec<(String, String)>,
     /// The time for the whole check. The likeliest faults come first, and a suspect is repeated even if that takes longer.
     #[arg(long = "for", value_name = "DURATION", default_value = "20m")]
     pub time: Span,
@@ -42,6 +53,15 @@ pub struct Args {
     /// directory].
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,
+    /// Run in a container, for machines on which only containers reach the nodes, for example with Docker Desktop. It sees
+    /// only the current directory [default: recoup].
+    #[arg(long, value_name = "IMAGE", num_args = 0..=1, require_equals = true, default_missing_value = "recoup")]
+    pub in_container: Option<String>,
     #[command(flatten)]
     pub options: RunOptions,
+}
+
+fn key_and_value(text: &str) -> Result<(String, String), &'static str> {
+    let (key, value) = text.split_once('=').ok_or("write KEY=VALUE, as in image.tag=dev")?;
+    Ok((key.to_owned(), value.to_owned()))
 }

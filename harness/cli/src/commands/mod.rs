@@ -5,6 +5,7 @@ mod baseline;
 mod check;
 mod cluster;
 mod compare;
+mod container;
 mod doctor;
 mod gameday;
 mod heal;

@@ -40,7 +40,9 @@ pub(crate) async fn put(
         context.recorder.progress(format!("{of}: set-up: {}", step.describe()));
         let done = match step {
             SetupStep::LoadImage(image) => load_image(context, image, plan.nodes_for_image(image)).await,
-            SetupStep::Apply(apply) => install(context, apply).await,
+            SetupStep::Apply(apply) | SetupStep::Prerequisite(apply) => install(context, apply).await,
+            // It was done when the manifests were read.
+            SetupStep::ReplaceImage(_) => Ok(()),
         };
         done.map_err(ExperimentError::in_setup)?;
     }

@@ -5,6 +5,7 @@ pub mod client;
 pub mod configuration;
 mod data_hash;
 pub mod digest;
+pub mod image;
 pub mod json;
 pub mod lock;
 pub mod membership;

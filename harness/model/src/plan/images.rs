@@ -1,10 +1,13 @@
-//! The nodes on which pods can use an image of the set-up.
+//! The images of the set-up: their use in manifests, and the nodes on which pods can use them.
 
 use serde_json::{Value, json};
 
 use super::Plan;
 use crate::{
-    cluster::json::{items, text},
+    cluster::{
+        image::{ImageUse, is_named, is_same, visit_images},
+        json::{items, text},
+    },
     faults::Step,
     suite::SetupStep,
 };
@@ -22,14 +25,53 @@ pub enum ImageNodes {
 }
 
 impl Plan {
+    /// Carries out the steps `replaceImage` in the manifests that were read.
+    pub fn replace_images(&mut self) {
+        let mut replacements = Vec::new();
+        for step in &self.setup {
+            if let SetupStep::ReplaceImage(replacement) = step {
+                replacements.push(replacement.clone());
+            }
+        }
+        self.visit_images(&mut |mut used| {
+            if let Some(replacement) =
+                replacements.iter().find(|replacement| is_named(&used.image, &replacement.name))
+            {
+                used.set("image", &replacement.with);
+            }
+        });
+    }
+
+    /// Keeps the kubelets from pulling the images that the set-up loads.
+    pub fn prefer_loaded_images(&mut self) {
+        let mut loaded = Vec::new();
+        for step in &self.setup {
+            if let SetupStep::LoadImage(image) = step {
+                loaded.push(image.clone());
+            }
+        }
+        self.visit_images(&mut |mut used| {
+            if used.is_always_pulled() && loaded.iter().any(|image| is_same(image, &used.image)) {
+                used.set("imagePullPolicy", "IfNotPresent");
+            }
+        });
+    }
+
+    /// Only in the set-up: the pull of a step's pod may be what is tested.
+    fn visit_images(&mut self, visit: &mut dyn FnMut(ImageUse<'_>)) {
+        for apply in self.setup.iter_mut().filter_map(SetupStep::applied_mut) {
+            for manifest in apply.loaded.iter_mut().flatten().chain(&mut apply.objects) {
+                visit_images(manifest, visit);
+            }
+        }
+    }
     /// All nodes, unless the manifests show every use of the image, and none of these can be on a control plane.
     pub fn nodes_for_image(&self, image: &str) -> ImageNodes {
         if self.steps.iter().any(may_open_control_planes) {
             return ImageNodes::All;
         }
         let mut manifests = Vec::new();
-        for step in &self.setup {
-            let SetupStep::Apply(apply) = step else { continue };
+        for apply in self.setup.iter().filter_map(SetupStep::applied) {
             if apply.helm.is_some() && apply.previewed.is_empty() {
                 return ImageNodes::All;
             }

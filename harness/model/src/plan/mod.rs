@@ -103,10 +103,7 @@ impl Plan {
 
     /// Every `apply` of its set-up and its steps.
     pub fn applies_mut(&mut self) -> impl Iterator<Item = &mut Apply> {
-        let setup = self.setup.iter_mut().filter_map(|step| match step {
-            SetupStep::Apply(apply) => Some(&mut **apply),
-            SetupStep::LoadImage(_) => None,
-        });
+        let setup = self.setup.iter_mut().filter_map(SetupStep::applied_mut);
         setup.chain(self.steps.iter_mut().filter_map(|step| match step {
             Step::Apply(apply) => Some(apply),
             _ => None,
@@ -141,7 +138,7 @@ impl Plan {
     /// copied.
     pub fn unload_setup(&mut self) {
         for step in &mut self.setup {
-            if let SetupStep::Apply(apply) = step {
+            if let Some(apply) = step.applied_mut() {
                 apply.loaded = None;
                 apply.previewed.clear();
             }

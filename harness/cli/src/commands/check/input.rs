@@ -1,12 +1,13 @@
 //! From the paths on the command line to an Application file.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use recoup_check::slug;
 use recoup_model::suite::{API_VERSION, ApplicationFile, SetupStep, yaml};
 use serde_json::{Value, json};
 
+use super::project::{KUSTOMIZATIONS, Project, entries, has_manifests, is_kustomization};
 use crate::{
     args::check::Args,
     exit::{CliError, Exit},
@@ -14,71 +15,192 @@ use crate::{
 };
 
 /// Names of folders that say nothing about the application in them.
-const GENERIC: [&str; 9] =
-    ["deploy", "deployment", "manifests", "k8s", "kubernetes", "chart", "helm", "config", "base"];
+const GENERIC: [&str; 12] = [
+    "deploy",
+    "deployment",
+    "manifests",
+    "k8s",
+    "kubernetes",
+    "chart",
+    "helm",
+    "config",
+    "base",
+    "default",
+    "installation",
+    "dist",
+];
 
-/// The application, and whether the command line names a chart or a kustomization.
-pub(super) fn application(args: &Args) -> Result<(ApplicationFile, bool)> {
-    let images = args.load_image.iter().map(|image| json!({ "loadImage": image }));
-    for path in &args.paths {
-        path.metadata().with_context(|| path.display().to_string()).map_err(|error| {
-            usage(
-                &format!("{error:#}"),
-                "name manifests, a kustomization, a chart's folder or archive, or an Application file",
-            )
-        })?;
-    }
-    if let Some(path) = args.paths.iter().find(|path| is_application(path)) {
-        if args.paths.len() > 1 || args.namespace.is_some() || !args.values.is_empty() {
-            let message = format!("{} is an Application file, which has its own set-up", path.display());
-            return Err(usage(&message, "name it alone, and add the rest to its `setup`").into());
-        }
-        let mut file = user_file::application(path)?;
-        file.spec.setup.splice(..0, args.load_image.iter().cloned().map(SetupStep::LoadImage));
-        return Ok((file, false));
-    }
-    let name = name(&args.paths[0]);
-    let applies: Vec<Value> = args.paths.iter().map(|path| apply(path, args)).collect();
-    let has = |key: &str| applies.iter().any(|one| !one[key].is_null());
-    if !args.values.is_empty() && !has("helm") {
-        return Err(
-            usage("--values is for a chart, and no path is one", "name a folder with a Chart.yaml").into()
-        );
-    }
-    // A release creates its namespace, and manifests may not.
-    let namespace = args.namespace.iter().filter(|name| *name != "default" && applies[0]["helm"].is_null());
-    let namespace = namespace
-        .map(|name| json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": name } }));
-    let namespace = namespace.map(|manifest| json!({ "apply": { "objects": [manifest] } }));
-    let setup: Vec<Value> =
-        images.chain(namespace).chain(applies.iter().map(|one| json!({ "apply": one }))).collect();
-    let file = json!({ "apiVersion": API_VERSION, "kind": "Application", "metadata": { "name": name }, "spec": { "setup": setup } });
-    Ok((ApplicationFile::load("the command line", &yaml::write(&file))?, has("helm") || has("kustomize")))
+/// What the paths name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Source {
+    ApplicationFile,
+    Project,
+    Manifests,
 }
 
-fn usage(message: &str, help: &str) -> CliError {
+/// The application of the command line.
+#[derive(Debug)]
+pub(super) struct Input {
+    pub file: ApplicationFile,
+    pub source: Source,
+    /// The command line names a project, a chart or a kustomization.
+    pub names_programs: bool,
+    /// What was chosen or left out, in sentences.
+    pub notes: Vec<String>,
+}
+
+pub(super) fn read(args: &Args) -> Result<Input> {
+    args.paths.iter().chain(&args.prerequisite).try_for_each(|path| require(path))?;
+    if let Some(path) = args.paths.iter().find(|path| is_application(path)) {
+        return of_file(path, args);
+    }
+    let mut paths: Vec<PathBuf> = args.paths.iter().map(|path| whole(path)).collect();
+    let name = name(&paths[0]);
+    let mut notes = Vec::new();
+    let mut source = Source::Manifests;
+    if let Some(project) = Project::find(&paths[0])? {
+        source = Source::Project;
+        paths[0] = project.installation;
+        if paths.len() == 1 {
+            paths.extend(project.samples);
+        }
+        notes.push(describe_project(&name, &paths));
+    }
+    notes.extend(unread_subfolders(&paths));
+    let mut setup: Vec<Value> = args.load_image.iter().map(|image| json!({ "loadImage": image })).collect();
+    setup.extend(args.prerequisite.iter().map(|path| json!({ "prerequisite": apply(&whole(path)) })));
+    setup.extend(applies(&paths, args)?.iter().map(|apply| json!({ "apply": apply })));
+    let file = json!({ "apiVersion": API_VERSION, "kind": "Application", "metadata": { "name": name }, "spec": { "setup": setup } });
+    let file = ApplicationFile::load("the command line", &yaml::write(&file))?;
+    let mut applied = file.spec.setup.iter().filter_map(SetupStep::applied);
+    let names_programs = applied.any(|apply| apply.helm.is_some() || apply.kustomize.is_some());
+    Ok(Input { file, source, names_programs, notes })
+}
+
+fn of_file(path: &Path, args: &Args) -> Result<Input> {
+    let has_more = args.paths.len() > 1 || args.namespace.is_some() || !args.prerequisite.is_empty();
+    if has_more || has_values(args) {
+        let message = format!("{} is an Application file, which has its own set-up", path.display());
+        return Err(usage(&message, "name it alone, and add the rest to its `setup`").into());
+    }
+    let mut file = user_file::application(path)?;
+    file.spec.setup.splice(..0, args.load_image.iter().cloned().map(SetupStep::LoadImage));
+    Ok(Input { file, source: Source::ApplicationFile, names_programs: false, notes: Vec::new() })
+}
+
+fn has_values(args: &Args) -> bool {
+    !args.values.is_empty() || !args.set.is_empty()
+}
+
+pub(super) fn usage(message: &str, help: &str) -> CliError {
     CliError::new(Exit::Usage, message, help)
 }
 
-/// True for a file with recoup's `apiVersion`. One of another kind then gets the message for that.
-fn is_application(path: &Path) -> bool {
-    let is_ours = |line: &str| line.contains("apiVersion") && line.contains("recoup/");
-    path.is_file() && user_file::read(path).is_ok_and(|text| text.lines().any(is_ours))
+fn require(path: &Path) -> Result<(), CliError> {
+    let Err(error) = path.metadata() else { return Ok(()) };
+    let name = path.display().to_string();
+    let not_local =
+        format!("{name} is no file, and the suite of a finding must be able to name the same manifests");
+    Err(match name.split_once("://") {
+        Some(("oci", _)) => usage(&not_local, &format!("run `helm pull {name}`, and name the archive")),
+        Some(_) => usage(&not_local, "download it, and name the file"),
+        None if name == "-" => usage(&not_local, "write the manifests into a file, and name that"),
+        None => usage(
+            &format!("{name}: {error}"),
+            "name a project, manifests, a kustomization, a chart's folder or archive, or an Application file",
+        ),
+    })
 }
 
-fn apply(path: &Path, args: &Args) -> Value {
-    let written = |path: &Path| Path::new(".").join(path).display().to_string();
-    let has = |names: &[&str]| names.iter().any(|name| path.join(name).is_file());
-    let mut apply = if has(&["Chart.yaml"]) || path.extension().is_some_and(|end| end == "tgz") {
-        let values: Vec<String> = args.values.iter().map(|file| written(file)).collect();
-        json!({ "helm": { "chart": written(path), "release": name(path), "values": values } })
-    } else if has(&["kustomization.yaml", "kustomization.yml", "Kustomization"]) {
+/// The main file of a chart, a kustomization or a project stands for its folder.
+fn whole(path: &Path) -> PathBuf {
+    let is_main = KUSTOMIZATIONS.iter().chain(&["Chart.yaml", "PROJECT"]).any(|name| path.ends_with(name));
+    if is_main && path.is_file() { path.with_file_name(".").components().collect() } else { path.to_owned() }
+}
+
+/// True for a file of recoup's, even with a wrong `apiVersion` or `kind`. It then gets the message for that.
+fn is_application(path: &Path) -> bool {
+    let is_ours = |rest: &str| {
+        let version = rest.trim_start_matches(['"', '\'', ':', ' ']);
+        version.starts_with("recoup/") || version.starts_with("recoup.")
+    };
+    path.is_file() && user_file::read(path).is_ok_and(|text| text.split("apiVersion").skip(1).any(is_ours))
+}
+
+fn describe_project(name: &str, paths: &[PathBuf]) -> String {
+    let shown: Vec<String> = paths.iter().map(|path| path.display().to_string()).collect();
+    let samples = match &shown[1..] {
+        [] => "it has no samples; name some after the project".to_owned(),
+        samples => format!("its samples are in {}", samples.join(" and ")),
+    };
+    format!("{name} is an operator's project: {} installs it, and {samples}", shown[0])
+}
+
+fn unread_subfolders(paths: &[PathBuf]) -> Vec<String> {
+    let plain = paths.iter().filter(|path| !is_chart(path) && !is_kustomization(path));
+    let subfolders = plain.flat_map(|folder| entries(folder)).filter(|folder| has_manifests(folder));
+    subfolders
+        .filter(|folder| !paths.iter().any(|path| path.starts_with(folder)))
+        .map(|folder| {
+            format!(
+                "warning: the subfolder {} is not read; name it if it is a part of the application",
+                folder.display()
+            )
+        })
+        .collect()
+}
+
+fn is_chart(path: &Path) -> bool {
+    path.join("Chart.yaml").is_file() || path.extension().is_some_and(|end| end == "tgz")
+}
+
+/// A path as a suite has it.
+fn written(path: &Path) -> String {
+    let relative: PathBuf = Path::new(".").join(path).components().collect();
+    relative.display().to_string()
+}
+
+fn apply(path: &Path) -> Value {
+    if is_chart(path) {
+        json!({ "helm": { "chart": written(path), "release": name(path) } })
+    } else if is_kustomization(path) {
         json!({ "kustomize": written(path) })
     } else {
         json!({ "files": [written(path)] })
-    };
-    args.namespace.iter().for_each(|name| apply["namespace"] = json!(name));
-    apply
+    }
+}
+
+/// What installs the paths, with the namespace and the values of the command line.
+fn applies(paths: &[PathBuf], args: &Args) -> Result<Vec<Value>, CliError> {
+    if has_values(args) && !paths.iter().any(|path| is_chart(path)) {
+        let option = if args.values.is_empty() { "--set" } else { "--values" };
+        return Err(usage(
+            &format!("{option} is for a chart, and no path is one"),
+            "name a folder with a Chart.yaml",
+        ));
+    }
+    let mut all = Vec::new();
+    // A release creates its namespace, and manifests may not.
+    if let Some(name) = &args.namespace
+        && name != "default"
+        && !is_chart(&paths[0])
+    {
+        all.push(
+            json!({ "objects": [{ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": name } }] }),
+        );
+    }
+    for path in paths {
+        let mut apply = apply(path);
+        if let Some(helm) = apply.get_mut("helm") {
+            helm["values"] = args.values.iter().map(|file| written(file)).collect();
+            helm["set"] = args.set.iter().cloned().collect();
+        }
+        if let Some(name) = &args.namespace {
+            apply["namespace"] = json!(name);
+        }
+        all.push(apply);
+    }
+    Ok(all)
 }
 
 /// The name of the file, or of the first folder above it that has a telling one.
@@ -100,11 +222,59 @@ mod tests {
     use super::*;
     use crate::args::{Cli, Command};
 
-    fn of(words: &[&str]) -> Result<(ApplicationFile, bool)> {
+    fn of(words: &[&str]) -> Result<Input> {
         let Command::Check(args) = Cli::parse_from([&["recoup", "check"], words].concat()).command else {
             panic!()
         };
-        application(&args)
+        read(&args)
+    }
+
+    /// A folder `shop` with these empty files, and its path.
+    fn shop(files: &[&str]) -> (tempfile::TempDir, String) {
+        let root = tempfile::tempdir().unwrap();
+        let shop = root.path().join("shop");
+        for file in files.iter().map(|file| shop.join(file)) {
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            fs::write(file, "").unwrap();
+        }
+        (root, shop.display().to_string())
+    }
+
+    #[test]
+    fn a_project_is_installed_with_its_samples_unless_others_are_named() {
+        let (_root, shop) = shop(&[
+            "PROJECT",
+            ".golangci.yml",
+            "config/default/kustomization.yaml",
+            "config/samples/a.yaml",
+            "b.yaml",
+        ]);
+        let input = of(&[&shop]).unwrap();
+        let setup = json!(input.file.spec.setup);
+        assert_eq!(input.file.metadata.name, "shop");
+        assert_eq!(setup[0]["apply"]["kustomize"], format!("{shop}/config/default"));
+        assert_eq!(setup[1]["apply"]["files"][0], format!("{shop}/config/samples"));
+        let other = format!("{shop}/b.yaml");
+        assert!(!json!(of(&[&shop, &other]).unwrap().file).to_string().contains("samples"));
+        let by_file = of(&[&format!("{shop}/config/default/kustomization.yaml")]).unwrap().file;
+        assert_eq!(by_file.metadata.name, "shop");
+        assert_eq!(json!(by_file.spec.setup[0]), setup[0]);
+    }
+
+    #[test]
+    fn a_subfolder_that_is_left_out_is_named() {
+        let (_root, shop) = shop(&["web.yaml", "db/db.yaml"]);
+        assert!(of(&[&shop]).unwrap().notes[0].contains("shop/db is not read"));
+        assert!(of(&[&shop, &format!("{shop}/db")]).unwrap().notes.is_empty());
+    }
+
+    #[test]
+    fn only_its_api_version_makes_a_file_an_application() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, r#"{"apiVersion": "apps/v1", "image": "recoup/shop"}"#).unwrap();
+        assert!(!is_application(file.path()));
+        fs::write(&file, "apiVersion: recoup.io/v1").unwrap();
+        assert!(is_application(file.path()));
     }
 
     #[test]
@@ -118,11 +288,13 @@ mod tests {
         };
         let (plain, chart, overlay) =
             (folder("deploy", "a.yaml"), folder("chart", "Chart.yaml"), folder("test", "kustomization.yaml"));
-        let (file, runs_programs) = of(&[&plain, "--load-image", "shop:dev"]).unwrap();
+        let Input { file, names_programs: runs_programs, .. } =
+            of(&[&plain, "--load-image", "shop:dev"]).unwrap();
         assert_eq!((&*file.metadata.name, runs_programs), ("my-shop", false));
         assert_eq!(json!(file.spec.setup[0]), json!({"loadImage": "shop:dev"}));
         assert_eq!(json!(file.spec.setup[1])["apply"]["files"], json!([plain]));
-        let (file, runs_programs) = of(&[&chart, &overlay, "-n", "shop"]).unwrap();
+        let Input { file, names_programs: runs_programs, .. } =
+            of(&[&chart, &overlay, "-n", "shop"]).unwrap();
         let [first, second] = [0, 1].map(|n| json!(file.spec.setup[n])["apply"].clone());
         assert_eq!((&first["helm"]["release"], &second["kustomize"]), (&json!("my-shop"), &json!(overlay)));
         assert!(runs_programs && second["namespace"] == "shop");

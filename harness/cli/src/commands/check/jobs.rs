@@ -67,16 +67,19 @@ impl Jobs {
             Ok(RunningLab::new(run, runner.options().clone(), args, narration))
         };
         if count == 1 {
-            return Ok(Jobs { first: start(runner, 1)?, further: Vec::new() });
+            return Ok(Jobs {
+                first: start(&runner.for_job(Job::First, settings.name.clone()), 1)?,
+                further: Vec::new(),
+            });
         }
         say(&format!(
             "{count} jobs, each with a cluster and an installation of its own; --jobs sets their number"
         ));
-        let first = start(&runner.for_job(Job::First, wanted.name.clone()), 1)?;
+        let first = start(&runner.for_job(Job::First, Some(wanted.name.clone())), 1)?;
         let mut further = Vec::new();
         for number in 2..=count {
             let job = Job::Further { run: first.run.dir().to_owned() };
-            let mut lab = start(&runner.for_job(job, format!("{}-{number}", wanted.name)), number)?;
+            let mut lab = start(&runner.for_job(job, Some(format!("{}-{number}", wanted.name))), number)?;
             lab.out.clone_from(&first.out);
             further.push(lab);
         }

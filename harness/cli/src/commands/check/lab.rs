@@ -109,8 +109,7 @@ impl Lab for RunningLab {
     fn setup(&self) -> Vec<SetupStep> {
         let mut steps: Vec<SetupStep> =
             self.options.app.iter().flat_map(|app| app.spec.setup.clone()).collect();
-        for step in &mut steps {
-            let SetupStep::Apply(apply) = step else { continue };
+        for apply in steps.iter_mut().filter_map(SetupStep::applied_mut) {
             if let Some(helm) = &mut apply.helm
                 && self.hides_values
             {

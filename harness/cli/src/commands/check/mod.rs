@@ -1,11 +1,17 @@
 //! `recoup check`: finds the weaknesses of an application.
 
+mod images;
 mod input;
 mod jobs;
 mod lab;
+mod prerequisites;
 mod progress;
+mod project;
 
-use std::{fs, time::Instant};
+use std::{
+    fs,
+    time::{Duration, Instant},
+};
 
 use anyhow::{Context as _, Result};
 use recoup_check::{Check, Knowledge, Limits, Ownership, slug};
@@ -20,32 +26,33 @@ use recoup_model::{
 };
 use recoup_runner::{Options, RunnerError};
 
-use self::jobs::Jobs;
-use super::{launch, run::finish_and_show};
+use self::{
+    images::Images,
+    input::{Input, Source, usage},
+    jobs::Jobs,
+};
+use super::{container, launch, run::finish_and_show};
 use crate::{
     args::check::Args,
     exit::{CliError, Exit},
     output::{
-        print,
+        print, tell,
         terminal::{say, terminal},
     },
 };
 
+/// A longer time is a mistake in its unit.
+const LONGEST: Duration = Duration::from_hours(7 * 24);
+
 pub fn check(args: &Args) -> Result<Exit> {
-    let began = Instant::now();
-    if args.options.app.is_some() || args.options.keep_failed {
-        let help = "name the application as the PATH, and use --keep-failed with the suite of a finding";
-        return Err(CliError::new(Exit::Usage, "check has neither --app nor --keep-failed", help).into());
+    if let Some(image) = &args.in_container {
+        match container::replace_process(image, &args.options.runs.dir)? {}
     }
-    jobs::validate(args)?;
+    let began = Instant::now();
+    validate(args)?;
     let mut options = launch::options(&args.options.without_repeats()?)?;
-    let (mut file, names_programs) = input::application(args)?;
-    options.consent.programs |= names_programs;
-    // Once for all trials: a chart may render differently each time.
-    options.app = Some(file.clone());
-    let first = Plan { id: file.metadata.name.clone(), profile: "single".to_owned(), ..Plan::default() };
-    file.spec.setup = options.prepare(vec![first.clone()])?[0].shared_setup().to_vec();
-    require_charts(&mut file, &options)?;
+    let mut file = application(args, &mut options)?;
+    let first = first_plan(&file);
     let ownership = if options.settings.adopt { Ownership::Foreign } else { Ownership::Own };
     let known = Knowledge::of(file.clone(), ownership).map_err(|error| {
         CliError::new(
@@ -88,6 +95,51 @@ pub fn check(args: &Args) -> Result<Exit> {
     });
     terminal().finish();
     ended?
+}
+
+fn validate(args: &Args) -> Result<(), CliError> {
+    if args.options.app.is_some() || args.options.keep_failed {
+        let help = "name the application as the PATH, and use --keep-failed with the suite of a finding";
+        return Err(usage("check has neither --app nor --keep-failed", help));
+    }
+    if args.time.0.is_zero() || args.time.0 > LONGEST {
+        return Err(usage(
+            "--for must be longer than 0 s, and at most a week",
+            "write for example --for 20m",
+        ));
+    }
+    jobs::validate(args)
+}
+
+fn first_plan(file: &ApplicationFile) -> Plan {
+    Plan { id: file.metadata.name.clone(), profile: "single".to_owned(), ..Plan::default() }
+}
+
+/// The application with its manifests and its images. They are read once for all trials, because a chart may render
+/// differently each time.
+fn application(args: &Args, options: &mut Options) -> Result<ApplicationFile> {
+    let Input { mut file, source, names_programs, notes } = input::read(args)?;
+    notes.iter().for_each(|note| tell(note));
+    options.consent.programs |= names_programs;
+    options.app = Some(file.clone());
+    file.spec.setup = options.prepare(vec![first_plan(&file)])?[0].shared_setup().to_vec();
+    require_charts(&mut file, options)?;
+    let mut images = Images::of(&file.spec.setup);
+    args.use_image.iter().try_for_each(|option| images.replace(option))?;
+    let settings = &options.settings;
+    if source != Source::ApplicationFile && !settings.adopt {
+        images.use_loaded_tags();
+        if settings.name.is_none() && settings.kind_config.is_none() {
+            prerequisites::require(&file.spec.setup)?;
+        }
+    }
+    for image in images.pulled_by_charts() {
+        tell(&format!(
+            "warning: the chart has {image} pulled although it is loaded; set its pull policy with --set"
+        ));
+    }
+    file.spec.setup.splice(..0, images.steps(source, container::has_image)?);
+    Ok(file)
 }
 
 /// A check learns from the manifests, so Helm's errors count unless the file names the pods itself.

@@ -1,6 +1,5 @@
 //! `recoup run`: runs experiments, and writes their reports.
 
-mod container;
 mod preview;
 
 use std::{
@@ -36,7 +35,7 @@ use crate::{
 
 pub fn run(args: &args::Run) -> Result<Exit> {
     if let Some(image) = &args.in_container {
-        match container::replace_process(image, &args.options.runs.dir)? {}
+        match super::container::replace_process(image, &args.options.runs.dir)? {}
     }
     let (plans, quick_set) = choose(args, true)?;
     let mut options = launch::options(&args.options)?;

@@ -66,6 +66,11 @@ pub fn replace_process(image: &str, runs: &Path) -> Result<Infallible> {
     Err(docker.exec()).context("docker")
 }
 
+/// True if this machine's Docker has the image.
+pub fn has_image(image: &str) -> bool {
+    matches!(ask_docker(&["image", "inspect", "--format={{.Id}}", "--", image]), Ok(Some(_)))
+}
+
 /// Builds the image. Returns false if this directory is not a checkout of recoup, or if the build fails.
 fn build(image: &str) -> Result<bool> {
     if !Path::new(DOCKERFILE).exists() {

@@ -1,0 +1,60 @@
+//! Finds what an application needs, and a new cluster does not have.
+
+use std::collections::BTreeSet;
+
+use recoup_model::{cluster::json::text, faults::is_custom, suite::SetupStep};
+
+use super::input::usage;
+use crate::exit::CliError;
+
+const WITH_PODS: [&str; 5] = ["Deployment", "StatefulSet", "DaemonSet", "Job", "Pod"];
+
+/// Refuses custom resources without a CRD, up to the first step that starts pods. Those may create CRDs themselves.
+pub(super) fn require(setup: &[SetupStep]) -> Result<(), CliError> {
+    let mut groups = BTreeSet::new();
+    for apply in setup.iter().filter_map(SetupStep::applied) {
+        let manifests = apply.manifests();
+        let crds = manifests.iter().filter(|manifest| manifest["kind"] == "CustomResourceDefinition");
+        groups.extend(crds.map(|crd| text(&crd["spec"]["group"])));
+        let mut missing = BTreeSet::new();
+        for manifest in manifests.iter().filter(|manifest| is_custom(manifest)) {
+            let group = text(&manifest["apiVersion"]).split('/').next().unwrap_or_default();
+            if !groups.contains(group) {
+                missing.insert(format!("{} of {group}", text(&manifest["kind"])));
+            }
+        }
+        if !missing.is_empty() {
+            let message = format!(
+                "the manifests need kinds whose CRDs they do not have: {}",
+                Vec::from_iter(missing).join(", ")
+            );
+            let help = "download what installs them, and name it with --prerequisite; or name a cluster that has them with --name";
+            return Err(usage(&message, help));
+        }
+        if manifests.is_empty()
+            || manifests.iter().any(|manifest| WITH_PODS.contains(&text(&manifest["kind"])))
+        {
+            break;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    #[test]
+    fn a_kind_needs_its_crd_or_an_earlier_pod() {
+        let issuer = json!({"apply": {"objects": [{"apiVersion": "example.com/v1", "kind": "Issuer"}]}});
+        let after = |earlier: Value| {
+            let setup = json!([{"prerequisite": {"objects": [earlier]}}, issuer]);
+            require(&serde_json::from_value::<Vec<SetupStep>>(setup).unwrap())
+        };
+        assert!(after(json!({"kind": "Secret"})).unwrap_err().to_string().contains("Issuer of example.com"));
+        assert!(after(json!({"kind": "CustomResourceDefinition", "spec": {"group": "example.com"}})).is_ok());
+        assert!(after(json!({"kind": "Deployment"})).is_ok());
+    }
+}

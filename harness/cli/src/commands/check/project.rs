@@ -1,0 +1,65 @@
+//! The layout of a kubebuilder or operator-sdk project.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+use recoup_clusters::manifests::is_manifest;
+
+use crate::exit::{CliError, Exit};
+
+pub(super) const KUSTOMIZATIONS: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
+/// What `make deploy` applies.
+const INSTALLATION: &str = "config/default";
+const SAMPLES: &str = "config/samples";
+
+/// The folders of a project that a check installs.
+#[derive(Debug)]
+pub(super) struct Project {
+    pub installation: PathBuf,
+    pub samples: Option<PathBuf>,
+}
+
+pub(super) fn is_kustomization(folder: &Path) -> bool {
+    KUSTOMIZATIONS.iter().any(|name| folder.join(name).is_file())
+}
+
+/// The paths in a folder, by name.
+pub(super) fn entries(folder: &Path) -> Vec<PathBuf> {
+    let mut paths: Vec<PathBuf> =
+        fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path()).collect();
+    paths.sort();
+    paths
+}
+
+pub(super) fn has_manifests(folder: &Path) -> bool {
+    entries(folder).iter().any(|file| is_manifest(file))
+}
+
+impl Project {
+    /// None if the folder is no project.
+    pub fn find(root: &Path) -> Result<Option<Project>, CliError> {
+        let installation = root.join(INSTALLATION);
+        let is_project =
+            root.join("PROJECT").is_file() || (root.join("go.mod").is_file() && installation.is_dir());
+        if !is_project || is_kustomization(root) || root.join("Chart.yaml").is_file() {
+            return Ok(None);
+        }
+        if !is_kustomization(&installation) {
+            let others = entries(&root.join("config")).into_iter().filter(|folder| is_kustomization(folder));
+            let others: Vec<String> = others.map(|folder| folder.display().to_string()).collect();
+            let mut help = "name what installs the operator, and then its samples".to_owned();
+            if !others.is_empty() {
+                help += &format!("; there are kustomizations in {}", others.join(", "));
+            }
+            let message = format!(
+                "{} is an operator's project, but {INSTALLATION} is no kustomization",
+                root.display()
+            );
+            return Err(CliError::new(Exit::Usage, message, help));
+        }
+        let samples = Some(root.join(SAMPLES)).filter(|folder| has_manifests(folder));
+        Ok(Some(Project { installation, samples }))
+    }
+}
