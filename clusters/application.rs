@@ -19,6 +19,11 @@ pub trait Application: Send + Sync {
     /// The data that a change would destroy and that recoup did not create, as a sentence; none if there is none.
     async fn endangered(&self, hazard: &Hazard) -> Result<Option<String>, Failure>;
 
+    /// The lines that a pod of the last state has logged since a moment. They may contain secrets.
+    async fn log_since(&self, _pod: &ApplicationPod, _since: Timestamp) -> Result<Vec<String>, Failure> {
+        Err(Failure::answered(501, "this cluster has no logs".to_owned()))
+    }
+
     /// Keeps the logs of the running containers from being deleted, where the nodes can be reached.
     async fn hold_logs(&self) {}
 

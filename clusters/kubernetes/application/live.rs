@@ -21,7 +21,7 @@ use tokio::sync::{Mutex, OnceCell};
 use super::{
     collect::{Archive, Sources, collect},
     data,
-    logs::NodeLogs,
+    logs::{NodeLogs, through_api},
     members::Members,
     owners::Reader,
     state::{self, Earlier},
@@ -84,6 +84,16 @@ impl Application for LiveApplication {
 
     async fn endangered(&self, hazard: &Hazard) -> Result<Option<String>, Failure> {
         data::endangered(Reader::new(&self.api), &self.scope, hazard).await
+    }
+
+    async fn log_since(&self, pod: &ApplicationPod, since: Timestamp) -> Result<Vec<String>, Failure> {
+        let known = self.pods.lock().await.get(&pod.uid).cloned().unwrap_or_default();
+        let mut all = Vec::new();
+        for container in known.spec.iter().flat_map(|spec| &spec.containers) {
+            let lines = through_api(&self.api, &known, &container.name, pod.restarts > 0, since).await?;
+            all.extend(lines.into_iter().filter(|(at, _)| *at >= since).map(|(_, line)| line));
+        }
+        Ok(all)
     }
 
     async fn hold_logs(&self) {

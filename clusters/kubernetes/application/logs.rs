@@ -63,6 +63,8 @@ pub async fn through_api(
             };
             match api.within(REQUEST_TIMEOUT, pods.logs(name(&pod.metadata), &wanted)).await {
                 Ok(text) => lines.extend(parse(&text, 0)),
+                // A kubelet may have removed the former container.
+                Err(failure) if previous && failure.status == Some(400) => {}
                 Err(failure) => failed = Some(failure),
             }
         }

@@ -1,6 +1,6 @@
 //! What a check knows about an application: first from its files, and then from runs without faults.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, ops::Range, time::Duration};
 
 use recoup_model::{
     cluster::{client::Client, digest::Collection},
@@ -8,13 +8,13 @@ use recoup_model::{
     figure::count,
     plan::{Plan, Screening},
     streams::{StreamSpec, Streams},
-    suite::{ApplicationFile, Assertion, Gap, Unchanged},
+    suite::{ApplicationFile, Assertion, Gap, Nothing, Unchanged},
     time::Span,
 };
 
 use crate::{
     advice::advice,
-    learn::{Behaviour, Sample, samples},
+    learn::{Behaviour, Sample, Variation, Writes, samples},
     manifests::{Manifest, Workload, is_resource},
     services::{Candidates, candidates},
 };
@@ -31,6 +31,7 @@ const SCREENING_BASELINE: Span = Span::seconds(2);
 pub(crate) const BASELINE_ATTEMPTS: u32 = 5;
 /// A controller that waits for events has reacted within this time.
 const REACTION: Duration = Duration::from_secs(2);
+pub(crate) const NO_PANIC: Assertion = Assertion::NoPanic(Nothing {});
 
 /// Whose cluster a check runs on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,6 +62,14 @@ pub struct Knowledge {
     /// The objects from which an exercise may be derived.
     pub(crate) samples: Vec<Sample>,
     pub(crate) exercise: Vec<ExerciseAction>,
+    /// What that exercise is, unless it is the main one.
+    pub(crate) variation: Option<Variation>,
+    /// Of each run of the exercise without faults.
+    pub(crate) usual_writes: Vec<Writes>,
+    /// Its logs can be read, and have no panic at rest.
+    pub(crate) seeks_panics: bool,
+    /// The assertions of trials that have failed without a fault.
+    pub(crate) given_up: Vec<Assertion>,
     /// The exercise that was derived, and that only the user may run.
     pub(crate) proposal: Vec<ExerciseAction>,
     /// The longest time that the application needs for an action without faults.
@@ -101,6 +110,10 @@ impl Knowledge {
             restart: RESTART,
             samples: samples(&manifests),
             exercise: spec.exercise.clone().unwrap_or_default(),
+            variation: None,
+            usual_writes: Vec::new(),
+            seeks_panics: false,
+            given_up: Vec::new(),
             proposal: Vec::new(),
             reaction: Duration::ZERO,
             written: BTreeSet::new(),
@@ -138,6 +151,16 @@ impl Knowledge {
             .iter()
             .filter_map(ExerciseAction::object)
             .any(|object| is_resource(&object.kind, resource))
+    }
+
+    /// True if it writes objects of that resource during the exercise.
+    pub(crate) fn writes(&self, resource: &str) -> bool {
+        self.written.iter().any(|collection| is_resource(&collection.kind, resource))
+    }
+
+    /// The indices of the actions that get faults.
+    pub(crate) fn own_actions(&self) -> Range<usize> {
+        self.variation.as_ref().map_or(0..self.exercise.len(), |variation| variation.own.clone())
     }
 
     /// The streams whose failure is an outage for its users, whatever the state of the API.
@@ -207,6 +230,12 @@ impl Knowledge {
             Some(why) => vec![format!("its requests cannot be seen, so no fault of them is tried: {why}")],
             None => self.workloads.iter().map(|(workload, seen)| describe(&workload.name, seen)).collect(),
         };
+        if self.unseen.is_none() && !self.seeks_panics {
+            all.push(
+                "panics are not judged, because its logs cannot be read or have one without a fault"
+                    .to_owned(),
+            );
+        }
         let served: Vec<&str> = self.served().map(String::as_str).collect();
         all.push(match &served[..] {
             [] => "no stream shows outages for its users".to_owned(),

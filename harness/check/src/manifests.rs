@@ -140,6 +140,32 @@ pub(crate) fn as_requested(object: &ObjectRef, manifests: &[Manifest]) -> Object
     ObjectRef { namespace, kind: name(crd, "plural"), name: object.name.clone() }
 }
 
+/// The schema of a custom resource's `spec`; null if its CRD is not among the manifests.
+pub(crate) fn spec_schema<'m>(resource: &Value, manifests: &'m [Manifest]) -> &'m Value {
+    let crds = manifests.iter().filter(|manifest| manifest.is("CustomResourceDefinition"));
+    for crd in crds.map(|crd| &crd.value["spec"]).filter(|crd| crd["names"]["kind"] == resource["kind"]) {
+        for version in items(&crd["versions"]) {
+            if resource["apiVersion"] == format!("{}/{}", text(&crd["group"]), text(&version["name"])) {
+                return &version["schema"]["openAPIV3Schema"]["properties"]["spec"];
+            }
+        }
+    }
+    &Value::Null
+}
+
+/// True for a kind of which a spare object costs next to nothing.
+pub(crate) fn is_cheap(kind: &str) -> bool {
+    const CHEAP: [&str; 7] =
+        ["configmaps", "secrets", "controllerrevisions", "endpoints", "endpointslices", "events", "leases"];
+    CHEAP.iter().any(|resource| is_resource(kind, resource))
+}
+
+/// True for a kind whose objects take data with them when they are deleted.
+pub(crate) fn holds_data(kind: &str) -> bool {
+    const STATEFUL: [&str; 4] = ["persistentvolumeclaims", "persistentvolumes", "secrets", "statefulsets"];
+    STATEFUL.iter().any(|resource| is_resource(kind, resource))
+}
+
 /// A kind without its group.
 pub(crate) fn without_group(kind: &str) -> &str {
     kind.split('.').next().unwrap_or_default()

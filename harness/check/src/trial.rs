@@ -7,7 +7,7 @@ use std::{
 
 use recoup_model::{
     cluster::request::{AnyOf, RequestMatch},
-    faults::{Exercise, ExerciseAction, Step, Wait},
+    faults::{Exercise, ExerciseAction, RequestsStep, Step, Wait},
     plan::Plan,
     suite::{Assertion, Gap, Nothing, Resumes},
     time::Span,
@@ -16,7 +16,7 @@ use recoup_model::{
 use crate::{
     Knowledge,
     catalogue::Pruning,
-    knowledge::is_about,
+    knowledge::{NO_PANIC, is_about},
     learn::{Behaviour, Election, RequestKind},
 };
 
@@ -43,7 +43,9 @@ pub(crate) enum FaultKind {
     WatchError,
     ExpiredWatch,
     LateEvents,
+    LateAnswer,
     LastingErrors,
+    MissedChange,
     Restart,
     OldView,
     LeaderLoss,
@@ -69,6 +71,8 @@ impl FaultKind {
             FaultKind::ExpiredWatch => "expired watches",
             FaultKind::LateEvents => "late events",
             FaultKind::LastingErrors => "lasting errors",
+            FaultKind::LateAnswer => "late answers",
+            FaultKind::MissedChange => "changes during a crash",
             FaultKind::Restart => "restarts",
             FaultKind::OldView => "outdated lists",
             FaultKind::LeaderLoss => "losses of the leader",
@@ -140,6 +144,8 @@ pub(crate) struct Trial {
     pub aftermath: Option<Span>,
     /// Why it must not be tried.
     pub refusal: Option<&'static str>,
+    /// The name of its exercise, unless that is the main one.
+    pub variation: Option<String>,
 }
 
 impl Trial {
@@ -161,6 +167,7 @@ impl Trial {
             pruned: None,
             aftermath: None,
             refusal: None,
+            variation: None,
         }
     }
 
@@ -194,6 +201,11 @@ impl Trial {
         assertions.extend(known.watches_resume(patience).map(Assertion::Resumes));
         assertions.extend(self.requests_resume(known, patience).map(Assertion::Resumes));
         assertions.extend(known.untouched_assertion(RESTORED));
+        // Other faults take the pods or the API away, and the logs with them.
+        if known.seeks_panics && self.rules().next().is_some() {
+            assertions.push(NO_PANIC);
+        }
+        assertions.retain(|assertion| !known.given_up.contains(assertion));
         let mut plan = known.plan(id, self.steps.clone(), streams);
         plan.hypothesis = format!("{} takes no harm from {}.", known.name(), self.fault);
         plan.observe = Span(patience.0 + OVERTIME);
@@ -216,13 +228,28 @@ impl Trial {
         Plan { assertions, ..plan }
     }
 
-    /// The number of the action with which its last rule begins, if it is bound to one.
-    fn action(&self) -> Option<u32> {
-        let actions = self.steps.iter().filter_map(|step| match step {
-            Step::Requests(rule) => rule.matching.from_action,
+    fn rules(&self) -> impl Iterator<Item = &RequestsStep> {
+        self.steps.iter().filter_map(|step| match step {
+            Step::Requests(rule) => Some(rule),
             _ => None,
-        });
-        actions.max()
+        })
+    }
+
+    /// The number of the action with which its last rule begins, if it is bound to one.
+    pub fn action(&self) -> Option<u32> {
+        self.rules().filter_map(|rule| rule.matching.from_action).max()
+    }
+
+    /// The requests that its last rule hits, as in `create pods`, if they have one verb and one resource.
+    pub fn request(&self) -> Option<String> {
+        let rule = self.rules().last()?;
+        let mut matching = RequestMatch { name: None, ..rule.matching.clone() };
+        if rule.watches.is_some() {
+            matching.verb = Some(AnyOf::One("watch".to_owned()));
+        }
+        let is_single =
+            [&matching.verb, &matching.resource].iter().all(|field| matches!(field, Some(AnyOf::One(_))));
+        is_single.then(|| matching.title())
     }
 
     fn on_streams(&self, known: &Knowledge, patience: Span) -> Vec<Assertion> {

@@ -205,7 +205,7 @@ fn a_control_waits_as_the_repetition_does_and_a_duplicate_in_it_prevents_a_pass(
 
 #[test]
 fn other_jobs_count_as_contention_only_if_they_use_the_machine_up() {
-    let is_contended = |has_other_jobs: bool, idle_percent: u64| {
+    let is_contended = |is_check: bool, idle_percent: u64| {
         let mut lab = RecordedLab::new(DUPLICATE, &[LOST]);
         lab.check();
         let id = format!("repeat/{LOST}-1");
@@ -217,7 +217,7 @@ fn other_jobs_count_as_contention_only_if_they_use_the_machine_up() {
                     count: 2,
                     busy_ms: all_ms - idle_ms,
                     idle_ms,
-                    has_other_jobs,
+                    is_check,
                     ..Processors::default()
                 };
             }

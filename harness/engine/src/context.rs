@@ -72,8 +72,8 @@ pub struct Context {
     pub application: Arc<OnceLock<Arc<dyn Application>>>,
     /// The set-up stays in place if the experiment does not pass.
     pub keeps_failed: bool,
-    /// The run has further clusters on this machine.
-    pub has_other_jobs: bool,
+    /// It is a job of a check.
+    pub is_check: bool,
     /// Set if it has stayed.
     pub has_kept: Arc<OnceLock<()>>,
     /// The objects that steps delete and create again.
@@ -123,7 +123,7 @@ impl Context {
             unmended: Arc::default(),
             application: Arc::default(),
             keeps_failed: false,
-            has_other_jobs: false,
+            is_check: false,
             has_kept: Arc::default(),
             recreated: Vec::new(),
             overdue: Arc::default(),

@@ -55,9 +55,17 @@ fn a_deleted_object_must_go_away() {
 }
 
 #[test]
-fn an_exercise_deletes_only_what_it_has_created() {
-    let suite = |deleted: &str| {
-        let actions = format!("[{{copy: {{of: a/widget/a, name: b}}}}, {{delete: a/widget/{deleted}}}]");
+fn an_object_that_its_controller_has_replaced_counts_as_deleted() {
+    let child =
+        |uid: &str| listing(&[("a/pods/b", json!({"metadata": {"uid": uid, "finalizers": ["a/b"]}}))]);
+    assert_eq!(differences("delete: a/pods/b", &child("old"), &child("new")), [""; 0]);
+}
+
+#[test]
+fn an_exercise_deletes_only_what_it_has_caused_or_brings_back() {
+    let suite = |later: &str| {
+        let copy = "{copy: {of: a/widget/a, name: b}, expect: {fields: {a/pods/b: {.spec.a: 1}}}}";
+        let actions = format!("[{copy}, {later}]");
         let variants = format!("[{{name: default, steps: [{{exercise: {{actions: {actions}}}}}]}}]");
         let spec = format!("{{hypothesis: h, profile: single, variants: {variants}}}");
         load(
@@ -65,8 +73,15 @@ fn an_exercise_deletes_only_what_it_has_created() {
             &format!("apiVersion: recoup/v1\nkind: Experiment\nmetadata: {{name: a/b}}\nspec: {spec}\n"),
         )
     };
-    assert!(suite("b").is_ok());
-    assert!(suite("a").unwrap_err().to_string().contains("no earlier action creates a/widget/a"));
+    assert!(suite("{delete: a/pods/b}, {delete: a/widget/b}").is_ok());
+    assert!(suite("{delete: a/widget/a}, {copy: {of: a/widget/a, name: a}}").is_ok());
+    assert!(suite("{copy: {of: a/widget/a, name: a}}").is_err());
+    assert!(
+        suite("{delete: a/widget/a}")
+            .unwrap_err()
+            .to_string()
+            .contains("no earlier action creates a/widget/a")
+    );
 }
 
 #[test]

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     Body, BoxError, Proxy, answers, boxed, connection::Connection, creation::NewObject, request,
-    rule::Active, state::Seen, upstream::Upstream, watch,
+    rule::Active, state::Seen, upstream::Upstream, watch, websocket,
 };
 
 /// Reports a request when it is dropped, so also one that its client has given up.
@@ -67,6 +67,9 @@ pub(crate) async fn answer(
     drop(report);
     match (response.status(), upgraded) {
         (StatusCode::OK, _) if seen.request.is_watch() => return Ok(watch::follow(&proxy, &seen, response)),
+        (StatusCode::SWITCHING_PROTOCOLS, Some(client)) if seen.request.is_watch() => {
+            drop(tokio::spawn(websocket::follow(proxy, seen, client, upgrade::on(&mut response))))
+        }
         (StatusCode::SWITCHING_PROTOCOLS, Some(client)) => {
             drop(tokio::spawn(join(client, upgrade::on(&mut response))))
         }
@@ -85,7 +88,7 @@ fn before<'a>(
     let older =
         |revision| request::at_revision(request.uri(), revision).filter(|_| seen.request.verb == "list");
     let applies = |active: &Active| match active.harm {
-        harm if needs_object(harm, seen) => false,
+        _ if follows_write(active, seen) => false,
         Harm::Status(..) | Harm::NoAnswer(NoAnswer::Never) | Harm::Delay(_) => true,
         Harm::OldView => older(active.rule.revision).is_some(),
         Harm::NoAnswer(NoAnswer::Lost) | Harm::Kill | Harm::Watches(_) | Harm::DeadConnections => false,
@@ -119,6 +122,11 @@ fn before<'a>(
     }
 }
 
+/// True if the server gets the request before the rule hits it.
+fn follows_write(active: &Active, seen: &Seen) -> bool {
+    active.harm.follows_write() || active.rule.settings.delays_answer() || needs_object(active.harm, seen)
+}
+
 /// True for AlreadyExists to the creation of a named object. That object must exist, and watches must hear of it, so the
 /// server gets the request first.
 fn needs_object(harm: Harm, seen: &Seen) -> bool {
@@ -141,13 +149,16 @@ async fn after_write(
 ) -> Result<Response<Body>, BoxError> {
     let (harm, released) = {
         let mut state = proxy.state();
-        let applies = |active: &Active| active.harm.follows_write() || needs_object(active.harm, seen);
-        let Some((rule, harm)) = state.take(seen, applies) else {
+        let Some((rule, harm)) = state.take(seen, |active| follows_write(active, seen)) else {
             return Ok(response);
         };
         state.hit(rule.step, seen);
         (harm, state.released.clone())
     };
+    if let Harm::Delay(delay) = harm {
+        released.run_until_cancelled(sleep(delay.0)).await;
+        return Ok(response);
+    }
     if harm == Harm::Kill {
         seen.connection.link.kill();
         // The client must not learn anything more. Its death closes the connection.

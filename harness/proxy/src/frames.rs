@@ -3,7 +3,7 @@
 use hyper::body::Bytes;
 use serde_json::json;
 
-use crate::answers::status;
+use crate::{answers::status, websocket::last_message};
 
 const EXPIRED: &str = "too old resource version";
 
@@ -13,6 +13,8 @@ pub enum Frames {
     Json { is_inside: bool },
     /// Each event follows its length in four bytes. `header` has those that have come so far.
     Protobuf { header: Vec<u8>, left: usize },
+    /// Each event is a frame with JSON, and the client gets only whole frames.
+    WebSocket,
     /// Another encoding.
     Unknown,
 }
@@ -44,7 +46,7 @@ impl Frames {
                     header.clear();
                 }
             },
-            Frames::Unknown => {}
+            Frames::WebSocket | Frames::Unknown => {}
         }
     }
 
@@ -53,7 +55,7 @@ impl Frames {
         match self {
             Frames::Json { is_inside } => *is_inside,
             Frames::Protobuf { header, left } => !header.is_empty() || *left > 0,
-            Frames::Unknown => false,
+            Frames::WebSocket | Frames::Unknown => false,
         }
     }
 
@@ -75,6 +77,7 @@ impl Frames {
                 let event = [field(1, b"ERROR"), field(2, &field(1, &object))].concat();
                 Some([&(event.len() as u32).to_be_bytes()[..], &event].concat().into())
             }
+            Frames::WebSocket => Some(last_message(&Frames::Json { is_inside: false }.gone()?)),
             Frames::Unknown => None,
         }
     }

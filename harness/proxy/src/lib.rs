@@ -18,6 +18,7 @@ mod rule;
 mod state;
 mod upstream;
 mod watch;
+mod websocket;
 
 pub use connection::Peer;
 pub use error::ProxyError;

@@ -125,6 +125,15 @@ impl Proxy {
         has_woken
     }
 
+    /// Gives the rules that have begun with that action the revision of their older view.
+    pub fn set_view(&self, action: u32, revision: u64) {
+        for active in &mut self.state().rules {
+            if active.rule.settings.matching.from_action == Some(action) {
+                active.rule.revision = revision;
+            }
+        }
+    }
+
     /// Ends the rules that are for an action of the exercise.
     pub fn end_exercise(&self) {
         let state = self.state();
@@ -170,7 +179,11 @@ impl State {
             self.offer_watch(rule, id);
         }
         if self.rules[rule].harm == Harm::DeadConnections {
-            for connection in Vec::from_iter(self.connections.values().cloned()) {
+            // The connection of a watch over WebSocket is not served any more.
+            let of_watches = self.watches.values().map(|watch| &watch.seen.connection);
+            let mut open = self.connections.clone();
+            open.extend(of_watches.map(|connection| (connection.id, Arc::clone(connection))));
+            for connection in open.into_values() {
                 self.offer_connection(rule, &connection);
             }
         }

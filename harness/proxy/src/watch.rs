@@ -50,15 +50,25 @@ struct Watch {
 /// The response of an accepted watch, with a body that rules can hit.
 pub(crate) fn follow(proxy: &Proxy, seen: &Seen, response: Response<Body>) -> Response<Body> {
     let frames = Frames::of(response.headers().get(CONTENT_TYPE).map_or(&[], |content| content.as_bytes()));
-    let (proxy, strikes) = (proxy.clone(), proxy.state().open_watch(seen));
-    response.map(|server| {
-        let (server, held) = (Some(server), VecDeque::new());
-        let watch = Watch { proxy, id: seen.id, server, frames, strikes, strike: None, held, ended_by: None };
-        boxed(StreamBody::new(unfold(watch, |mut watch| async move {
-            let part = watch.next().await?;
-            Some((part.map(Frame::data), watch))
-        })))
-    })
+    response.map(|server| under_rules(proxy, seen, frames, server))
+}
+
+/// The server's events as the rules let the client have them.
+pub(crate) fn under_rules(proxy: &Proxy, seen: &Seen, frames: Frames, server: Body) -> Body {
+    let watch = Watch {
+        proxy: proxy.clone(),
+        id: seen.id,
+        server: Some(server),
+        frames,
+        strikes: proxy.state().open_watch(seen),
+        strike: None,
+        held: VecDeque::new(),
+        ended_by: None,
+    };
+    boxed(StreamBody::new(unfold(watch, |mut watch| async move {
+        let part = watch.next().await?;
+        Some((part.map(Frame::data), watch))
+    })))
 }
 
 impl Watch {
@@ -76,11 +86,13 @@ impl Watch {
                 return self.end(strike).await;
             }
             let due = self.held.front().map(|(due, _)| *due);
+            // No event stays late into the next experiment.
+            let released = self.strike.as_ref().map(|strike| strike.released.clone()).unwrap_or_default();
             let server = self.server.as_mut().filter(|_| self.held.len() < MOST_HELD);
             tokio::select! {
                 biased;
                 Some(strike) = self.strikes.recv() => self.strike = Some(strike),
-                () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {
+                _ = released.run_until_cancelled(sleep_until(due.unwrap_or_else(Instant::now))), if due.is_some() => {
                     break self.held.pop_front().and_then(|(_, part)| part);
                 }
                 part = read(server) => {

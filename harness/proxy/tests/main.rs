@@ -209,6 +209,19 @@ async fn only_the_answer_to_a_write_that_was_applied_is_lost() {
 }
 
 #[tokio::test]
+async fn a_write_is_applied_before_its_late_answer() {
+    let bench = Bench::new();
+    let armed = bench.arm(json!({"answer": 200, "delay": "1m"}));
+    assert_eq!(bench.status("GET", PODS).await, Some(200));
+    let never = CancellationToken::new();
+    tokio::select! {
+        _ = bench.send("POST", PODS) => panic!("it was answered"),
+        hits = armed.finish(&never) => assert_eq!(hits, 1),
+    }
+    assert_eq!(bench.received.lock().unwrap().len(), 2);
+}
+
+#[tokio::test]
 async fn a_request_is_delayed_or_never_answered() {
     let bench = Bench::new();
     let (armed, began) = (bench.arm(json!({"delay": "200ms"})), Instant::now());

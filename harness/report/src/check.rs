@@ -3,7 +3,7 @@
 use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 use recoup_model::{
     figure::count,
-    result::{CheckResult, Finding, RunResult, TrialOutcome, Verdict},
+    result::{CheckResult, Finding, RunResult, Severity, TrialOutcome, Verdict},
     trials::repetition::group,
 };
 
@@ -17,6 +17,8 @@ const WIDTH: usize = 120;
 const INDENT: &str = "          ";
 /// So many trials without a result, and so many similar faults, are named.
 const NAMED: usize = 2;
+pub(crate) const WITHOUT_FAULT: &str = "without the fault";
+pub(crate) const WITH_FAULT: &str = "with the fault";
 
 /// As in `shop has 2 findings, after 14 of 20 trials in 9 min; 6 not tried`.
 pub(crate) fn counts(check: &CheckResult) -> String {
@@ -53,6 +55,40 @@ pub(crate) fn also(finding: &Finding) -> Option<String> {
     let mut named: Vec<String> = finding.also.iter().take(NAMED).cloned().collect();
     named.extend((finding.also.len() > NAMED).then(|| count(finding.also.len() - NAMED, "more fault")));
     (!named.is_empty()).then(|| format!("The same was seen once after {}.", named.join(", and after ")))
+}
+
+/// The name of a finding with its severity.
+pub(crate) fn heading(finding: &Finding) -> String {
+    let severity = match finding.severity {
+        Some(Severity::High) => " (high severity)",
+        Some(Severity::Medium) => " (medium severity)",
+        Some(Severity::Low) => " (low severity)",
+        None => "",
+    };
+    format!("{}{severity}", finding.name)
+}
+
+/// The usual fix, as a sentence.
+pub(crate) fn fix(finding: &Finding) -> Option<String> {
+    (!finding.fix.is_empty()).then(|| format!("Usual fix: {}", finding.fix))
+}
+
+/// The writes of a finding in two columns, and its log, for a font with a fixed width.
+fn details(finding: &Finding) -> Vec<String> {
+    let lengths = finding.writes.iter().map(|pair| pair.without_fault.chars().count());
+    let width = lengths.fold(WITHOUT_FAULT.len(), usize::max).min(WIDTH);
+    let row = |left: &str, right: &str| format!("  {left:<width$} | {right}").trim_end().to_owned();
+    let mut lines = Vec::new();
+    for of_action in finding.writes.chunk_by(|pair, next| pair.action == next.action) {
+        lines.push(format!("Its writes after {}:", of_action[0].action));
+        lines.push(row(WITHOUT_FAULT, WITH_FAULT));
+        lines.extend(of_action.iter().map(|pair| row(&pair.without_fault, &pair.with_fault)));
+    }
+    if !finding.log.is_empty() {
+        lines.push("Its log:".to_owned());
+        lines.extend(finding.log.iter().map(|line| format!("  {line}")));
+    }
+    lines.iter().map(|line| clean(line).replace('\n', " ")).collect()
 }
 
 /// The trials with an outcome by their groups, as in `drains, errors on watches (3)`.
@@ -108,11 +144,13 @@ pub(crate) fn terminal(run: &RunResult, check: &CheckResult) -> String {
         |label: &str, text: &str| format!("{label:<10}{}", &wrap_at(text, INDENT, WIDTH)[INDENT.len()..]);
     let mut out = String::new();
     for finding in &check.findings {
-        out += &labelled(label(finding), &finding.name);
+        out += &labelled(label(finding), &heading(finding));
         let texts = [finding.sentence.clone(), format!("Evidence: {}.", finding.evidence)]
             .into_iter()
             .chain(also(finding));
         out.extend(texts.map(|text| wrap_at(&text, INDENT, WIDTH)));
+        out.extend(details(finding).iter().map(|line| format!("{INDENT}{line}\n")));
+        out.extend(fix(finding).map(|text| wrap_at(&text, INDENT, WIDTH)));
         out.extend((!finding.replay.is_empty()).then(|| format!("{INDENT}{}\n", clean(&finding.replay))));
         out.push('\n');
     }
@@ -136,10 +174,17 @@ pub(crate) fn markdown(run: &RunResult, check: &CheckResult) -> String {
     );
     for finding in &check.findings {
         let accepted = if finding.accepted { " (accepted)" } else { "" };
-        out += &format!("### {}{accepted}\n\n{}\n\n", escape(&finding.name), escape(&finding.sentence));
+        out += &format!("### {}{accepted}\n\n{}\n\n", escape(&heading(finding)), escape(&finding.sentence));
+        let details: String = details(finding).iter().map(|line| format!("    {line}\n")).collect();
+        if !details.is_empty() {
+            out += &format!("{details}\n");
+        }
         let replay = (!finding.replay.is_empty()).then(|| format!("Replay: {}", finding.replay));
-        let lines =
-            [format!("Evidence: {}.", finding.evidence)].into_iter().chain(also(finding)).chain(replay);
+        let lines = [format!("Evidence: {}.", finding.evidence)]
+            .into_iter()
+            .chain(also(finding))
+            .chain(fix(finding))
+            .chain(replay);
         out.extend(lines.map(|line| format!("- {}\n", escape(&line))));
         out.push('\n');
     }

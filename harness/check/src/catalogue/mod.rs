@@ -5,6 +5,7 @@ mod leader;
 mod order;
 mod pruning;
 mod requests;
+mod staleness;
 mod watches;
 
 use std::time::Duration;
@@ -25,7 +26,7 @@ pub(crate) use watches::NOTICED;
 
 use crate::{
     Knowledge,
-    learn::Behaviour,
+    learn::{Behaviour, Variation},
     manifests::Workload,
     trial::{FaultKind, Trial},
     yaml::slug,
@@ -110,12 +111,35 @@ pub(crate) fn trials(known: &Knowledge, seed: u64) -> Vec<Trial> {
     let mut all = control_plane::outages(known);
     for (workload, seen) in &known.workloads {
         let subject = Subject { known, workload, seen };
-        let singles = [control_plane::trials, leader::trials, watches::trials, requests::trials]
-            .map(|of| of(subject))
-            .concat();
+        let singles =
+            [control_plane::trials, leader::trials, watches::trials, staleness::trials, requests::trials]
+                .map(|of| of(subject))
+                .concat();
         all.extend(order::pairs(&singles, seed));
         all.extend(singles);
     }
     let pruned: Vec<Trial> = all.extract_if(.., |trial| trial.pruned.is_some()).collect();
     [order::in_order(all), pruned].concat()
+}
+
+/// The trials for the own actions of a variation, which `known` has as its exercise.
+pub(crate) fn trials_of_variation(known: &Knowledge, variation: &Variation) -> Vec<Trial> {
+    let mut all = Vec::new();
+    for (workload, seen) in &known.workloads {
+        let subject = Subject { known, workload, seen };
+        if !variation.repeats_writes() {
+            all.extend(requests::of_own_writes(subject));
+        }
+        all.extend(staleness::trials(subject));
+    }
+    all.retain(|trial| trial.pruned.is_none());
+    for trial in &mut all {
+        trial.name = format!("{}-{}", variation.name, trial.name);
+        trial.fault = format!("{}, when {}", trial.fault, variation.title);
+        trial.variation = Some(variation.name.clone());
+        for part in &mut trial.parts {
+            *part = format!("{}-{part}", variation.name);
+        }
+    }
+    order::in_order(all)
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use recoup_model::{
     cluster::request::RequestMatch,
-    faults::{Answer, Kill, NoAnswer, RequestsStep, Step, View},
+    faults::{Answer, Kill, NoAnswer, RequestsStep, Step},
     time::Span,
 };
 
@@ -28,9 +28,12 @@ const MOST_CREATIONS: u32 = 6;
 /// The same for the writes to one object.
 const MOST_CHANGES: u32 = 2;
 /// About how long a crash takes.
-const CRASH: Duration = Duration::from_secs(15);
+pub(super) const CRASH: Duration = Duration::from_secs(15);
+const LASTING_ERRORS: &str = "lasting-write-errors";
 const DELAY: Span = Span::seconds(5);
 const FAILING: Span = Span::seconds(10);
+/// The time in which a controller handles the events that it has got.
+const HANDLED: Span = Span::seconds(2);
 
 /// What one request gets.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -40,6 +43,10 @@ enum Mishap {
     Delay,
     LostAnswer,
     Crash,
+    /// The answer comes after the event.
+    LateAnswer,
+    /// Errors until all else is quiet, so that no later event hides a missing retry.
+    Failing,
 }
 
 impl Mishap {
@@ -49,7 +56,13 @@ impl Mishap {
             Mishap::Delay,
             Mishap::LostAnswer,
             Mishap::Crash,
+            Mishap::LateAnswer,
+            Mishap::Failing,
         ])
+    }
+
+    fn is_for_work(self) -> bool {
+        matches!(self, Mishap::LateAnswer | Mishap::Failing)
     }
 
     fn interrupts_write(self) -> bool {
@@ -84,22 +97,40 @@ impl Mishap {
                 rule.answer = Some(Answer::Missing(NoAnswer::Lost));
                 (FaultKind::LostAnswer, "lost".to_owned(), format!("a lost answer to {words}"))
             }
+            Mishap::LateAnswer => {
+                rule.answer = Some(Answer::Status(200));
+                rule.delay = Some(HANDLED);
+                (
+                    FaultKind::LateAnswer,
+                    "late".to_owned(),
+                    format!("an answer to {words} that comes {HANDLED} after its event"),
+                )
+            }
+            Mishap::Failing => {
+                let time = Span::seconds(HANDLED.0.as_secs() + subject.known.reaction.as_secs()).min(FAILING);
+                rule.answer = Some(Answer::Status(COMMON_STATUS));
+                rule.duration = Some(time);
+                (
+                    FaultKind::LastingErrors,
+                    "failing".to_owned(),
+                    format!("{time} of {COMMON_STATUS} to {words}"),
+                )
+            }
             Mishap::Crash => {
                 rule.kill = Some(Kill::AfterWrite);
                 (FaultKind::CrashAfterWrite, "crash".to_owned(), format!("a crash right after {words}"))
             }
         };
-        let cause = if self.interrupts_write() && rule.matching.from_action.is_some() {
-            "interrupted-write".to_owned()
-        } else {
-            format!(
-                "{} {} {}",
-                if self == Mishap::Timeout { "hanging" } else { "failed" },
-                request.verb,
-                request.resource
-            )
+        let cause = match self {
+            Mishap::LostAnswer | Mishap::Crash if rule.matching.from_action.is_some() => {
+                "interrupted-write".to_owned()
+            }
+            Mishap::LateAnswer => "late-answer".to_owned(),
+            Mishap::Failing => LASTING_ERRORS.to_owned(),
+            Mishap::Timeout => format!("hanging {} {}", request.verb, request.resource),
+            _ => format!("failed {} {}", request.verb, request.resource),
         };
-        let delay = rule.delay.unwrap_or_default().0;
+        let delay = rule.delay.or(rule.duration).unwrap_or_default().0;
         let mut trial =
             subject.trial(kind, &format!("{name} {word}"), &cause, &fault, vec![Step::Requests(rule)]);
         trial.lasts += delay;
@@ -131,12 +162,29 @@ pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
         all.extend(regular.iter().filter_map(|(kind, pause)| of_regular(subject, kind, *pause, mishap)));
     }
     all.extend(failing_writes(subject));
-    all.extend(old_view(subject));
+    all
+}
+
+/// For a variation: the faults that depend on where the work stands. The main exercise has tried the other statuses.
+pub(super) fn of_own_writes(subject: Subject<'_>) -> Vec<Trial> {
+    let own = subject.known.own_actions();
+    let mut writes = Vec::from_iter(&subject.seen.exercised);
+    writes.retain(|request| own.contains(&request.action) && request.kind.is_write());
+    // After a deletion, nothing may tell that there is work left.
+    writes.sort_by_key(|request| (request.kind.verb != "delete", !request.kind.subresource.is_empty()));
+    let mut all = Vec::new();
+    for request in writes {
+        let mut mishaps = vec![Mishap::Failing];
+        if request.kind.subresource.is_empty() {
+            mishaps.extend([Mishap::Status(COMMON_STATUS), Mishap::LostAnswer, Mishap::Crash]);
+        }
+        all.extend(mishaps.into_iter().filter_map(|mishap| of_exercised(subject, request, mishap)));
+    }
     all
 }
 
 fn of_regular(subject: Subject<'_>, kind: &RequestKind, pause: Duration, mishap: Mishap) -> Option<Trial> {
-    if mishap.interrupts_write() && !kind.is_write() {
+    if mishap.is_for_work() || (mishap.interrupts_write() && !kind.is_write()) {
         return None;
     }
     let is_of_lock = subject.seen.election.is_some() && subject.seen.is_of_election(kind);
@@ -162,7 +210,7 @@ fn rule_for(subject: Subject<'_>, request: &ExercisedRequest) -> RequestsStep {
 
 fn of_exercised(subject: Subject<'_>, request: &ExercisedRequest, mishap: Mishap) -> Option<Trial> {
     let ExercisedRequest { kind, action, nth } = request;
-    if mishap.interrupts_write() && !kind.is_write() {
+    if (mishap.interrupts_write() || mishap.is_for_work()) && !kind.is_write() {
         return None;
     }
     let alike: Vec<&ExercisedRequest> =
@@ -170,7 +218,11 @@ fn of_exercised(subject: Subject<'_>, request: &ExercisedRequest, mishap: Mishap
     let is_for_each =
         kind.is_write() && (mishap.interrupts_write() || mishap == Mishap::Status(COMMON_STATUS));
     let most = if kind.verb == "create" { MOST_CREATIONS } else { MOST_CHANGES };
-    let is_wanted = if is_for_each { *nth <= most } else { alike[0] == request };
+    let is_wanted = match mishap {
+        Mishap::Failing => *nth == 1,
+        _ if is_for_each => *nth <= most,
+        _ => alike[0] == request,
+    };
     let mut words = format!("`{}`", kind.title());
     if *nth > 1 {
         words += &format!(" number {nth}");
@@ -182,6 +234,9 @@ fn of_exercised(subject: Subject<'_>, request: &ExercisedRequest, mishap: Mishap
     let mut trial = mishap.trial(subject, kind, rule_for(subject, request), &name, &words);
     if alike[0] != request || !kind.is_write() {
         trial.may_miss = Some(Miss::Sometimes("the client does not send that request every time"));
+    }
+    if mishap == Mishap::Failing {
+        trial.parts.push(subject.name(&format!("{name} {COMMON_STATUS}")));
     }
     if !is_wanted {
         trial.pruned = Some(Pruning::RepeatedRequest);
@@ -204,7 +259,7 @@ fn failing_writes(subject: Subject<'_>) -> Option<Trial> {
     let trial = subject.trial(
         FaultKind::LastingErrors,
         "writes-failing",
-        "lasting-write-errors",
+        LASTING_ERRORS,
         &fault,
         vec![Step::Requests(rule)],
     );
@@ -216,39 +271,9 @@ fn failing_writes(subject: Subject<'_>) -> Option<Trial> {
     })
 }
 
-/// A crash after a late write of the first action, and then lists without what that action has done. Only informers accept
-/// such a list, and their watches have a timeout.
-fn old_view(subject: Subject<'_>) -> Option<Trial> {
-    let seen = subject.seen;
-    let last = seen
-        .exercised
-        .iter()
-        .rfind(|request| request.kind.is_write() && request.action == 0 && request.nth == 1)?;
-    let crash = of_exercised(subject, last, Mishap::Crash)?;
-    let informed = || {
-        seen.watches
-            .iter()
-            .filter(|(_, watched)| watched.timeout.is_some())
-            .map(|(resource, _)| resource.as_str())
-    };
-    let matching = RequestMatch {
-        verb: any_of(["list"]),
-        resource: Some(any_of(informed())?),
-        from_action: action_number(0),
-        ..RequestMatch::default()
-    };
-    let lists = RequestsStep {
-        view: Some(View::Old),
-        times: u32::try_from(informed().count()).ok(),
-        ..subject.rule(matching)
-    };
-    let fault = format!("a crash right after `{}` and a start with outdated lists", last.kind.title());
-    let steps = [vec![Step::Requests(lists)], crash.steps].concat();
-    Some(Trial {
-        lasts: CRASH,
-        downtime: Downtime::Restart,
-        parts: vec![crash.name],
-        may_miss: Some(Miss::Always("the client accepts no outdated list")),
-        ..subject.trial(FaultKind::OldView, "old-view", "old-view", &fault, steps)
-    })
+/// A crash after the last kind of write of an action.
+pub(super) fn crash_after_last_write(subject: Subject<'_>, action: usize) -> Option<Trial> {
+    let is_first_of_kind =
+        |request: &&ExercisedRequest| request.kind.is_write() && request.action == action && request.nth == 1;
+    of_exercised(subject, subject.seen.exercised.iter().rfind(is_first_of_kind)?, Mishap::Crash)
 }

@@ -8,11 +8,8 @@ use recoup_model::{
     time::Span,
 };
 
-use super::{NO_RETRY_STORM, Pruning, Subject, action_number, any_of, before_exercise};
-use crate::{
-    manifests::is_resource,
-    trial::{FaultKind, Miss, Trial},
-};
+use super::{NO_RETRY_STORM, Pruning, Subject, any_of, before_exercise};
+use crate::trial::{FaultKind, Miss, Trial};
 
 /// client-go notices a dead connection after 45 s, and other clients a silent watch after little more than a minute.
 pub(crate) const NOTICED: Duration = Duration::from_secs(85);
@@ -26,9 +23,7 @@ const AFTER_TIMEOUT: Duration = Duration::from_secs(30);
 const FAILING: Span = Span::seconds(70);
 /// Longer than the back-off of client-go.
 const NEXT_REQUEST: Span = Span::seconds(70);
-const LATE: Span = Span::seconds(3);
-/// Long enough for an action to happen unseen.
-const GAP: Span = Span::seconds(2);
+pub(super) const ON_DEMAND: Miss = Miss::Sometimes("the client does not have that watch all the time");
 /// The answers to the first request after a cut.
 const STATUSES: [u16; 7] = [429, 403, 500, 401, 503, 502, 504];
 
@@ -47,12 +42,10 @@ pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
                 ..refused(subject, resource, status)
             });
         }
-        trials.extend(expired(subject, resource));
-        trials.push(late(subject, resource));
         trials.extend(silent(subject, resource));
         if subject.known.is_watched_on_demand(resource) {
             for trial in &mut trials {
-                trial.may_miss = Some(Miss::Sometimes("the client does not have that watch all the time"));
+                trial.may_miss = Some(ON_DEMAND);
             }
         }
         all.extend(trials);
@@ -66,7 +59,7 @@ pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
 }
 
 /// A rule for the open watches of a resource, or of all.
-fn strike(subject: Subject<'_>, resource: Option<&str>, fault: WatchFault) -> RequestsStep {
+pub(super) fn strike(subject: Subject<'_>, resource: Option<&str>, fault: WatchFault) -> RequestsStep {
     RequestsStep {
         watches: Some(fault),
         ..subject.rule(RequestMatch { resource: any_of(resource), ..RequestMatch::default() })
@@ -106,54 +99,6 @@ fn refused(subject: Subject<'_>, resource: &str, status: u16) -> Trial {
         steps,
     );
     Trial { parts: vec![cut.name], ..trial }
-}
-
-/// A watch that misses events and then ends with 410 Gone: during each action on its resource, or else at any time.
-fn expired(subject: Subject<'_>, resource: &str) -> Vec<Trial> {
-    let during = |action: Option<usize>| {
-        let mut rule =
-            RequestsStep { duration: Some(GAP), ..strike(subject, Some(resource), WatchFault::Expired) };
-        rule.matching.from_action = action.and_then(action_number);
-        let number = rule.matching.from_action.map(|number| number.to_string()).unwrap_or_default();
-        let missed = action
-            .map(|index| format!("misses {} and ", subject.known.exercise[index].title()))
-            .unwrap_or_default();
-        let fault = format!("a watch of {resource} that {missed}ends with 410 Gone");
-        subject.trial(
-            FaultKind::ExpiredWatch,
-            &format!("watch {resource} expired {number}"),
-            "expired-watch",
-            &fault,
-            vec![Step::Requests(rule)],
-        )
-    };
-    // A deletion is the likeliest to be missed for good.
-    let actions = subject.known.exercise.iter().enumerate().rev();
-    let own = actions
-        .filter(|(_, action)| action.object().is_some_and(|object| is_resource(&object.kind, resource)));
-    let all: Vec<Trial> = own.map(|(index, _)| during(Some(index))).collect();
-    if all.is_empty() { vec![during(None)] } else { all }
-}
-
-fn late(subject: Subject<'_>, resource: &str) -> Trial {
-    let known = subject.known;
-    let is_written = known.written.iter().any(|collection| is_resource(&collection.kind, resource));
-    let has_events =
-        is_written || known.exercises(resource) || (resource == "pods" && !known.written.is_empty());
-    let mut rule = RequestsStep {
-        duration: Some(Span(LATE.0 * 5)),
-        ..strike(subject, Some(resource), WatchFault::Late(LATE))
-    };
-    rule.matching.from_action = action_number(0);
-    let fault = format!("events of {resource} that are {LATE} late");
-    let trial = subject.trial(
-        FaultKind::LateEvents,
-        &format!("watch {resource} late"),
-        "late-events",
-        &fault,
-        vec![Step::Requests(rule)],
-    );
-    Trial { lasts: LATE.0 * 3, pruned: (!has_events).then_some(Pruning::NoEvents), ..trial }
 }
 
 /// None for a watch with a timeout, which the server ends after that time by design.

@@ -8,6 +8,7 @@ use recoup_model::{
     judge::HarmKind,
     plan::Plan,
     result::Verdict,
+    suite::Assertion,
     time::Span,
 };
 
@@ -20,7 +21,10 @@ use super::{
     rest::AT_REST,
     untouched::{listings, object_of},
 };
-use crate::{Knowledge, Lab, Ran, knowledge::BASELINE};
+use crate::{
+    Knowledge, Lab, Ran,
+    knowledge::{BASELINE, NO_PANIC},
+};
 
 /// The longest time for which a control waits for what might happen by itself.
 const LONGEST_WAIT: Duration = Duration::from_secs(120);
@@ -75,6 +79,10 @@ impl Knowledge {
                     None => self.compare_exercise(&ran),
                 }
             }
+            HarmKind::Excess { limit } => {
+                self.control_assertion(id, Assertion::AtMost(limit.clone()), lab).await?
+            }
+            HarmKind::Panic => self.control_assertion(id, NO_PANIC, lab).await?,
             HarmKind::Untouched { .. } => self.control_untouched(id, lasted, lab).await?,
             HarmKind::StoppedRequest { request } => self.control_request(id, request, lab).await?,
             HarmKind::LostWatch { resource } if self.is_watched_on_demand(resource) => {
@@ -83,7 +91,10 @@ impl Knowledge {
             // Nothing of these was learned, or the trial's own baseline has shown it.
             _ => Control::Holds,
         };
-        if let Control::Fails(why) = &control {
+        // A variation is recoup's own guess, and is given up instead.
+        if let Control::Fails(why) = &control
+            && self.variation.is_none()
+        {
             self.doubt(disagreement(why));
         }
         Ok(control)
@@ -92,7 +103,7 @@ impl Knowledge {
     /// Brings a fresh installation into the state in which the application was learned: its first work is done, and the
     /// watches are open that only the exercise needs. True if that has gone as expected.
     pub(crate) async fn warm_up<L: Lab>(&mut self, id: &str, lab: &mut L) -> Result<bool, L::Error> {
-        let ran = self.linger(id, Duration::ZERO, lab).await?;
+        let ran = lab.run(self.lingering(id, Duration::ZERO)).await?;
         // Other differences may be those of a first time.
         for harm in &ran.harms {
             if let HarmKind::Objects { action, difference } = &harm.kind
@@ -159,13 +170,37 @@ impl Knowledge {
     }
 
     /// The exercise, if there is one, and then a wait.
-    async fn linger<L: Lab>(&self, id: &str, time: Duration, lab: &mut L) -> Result<Ran, L::Error> {
+    fn lingering(&self, id: &str, time: Duration) -> Plan {
         let mut plan = self.control_plan(id, self.exercise.clone());
         if self.exercise.is_empty() {
             plan.steps.clear();
         }
         plan.steps.push(wait(time));
-        lab.run(plan).await
+        plan
+    }
+
+    /// An assertion that fails without a fault is given up.
+    async fn control_assertion<L: Lab>(
+        &mut self,
+        id: &str,
+        assertion: Assertion,
+        lab: &mut L,
+    ) -> Result<Control, L::Error> {
+        let ran =
+            lab.run(Plan { assertions: vec![assertion.clone()], ..self.lingering(id, BASELINE.0) }).await?;
+        let Some(outcome) = ran.result.assertions.first() else { return Ok(Control::Fails(ran.reason())) };
+        Ok(match outcome.verdict {
+            Verdict::Pass => self.compare_exercise(&ran),
+            Verdict::Fail => {
+                self.advice.push(format!(
+                    "this is not judged, because it also happens without a fault: {}",
+                    outcome.detail
+                ));
+                self.given_up.push(assertion);
+                Control::Varies
+            }
+            Verdict::Inconclusive | Verdict::Skipped => Control::Fails(outcome.detail.clone()),
+        })
     }
 
     async fn control_untouched<L: Lab>(
@@ -174,7 +209,7 @@ impl Knowledge {
         lasted: Duration,
         lab: &mut L,
     ) -> Result<Control, L::Error> {
-        let ran = self.linger(id, lasted, lab).await?;
+        let ran = lab.run(self.lingering(id, lasted)).await?;
         Ok(if self.except_changes(std::slice::from_ref(&ran)) {
             Control::Varies
         } else {
@@ -215,7 +250,7 @@ impl Knowledge {
         lasted: Duration,
         lab: &mut L,
     ) -> Result<Control, L::Error> {
-        let ran = self.linger(id, lasted, lab).await?;
+        let ran = lab.run(self.lingering(id, lasted)).await?;
         if let Some(why) = objection(&ran) {
             return Ok(Control::Fails(why));
         }

@@ -13,7 +13,7 @@ use recoup_model::{
 };
 
 use super::{
-    Control, Sample, Stop,
+    Control, Sample, Stop, Writes,
     expectations::{Disagreement, common, is_of_controller},
     objection,
     requests::Requests,
@@ -23,6 +23,8 @@ use crate::{Knowledge, Lab, Ownership, Ran, manifests::without_group, yaml::slug
 
 /// The garbage collector learns of a new kind only after half a minute.
 const ACTION_LIMIT: Span = Span::seconds(75);
+/// An action of a variation may rightly leave its object unready, and then takes all of this time while it is learned.
+const VARIATION_LIMIT: Span = Span::seconds(15);
 /// The most kinds in a derived exercise. Each adds two actions to every trial.
 const MOST_KINDS: usize = 3;
 /// The most objects that are tried for it.
@@ -49,8 +51,18 @@ impl Knowledge {
     /// A run of these actions without faults.
     pub(super) fn exercising(&self, id: &str, actions: Vec<ExerciseAction>) -> Plan {
         let records = self.written.iter().cloned().collect();
-        let within = Span(ACTION_LIMIT.0 + self.slowness());
+        let is_open_ended = self.variation.is_some() && actions.iter().any(|action| action.expect.is_none());
+        let limit = if is_open_ended { VARIATION_LIMIT } else { ACTION_LIMIT };
+        let within = Span(limit.0 + self.slowness());
         self.without_faults(id, vec![Step::Exercise(Exercise { actions, within, records })])
+    }
+
+    /// The id of a run in which its exercise is learned.
+    pub(super) fn learning_id(&self, name: &str) -> String {
+        match &self.variation {
+            Some(variation) => format!("learn/{}-{name}", variation.name),
+            None => format!("learn/{name}"),
+        }
     }
 
     /// The samples of the kinds that it watches or polls. If that is not known, all custom resources.
@@ -105,7 +117,7 @@ impl Knowledge {
         Ok(runs)
     }
 
-    /// Adds the first way to exercise a sample that works: a copy, or else a change.
+    /// Adds the first way to exercise a sample that works.
     async fn try_sample<L: Lab>(
         &mut self,
         sample: &Sample,
@@ -113,7 +125,7 @@ impl Knowledge {
         lab: &mut L,
     ) -> Result<Option<Unfit>, L::Error> {
         let mut unfit = None;
-        for (number, actions) in (1..).zip([sample.copying()].into_iter().chain(sample.changes())) {
+        for (number, actions) in (1..).zip(sample.ways()) {
             lab.say(&format!("trying whether it reacts to {}", actions[0].title()));
             let id = slug(&format!("{} {} {number}", without_group(&sample.object.kind), sample.object.name));
             let ran = lab.run(self.exercising(&format!("learn/{id}"), actions.clone())).await?;
@@ -158,7 +170,7 @@ impl Knowledge {
     }
 
     /// The collections in which it has written because of an action.
-    fn written_in(&self, ran: &Ran) -> BTreeSet<Collection> {
+    pub(super) fn written_in(&self, ran: &Ran) -> BTreeSet<Collection> {
         let requests = Requests::of([ran]);
         let reactions =
             self.workloads.iter().flat_map(|(workload, seen)| seen.reactions(workload, &requests));
@@ -184,16 +196,16 @@ impl Knowledge {
                 .any(|((listings, _), action)| !is_built_in(action) && is_handled(action, listings))
     }
 
-    /// Runs the exercise twice to learn what follows from it, and then until that has held twice. Returns these runs.
+    /// Runs the exercise twice to learn what follows from it, and then until that has held twice. Returns these runs, of
+    /// which the caller may have the first.
     pub(super) async fn learn_consequences<L: Lab>(
         &mut self,
+        mut runs: Vec<Ran>,
         lab: &mut L,
     ) -> Result<Vec<Ran>, Stop<L::Error>> {
-        lab.say("exercising it again, to see what follows from each action");
-        let mut runs = Vec::new();
-        for number in 1..=2 {
-            let ran =
-                lab.run(self.exercising(&format!("learn/objects-{number}"), self.exercise.clone())).await?;
+        for number in runs.len() + 1..=2 {
+            let id = self.learning_id(&format!("objects-{number}"));
+            let ran = lab.run(self.exercising(&id, self.exercise.clone())).await?;
             if let Some(why) = objection(&ran) {
                 return Err(Stop::Problem(disagreement(&why)));
             }
@@ -206,8 +218,8 @@ impl Knowledge {
             .map_err(|why| Stop::Problem(disagreement(&why.to_string())))?;
         let mut held: Vec<Ran> = Vec::new();
         for number in 1..=MOST_CONTROLS {
-            let ran =
-                lab.run(self.exercising(&format!("learn/control-{number}"), self.exercise.clone())).await?;
+            let id = self.learning_id(&format!("control-{number}"));
+            let ran = lab.run(self.exercising(&id, self.exercise.clone())).await?;
             match self.compare_exercise(&ran) {
                 Control::Holds => held.push(ran),
                 Control::Varies => runs.append(&mut held),
@@ -216,6 +228,7 @@ impl Knowledge {
             if let [first, second] = &held[..] {
                 self.note_pace([first, second]);
                 runs.append(&mut held);
+                self.usual_writes = runs.iter().map(|ran| Writes::of(ran, self)).collect();
                 return Ok(runs);
             }
         }

@@ -44,7 +44,11 @@ pub(super) fn common(
         }
     }
     for object in runs[0].now.keys().filter(|object| runs[1].now.contains_key(object)) {
-        let is_acted_on = action.object().as_ref() == Some(object);
+        let is_target = action.object().as_ref() == Some(object);
+        // Any other target is an object that the application has created.
+        let is_of_user = runs[0].first.contains_key(object)
+            || exercise.actions.iter().any(|other| other.created().as_ref() == Some(object));
+        let is_acted_on = is_target && is_of_user;
         if !is_acted_on && (object.kind == "pods" || varying.contains(&object.name.as_str())) {
             continue;
         }
@@ -53,6 +57,8 @@ pub(super) fn common(
         fields.retain(|path, value| other.get(path) == Some(value) && !path.contains(MARK));
         if is_acted_on {
             fields.extend(common_goal(object, runs)?);
+        } else if is_target && let Some(patch) = &action.patch {
+            fields.extend(taken_back(object, &patch.with, runs));
         }
         let has_stayed =
             |run: &Listings<'_>| run.before.get(object).is_some_and(|old| old.uid == run.now[object].uid);
@@ -64,6 +70,21 @@ pub(super) fn common(
         }
     }
     Ok(expected)
+}
+
+/// The fields of a patch that the application has given their former values in both runs.
+fn taken_back(object: &ObjectRef, patch: &Value, runs: [Listings<'_>; 2]) -> Fields {
+    let mut fields = Fields::new();
+    for (path, value) in &runs[0].now[object].fields {
+        let Some((section, key)) = path.trim_start_matches('.').split_once('.') else { continue };
+        let is_restored = |run: &Listings<'_>| {
+            run.before.get(object).is_some_and(|old| old.fields.get(path) == run.now[object].fields.get(path))
+        };
+        if patch[section].get(key).is_some() && runs.iter().all(is_restored) {
+            fields.insert(path.clone(), if value.is_string() { any_new_value(None) } else { value.clone() });
+        }
+    }
+    fields
 }
 
 /// None if it is still under way: a passing state is no goal.

@@ -5,16 +5,22 @@ mod control;
 mod election;
 mod exercise;
 mod expectations;
+mod fields;
 mod requests;
 mod rest;
 mod samples;
 mod streams;
 mod untouched;
+mod variations;
+mod varied;
+mod writes;
 
 pub(crate) use behaviour::{Behaviour, ExercisedRequest, RequestKind};
 pub(crate) use control::Control;
 pub(crate) use election::Election;
 pub(crate) use samples::{Sample, samples};
+pub(crate) use variations::Variation;
+pub(crate) use writes::Writes;
 
 use recoup_model::result::{Kind, Verdict};
 
@@ -47,7 +53,8 @@ impl Knowledge {
         if self.exercise.is_empty() {
             runs.push(self.observe_untouched(lab).await?);
         } else {
-            runs.extend(self.learn_consequences(lab).await?);
+            lab.say("exercising it again, to see what follows from each action");
+            runs.extend(self.learn_consequences(Vec::new(), lab).await?);
         }
         let requests = Requests::of(&runs);
         for (workload, seen) in &mut self.workloads {

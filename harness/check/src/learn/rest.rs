@@ -5,13 +5,13 @@ use std::time::Duration;
 use recoup_model::{
     faults::{Step, Wait},
     plan::Plan,
-    result::Verdict,
+    result::{Kind, Verdict},
     streams::Streams,
     time::Span,
 };
 
 use super::{Behaviour, Stop, requests::Requests, usable};
-use crate::{Knowledge, Lab, Ownership, Ran, manifests::Workload};
+use crate::{Knowledge, Lab, Ownership, Ran, knowledge::NO_PANIC, manifests::Workload};
 
 /// Long enough for two requests that come every 10 s.
 pub(super) const AT_REST: Duration = Duration::from_secs(22);
@@ -33,7 +33,12 @@ impl Knowledge {
 
     fn first_run(&self) -> Plan {
         let steps = vec![Step::Wait(Wait(Span(AT_REST)))];
-        self.screening(self.plan("learn/requests".to_owned(), steps, self.streams_to_try()), false)
+        let mut plan =
+            self.screening(self.plan("learn/requests".to_owned(), steps, self.streams_to_try()), false);
+        if self.unseen.is_none() {
+            plan.assertions.push(NO_PANIC);
+        }
+        plan
     }
 
     /// Tries every candidate for a stream, and notes the watches and the regular requests.
@@ -46,6 +51,9 @@ impl Knowledge {
         }
         let mut runs = vec![usable(first)?];
         self.choose_streams(&runs[0].result);
+        let mut assertions = runs[0].result.assertions.iter();
+        self.seeks_panics = assertions
+            .any(|assertion| assertion.kind() == Kind::NoPanic && assertion.verdict == Verdict::Pass);
         self.note_behaviour(&runs);
         let requests = Requests::of(&runs);
         // It may poll slowly, or wait for a Lease that an earlier installation has held.

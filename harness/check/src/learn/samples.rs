@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 
 use recoup_model::{
-    cluster::{objects::ObjectRef, redaction::is_plain_word},
+    cluster::objects::ObjectRef,
     faults::{CopyObject, ExerciseAction, PatchObject, is_custom},
 };
 use serde_json::{Value, json};
 
+use super::fields::{self, Purpose};
 use crate::manifests::{Manifest, as_requested};
 
 /// The built-in kinds of which a copy is an input for a controller, and no second installation.
@@ -21,7 +22,7 @@ pub(crate) struct Sample {
     /// With the plural of its kind.
     pub object: ObjectRef,
     pub is_custom: bool,
-    spec: Value,
+    pub spec: Value,
 }
 
 /// The first custom resource of each kind, and then the objects of built-in kinds.
@@ -39,54 +40,61 @@ pub(crate) fn samples(manifests: &[Manifest]) -> Vec<Sample> {
     custom.chain(built_in).map(sample).collect()
 }
 
+pub(super) fn patching(object: &ObjectRef, with: Value) -> ExerciseAction {
+    ExerciseAction { patch: Some(PatchObject { object: object.clone(), with }), ..ExerciseAction::default() }
+}
+
+pub(super) fn deleting(object: &ObjectRef) -> ExerciseAction {
+    ExerciseAction { delete: Some(object.clone()), ..ExerciseAction::default() }
+}
+
 impl Sample {
-    /// Creates a copy, and deletes it.
-    pub fn copying(&self) -> Vec<ExerciseAction> {
-        let copy = CopyObject { of: self.object.clone(), name: format!("{}-copy", self.object.name) };
-        let creation = ExerciseAction { copy: Some(copy), ..ExerciseAction::default() };
-        let deletion = ExerciseAction { delete: creation.object(), ..ExerciseAction::default() };
-        vec![creation, deletion]
+    /// The copy of [`Sample::copying`].
+    pub fn copy(&self) -> ObjectRef {
+        ObjectRef { name: format!("{}-copy", self.object.name), ..self.object.clone() }
     }
 
-    /// For an object that cannot be copied: ways to change one field, and to change it back. Another number is likelier to be
-    /// valid than another text.
-    pub fn changes(&self) -> Vec<Vec<ExerciseAction>> {
-        let mut fields = Vec::new();
-        if self.is_custom {
-            scalars(&self.spec, vec!["spec"], &mut fields);
-        }
-        fields.sort_by_key(|(path, value)| (value.is_string(), value.is_boolean(), path.len()));
-        let ways = fields.iter().filter_map(|(path, value)| {
-            Some(vec![self.setting(path, another(value)?), self.setting(path, (*value).clone())])
-        });
-        ways.take(MOST_PATCHES).collect()
-    }
-
-    fn setting(&self, path: &[&str], value: Value) -> ExerciseAction {
-        let with = path.iter().rev().fold(value, |inner, key| json!({ *key: inner }));
+    fn creating(&self, name: String) -> ExerciseAction {
         ExerciseAction {
-            patch: Some(PatchObject { object: self.object.clone(), with }),
+            copy: Some(CopyObject { of: self.object.clone(), name }),
             ..ExerciseAction::default()
         }
     }
-}
 
-/// The fields that a merge patch can set by themselves, with their paths. A patch is part of the record, so private texts are left out.
-fn scalars<'v>(value: &'v Value, path: Vec<&'v str>, found: &mut Vec<(Vec<&'v str>, &'v Value)>) {
-    match value.as_object() {
-        Some(fields) => {
-            fields.iter().for_each(|(key, field)| scalars(field, [&path[..], &[key]].concat(), found))
-        }
-        None if value.as_str().is_some_and(|text| !is_plain_word(&path.join("."), text)) => {}
-        None => found.push((path, value)),
+    /// Creates a copy, and deletes it.
+    pub fn copying(&self) -> Vec<ExerciseAction> {
+        vec![self.creating(self.copy().name), deleting(&self.copy())]
     }
-}
 
-fn another(value: &Value) -> Option<Value> {
-    match value {
-        Value::Bool(is_on) => Some(Value::Bool(!is_on)),
-        Value::Number(number) => Some(number.as_i64()?.checked_add(1)?.into()),
-        Value::String(text) => Some(format!("{text}2").into()),
-        _ => None,
+    /// Deletes it, and creates it again under its name.
+    pub fn recreating(&self) -> Vec<ExerciseAction> {
+        vec![deleting(&self.object), self.creating(self.object.name.clone())]
+    }
+
+    /// For a ConfigMap or a Secret: adds a key, and removes it.
+    pub fn editing(&self) -> Option<Vec<ExerciseAction>> {
+        // A Secret needs base64.
+        let values = [json!("cmVjb3Vw"), Value::Null];
+        let actions = values.map(|value| patching(&self.object, json!({ "data": { "recoup": value } })));
+        ["configmaps", "secrets"].contains(&self.object.kind.as_str()).then(|| actions.into())
+    }
+
+    /// The ways to exercise it, those first that leave the original alone.
+    pub fn ways(&self) -> Vec<Vec<ExerciseAction>> {
+        let mut ways = vec![self.copying()];
+        ways.extend(self.editing());
+        if self.is_custom {
+            let mut changes = fields::changes(&self.spec, &Value::Null);
+            changes.retain(|change| change.purpose != Purpose::Grow && !change.is_in_list());
+            for change in changes.iter().take(MOST_PATCHES) {
+                ways.push(
+                    [&change.new, &change.old]
+                        .map(|value| patching(&self.object, change.patch(value)))
+                        .into(),
+                );
+            }
+            ways.push(self.recreating());
+        }
+        ways
     }
 }

@@ -49,6 +49,10 @@ impl Knowledge {
                 STORES.map(|kind| Collection { namespace: Some(namespace.clone()), kind: kind.to_owned() }),
             );
         }
+        // What belongs to a deleted original comes back, and maybe under other names.
+        if self.exercise.iter().any(|action| action.brought_back().is_some()) {
+            wanted.retain(|collection| !self.written.contains(collection));
+        }
         let mut of = Vec::new();
         for collection in
             wanted.into_iter().filter(|collection| !FLEETING.contains(&without_group(&collection.kind)))
@@ -99,7 +103,7 @@ impl Knowledge {
         has_changed
     }
 
-    fn except(&mut self, objects: Vec<ObjectRef>) {
+    pub(super) fn except(&mut self, objects: Vec<ObjectRef>) {
         let Some(untouched) = &mut self.untouched else { return };
         for object in objects {
             if untouched.of.contains(&Collection::of(&object)) && !untouched.except.contains(&object) {

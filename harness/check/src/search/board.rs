@@ -7,6 +7,7 @@ use recoup_model::result::{CheckTrial, TrialOutcome};
 use super::{
     findings::Findings,
     schedule::{Schedule, Suspicion, Task},
+    vary::{self, UNRELIABLE},
 };
 use crate::{Knowledge, Progress, trial::Trial};
 
@@ -36,6 +37,7 @@ impl Conclusion {
             id: format!("check/{}", trial.name),
             group: trial.kind.title().to_owned(),
             fault: trial.fault.clone(),
+            request: trial.request().unwrap_or_default(),
             outcome: self.outcome,
             detail: self.detail,
         }
@@ -45,7 +47,16 @@ impl Conclusion {
 /// The state of the search.
 #[derive(Debug)]
 pub(super) struct Board {
+    /// With the main exercise.
     pub known: Knowledge,
+    /// With each variation that was learned, by its name.
+    pub varied: BTreeMap<String, Knowledge>,
+    /// Why variations have given no trials.
+    pub unfit: Vec<String>,
+    /// The names of the variations that have failed without a fault.
+    pub unreliable: Vec<String>,
+    /// The words of `--only`.
+    pub only: Vec<String>,
     pub schedule: Schedule,
     pub findings: Findings,
     pub trials: Vec<CheckTrial>,
@@ -68,6 +79,10 @@ impl Board {
         Board {
             findings: Findings::new(&known),
             known,
+            varied: BTreeMap::new(),
+            unfit: Vec::new(),
+            unreliable: Vec::new(),
+            only: Vec::new(),
             schedule: Schedule::default(),
             trials: Vec::new(),
             open: Vec::new(),
@@ -76,6 +91,27 @@ impl Board {
             warm_ups: Vec::new(),
             time,
             numbers: BTreeMap::new(),
+        }
+    }
+
+    /// What is known with the exercise of a trial.
+    pub fn known_for(&self, trial: &Trial) -> &Knowledge {
+        trial.variation.as_ref().and_then(|name| self.varied.get(name)).unwrap_or(&self.known)
+    }
+
+    /// True if the exercise of a trial has failed without a fault.
+    pub fn is_unreliable(&self, trial: &Trial) -> bool {
+        trial.variation.as_ref().is_some_and(|name| self.unreliable.contains(name))
+    }
+
+    /// Why a trial is not to be run.
+    pub fn refusal(&self, trial: &Trial) -> Option<&'static str> {
+        if self.findings.has_lost_watch_in_part_of(trial) {
+            Some("a part of their fault is enough to end the watch")
+        } else if self.is_unreliable(trial) {
+            Some(UNRELIABLE)
+        } else {
+            trial.refusal
         }
     }
 
@@ -128,6 +164,9 @@ impl Board {
         for trial in std::mem::take(&mut self.schedule.waiting) {
             self.conclude(&trial, Conclusion::new(TrialOutcome::NotTried, why));
         }
+        for variation in std::mem::take(&mut self.schedule.variations) {
+            self.trials.push(vary::entry(&variation, why));
+        }
     }
 
     /// Takes over the doubts and the advice of a job.
@@ -142,6 +181,10 @@ impl Board {
 
     /// Takes over what a job has found to vary by itself.
     pub fn correct(&mut self, of_job: &Knowledge) {
+        if let Some(variation) = &of_job.variation {
+            self.varied.insert(variation.name.clone(), of_job.clone());
+            return;
+        }
         let former = std::mem::replace(&mut self.known, of_job.clone());
         self.add_remarks(&former);
     }

@@ -7,7 +7,14 @@ use recoup_model::{
     suite::Assertion,
 };
 
-use super::{job::Job, naming::NamedHarm, outcome::Outcome, schedule::Suspicion};
+use super::{
+    explanation::{compare_writes, log_lines, with_short_names},
+    job::Job,
+    naming::NamedHarm,
+    outcome::Outcome,
+    schedule::Suspicion,
+    vary::UNRELIABLE,
+};
 use crate::{Lab, Ran, files::suite_text, knowledge::is_about, learn::Control, trial::Trial};
 
 /// The most repetitions of a trial.
@@ -72,10 +79,14 @@ impl<L: Lab> Job<'_, L> {
     /// Repeats a trial until each of its harms is a finding or is dropped.
     pub(super) async fn confirm(&mut self, suspicion: Suspicion) -> Result<(), L::Error> {
         let trial = &suspicion.trial;
+        self.known = self.board.borrow().known_for(trial).clone();
         let evidence = evidence_of(&suspicion.harms);
         let obstacle = self.repeat(&suspicion).await?;
         let has_finding = self.board.borrow().findings.has(trial);
-        if let Some(obstacle) = obstacle {
+        if !has_finding && self.board.borrow().is_unreliable(trial) {
+            self.lab.say("  dropped: that exercise has other consequences from time to time");
+            self.conclude(trial, TrialOutcome::NotTried, UNRELIABLE);
+        } else if let Some(obstacle) = obstacle {
             self.lab.say(&format!("  undecided: {obstacle}"));
             self.conclude(trial, TrialOutcome::Undecided, format!("{evidence}; {obstacle}"));
             self.board.borrow_mut().undecided.insert(trial.name.clone(), suspicion);
@@ -129,7 +140,7 @@ impl<L: Lab> Job<'_, L> {
                 match self.control(trial, &harm, &ran).await? {
                     Control::Holds => {
                         suspects.remove(index);
-                        self.add_finding(trial, &harm, &plan)?;
+                        self.add_finding(trial, &harm, &plan, &ran)?;
                     }
                     // The next repetition does without it, and shows what it has hidden.
                     Control::Varies => {
@@ -138,6 +149,7 @@ impl<L: Lab> Job<'_, L> {
                     }
                     Control::Fails(why) => {
                         self.lab.reinstall("it has failed without a fault");
+                        self.board.borrow_mut().unreliable.extend(trial.variation.clone());
                         return Ok(Some(format!("and without the fault, {why}")));
                     }
                 }
@@ -161,7 +173,7 @@ impl<L: Lab> Job<'_, L> {
         let is_wrong_work =
             matches!(&harm.kind, HarmKind::Objects { difference, .. } if !difference.may_be_lateness());
         let warm_ups = self.board.borrow().warm_ups.clone();
-        if is_wrong_work && !warm_ups.is_empty() && !warm_ups.contains(&false) {
+        if is_wrong_work && trial.variation.is_none() && !warm_ups.is_empty() && !warm_ups.contains(&false) {
             return Ok(Control::Holds);
         }
         let lasted = repetition.result.ended.since(repetition.result.started);
@@ -192,7 +204,10 @@ impl<L: Lab> Job<'_, L> {
     }
 
     fn draft(&self, trial: &Trial, harm: &NamedHarm, experiment: &str) -> Finding {
-        self.board.borrow().findings.draft(trial, harm, experiment)
+        let mut draft = self.board.borrow().findings.draft(trial, harm, experiment);
+        draft.sentence = with_short_names(&draft.sentence, &self.known);
+        draft.evidence = with_short_names(&draft.evidence, &self.known);
+        draft
     }
 
     fn file_if_known(&self, trial: &Trial, harm: &NamedHarm, draft: &Finding) -> bool {
@@ -203,8 +218,16 @@ impl<L: Lab> Job<'_, L> {
         is_known
     }
 
-    fn add_finding(&mut self, trial: &Trial, harm: &NamedHarm, plan: &Plan) -> Result<(), L::Error> {
+    fn add_finding(
+        &mut self,
+        trial: &Trial,
+        harm: &NamedHarm,
+        plan: &Plan,
+        ran: &Ran,
+    ) -> Result<(), L::Error> {
         let mut finding = self.draft(trial, harm, &plan.id);
+        finding.writes = compare_writes(trial, &harm.kind, ran, &self.known);
+        finding.log = log_lines(ran);
         let replay = Plan {
             id: format!("{}/{}", self.known.name(), finding.name),
             setup: self.lab.setup(),

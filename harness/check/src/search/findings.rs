@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use recoup_model::result::Finding;
 
-use super::naming::{LOST_WATCH, NamedHarm, STOPPED_REQUESTS};
+use super::{
+    guidance::{severity, usual_fix},
+    naming::{LOST_WATCH, NamedHarm, STOPPED_REQUESTS},
+};
 use crate::{Knowledge, trial::Trial};
 
 /// The findings so far.
@@ -42,6 +45,8 @@ impl Findings {
             sentence: format!("After {}, {}.", trial.fault, harm.describe(&self.application)),
             evidence: harm.evidence(),
             experiment: experiment.to_owned(),
+            severity: Some(severity(&harm.kind)),
+            fix: usual_fix(&harm.kind, trial.kind).to_owned(),
             ..Finding::default()
         }
     }

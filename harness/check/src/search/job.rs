@@ -50,7 +50,8 @@ impl<'a, L: Lab> Job<'a, L> {
             let task = self.board.borrow_mut().next_task(self.number, self.lab.elapsed());
             let ended = match task {
                 Task::Screen(trial) => self.begin().try_trial(&trial).await,
-                Task::Confirm(suspicion) => self.begin().confirm(suspicion).await,
+                Task::Confirm(suspicion) => self.confirm(suspicion).await,
+                Task::Vary(variation) => self.begin().vary(&variation).await,
                 Task::Wait => {
                     self.lab.pause().await;
                     continue;
@@ -78,7 +79,7 @@ impl<'a, L: Lab> Job<'a, L> {
             self.lab.say(&format!("once more, without the other jobs: {}", trial.fault));
             let suspicion = self.board.borrow_mut().undecided.remove(&trial.name);
             match suspicion {
-                Some(suspicion) => self.begin().confirm(suspicion).await?,
+                Some(suspicion) => self.confirm(suspicion).await?,
                 None => self.begin().screen(&trial, &["alone"]).await?,
             }
             self.board.borrow_mut().add_remarks(&self.known);
@@ -108,27 +109,32 @@ impl<'a, L: Lab> Job<'a, L> {
         Ok((outcome, ran))
     }
 
-    async fn run_screening(&mut self, trial: &Trial, area: &str) -> Result<(Outcome, Ran), L::Error> {
+    /// Exercises a fresh installation once without a fault.
+    pub async fn warm_up(&mut self) -> Result<(), L::Error> {
         if self.lab.will_install() || !self.is_warm {
             let id = self.board.borrow_mut().new_id("learn/warm-up");
             let is_as_expected = self.known.warm_up(&id, self.lab).await?;
             self.board.borrow_mut().warm_ups.push(is_as_expected);
             self.is_warm = true;
         }
+        Ok(())
+    }
+
+    async fn run_screening(&mut self, trial: &Trial, area: &str) -> Result<(Outcome, Ran), L::Error> {
+        self.warm_up().await?;
         let mut trial = trial.clone();
         let is_brief =
             matches!(trial.kind, FaultKind::BrokenWatch | FaultKind::WatchError | FaultKind::FailedRequest);
         if is_brief && self.board.borrow().findings.has_standstill_like(&trial) {
             trial.patience = SHORT_PATIENCE;
         }
-        self.run(trial.screening(format!("{area}/{}", trial.name), &self.known)).await
+        let plan = trial.screening(format!("{area}/{}", trial.name), self.board.borrow().known_for(&trial));
+        self.run(plan).await
     }
 
     async fn try_trial(&mut self, trial: &Trial) -> Result<(), L::Error> {
-        let cannot_differ = self.board.borrow().findings.has_lost_watch_in_part_of(trial);
-        if let Some(why) =
-            trial.refusal.or(cannot_differ.then_some("a part of their fault is enough to end the watch"))
-        {
+        let refusal = self.board.borrow().refusal(trial);
+        if let Some(why) = refusal {
             self.conclude(trial, TrialOutcome::NotTried, why);
             return Ok(());
         }

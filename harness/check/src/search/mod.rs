@@ -2,12 +2,15 @@
 
 mod board;
 mod confirm;
+mod explanation;
 mod findings;
+mod guidance;
 mod job;
 mod naming;
 mod outcome;
 mod schedule;
 mod selection;
+mod vary;
 
 use std::{cell::RefCell, time::Duration};
 
@@ -22,7 +25,11 @@ use self::{
     board::{Board, Conclusion},
     job::Job,
 };
-use crate::{Knowledge, Lab, catalogue::trials, learn::Stop};
+use crate::{
+    Knowledge, Lab,
+    catalogue::trials,
+    learn::{Stop, Variation},
+};
 
 const ENDED_EARLY: &str = "the check ended early";
 
@@ -74,12 +81,28 @@ impl Check {
         self.result.learned = known.sentences();
         self.result.learned.iter().chain(&known.doubts).for_each(|sentence| lab.say(sentence));
         self.result.file = lab.keep(known.name(), &known.application_text(&lab.setup()))?;
+        let variations = known.variations(lab).await;
         self.note_what_is_left_out();
-        self.select_trials();
+        self.select_trials(&variations);
+        self.select_variations(variations);
         Ok(())
     }
 
-    fn select_trials(&mut self) {
+    fn select_variations(&mut self, mut variations: Vec<Variation>) {
+        let Limits { shard, only, .. } = &self.limits;
+        let board = self.board.get_mut();
+        board.only.clone_from(only);
+        variations.retain(|variation| shard.is_none_or(|shard| selection::has_name(shard, &variation.name)));
+        for variation in variations {
+            if only.is_empty() || only.iter().any(|word| selection::is_of_variation(word, &variation)) {
+                board.schedule.variations.push(variation);
+            } else {
+                board.trials.push(vary::entry(&variation, selection::LEFT_OUT));
+            }
+        }
+    }
+
+    fn select_trials(&mut self, variations: &[Variation]) {
         let Limits { seed, shard, only, .. } = &self.limits;
         let board = self.board.get_mut();
         let mut trials = trials(&board.known, *seed);
@@ -89,19 +112,19 @@ impl Check {
         }
         trials.retain(|trial| trial.pruned.is_none());
         if shard.is_none()
-            && let Some(word) = selection::unknown_word(&trials, only)
+            && let Some(word) = selection::unknown_word(&trials, variations, only)
         {
             self.result.problem =
                 Some(format!("--only {word} selects no trial; --list shows their names and kinds"));
         }
         for trial in selection::keep_only(&mut trials, only) {
-            board.conclude(&trial, Conclusion::new(TrialOutcome::NotTried, "--only leaves them out"));
+            board.conclude(&trial, Conclusion::new(TrialOutcome::NotTried, selection::LEFT_OUT));
         }
         board.planned = trials.len();
         board.schedule.waiting = trials;
     }
 
-    /// The trials that wait, in their order; none if the check cannot go on.
+    /// The trials and the variations that wait, in their order; none if the check cannot go on.
     pub fn waiting(&self) -> Option<Vec<CheckTrial>> {
         let board = self.board.borrow();
         let listed = board
@@ -109,7 +132,8 @@ impl Check {
             .waiting
             .iter()
             .map(|trial| Conclusion::new(TrialOutcome::NotTried, "").entry(trial));
-        self.result.problem.is_none().then(|| listed.collect())
+        let variations = board.schedule.variations.iter().map(|variation| vary::entry(variation, ""));
+        self.result.problem.is_none().then(|| listed.chain(variations).collect())
     }
 
     /// Tries the faults, in all labs at once. The first lab is the one that has planned. After an error, [`Check::finish`]
@@ -136,7 +160,8 @@ impl Check {
     pub fn finish(self, took: Duration, problem: Option<String>) -> CheckResult {
         let mut board = self.board.into_inner();
         board.give_up_waiting(ENDED_EARLY);
-        CheckResult {
+        let mut result = CheckResult {
+            learned: [self.result.learned, board.sentences_on_variations()].concat(),
             took: Span::seconds(took.as_secs()),
             problem: self.result.problem.or(problem),
             doubts: board.known.doubts,
@@ -144,7 +169,9 @@ impl Check {
             findings: board.findings.all,
             trials: board.trials,
             ..self.result
-        }
+        };
+        result.sort_findings();
+        result
     }
 
     /// Says what there are no trials for.

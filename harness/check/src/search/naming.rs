@@ -3,7 +3,7 @@
 use recoup_model::{
     faults::Difference,
     judge::{Harm, HarmKind},
-    suite::Assertion,
+    suite::{Assertion, AtMost},
 };
 
 use crate::{manifests::without_group, yaml::slug};
@@ -79,6 +79,9 @@ fn name(kind: &HarmKind) -> String {
         HarmKind::LostWatch { .. } => LOST_WATCH.to_owned(),
         HarmKind::StoppedRequest { .. } => STOPPED_REQUESTS.to_owned(),
         HarmKind::WebhookDown => "webhook-down".to_owned(),
+        HarmKind::Panic => "panic".to_owned(),
+        HarmKind::Excess { limit } if is_of_deletions(limit) => of("deleted", &resource_of(limit)),
+        HarmKind::Excess { limit } => of("surplus", &resource_of(limit)),
         HarmKind::Other { assertion } => slug(&format!("failed {assertion}")),
         HarmKind::Untouched { difference: Difference::Field { object, .. } } => of("changed", &object.kind),
         HarmKind::Untouched { difference: Difference::Missing { object } } => of("deleted", &object.kind),
@@ -94,6 +97,14 @@ fn name(kind: &HarmKind) -> String {
             Difference::CreatedAgain { object } => of("recreated", &object.kind),
         },
     }
+}
+
+pub(super) fn is_of_deletions(limit: &AtMost) -> bool {
+    limit.matching.allows("delete")
+}
+
+fn resource_of(limit: &AtMost) -> String {
+    limit.matching.resource.as_ref().map(|any| any.words().join(" and ")).unwrap_or_default()
 }
 
 impl NamedHarm {
@@ -117,6 +128,13 @@ impl NamedHarm {
             }
             HarmKind::StoppedRequest { request } => format!("{application} stops sending `{request}`"),
             HarmKind::WebhookDown => format!("a webhook of {application} stays down"),
+            HarmKind::Panic => format!("{application} panics"),
+            HarmKind::Excess { limit } if is_of_deletions(limit) => {
+                format!("{application} deletes {} that are in use", resource_of(limit))
+            }
+            HarmKind::Excess { limit } => {
+                format!("{application} creates more {} than it needs", resource_of(limit))
+            }
             HarmKind::Other { assertion } => format!("{application} fails its assertion `{assertion}`"),
             HarmKind::Untouched { difference: Difference::Field { object, .. } } => {
                 format!(

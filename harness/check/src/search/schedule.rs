@@ -9,6 +9,7 @@ use std::{
 use super::naming::NamedHarm;
 use crate::{
     Knowledge,
+    learn::Variation,
     trial::{FaultKind, Trial},
 };
 
@@ -29,6 +30,7 @@ pub(super) struct Suspicion {
 pub(super) enum Task {
     Screen(Trial),
     Confirm(Suspicion),
+    Vary(Variation),
     /// What is left depends on the work of another job.
     Wait,
     End,
@@ -47,6 +49,8 @@ struct Taken {
 pub(super) struct Schedule {
     /// In the order in which a single job would try them.
     pub waiting: Vec<Trial>,
+    /// Those that are yet to be learned, in their order.
+    pub variations: Vec<Variation>,
     /// The number of jobs.
     pub jobs: usize,
     suspicions: Vec<Suspicion>,
@@ -55,6 +59,8 @@ pub(super) struct Schedule {
     begun: BTreeSet<FaultKind>,
     /// The causes that have done harm. More of the same comes last.
     harmful: BTreeSet<String>,
+    /// The main exercise and the variations take turns.
+    is_turn_of_variations: bool,
     has_confirmed: bool,
     is_stopped: bool,
 }
@@ -77,11 +83,21 @@ impl Schedule {
             self.has_confirmed = true;
             return Task::Confirm(suspicion);
         }
+        if !is_new_kind
+            && (self.is_turn_of_variations || index.is_none())
+            && self.needs_variation(known, left)
+        {
+            let variation = self.variations.remove(0);
+            self.is_turn_of_variations = false;
+            self.taken.insert(job, Taken { trial: variation.name.clone(), findings: Vec::new() });
+            return Task::Vary(variation);
+        }
         let Some(index) = index else {
             return if self.taken.is_empty() { Task::End } else { Task::Wait };
         };
         let trial = self.waiting.remove(index);
         self.begun.insert(trial.kind);
+        self.is_turn_of_variations = trial.variation.is_none();
         self.taken.insert(job, Taken { trial: trial.name.clone(), findings: Vec::new() });
         Task::Screen(trial)
     }
@@ -94,8 +110,23 @@ impl Schedule {
         });
         possible.min_by_key(|trial| {
             let wait = if job > 1 && trial.is_long() { trial.lasts } else { Duration::ZERO };
-            (self.begun.contains(&trial.kind), self.harmful.contains(&trial.cause), Reverse(wait))
+            let is_out_of_turn = trial.variation.is_some() != self.is_turn_of_variations;
+            (
+                self.begun.contains(&trial.kind),
+                self.harmful.contains(&trial.cause),
+                is_out_of_turn,
+                Reverse(wait),
+            )
         })
+    }
+
+    /// The next variation is learned when the trials of the others run out, if there is time for its own.
+    fn needs_variation(&self, known: &Knowledge, left: Duration) -> bool {
+        let promising = self
+            .waiting
+            .iter()
+            .filter(|trial| trial.variation.is_some() && !self.harmful.contains(&trial.cause));
+        !self.variations.is_empty() && promising.count() < self.jobs && known.time_to_vary() * 2 <= left
     }
 
     /// The parts of a fault come before the whole.
@@ -144,6 +175,8 @@ impl Schedule {
     /// About how long the jobs need for the trials that wait.
     pub fn estimate(&self, known: &Knowledge) -> Duration {
         let all: Duration = self.waiting.iter().map(|trial| trial.estimate(known)).sum();
-        all.div_f64(self.jobs.max(1) as f64)
+        // The trials of a variation take about three times as long as it takes to learn.
+        let unlearned = known.time_to_vary().mul_f64(4.0 * self.variations.len() as f64);
+        (all + unlearned).div_f64(self.jobs.max(1) as f64)
     }
 }

@@ -2,23 +2,44 @@
 
 use recoup_model::{hash::stable, plan::shard::Shard};
 
-use crate::{trial::Trial, yaml::slug};
+use crate::{learn::Variation, trial::Trial, yaml::slug};
+
+/// The word for all variations.
+pub(super) const VARIATIONS: &str = "variations";
+pub(super) const LEFT_OUT: &str = "--only leaves them out";
 
 /// Trials are split by name alone, because each shard learns for itself and may find others. A trial goes with the first
 /// part of its fault.
 pub(super) fn is_in_shard(trial: &Trial, shard: Shard) -> bool {
-    let name = trial.parts.first().unwrap_or(&trial.name);
+    has_name(shard, trial.parts.first().unwrap_or(&trial.name))
+}
+
+/// True if the trial or the variation of that name belongs to the shard.
+pub(super) fn has_name(shard: Shard, name: &str) -> bool {
     stable(0, name) % u64::from(shard.of) + 1 == u64::from(shard.number)
 }
 
 fn is_selected_by(trial: &Trial, word: &str) -> bool {
     let word = slug(word);
-    trial.name == word || slug(trial.kind.title()) == word
+    let names_variation = trial.variation.as_ref().is_some_and(|name| word == *name || word == VARIATIONS);
+    trial.name == word || slug(trial.kind.title()) == word || names_variation
 }
 
-/// The first of these words that is neither the name nor the kind of a trial.
-pub(super) fn unknown_word<'w>(trials: &[Trial], words: &'w [String]) -> Option<&'w String> {
-    words.iter().find(|word| !trials.iter().any(|trial| is_selected_by(trial, word)))
+/// True for the name of a variation, or of one of its trials.
+pub(super) fn is_of_variation(word: &str, variation: &Variation) -> bool {
+    word == VARIATIONS || slug(word).starts_with(&variation.name)
+}
+
+/// The first of these words that names no trial, no kind and no variation.
+pub(super) fn unknown_word<'w>(
+    trials: &[Trial],
+    variations: &[Variation],
+    words: &'w [String],
+) -> Option<&'w String> {
+    words.iter().find(|word| {
+        !trials.iter().any(|trial| is_selected_by(trial, word))
+            && !variations.iter().any(|variation| is_of_variation(word, variation))
+    })
 }
 
 /// Keeps the trials with these names or kinds, and those with the parts of their faults. Returns the others.

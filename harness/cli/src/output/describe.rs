@@ -127,6 +127,10 @@ pub fn assertion(assertion: &Assertion) -> String {
         }
         Assertion::WatchesReturn(w) => format!("lost watches ({}) return within {}", w.matching, w.within),
         Assertion::Resumes(resumes) => format!("`{}` resumes within {}", resumes.title(), resumes.within),
+        Assertion::AtMost(most) => {
+            format!("at most {} of `{}` are carried out", most.count, most.matching.title())
+        }
+        Assertion::NoPanic(_) => "no client panics".to_owned(),
         Assertion::Unchanged(unchanged) => {
             let kinds: Vec<String> = unchanged.of.iter().map(ToString::to_string).collect();
             format!("the objects of {} stay as they are", kinds.join(", "))

@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use jiff::Timestamp;
 use recoup_clusters::{Fixture, Observer};
 use recoup_model::{
     action::Capability,
@@ -27,7 +28,9 @@ use crate::{
     context::Context,
     error::{EngineError, ExperimentError},
     interception,
-    probing::{application::Tracker, following::Following, objects, overhead, probes, watchers::Watchers},
+    probing::{
+        application::Tracker, following::Following, objects, overhead, panics, probes, watchers::Watchers,
+    },
     record::writer::FLUSH_PERIOD,
     setup,
     signals::unless_cancelled,
@@ -85,8 +88,10 @@ pub(super) async fn measure(
     unless_cancelled(cancel, interception::await_clients(context, plan)).await??;
     unless_cancelled(cancel, record_containers(context, Stage::Before)).await?;
     let tracker = unless_cancelled(cancel, Tracker::start(context, plan)).await?;
+    let began = Timestamp::now();
     probe(context, plan).await?;
     unless_cancelled(cancel, check_afterwards(context, plan, configuration, tracker)).await??;
+    unless_cancelled(cancel, panics::record(context, plan, began)).await?;
     unless_cancelled(cancel, objects::record_after(context, plan)).await??;
     interception::stop_unless_kept(context).await
 }
@@ -109,10 +114,12 @@ pub(super) async fn screen(
     let _observing = unless_cancelled(cancel, interception::observe(context, plan)).await??;
     unless_cancelled(cancel, interception::await_clients(context, plan)).await??;
     let tracker = unless_cancelled(cancel, Tracker::start(context, plan)).await?;
+    let began = Timestamp::now();
     probe(context, plan).await?;
     if let Some(tracker) = tracker {
         unless_cancelled(cancel, tracker.finish(recorder, true)).await?;
     }
+    unless_cancelled(cancel, panics::record(context, plan, began)).await?;
     unless_cancelled(cancel, objects::record_after(context, plan)).await??;
     if stops_component(plan) {
         // The scheduler and the controller-manager exit without the API, and would wait for their back-off.
@@ -128,7 +135,7 @@ async fn probe(context: &Context, plan: &ResolvedPlan) -> Result<(), ExperimentE
     let watchers = Watchers::start(&plan.streams, cluster, recorder);
     let observer: Arc<dyn Observer> = cluster.clone();
     let mut probes = probes::start(&plan.streams, &observer, recorder, context.latest.clone());
-    let _processors = overhead::watch_machine(cluster, recorder, context.has_other_jobs);
+    let _processors = overhead::watch_machine(cluster, recorder, context.is_check);
     let _background = context.stop_on_drop();
     let injected = tokio::select! {
         ended = inject_and_recover(context.clone(), plan.clone()) => ended,

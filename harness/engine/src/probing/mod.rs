@@ -5,5 +5,6 @@ pub(crate) mod following;
 pub(crate) mod objects;
 pub mod observe;
 pub mod overhead;
+pub(crate) mod panics;
 pub mod probes;
 pub(crate) mod watchers;

@@ -39,11 +39,7 @@ pub(crate) fn watch(recorder: &Recorder) -> JoinSet<()> {
 }
 
 /// Records the CPU use of the nodes' machine until the returned task is dropped. Does nothing if it is unavailable.
-pub(crate) fn watch_machine(
-    cluster: &Arc<dyn Cluster>,
-    recorder: &Recorder,
-    has_other_jobs: bool,
-) -> JoinSet<()> {
+pub(crate) fn watch_machine(cluster: &Arc<dyn Cluster>, recorder: &Recorder, is_check: bool) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
     let (cluster, recorder) = (Arc::clone(cluster), recorder.clone());
     // The simulation runs on virtual time, so this process' CPU time is meaningless there.
@@ -57,11 +53,7 @@ pub(crate) fn watch_machine(
                 Ok(Some(processors)) => {
                     let own = used().filter(|_| !simulated);
                     let harness_ms = own.map_or(0, |used| used.cpu_ms + used.children_ms);
-                    recorder.record(Event::Processors(Processors {
-                        harness_ms,
-                        has_other_jobs,
-                        ..processors
-                    }));
+                    recorder.record(Event::Processors(Processors { harness_ms, is_check, ..processors }));
                 }
                 Ok(None) => return,
                 // The next reading covers the time since the last one.

@@ -18,7 +18,7 @@ pub const TRIES: u32 = 2;
 /// Builds the command that starts the reaper for a run's directory.
 pub type ReaperCommand = Arc<dyn Fn(&Path) -> Command + Send + Sync>;
 
-/// One of several sessions that run at once, each on a cluster of its own, and that have one result.
+/// One of the sessions of a check. They run at once, each on a cluster of its own, and have one result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Job {
     /// Its directory is that of the run.

@@ -156,7 +156,7 @@ impl Session {
             self.in_flight.0.clone(),
             seed,
         );
-        context.has_other_jobs = self.settings.job.is_some();
+        context.is_check = self.settings.job.is_some();
         context.proxy = self.proxy.clone();
         context.interception = self.interception.clone();
         context

@@ -4,20 +4,17 @@ use std::{collections::BTreeSet, time::Duration};
 
 use recoup_clusters::ClusterError;
 use recoup_model::{
-    actions::{ApiAction, Change, Part, PatchKind},
-    cluster::{
-        digest::{Collection, Listing},
-        objects::ObjectRef,
-    },
-    faults::{Creation, Difference, Exercise, ExerciseAction, Fault as _, Listings, Patch, PatchObject},
+    actions::ApiAction,
+    cluster::digest::{Collection, Listing},
+    faults::{Difference, Exercise, ExerciseAction, Fault as _, Listings, Step},
     plan::ResolvedPlan,
     record::event::Event,
     time::Offset,
 };
-use serde_json::Value;
+
 use tokio::time::sleep;
 
-use super::put_in_place;
+use super::acting::Actor;
 use crate::{
     context::Context,
     error::ExperimentError,
@@ -71,8 +68,7 @@ struct Running<'a> {
     following: Following,
     /// When the current action began, if a rule began with it.
     rule_began: Option<Offset>,
-    /// The objects of others that it has patched, as they were before.
-    originals: Vec<(ObjectRef, Value)>,
+    steps: &'a [Step],
 }
 
 pub(super) async fn run(
@@ -90,7 +86,7 @@ pub(super) async fn run(
         pace: Pace::of(plan),
         following: Following::new(context, plan),
         rule_began: None,
-        originals: Vec::new(),
+        steps: &plan.steps,
     };
     let ended = running.act().await;
     context.proxy.end_exercise();
@@ -113,14 +109,16 @@ impl Running<'_> {
         let first = self.list().await?;
         self.record(self.now(), &Listing::new(), &first);
         let mut before = first.clone();
+        let mut actor = Actor::new(self.context, self.exercise.within);
         for (number, action) in (1..).zip(&self.exercise.actions) {
             let began = self.now();
             self.rule_began = self.context.proxy.begin_action(number).then_some(began);
-            if let Err(error) = self.carry_out(action, &first, &before).await {
+            if let Err(error) = actor.carry_out(action, &first, &before).await {
                 let why = webhook_failure(&error).ok_or(error)?;
                 self.context.recorder.record(Event::ActionBlocked { step: self.step, began, why });
                 break;
             }
+            self.note_view(number).await?;
             let began = self.now();
             let now = self.await_consequences(action, &first, &before).await?;
             self.record(began, &before, &now);
@@ -144,52 +142,14 @@ impl Running<'_> {
         self.context.recorder.record(Event::Exercised { step: self.step, began, changed, gone });
     }
 
-    async fn carry_out(
-        &mut self,
-        action: &ExerciseAction,
-        first: &Listing,
-        before: &Listing,
-    ) -> Result<(), ExperimentError> {
-        let Some(object) = action.object() else { return Ok(()) };
-        let within = self.exercise.within;
-        let request = match (&action.patch, &action.delete) {
-            (Some(patch), _) if first.contains_key(&object) => return self.patch_with_undo(patch).await,
-            (Some(patch), _) => patching(patch, false),
-            (_, Some(_)) => {
-                let uid = before.get(&object).map(|digest| digest.uid.clone()).unwrap_or_default();
-                ApiAction::Delete { object, uid }
-            }
-            _ => return put_in_place(self.context, &Creation { object, action, within }).await,
-        };
-        insist(&*self.context.cluster, &request, within.0).await?;
-        Ok(())
-    }
-
-    /// Patches an object that the exercise has not created. A patch that only takes earlier ones back needs no undo.
-    async fn patch_with_undo(&mut self, patch: &PatchObject) -> Result<(), ExperimentError> {
-        let api = &*self.context.cluster;
-        let tried = insist(api, &patching(patch, true), self.exercise.within.0).await?.found;
-        let after = tried.after.unwrap_or_default();
-        let original = self.originals.iter().find(|(object, _)| *object == patch.object);
-        // Controllers keep notes in the metadata, which the patch may not be about.
-        let is_restored = |original: &Value| {
-            let change = Change::between(original, &after).after;
-            patch.with.as_object().into_iter().flatten().all(|(key, _)| change.get(key).is_none())
-        };
-        if original.is_some_and(|(_, original)| is_restored(original)) {
-            insist(api, &patching(patch, false), self.exercise.within.0).await?;
-            return Ok(());
+    /// Tells the proxy the revision of this moment, if a rule with an older view has begun with the action.
+    async fn note_view(&mut self, action: u32) -> Result<(), ExperimentError> {
+        let needs_view = |step: &Step| matches!(step, Step::Requests(rule) if rule.view.is_some() && rule.matching.from_action == Some(action));
+        if self.steps.iter().any(needs_view) {
+            let answer = insist(&*self.context.cluster, &ApiAction::Revision, self.exercise.within.0).await?;
+            self.context.proxy.set_view(action, answer.revision);
         }
-        self.originals.push((patch.object.clone(), tried.now.unwrap_or_default()));
-        let change = Patch {
-            object: patch.object.clone(),
-            with: patch.with.clone(),
-            kind: PatchKind::Merge,
-            duration: None,
-            may_destroy_data: false,
-            effects: Vec::new(),
-        };
-        put_in_place(self.context, &change).await
+        Ok(())
     }
 
     /// Lists the objects until they are at rest and as expected, or the time is over.
@@ -243,15 +203,5 @@ impl Running<'_> {
             last = objects;
             last_look = now;
         }
-    }
-}
-
-fn patching(patch: &PatchObject, dry_run: bool) -> ApiAction {
-    ApiAction::Patch {
-        object: patch.object.clone(),
-        part: Part::Whole,
-        patch: patch.with.clone(),
-        kind: PatchKind::Merge,
-        dry_run,
     }
 }

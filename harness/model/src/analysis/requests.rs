@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::{
     record::{
         event::{Event, Record},
-        request::{EndedBy, Exchange, RuleHit},
+        request::{ClientLog, EndedBy, Exchange, RuleHit},
     },
     time::Offset,
 };
@@ -26,6 +26,8 @@ pub(crate) struct Requests {
     pub(crate) has_overflowed: bool,
     /// The nodes whose relay has ended too early.
     pub(crate) lost_relays: Vec<String>,
+    /// The logs that were searched for panics.
+    pub(crate) logs: Vec<ClientLog>,
 }
 
 impl Requests {
@@ -41,6 +43,7 @@ impl Requests {
             }
             Event::ClientWatchEnded { id, by } => drop(self.ends.insert(*id, (at, *by))),
             Event::RuleEnded { step } => drop(self.over.insert(*step)),
+            Event::ClientLogRead(log) => self.logs.push((**log).clone()),
             Event::RequestsOverflowed => self.has_overflowed = true,
             Event::RelayLost { node } => self.lost_relays.push(node.clone()),
             _ => {}

@@ -8,9 +8,9 @@ use super::{
     Difference, Effect, Expectation, Fault, Injection, Listings, Site, apply::create, validate_manifest,
 };
 use crate::{
-    actions::{ApiAction, Change, Part},
+    actions::{ApiAction, Change, Part, PatchKind},
     cluster::{
-        digest::{Collection, Digest, Listing},
+        digest::{Collection, Digest},
         json::items,
         objects::{ObjectRef, is_name},
     },
@@ -40,7 +40,7 @@ pub struct Exercise {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ExerciseAction {
     /// Creates a copy of an object, without its status, owners and finalizers, and without the annotations that its
-    /// controller has added.
+    /// controller has added. Right after the deletion of an object of the set-up, a copy with the same name brings it back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copy: Option<CopyObject>,
     /// Creates the object of a manifest, which names its namespace.
@@ -49,7 +49,8 @@ pub struct ExerciseAction {
     /// Changes an object. One that no earlier action has created is restored at the end of the experiment.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub patch: Option<PatchObject>,
-    /// Deletes an object that an earlier action has created. It must then go away.
+    /// Deletes an object, which must then go away. An earlier action must have created it or name it in `expect.fields`, or
+    /// the next action must bring it back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delete: Option<ObjectRef>,
     /// What must follow. Without it, the action is over when no object has changed for 5 s, and a copy must have reached
@@ -74,8 +75,24 @@ pub struct CopyObject {
 pub struct PatchObject {
     /// The object.
     pub object: ObjectRef,
-    /// A JSON merge patch, as in `{spec: {size: 2}}`.
+    /// A JSON merge patch, as in `{spec: {size: 2}}`, or the list of a JSON patch.
     pub with: Value,
+}
+
+impl PatchObject {
+    /// The kind of its patch.
+    pub fn kind(&self) -> PatchKind {
+        if self.with.is_array() { PatchKind::Json } else { PatchKind::Merge }
+    }
+}
+
+impl CopyObject {
+    /// The manifest of the copy of this object.
+    pub fn manifest(&self, original: &Value) -> Value {
+        let mut manifest = Change::declared(original);
+        manifest["metadata"] = json!({ "name": self.name, "labels": original["metadata"]["labels"], "annotations": annotations_of_users(original) });
+        manifest
+    }
 }
 
 impl ExerciseAction {
@@ -85,6 +102,11 @@ impl ExerciseAction {
         let of =
             |manifest: &Value| ObjectRef::of_manifest(manifest, manifest["metadata"]["namespace"].as_str());
         copied.or(self.create.as_ref().map(of))
+    }
+
+    /// The object that it creates again under its own name.
+    pub fn brought_back(&self) -> Option<&ObjectRef> {
+        self.copy.as_ref().filter(|copy| copy.name == copy.of.name).map(|copy| &copy.of)
     }
 
     /// The object that it acts on; none only if it is invalid.
@@ -105,26 +127,45 @@ impl ExerciseAction {
     /// Everything that is not as it should be after this action.
     pub fn differences(&self, listings: Listings<'_>) -> Vec<Difference> {
         let stays = self.delete.as_ref().and_then(|object| {
-            let finalizers = listings.now.get(object)?.fields.get(Digest::FINALIZERS).and_then(Value::as_str);
+            // A controller may have put another one in its place.
+            let is_same = |now: &&Digest| listings.before.get(object).is_none_or(|old| old.uid == now.uid);
+            let finalizers = listings
+                .now
+                .get(object)
+                .filter(is_same)?
+                .fields
+                .get(Digest::FINALIZERS)
+                .and_then(Value::as_str);
             Some(Difference::NotDeleted { object: object.clone(), finalizers: finalizers?.to_owned() })
         });
         stays.into_iter().chain(self.expect.iter().flat_map(|expect| expect.differences(listings))).collect()
     }
 
     /// For a `copy` without `expect`: the phase and the conditions of its original, if it has any.
-    pub fn goal_of_original(&self, listing: &Listing) -> Option<Expectation> {
-        let copy = self.copy.as_ref().filter(|_| self.expect.is_none())?;
-        let goal = Some(listing.get(&copy.of)?.goal()).filter(|goal| !goal.is_empty())?;
+    pub fn goal_of_original(&self, listings: Listings<'_>) -> Option<Expectation> {
+        let goal =
+            Some(self.original(listings)?.goal()).filter(|goal| self.expect.is_none() && !goal.is_empty())?;
         Some(Expectation { fields: [(self.created()?, goal)].into(), ..Expectation::default() })
     }
 
-    /// For an action without `expect`: true while the objects show that more is to come.
+    fn original<'l>(&self, listings: Listings<'l>) -> Option<&'l Digest> {
+        let listing = if self.brought_back().is_some() { listings.first } else { listings.now };
+        listing.get(&self.copy.as_ref()?.of)
+    }
+
+    /// True while the objects show that more is to come, of which `expect` says nothing.
     pub fn is_under_way(&self, listings: Listings<'_>) -> bool {
+        if let Some(object) = self.delete.as_ref().filter(|object| listings.first.contains_key(object))
+            && let Some(deleted) = listings.before.get(object)
+            && listings.now.values().any(|digest| digest.owners.contains(&deleted.uid))
+        {
+            return true;
+        }
         let own = self.object().and_then(|object| listings.now.get(&object));
-        let original = self.copy.as_ref().and_then(|copy| listings.now.get(&copy.of));
+        let original = self.original(listings);
         let lacks_status = original.is_some_and(Digest::has_status) && !own.is_some_and(Digest::has_status);
         let lacks_goal =
-            self.goal_of_original(listings.now).is_some_and(|goal| !goal.differences(listings).is_empty());
+            self.goal_of_original(listings).is_some_and(|goal| !goal.differences(listings).is_empty());
         self.expect.is_none()
             && (listings.is_cleaning_up()
                 || lacks_status
@@ -147,20 +188,39 @@ impl ExerciseAction {
             }
             let invalid = create.as_ref().and_then(|manifest| validate_manifest(manifest).err());
             refuse(invalid.is_some(), ".create", &invalid.unwrap_or_default());
-            let is_unfit = |copy: &CopyObject| !is_name(&copy.name) || copy.name == copy.of.name;
+            let deleted = all[..n].last().and_then(|last| last.delete.as_ref());
+            let was_created = |object: &ObjectRef| {
+                all[..n].iter().any(|earlier| {
+                    earlier.brought_back().is_none() && earlier.created().as_ref() == Some(object)
+                })
+            };
+            let is_unfit = |copy: &CopyObject| {
+                !is_name(&copy.name)
+                    || (copy.name == copy.of.name && (deleted != Some(&copy.of) || was_created(&copy.of)))
+            };
             refuse(copy.as_ref().is_some_and(is_unfit), ".copy.name", "must be a new name, as in a-copy");
             refuse(
-                patch.as_ref().is_some_and(|one| !one.with.is_object()),
+                patch.as_ref().is_some_and(|patch| !patch.with.is_object() && !patch.with.is_array()),
                 ".patch.with",
-                "must be a mapping",
+                "must be a mapping, or the list of a JSON patch",
             );
             own.extend(action.created());
             let Some(object) = action.object() else { continue };
+            let is_expected = all[..n]
+                .iter()
+                .flat_map(|earlier| &earlier.expect)
+                .any(|expect| expect.fields.contains_key(&object));
+            let comes_back = all.get(n + 1).and_then(ExerciseAction::brought_back) == Some(&object);
+            if !was_created(&object) && (is_expected || comes_back) {
+                continue;
+            }
             let same =
                 own.iter().find(|one| (&one.namespace, &one.name) == (&object.namespace, &object.name));
             let message = match same {
                 Some(same) => format!("write {same}, as the action that creates it does"),
-                None => format!("no earlier action creates {object}, and an exercise deletes nothing else"),
+                None => format!(
+                    "no earlier action creates {object} or expects it, and the next one does not bring it back"
+                ),
             };
             refuse(
                 !own.contains(&object) && (patch.is_none() || same.is_some()),
@@ -232,10 +292,10 @@ impl Fault for Creation<'_> {
 
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
         let mut manifest = self.action.create.clone().unwrap_or_default();
-        if let Some(CopyObject { of, name }) = &self.action.copy {
-            let original = site.answer()?.found.now.as_ref().ok_or_else(|| format!("there is no {of}"))?;
-            manifest = Change::declared(original);
-            manifest["metadata"] = json!({ "name": name, "labels": original["metadata"]["labels"], "annotations": annotations_of_users(original) });
+        if let Some(copy) = &self.action.copy {
+            let original =
+                site.answer()?.found.now.as_ref().ok_or_else(|| format!("there is no {}", copy.of))?;
+            manifest = copy.manifest(original);
         }
         let (action, undo) = create(site, &self.object, &manifest, self.within);
         Ok(Injection { actions: vec![action], undo: vec![undo], ..Injection::default() })

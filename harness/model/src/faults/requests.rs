@@ -45,7 +45,8 @@ pub struct RequestsStep {
     /// Time limit for the first hit or, without `for`, for all hits (default 1m).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub within: Option<Span>,
-    /// The answer: 401, 403, 409, 429, 500, 502, 503 or 504; `never`; or `lost`, after a write was applied.
+    /// The answer: 401, 403, 409, 429, 500, 502, 503 or 504; `never`; or `lost`, after a write was applied. With 200 and a
+    /// `delay`, a write is applied at once, and only its real answer is late.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub answer: Option<Answer>,
     /// Whose headers and body a status has (default `apiServer`, and `loadBalancer` for 502).
@@ -60,7 +61,8 @@ pub struct RequestsStep {
     /// `dead`: the open connections get no more packets, and new ones work.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connections: Option<Connections>,
-    /// `old`: lists that accept a cached answer get the objects as they were when the step began.
+    /// `old`: lists that accept a cached answer get the objects as they were when the step began or, with
+    /// `fromAction`, right after that action was sent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub view: Option<View>,
     /// `afterWrite`: the client's container is killed once a write was applied, before it gets the answer.
@@ -181,7 +183,8 @@ impl Harm {
 
 impl RequestsStep {
     fn harms(&self) -> impl Iterator<Item = Harm> {
-        let answer = self.answer.map(|answer| match answer {
+        let answer = if self.delays_answer() { None } else { self.answer };
+        let answer = answer.map(|answer| match answer {
             Answer::Status(502) => Harm::Status(502, self.from.unwrap_or(Sender::LoadBalancer)),
             Answer::Status(status) => Harm::Status(status, self.from.unwrap_or(Sender::ApiServer)),
             Answer::Missing(how) => Harm::NoAnswer(how),
@@ -195,6 +198,11 @@ impl RequestsStep {
             self.kill.map(|_| Harm::Kill),
         ];
         answer.into_iter().chain(others.into_iter().flatten())
+    }
+
+    /// True if its delay begins when the API server has applied a write.
+    pub fn delays_answer(&self) -> bool {
+        self.answer == Some(Answer::Status(200)) && self.delay.is_some()
     }
 
     /// What it does; none only for a step that its check refuses.
@@ -220,6 +228,7 @@ impl RequestsStep {
             Some(Harm::DeadConnections) => "connection",
             Some(Harm::OldView) => "list",
             Some(harm) if harm.follows_write() => "write",
+            _ if self.delays_answer() => "write",
             _ => "request",
         }
     }
@@ -271,6 +280,9 @@ impl Fault for RequestsStep {
         which.extend(self.share.map(|share| format!("{share} of them")));
         let which = if which.is_empty() { String::new() } else { format!(" ({})", which.join(", ")) };
         let mut harm = self.harm().map(Harm::describe).unwrap_or_default();
+        if self.delays_answer() {
+            "applied, and answered".clone_into(&mut harm);
+        }
         harm.extend(self.answer.and(self.delay).map(|delay| format!(" after {delay}")));
         format!("{how_many} of {}{on}{which} {harm}{}", self.of, lasting(self.duration))
     }
@@ -324,7 +336,7 @@ impl Fault for RequestsStep {
                 &["watch"]
             }
             Some(Harm::OldView) => &["list"],
-            Some(harm) if harm.follows_write() => {
+            Some(harm) if harm.follows_write() || self.delays_answer() => {
                 &["create", "update", "patch", "delete", "deletecollection"]
             }
             _ => return,

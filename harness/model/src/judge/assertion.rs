@@ -64,6 +64,8 @@ pub(crate) fn check(
         Assertion::NoRetries(_) => no_retries(timeline),
         Assertion::WatchesReturn(settings) => requests::watches_return(timeline, settings, fault.low),
         Assertion::Resumes(settings) => requests::resumes(timeline, settings),
+        Assertion::AtMost(settings) => requests::at_most(timeline, settings),
+        Assertion::NoPanic(_) => requests::no_panic(timeline),
         Assertion::Unchanged(settings) => super::unchanged::unchanged(timeline, settings),
         Assertion::NoRetryStorm(settings) => requests::no_retry_storm(timeline, settings, fault.low),
         Assertion::NoWritesWithoutLease(lease) => requests::no_writes_without_lease(timeline, lease),
@@ -103,6 +105,8 @@ fn topic(assertion: &Assertion) -> Topic {
         Assertion::WatchesReturn(_) => Kind::WatchesReturn.of(""),
         Assertion::Resumes(settings) => Kind::Resumes.of(settings.title()),
         Assertion::Unchanged(_) => Kind::Unchanged.of(""),
+        Assertion::AtMost(settings) => Kind::AtMost.of(settings.matching.title()),
+        Assertion::NoPanic(_) => Kind::NoPanic.of(""),
         Assertion::NoRetryStorm(_) => Kind::NoRetryStorm.of(""),
         Assertion::NoWritesWithoutLease(lease) => Kind::NoWritesWithoutLease.of(lease),
     }

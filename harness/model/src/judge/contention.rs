@@ -235,6 +235,8 @@ pub(crate) fn excuse(
         | Assertion::NoRetries(_)
         | Assertion::NoRetryStorm(_)
         | Assertion::Unchanged(_)
+        | Assertion::AtMost(_)
+        | Assertion::NoPanic(_)
         | Assertion::NoWritesWithoutLease(_)
         | Assertion::Balance(_) => false,
     };

@@ -70,7 +70,7 @@ fn failure(
 fn completed(timeline: &Timeline, step: u32, exercise: &Exercise) -> AssertionOutcome {
     let mut compared = 0;
     for ((listings, _), action) in timeline.exercises.actions(step).zip(&exercise.actions) {
-        let goal = action.goal_of_original(listings.now);
+        let goal = action.goal_of_original(listings);
         let missed = goal.as_ref().map(|goal| goal.differences(listings)).unwrap_or_default();
         if !missed.is_empty() {
             let detail = format!("the copy has not reached the state of its original: {}", describe(&missed));

@@ -4,7 +4,7 @@ use super::LiveJudge;
 use crate::{
     faults::{Difference, Step},
     result::{AssertionResult, ExperimentResult, Kind, Verdict},
-    suite::Assertion,
+    suite::{Assertion, AtMost},
 };
 
 /// Something that a fault has done to the application.
@@ -40,6 +40,10 @@ pub enum HarmKind {
     Objects { action: usize, difference: Difference },
     /// An object that should have stayed as it was has not.
     Untouched { difference: Difference },
+    /// It has created or deleted more objects than it should, whether or not it has mended that.
+    Excess { limit: AtMost },
+    /// It has panicked, whether or not it has recovered.
+    Panic,
     /// The assertion with that name has failed.
     Other { assertion: String },
 }
@@ -77,6 +81,8 @@ impl LiveJudge {
             Assertion::NoWritesWithoutLease(_) => vec![HarmKind::TwoLeaders],
             Assertion::NoRetryStorm(_) => vec![HarmKind::RetryStorm],
             Assertion::Gap(_) => vec![HarmKind::Outage],
+            Assertion::AtMost(limit) => vec![HarmKind::Excess { limit: limit.clone() }],
+            Assertion::NoPanic(_) => vec![HarmKind::Panic],
             Assertion::Resumes(settings) => match settings.title().strip_prefix("watch ") {
                 Some(resource) => vec![HarmKind::LostWatch { resource: resource.to_owned() }],
                 None => vec![HarmKind::StoppedRequest { request: settings.title() }],

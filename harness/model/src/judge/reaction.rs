@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{LiveJudge, contention::machine_use, requests};
 use crate::{
     analysis::application::History,
-    faults::{Harm, RequestsStep},
+    faults::{Harm, RequestsStep, WatchFault},
     result::Measure,
     time::{Offset, Span},
 };
@@ -14,6 +14,8 @@ use crate::{
 const AFTER_HIT: Duration = Duration::from_secs(4);
 /// In a screening: the time for a client's first reaction to an answer.
 const AFTER_ANSWER: Duration = Duration::from_millis(400);
+/// The time for a client's reaction to events that a rule has held back.
+const AFTER_EVENT: Duration = Duration::from_secs(1);
 /// The time for the retry of a creation whose answer was lost. Until then, everything may look as it should.
 const RETRY: Duration = Duration::from_secs(12);
 
@@ -45,6 +47,9 @@ impl LiveJudge {
                     .plan
                     .resumptions()
                     .any(|settings| requests::awaits_resumption_since(timeline, settings, *at, now));
+        }
+        if let Some(Harm::Watches(WatchFault::Late(delay))) = harm {
+            return waited < delay.0 + AFTER_EVENT;
         }
         let may_be_repeated = harm.is_some_and(Harm::follows_write)
             && hit.request.as_ref().is_some_and(|request| request.verb == "create");

@@ -306,6 +306,8 @@ pub(super) fn assertion(
         Assertion::WatchesReturn(_)
         | Assertion::Resumes(_)
         | Assertion::NoRetryStorm(_)
+        | Assertion::AtMost(_)
+        | Assertion::NoPanic(_)
         | Assertion::NoWritesWithoutLease(_) => {
             super::clients::check_assertion(one, spec, variant, &at, found);
         }

@@ -33,11 +33,7 @@ pub(super) fn check(spec: &ExperimentSpec, found: &mut Findings<'_>) {
 /// Checks that the exercise among the `later` steps has the action with which a rule begins.
 pub(super) fn check_action(rule: &RequestsStep, later: &[Step], at: &str, found: &mut Findings<'_>) {
     let Some(action) = rule.matching.from_action else { return };
-    let actions = later.iter().find_map(|step| match step {
-        Step::Exercise(exercise) => Some(exercise.actions.len()),
-        _ => None,
-    });
-    let exists = (1..=actions.unwrap_or_default()).contains(&(action as usize));
+    let exists = has_action(later, action);
     let message = "must be the number of an action of the next step `exercise`, counted from 1";
     found.refuse(!exists, format!("{at}.match.fromAction"), message);
     found.refuse(
@@ -45,6 +41,15 @@ pub(super) fn check_action(rule: &RequestsStep, later: &[Step], at: &str, found:
         format!("{at}.within"),
         "is not for a rule that ends with an exercise",
     );
+}
+
+/// True if the first exercise among the steps has an action with this number.
+fn has_action(steps: &[Step], number: u32) -> bool {
+    let actions = steps.iter().find_map(|step| match step {
+        Step::Exercise(exercise) => Some(exercise.actions.len()),
+        _ => None,
+    });
+    (1..=actions.unwrap_or_default()).contains(&(number as usize))
 }
 
 const ONLY_FOR_RULES: &str = "is only for a step `requests`";
@@ -73,6 +78,16 @@ pub(super) fn check_assertion(
             refuse(settings.on_demand && !settings.is_of_watches(), ".onDemand", "is only for watches");
             refuse(settings.count == 0, ".count", "must be at least 1");
             refuse(settings.within.0.is_zero(), ".within", "must be longer than 0 s");
+        }
+        Assertion::AtMost(settings) => {
+            settings.matching.check(".match", &mut refuse);
+            refuse(settings.matching.from_action.is_some(), ".match.fromAction", ONLY_FOR_RULES);
+            let is_unknown = settings.in_action.is_some_and(|action| !has_action(&variant.steps, action));
+            refuse(
+                is_unknown,
+                ".inAction",
+                "must be the number of an action of the first step `exercise`, counted from 1",
+            );
         }
         Assertion::WatchesReturn(settings) => {
             refuse(settings.matching.from_action.is_some(), ".match.fromAction", ONLY_FOR_RULES);

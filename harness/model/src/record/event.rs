@@ -227,6 +227,8 @@ pub enum Event {
     ClientsInterrupted { pods: Vec<String> },
     /// A webhook has kept an exercise from its next action, from `began` until now.
     ActionBlocked { step: u32, began: Offset, why: String },
+    /// The log of a pod behind the proxy was searched for panics.
+    ClientLogRead(Box<super::request::ClientLog>),
     /// The objects of the assertions `unchanged`.
     ObjectsListed { stage: Stage, objects: Listing },
     /// An exercise has listed its objects: first when it began, and then after each action. Only the differences from

@@ -22,9 +22,9 @@ pub struct Processors {
     /// processes include it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub runtime_ms: Option<u64>,
-    /// The other processes include clusters of the same run.
+    /// It is of a check, whose limits are generous, and whose other jobs are among the other processes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub has_other_jobs: bool,
+    pub is_check: bool,
 }
 
 impl Processors {
@@ -32,7 +32,7 @@ impl Processors {
     pub(crate) fn since(&self, earlier: &Processors) -> Option<Processors> {
         Some(Processors {
             count: self.count,
-            has_other_jobs: self.has_other_jobs,
+            is_check: self.is_check,
             busy_ms: self.busy_ms.checked_sub(earlier.busy_ms)?,
             idle_ms: self.idle_ms.checked_sub(earlier.idle_ms)?,
             stolen_ms: self.stolen_ms.checked_sub(earlier.stolen_ms)?,
@@ -48,7 +48,7 @@ impl Processors {
     pub(crate) fn plus(&self, other: &Processors) -> Processors {
         Processors {
             count: self.count.max(other.count),
-            has_other_jobs: self.has_other_jobs || other.has_other_jobs,
+            is_check: self.is_check || other.is_check,
             busy_ms: self.busy_ms.saturating_add(other.busy_ms),
             idle_ms: self.idle_ms.saturating_add(other.idle_ms),
             stolen_ms: self.stolen_ms.saturating_add(other.stolen_ms),
@@ -80,10 +80,10 @@ impl Processors {
     }
 
     /// True if others used more than [`OTHERS`] of the machine, and less than one processor was idle on average.
-    /// The clusters of other jobs are like further nodes of this one, which delay it only if they use the machine up.
+    /// In a check, other processes count only if they use the machine up.
     pub(crate) fn contended(&self) -> bool {
         let full = self.idle_ms.saturating_mul(self.count.into()) < self.all_ms();
-        let others = if self.has_other_jobs && !self.exhausted() { self.stolen_ms } else { self.others_ms() };
+        let others = if self.is_check && !self.exhausted() { self.stolen_ms } else { self.others_ms() };
         full && self.permille(others) > OTHERS
     }
 

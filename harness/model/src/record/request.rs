@@ -69,9 +69,9 @@ impl Exchange {
         !self.by.namespace.is_empty() && self.request.name.contains(&self.by.name)
     }
 
-    /// True for a watch that was opened.
+    /// True for a watch that was opened, over HTTP or over WebSocket.
     pub fn is_open_watch(&self) -> bool {
-        self.request.is_watch() && self.status == Some(200)
+        self.request.is_watch() && matches!(self.status, Some(200 | 101))
     }
 }
 
@@ -88,6 +88,20 @@ pub struct RuleHit {
     /// The request; none for a connection.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request: Option<ApiRequest>,
+}
+
+/// What the log of a client has said during an experiment.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ClientLog {
+    /// As `NAMESPACE/NAME`.
+    pub pod: String,
+    /// The kind of its first panic. No other text of the log is recorded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub panic: Option<String>,
+    /// Why it could not be read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unread: Option<String>,
 }
 
 /// Who has ended a watch.

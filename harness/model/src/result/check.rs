@@ -55,6 +55,42 @@ pub struct Finding {
     pub replay: String,
     /// The Application file accepts it, so it was not repeated, and fails nothing.
     pub accepted: bool,
+    /// How much the harm costs; none in the results of recoup 0.3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub severity: Option<Severity>,
+    /// How this kind of harm is usually fixed.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub fix: String,
+    /// The application's writes without the fault and with it, from where they part.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub writes: Vec<WritePair>,
+    /// Some lines that it has logged after the fault.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub log: Vec<String>,
+}
+
+/// How much a harm costs, the worst first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum Severity {
+    /// Data is at risk, or the application stops working.
+    High,
+    /// The work on an object is wrong or left undone.
+    Medium,
+    /// It only leaves small objects behind, or loads the API.
+    Low,
+}
+
+/// A row in the comparison of two runs. A side is empty if its run has no further write in that action.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct WritePair {
+    /// The action of the exercise.
+    pub action: String,
+    /// A write of a run without the fault.
+    pub without_fault: String,
+    /// The write at that place with the fault.
+    pub with_fault: String,
 }
 
 /// A fault that a check has planned.
@@ -67,6 +103,9 @@ pub struct CheckTrial {
     pub group: String,
     /// The fault.
     pub fault: String,
+    /// The requests that it hits, as in `create pods`; empty if it is not about one resource.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub request: String,
     /// What came of it.
     pub outcome: TrialOutcome,
     /// The harm, or why there is no result.
@@ -121,6 +160,11 @@ impl CheckResult {
         }
     }
 
+    /// Puts the worst findings first, and the accepted ones last.
+    pub fn sort_findings(&mut self) {
+        self.findings.sort_by_key(|finding| (finding.accepted, finding.severity));
+    }
+
     /// Adds the result of another shard.
     pub(crate) fn merge(&mut self, other: CheckResult) {
         self.took = self.took.max(other.took);
@@ -135,6 +179,7 @@ impl CheckResult {
             more.retain(|sentence| !known.contains(sentence));
             known.extend(more);
         }
+        self.sort_findings();
         self.trials.extend(other.trials);
         for (rule, number) in other.pruned {
             let sum = self.pruned.entry(rule).or_default();

@@ -20,7 +20,7 @@ mod stream;
 mod verdict;
 
 pub use application::{APPLICATION_POD, AppVerdicts, ApplicationResult, PodResult};
-pub use check::{CheckResult, CheckTrial, Finding, TrialOutcome};
+pub use check::{CheckResult, CheckTrial, Finding, Severity, TrialOutcome, WritePair};
 pub use conditions::{AssertionResult, BYSTANDER, Bystander, Change, MilestoneResult};
 pub use debrief::{Debrief, Remark, RemarkKind};
 pub use diagnostics::{Diagnostics, Excerpt};

@@ -6,7 +6,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
 
 use super::{
-    request_assertion::{NoRetryStorm, Resumes, WatchesReturn},
+    request_assertion::{AtMost, NoRetryStorm, Resumes, WatchesReturn},
     unchanged::Unchanged,
 };
 use crate::{
@@ -287,6 +287,10 @@ pub enum Assertion {
     Resumes(Resumes),
     /// The objects that exist before the first step have the same content at the end.
     Unchanged(Unchanged),
+    /// The clients behind the proxy have at most so many requests carried out. This shows harm that heals, such as surplus pods.
+    AtMost(AtMost),
+    /// No pod behind the proxy logs a panic of Go's runtime, such as a nil pointer dereference, even if it recovers from that.
+    NoPanic(Nothing),
 }
 
 /// No settings: `{}`, or the word by itself, as in `- noLostWrites`.
@@ -503,6 +507,8 @@ impl Assertion {
             | Assertion::NoRetryStorm(_)
             | Assertion::Resumes(_)
             | Assertion::Unchanged(_)
+            | Assertion::AtMost(_)
+            | Assertion::NoPanic(_)
             | Assertion::NoWritesWithoutLease(_)
             | Assertion::NoRetries(_) => Vec::new(),
         }

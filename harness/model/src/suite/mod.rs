@@ -19,7 +19,7 @@ pub(crate) use expects::check;
 pub use expects::{CONTAINERS, ContainerRestarts, Expected};
 pub use gameday::GameDay;
 pub use names::beside;
-pub use request_assertion::{NoRetryStorm, Resumes, WatchesReturn};
+pub use request_assertion::{AtMost, NoRetryStorm, Resumes, WatchesReturn};
 pub use setup::{ReplaceImage, SetupStep};
 pub use unchanged::Unchanged;
 

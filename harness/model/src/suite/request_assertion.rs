@@ -29,6 +29,20 @@ pub struct NoRetryStorm {
     pub max: Frequency,
 }
 
+/// The settings of `atMost`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct AtMost {
+    /// The requests, as in `{verb: create, resource: pods}`.
+    #[serde(rename = "match")]
+    pub matching: RequestMatch,
+    /// The most of them that the API server may carry out.
+    pub count: u32,
+    /// Only those during this action of the first `exercise`, counted from 1 (default: all since the baseline).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub in_action: Option<u32>,
+}
+
 /// The settings of `resumes`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -55,9 +69,16 @@ impl Resumes {
 
     /// As in `watch widgets`, or `patch pods/status web`.
     pub fn title(&self) -> String {
+        self.matching.title()
+    }
+}
+
+impl RequestMatch {
+    /// As in `watch widgets`, or `patch pods/status web`.
+    pub fn title(&self) -> String {
         let words =
             |field: &Option<AnyOf>| field.as_ref().map(|any| any.words().join(" or ")).unwrap_or_default();
-        let RequestMatch { verb, resource, subresource, name, .. } = &self.matching;
+        let RequestMatch { verb, resource, subresource, name, .. } = self;
         let request = ApiRequest {
             verb: words(verb),
             resource: words(resource),

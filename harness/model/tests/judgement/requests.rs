@@ -6,7 +6,7 @@ use recoup_model::{
     plan::from_suite::load,
     record::{
         event::{Event, Phase, Record, Stage},
-        request::{EndedBy, Exchange, Instance, RuleHit},
+        request::{ClientLog, EndedBy, Exchange, Instance, RuleHit},
     },
     result::{ExperimentResult, Measure, RequestOutcome, Verdict},
     time::Span,
@@ -81,6 +81,38 @@ impl Requests {
         self.0.sort_by_key(|one| one.at);
         judge(&plan, &cluster(), &self.0)
     }
+}
+
+#[test]
+fn only_requests_that_were_carried_out_after_the_baseline_are_too_many() {
+    let with_second = |status: u16| {
+        let mut requests = Requests::with_cut_watch();
+        requests.send(2.0, "a", "create pods", 200);
+        requests.send(HIT + 1.0, "a", "create pods", 200);
+        requests.send(HIT + 2.0, "a", "create pods", status);
+        requests.judged(CUT, "atMost: {match: {verb: create, resource: pods}, count: 1}").verdict
+    };
+    assert_eq!([with_second(409), with_second(200)], [Verdict::Pass, Verdict::Fail]);
+}
+
+#[test]
+fn only_a_log_that_was_read_shows_that_there_was_no_panic() {
+    let verdict = |log: Option<ClientLog>| {
+        let mut requests = Requests::with_cut_watch();
+        requests.0.extend(log.map(|log| record(61.0, Event::ClientLogRead(Box::new(log)))));
+        requests.judged(CUT, "noPanic").verdict
+    };
+    let clean = ClientLog::default();
+    assert_eq!(
+        verdict(Some(ClientLog { panic: Some("interface conversion".into()), ..clean.clone() })),
+        Verdict::Fail
+    );
+    assert_eq!(
+        verdict(Some(ClientLog { unread: Some("403".into()), ..clean.clone() })),
+        Verdict::Inconclusive
+    );
+    assert_eq!(verdict(None), Verdict::Inconclusive);
+    assert_eq!(verdict(Some(clean)), Verdict::Pass);
 }
 
 const RETURN: &str = "watchesReturn: {within: 10s}";

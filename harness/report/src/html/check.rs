@@ -1,11 +1,14 @@
-//! The first screen of a check's report: its findings, and a table of its trials.
+//! The first screen of a check's report: its findings, a grid of requests and faults, and a table of its trials.
 
 use maud::{Markup, html};
-use recoup_model::result::{CheckResult, RunResult, TrialOutcome, Verdict};
+use recoup_model::{
+    result::{CheckResult, CheckTrial, Finding, RunResult, TrialOutcome, Verdict},
+    trials::repetition::group,
+};
 
 use super::tables::{chip, prose, table};
 use crate::{
-    check::{also, counts, notes},
+    check::{WITH_FAULT, WITHOUT_FAULT, also, counts, fix, heading, notes},
     figures::{INCOMPLETE, sentence},
 };
 
@@ -51,12 +54,14 @@ pub(super) fn head(run: &RunResult, check: &CheckResult) -> Markup {
         }
         @for finding in &check.findings {
             section class=(if finding.accepted { "skipped" } else { "fail" }) {
-                h2 { (finding.name) @if finding.accepted { " " span.quiet { "(accepted)" } } }
+                h2 { (heading(finding)) @if finding.accepted { " " span.quiet { "(accepted)" } } }
                 p.counts { (prose(&finding.sentence)) }
                 p { (link(&finding.experiment, "Evidence")) ": " (prose(&finding.evidence)) ". " (prose(&also(finding).unwrap_or_default())) }
+                (explanation(finding))
                 @if !finding.replay.is_empty() { p { code { (finding.replay) } } }
             }
         }
+        (grids(check))
         @for (label, text) in notes(check) { p { b { (label) ": " } (prose(&text)) } }
         @if untried < check.trials.len() {
             h2 { "Trials" }
@@ -71,6 +76,70 @@ pub(super) fn head(run: &RunResult, check: &CheckResult) -> Markup {
             " is a finding if the same harm comes again on a fresh installation."
         }
     }
+}
+
+fn explanation(finding: &Finding) -> Markup {
+    html! {
+        @for of_action in finding.writes.chunk_by(|pair, next| pair.action == next.action) {
+            p { "Its writes after " (of_action[0].action) ":" }
+            (table("", &[WITHOUT_FAULT, WITH_FAULT], &html! {
+                @for pair in of_action { tr { td { (pair.without_fault) } td { (pair.with_fault) } } }
+            }))
+        }
+        @if !finding.log.is_empty() {
+            p { "Its log:" }
+            div.wide { pre { (finding.log.join("\n")) } }
+        }
+        @if let Some(fix) = fix(finding) { p { (prose(&fix)) } }
+    }
+}
+
+/// Watches have other faults than the other requests, so they get a grid of their own.
+fn grids(check: &CheckResult) -> Markup {
+    let of_requests = check.trials.iter().filter(|trial| !trial.request.is_empty());
+    let (watches, others): (Vec<&CheckTrial>, Vec<&CheckTrial>) =
+        of_requests.partition(|trial| trial.request.starts_with("watch "));
+    html! {
+        @if !watches.is_empty() || !others.is_empty() {
+            h2 { "Requests and faults" }
+            p.quiet { "Each cell has the worst outcome of its trials, and how many of them had it." }
+        }
+        @for trials in [others, watches] { @if !trials.is_empty() { (grid(&trials)) } }
+    }
+}
+
+fn grid(trials: &[&CheckTrial]) -> Markup {
+    let mut columns = vec!["request"];
+    columns.extend(
+        group(trials.iter().map(|trial| (trial.group.as_str(), ()))).into_iter().map(|(fault, _)| fault),
+    );
+    let rows = html! {
+        @for (request, of_request) in group(trials.iter().map(|trial| (trial.request.as_str(), *trial))) {
+            tr {
+                td.short { code { (request) } }
+                @for fault in &columns[1..] { td.short { (cell(&of_request, fault)) } }
+            }
+        }
+    };
+    table("", &columns, &rows)
+}
+
+fn cell(trials: &[&CheckTrial], fault: &str) -> Markup {
+    const WORST_FIRST: [(TrialOutcome, &str); 6] = [
+        (TrialOutcome::Harmful, "chip fail"),
+        (TrialOutcome::Undecided, "chip inconclusive"),
+        (TrialOutcome::Unmeasured, "chip inconclusive"),
+        (TrialOutcome::NotRepeated, "quiet"),
+        (TrialOutcome::Harmless, "pass"),
+        (TrialOutcome::NotTried, "quiet"),
+    ];
+    let outcomes: Vec<TrialOutcome> =
+        trials.iter().filter(|trial| trial.group == fault).map(|trial| trial.outcome).collect();
+    let Some((worst, class)) = WORST_FIRST.into_iter().find(|(outcome, _)| outcomes.contains(outcome)) else {
+        return html! {};
+    };
+    let number = outcomes.iter().filter(|outcome| **outcome == worst).count();
+    html! { span class=(class) { (word(worst)) " " (number) "/" (outcomes.len()) } }
 }
 
 fn word(outcome: TrialOutcome) -> &'static str {

@@ -1,10 +1,12 @@
 //! Assertions on the requests of the clients behind the proxy.
 
+mod healed;
 mod lease;
 mod resumes;
 mod retries;
 mod watches;
 
+pub(super) use healed::{at_most, no_panic};
 pub(super) use lease::no_writes_without_lease;
 pub(super) use resumes::{awaits_resumption, awaits_resumption_since, resumes};
 pub(super) use retries::no_retry_storm;

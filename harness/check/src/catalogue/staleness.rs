@@ -1,0 +1,291 @@
+//! Trials in which the client's cache is behind: it gets events late, misses them, or starts from an older view.
+
+use std::time::Duration;
+
+use recoup_model::{
+    cluster::request::RequestMatch,
+    faults::{Exercise, ExerciseAction, Expectation, Kill, RequestsStep, Step, View, WatchFault},
+    suite::{Assertion, AtMost},
+    time::Span,
+};
+use serde_json::json;
+
+use super::{
+    Pruning, Subject, action_number, any_of,
+    requests::{CRASH, crash_after_last_write},
+    watches::{ON_DEMAND, strike},
+};
+use crate::{
+    Knowledge, Ownership,
+    manifests::{holds_data, is_cheap, is_resource, without_group},
+    trial::{Downtime, FaultKind, Miss, Trial},
+};
+
+const LATE: Span = Span::seconds(3);
+/// Longer than the few seconds for which some controllers wait for their cache.
+const VERY_LATE: Span = Span::seconds(15);
+/// Long enough for an action to happen unseen.
+const GAP: Span = Span::seconds(2);
+/// A new process may list at once, and act only when it has the Lease.
+const BEHIND: Span = Span::seconds(20);
+const OLD_LIST_REFUSED: Miss = Miss::Always("the client accepts no outdated list");
+
+pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
+    let known = subject.known;
+    let mut all = Vec::new();
+    for resource in known.watched_by(subject.seen) {
+        let mut trials = expired(subject, resource);
+        trials.extend(late(subject, resource));
+        trials.extend(missed_while_dead(subject, resource));
+        trials.extend(view_of_deletion(subject, resource));
+        if known.is_watched_on_demand(resource) {
+            for trial in &mut trials {
+                trial.may_miss.get_or_insert(ON_DEMAND);
+            }
+        }
+        all.extend(trials);
+    }
+    if known.variation.is_none() {
+        all.extend(view_of_creation(subject));
+    }
+    all
+}
+
+/// The indices of the actions on a resource that get faults.
+fn actions_on(known: &Knowledge, resource: &str) -> Vec<usize> {
+    let is_on = |index: &usize| {
+        known.exercise[*index].object().is_some_and(|object| is_resource(&object.kind, resource))
+    };
+    known.own_actions().filter(is_on).collect()
+}
+
+/// A rule for the watches of a resource that begins with an action.
+fn from_action(
+    subject: Subject<'_>,
+    resource: &str,
+    fault: WatchFault,
+    action: usize,
+    duration: Span,
+) -> RequestsStep {
+    let mut rule = RequestsStep { duration: Some(duration), ..strike(subject, Some(resource), fault) };
+    rule.matching.from_action = action_number(action);
+    rule
+}
+
+/// No more of these writes in an action than any run without faults had.
+fn usual_limit(known: &Knowledge, verb: &str, resource: &str, action: usize) -> AtMost {
+    let matching = RequestMatch {
+        verb: any_of([verb]),
+        resource: any_of([resource]),
+        subresource: any_of([""]),
+        ..RequestMatch::default()
+    };
+    let counts = known.usual_writes.iter().map(|writes| {
+        writes
+            .in_action(action)
+            .iter()
+            .filter(|write| write.applied && matching.matches(&write.request))
+            .count()
+    });
+    let count = u32::try_from(counts.max().unwrap_or_default()).unwrap_or(u32::MAX);
+    AtMost { matching, count, in_action: action_number(action) }
+}
+
+/// A watch that misses events and then ends with 410 Gone, so that its client learns of them only from a list.
+fn expired(subject: Subject<'_>, resource: &str) -> Vec<Trial> {
+    let known = subject.known;
+    let trial = |word: &str, missed: &str, steps: Vec<Step>| {
+        let fault = format!("a watch of {resource} that {missed}ends with 410 Gone");
+        subject.trial(
+            FaultKind::ExpiredWatch,
+            &format!("watch {resource} expired {word}"),
+            "expired-watch",
+            &fault,
+            steps,
+        )
+    };
+    let rule =
+        |action: usize| Step::Requests(from_action(subject, resource, WatchFault::Expired, action, GAP));
+    let during = |action: usize| {
+        trial(
+            &(action + 1).to_string(),
+            &format!("misses {} and ", known.exercise[action].title()),
+            vec![rule(action)],
+        )
+    };
+    // A deletion is the likeliest to be missed for good.
+    let mut all: Vec<Trial> = actions_on(known, resource).into_iter().rev().map(during).collect();
+    if !all.is_empty() || known.variation.is_some() {
+        return all;
+    }
+    if let Some(exercise) = bystander(subject, resource) {
+        all.push(trial(
+            "other",
+            "misses the deletion of somebody else's object and ",
+            vec![rule(1), exercise],
+        ));
+    }
+    if known.writes(resource) {
+        all.extend(known.exercise.iter().position(|action| action.delete.is_some()).map(during));
+    }
+    let at_any_time =
+        RequestsStep { duration: Some(GAP), ..strike(subject, Some(resource), WatchFault::Expired) };
+    all.push(trial("", "", vec![Step::Requests(at_any_time)]));
+    all
+}
+
+/// Creates and deletes an empty object that is of no concern to the application, but passes through its cache.
+fn bystander(subject: Subject<'_>, resource: &str) -> Option<Step> {
+    let kind = ["Secret", "ConfigMap"].into_iter().find(|kind| is_resource(kind, resource))?;
+    if subject.known.ownership == Ownership::Foreign {
+        return None;
+    }
+    let of_exercise = subject.known.exercise.iter().find_map(|action| action.object()?.namespace);
+    let namespace = of_exercise.unwrap_or_else(|| subject.workload.pods.namespace.clone());
+    let manifest = json!({ "apiVersion": "v1", "kind": kind, "metadata": { "name": "recoup-bystander", "namespace": namespace } });
+    let unjudged = ExerciseAction { expect: Some(Expectation::default()), ..ExerciseAction::default() };
+    let creation = ExerciseAction { create: Some(manifest), ..unjudged.clone() };
+    let deletion = ExerciseAction { delete: creation.object(), ..unjudged };
+    Some(Step::Exercise(Exercise {
+        actions: vec![creation, deletion],
+        within: Span::seconds(60),
+        records: Vec::new(),
+    }))
+}
+
+/// The events of one resource are late, while the others are current.
+fn late(subject: Subject<'_>, resource: &str) -> Vec<Trial> {
+    let known = subject.known;
+    // Every controller creates a child again while it has not heard that the owner is gone, so deletions do not count.
+    let creating = known.own_actions().filter(|action| known.exercise[*action].delete.is_none());
+    let limit = creating
+        .map(|action| (action, usual_limit(known, "create", resource, action)))
+        .find(|(_, limit)| limit.count > 0);
+    let trial = |delay: Span, word: &str| {
+        let action = limit.as_ref().map_or(known.own_actions().start, |(action, _)| *action);
+        let rule = from_action(subject, resource, WatchFault::Late(delay), action, VERY_LATE);
+        let fault = format!("events of {resource} that are {delay} late");
+        let name = format!("watch {resource} {word}");
+        let mut trial =
+            subject.trial(FaultKind::LateEvents, &name, "late-events", &fault, vec![Step::Requests(rule)]);
+        trial.lasts = delay.0 * 2;
+        trial.patience += delay.0 * 2;
+        if !is_cheap(resource) {
+            trial.assertions.extend(limit.clone().map(|(_, limit)| Assertion::AtMost(limit)));
+        }
+        trial
+    };
+    let mut all = vec![trial(LATE, "late")];
+    if !has_events(subject, resource) {
+        all[0].pruned = Some(Pruning::NoEvents);
+    } else if known.variation.is_none() && (known.writes(resource) || known.exercises(resource)) {
+        all.push(trial(VERY_LATE, "very late"));
+    }
+    all
+}
+
+fn has_events(subject: Subject<'_>, resource: &str) -> bool {
+    let known = subject.known;
+    if known.variation.is_none() {
+        return known.writes(resource)
+            || known.exercises(resource)
+            || (resource == "pods" && !known.written.is_empty());
+    }
+    let mut own =
+        subject.seen.exercised.iter().filter(|request| known.own_actions().contains(&request.action));
+    !actions_on(known, resource).is_empty()
+        || own.any(|request| request.kind.is_write() && request.kind.resource == resource)
+}
+
+/// The process dies at its next renewal, before it hears of a change or a deletion. A restart covers creations.
+fn missed_while_dead(subject: Subject<'_>, resource: &str) -> Option<Trial> {
+    let known = subject.known;
+    let election = subject.seen.election.as_ref().filter(|election| election.pause < VERY_LATE.0)?;
+    let action =
+        actions_on(known, resource).into_iter().find(|action| known.exercise[*action].created().is_none())?;
+    let unheard = Span(election.pause + Duration::from_secs(1));
+    let renewal = RequestMatch { from_action: action_number(action), ..election.renewal.matching() };
+    let rules = [
+        RequestsStep { kill: Some(Kill::AfterWrite), ..subject.rule(renewal) },
+        from_action(subject, resource, WatchFault::Late(unheard), action, Span::seconds(1)),
+    ];
+    let fault = format!("a crash before it has heard of {}", known.exercise[action].title());
+    let name = format!("watch {resource} dead {}", action + 1);
+    Some(Trial {
+        lasts: CRASH,
+        downtime: Downtime::Restart,
+        ..subject.trial(
+            FaultKind::MissedChange,
+            &name,
+            "change-during-crash",
+            &fault,
+            rules.map(Step::Requests).into(),
+        )
+    })
+}
+
+/// A rule for the next list of each of these resources, with the view right after an action.
+fn old_lists(subject: Subject<'_>, resources: &[&str], action: usize) -> Option<Step> {
+    let matching = RequestMatch {
+        verb: any_of(["list"]),
+        resource: Some(any_of(resources.iter().copied())?),
+        from_action: action_number(action),
+        ..RequestMatch::default()
+    };
+    let times = u32::try_from(resources.len()).ok();
+    Some(Step::Requests(RequestsStep { view: Some(View::Old), times, ..subject.rule(matching) }))
+}
+
+/// A crash after a late write of the first action, and then lists without its writes. Only informers accept such a list,
+/// and their watches have a timeout.
+fn view_of_creation(subject: Subject<'_>) -> Option<Trial> {
+    let crash = crash_after_last_write(subject, 0)?;
+    let informed = subject.seen.watches.iter().filter(|(_, watched)| watched.timeout.is_some());
+    let informed: Vec<&str> = informed.map(|(resource, _)| resource.as_str()).collect();
+    let fault = format!("{} and a start with outdated lists", crash.fault);
+    let steps = [vec![old_lists(subject, &informed, 0)?], crash.steps].concat();
+    Some(Trial {
+        lasts: CRASH,
+        downtime: Downtime::Restart,
+        parts: vec![crash.name],
+        may_miss: Some(OLD_LIST_REFUSED),
+        fault,
+        ..subject.trial(FaultKind::OldView, "old-view", "old-view", "", steps)
+    })
+}
+
+/// An object was deleted and created again, and a new process still sees the former one being deleted.
+fn view_of_deletion(subject: Subject<'_>, resource: &str) -> Option<Trial> {
+    let known = subject.known;
+    let watched = subject.seen.watches.get(resource).filter(|watched| watched.timeout.is_some())?;
+    let comes_back = |action: &usize| {
+        let deleted = &known.exercise[*action].delete;
+        deleted.is_some() && known.exercise.get(action + 1).is_some_and(|next| next.created() == *deleted)
+    };
+    let deletion = actions_on(known, resource).into_iter().find(comes_back)?;
+    let crash = crash_after_last_write(subject, deletion + 1)?;
+    // The first matches are the watches that are open.
+    let behind = RequestsStep {
+        nth: Some(watched.count + 1),
+        ..from_action(subject, resource, WatchFault::Late(BEHIND), deletion + 1, GAP)
+    };
+    let steps = [vec![old_lists(subject, &[resource], deletion)?], crash.steps, vec![Step::Requests(behind)]]
+        .concat();
+    let costly = known
+        .written
+        .iter()
+        .map(|collection| without_group(&collection.kind))
+        .filter(|kind| holds_data(kind));
+    let fault = format!("a start with a list of {resource} from the time of the deletion");
+    let trial = subject.trial(FaultKind::OldView, &format!("old-view {resource}"), "old-view", &fault, steps);
+    Some(Trial {
+        lasts: CRASH + BEHIND.0,
+        patience: trial.patience + BEHIND.0,
+        downtime: Downtime::Restart,
+        may_miss: Some(OLD_LIST_REFUSED),
+        assertions: costly
+            .map(|kind| Assertion::AtMost(usual_limit(known, "delete", kind, deletion + 1)))
+            .collect(),
+        ..trial
+    })
+}

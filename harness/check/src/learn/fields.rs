@@ -1,0 +1,152 @@
+//! The changes of a custom resource's `spec` that are likely to be valid, by its values and by its CRD's schema.
+
+use recoup_model::cluster::{json::items, redaction::is_plain_word};
+use serde_json::{Value, json};
+
+/// The endings of the fields that count instances.
+const COUNTS: [&str; 6] = ["replicas", "size", "instances", "count", "members", "shards"];
+/// A field with one of these words names something that must exist, so another value would only break the object.
+const REFERENCES: [&str; 10] =
+    ["image", "name", "ref", "kind", "version", "class", "port", "host", "selector", "metadata"];
+const UNITS: [&str; 6] = ["Mi", "Gi", "Ti", "M", "G", "T"];
+/// Fields that the object does not have are taken from the schema only up to this depth.
+const DEEPEST_NEW: usize = 2;
+
+/// What a change does, the likeliest to have consequences first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Purpose {
+    Scale,
+    /// Of a volume, which cannot be taken back.
+    Grow,
+    Switch,
+    Change,
+}
+
+/// Another value for one field.
+#[derive(Clone, Debug)]
+pub(crate) struct FieldChange {
+    pub purpose: Purpose,
+    /// The keys below `spec`.
+    pub path: Vec<String>,
+    /// Null if the object does not have the field.
+    pub old: Value,
+    pub new: Value,
+}
+
+/// Only the first entry of a list is changed.
+const FIRST_ENTRY: &str = "0";
+
+impl FieldChange {
+    pub fn is_in_list(&self) -> bool {
+        self.path.iter().any(|key| key == FIRST_ENTRY)
+    }
+
+    /// The patch that gives the field a value. A merge patch would have to repeat a whole list, with its private texts.
+    pub fn patch(&self, value: &Value) -> Value {
+        if self.is_in_list() {
+            let keys: Vec<String> =
+                self.path.iter().map(|key| key.replace('~', "~0").replace('/', "~1")).collect();
+            // A controller that writes the object may have dropped a value such as false.
+            let operation =
+                if self.path.last().is_some_and(|key| key == FIRST_ENTRY) { "replace" } else { "add" };
+            return json!([{ "op": operation, "path": format!("/spec/{}", keys.join("/")), "value": value }]);
+        }
+        json!({ "spec": self.path.iter().rev().fold(value.clone(), |inner, key| json!({ key: inner })) })
+    }
+}
+
+/// By their purposes, and then those first that the object has and that are not deep in it.
+pub(super) fn changes(spec: &Value, schema: &Value) -> Vec<FieldChange> {
+    let mut all = Vec::new();
+    collect(spec, schema, &[], &mut all);
+    all.retain(|change| !(change.old.is_null() && change.is_in_list()));
+    all.sort_by_key(|change| {
+        (change.purpose, change.old.is_null(), change.path.len(), change.new.is_string())
+    });
+    all
+}
+
+fn collect(value: &Value, schema: &Value, path: &[String], all: &mut Vec<FieldChange>) {
+    let below = |key: &str| [path, &[key.to_owned()]].concat();
+    // An operator hands the settings of a pod on without reading them.
+    if !value["containers"].is_null() || !schema["properties"]["containers"].is_null() {
+        return;
+    }
+    if let Some(first) = items(value).next() {
+        return collect(first, &schema["items"], &below(FIRST_ENTRY), all);
+    }
+    for (key, field) in value.as_object().into_iter().flatten() {
+        collect(field, &schema["properties"][key], &below(key), all);
+    }
+    for (key, property) in schema["properties"].as_object().into_iter().flatten() {
+        if value.get(key).is_none() && path.len() < DEEPEST_NEW {
+            collect(&Value::Null, property, &below(key), all);
+        }
+    }
+    if let Some((purpose, new)) = another(value, schema, path) {
+        all.push(FieldChange { purpose, path: path.to_vec(), old: value.clone(), new });
+    }
+}
+
+/// A patch is part of the record, so private texts are left alone.
+fn another(value: &Value, schema: &Value, path: &[String]) -> Option<(Purpose, Value)> {
+    let whole = path.join(".").to_lowercase();
+    let is_count = COUNTS.iter().any(|end| whole.ends_with(end));
+    let is_reference = REFERENCES.iter().any(|word| whole.contains(word));
+    let is_volume = ["storage", "volume", "persistence", "disk"].iter().any(|word| whole.contains(word));
+    match value {
+        Value::Null if schema["type"] == "boolean" => Some((Purpose::Switch, true.into())),
+        Value::Null if schema["type"] == "integer" && is_count && path.len() == 1 => {
+            Some((Purpose::Scale, 2.into()))
+        }
+        Value::Bool(is_on) => Some((Purpose::Switch, Value::Bool(!is_on))),
+        Value::Number(number) if is_count || !is_reference => {
+            let purpose = if is_count { Purpose::Scale } else { Purpose::Change };
+            Some((purpose, number.as_i64()?.checked_add(1)?.into()))
+        }
+        Value::String(text) if !is_reference && is_plain_word(&whole, text) => {
+            if schema["enum"].is_array() {
+                return Some((
+                    Purpose::Change,
+                    items(&schema["enum"]).find(|other| *other != value)?.clone(),
+                ));
+            }
+            match larger(text) {
+                Some(larger) if is_volume => Some((Purpose::Grow, larger.into())),
+                Some(larger) => Some((Purpose::Change, larger.into())),
+                None => Some((Purpose::Change, format!("{text}2").into())),
+            }
+        }
+        _ => None,
+    }
+}
+
+/// A quantity of bytes with one more of its unit.
+fn larger(quantity: &str) -> Option<String> {
+    UNITS.iter().find_map(|unit| {
+        let number: u32 = quantity.strip_suffix(unit)?.parse().ok()?;
+        Some(format!("{}{unit}", u64::from(number) + 1))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn counts_volumes_switches_and_choices_are_changed_and_names_secrets_and_pods_are_not() {
+        let pod = json!({"containers": [{"tty": true}], "hostNetwork": false});
+        let spec = json!({"groups": [{"replicas": 1, "pod": pod}], "storage": "10Gi", "mode": "Fast", "className": "a", "password": "b"});
+        let schema =
+            json!({"properties": {"suspend": {"type": "boolean"}, "mode": {"enum": ["Fast", "Safe"]}}});
+        let patches: Vec<Value> =
+            changes(&spec, &schema).iter().map(|change| change.patch(&change.new)).collect();
+        let expected = [
+            json!([{"op": "add", "path": "/spec/groups/0/replicas", "value": 2}]),
+            json!({"spec": {"storage": "11Gi"}}),
+            json!({"spec": {"suspend": true}}),
+            json!({"spec": {"mode": "Safe"}}),
+        ];
+        assert_eq!(patches, expected);
+    }
+}

@@ -1,0 +1,69 @@
+//! Learns what follows from a variation of the exercise.
+
+use std::time::Duration;
+
+use recoup_model::{cluster::digest::Digest, faults::ExerciseAction};
+
+use super::{Stop, Variation, objection, requests::Requests};
+use crate::{Knowledge, Lab, Ran, manifests::is_resource};
+
+impl Knowledge {
+    /// What is known with the variation as the exercise. A problem only means that it gives no trials.
+    pub(crate) async fn learn_variation<L: Lab>(
+        &self,
+        variation: &Variation,
+        lab: &mut L,
+    ) -> Result<Knowledge, Stop<L::Error>> {
+        let mut varied = self.clone();
+        varied.file.spec.exercise = None;
+        varied.exercise.clone_from(&variation.actions);
+        varied.variation = Some(variation.clone());
+        varied.untouched = None;
+        let first =
+            lab.run(varied.exercising(&varied.learning_id("trying"), variation.actions.clone())).await?;
+        if let Some(why) = objection(&first) {
+            lab.reinstall("an exercise has failed");
+            return Err(Stop::Problem(format!("without any fault, {why}")));
+        }
+        if let Some(why) = self.unfitness_of(variation, &first) {
+            return Err(Stop::Problem(why.to_owned()));
+        }
+        varied.written.extend(self.written_in(&first));
+        // If it has recorded all kinds, it shows what is different the first time.
+        let earlier = if varied.written == self.written { vec![first] } else { Vec::new() };
+        let learned = varied.learn_consequences(earlier, lab).await;
+        let runs = learned.inspect_err(|_| lab.reinstall("an exercise has failed"))?;
+        varied.choose_untouched(lab).await;
+        varied.except(self.untouched.iter().flat_map(|untouched| untouched.except.clone()).collect());
+        varied.except_what_varies(&runs, &Requests::of(&runs));
+        Ok(varied)
+    }
+
+    /// About how long that takes.
+    pub(crate) fn time_to_vary(&self) -> Duration {
+        Duration::from_secs(30) + self.reaction * 12
+    }
+
+    fn unfitness_of(&self, variation: &Variation, ran: &Ran) -> Option<&'static str> {
+        let object = variation.actions.first().and_then(ExerciseAction::object)?;
+        // Many controllers note every change in the status.
+        let writes_others = self.written.iter().any(|collection| collection.kind != object.kind);
+        let requests = Requests::of([ran]);
+        let mut reactions =
+            self.workloads.iter().flat_map(|(workload, seen)| seen.reactions(workload, &requests));
+        let has_reacted = reactions.any(|(action, exchange)| {
+            let is_note = writes_others && is_resource(&object.kind, &exchange.request.resource);
+            variation.own.contains(&action) && exchange.request.is_write() && !is_note
+        });
+        if !has_reacted {
+            return Some("the application does not react to it");
+        }
+        let exercises = ran.exercises();
+        let stages = exercises.0.get(&1)?;
+        let goal_at = |stage: usize| stages.get(stage)?.objects.get(&object).map(Digest::goal);
+        let after = goal_at(variation.own.end).unwrap_or_default();
+        let is_as_before =
+            goal_at(variation.own.start)?.iter().all(|(path, value)| after.get(path) == Some(value));
+        (!is_as_before).then_some("the object does not return to its phase and its conditions")
+    }
+}

@@ -1,0 +1,121 @@
+//! What a maintainer needs beside a finding's sentence: the writes with and without the fault, and the log.
+
+use std::collections::BTreeSet;
+
+use recoup_model::{
+    cluster::digest::Collection,
+    faults::{ExerciseAction, Step},
+    judge::HarmKind,
+    record::{
+        event::{Event, Phase},
+        request::Exchange,
+    },
+    result::WritePair,
+};
+
+use crate::{Knowledge, Ran, learn::Writes, manifests::without_group, trial::Trial};
+
+/// The most rows for one action.
+const MOST_ROWS: usize = 8;
+const MOST_LINES: usize = 4;
+const TROUBLE: [&str; 4] = ["error", "fail", "panic", "exception"];
+
+/// The text with objects as kubectl takes them: without the groups of their kinds and, if all have the same, without their
+/// namespace.
+pub(super) fn with_short_names(text: &str, known: &Knowledge) -> String {
+    let mut collections = known.written.clone();
+    collections.extend(
+        known.exercise.iter().filter_map(ExerciseAction::object).map(|object| Collection::of(&object)),
+    );
+    let namespaces: BTreeSet<&String> =
+        collections.iter().flat_map(|collection| &collection.namespace).collect();
+    let mut text = text.to_owned();
+    for collection in &collections {
+        let long = if namespaces.len() == 1 { collection.to_string() } else { collection.kind.clone() };
+        text = text.replace(&long, without_group(&collection.kind));
+    }
+    text
+}
+
+/// The writes in the action of the fault and in that of the harm. None if the harm is not about an action.
+pub(super) fn compare_writes(trial: &Trial, harm: &HarmKind, ran: &Ran, known: &Knowledge) -> Vec<WritePair> {
+    let index = |number: u32| number as usize - 1;
+    let harmed = match harm {
+        HarmKind::Objects { action, .. } => Some(*action),
+        HarmKind::Excess { limit } => limit.in_action.map(index),
+        _ => None,
+    };
+    // The actions of a trial's own exercise would be counted too.
+    let has_own_exercise = trial.steps.iter().any(|step| matches!(step, Step::Exercise(_)));
+    let Some(usual) = known.usual_writes.last() else { return Vec::new() };
+    if harmed.is_none() || has_own_exercise {
+        return Vec::new();
+    }
+    let faulty = Writes::of(ran, known);
+    let mut pairs = Vec::new();
+    for action in BTreeSet::from_iter(harmed.into_iter().chain(trial.action().map(index))) {
+        // A trial may repeat the exercise.
+        let in_exercise = action % known.exercise.len();
+        let title = with_short_names(&known.exercise[in_exercise].title(), known);
+        pairs.extend(side_by_side(
+            &title,
+            &lines(usual.in_action(in_exercise)),
+            &lines(faulty.in_action(action)),
+        ));
+    }
+    pairs
+}
+
+/// From the last line that both have.
+fn side_by_side(action: &str, usual: &[String], faulty: &[String]) -> Vec<WritePair> {
+    let common = usual.iter().zip(faulty).take_while(|(left, right)| left == right).count();
+    let pair = |row: usize| WritePair {
+        action: action.to_owned(),
+        without_fault: usual.get(row).cloned().unwrap_or_default(),
+        with_fault: faulty.get(row).cloned().unwrap_or_default(),
+    };
+    (common.saturating_sub(1)..usual.len().max(faulty.len())).take(MOST_ROWS).map(pair).collect()
+}
+
+/// A line for each series of equal writes.
+fn lines(writes: &[Exchange]) -> Vec<String> {
+    let described: Vec<String> = writes.iter().map(describe).collect();
+    let line = |series: &[String]| match series {
+        [only] => only.clone(),
+        _ => format!("{} ({} times)", series[0], series.len()),
+    };
+    described.chunk_by(String::eq).map(line).collect()
+}
+
+fn describe(write: &Exchange) -> String {
+    let request = format!("{} {}", write.request.kind(), write.request.name).trim_end().to_owned();
+    match write.status {
+        Some(..300) => request,
+        Some(status) => format!("{request}: {status}"),
+        None if write.applied => format!("{request}: applied, no answer"),
+        None => format!("{request}: no answer"),
+    }
+}
+
+/// The first lines of the clients' logs since the fault that tell of trouble.
+pub(super) fn log_lines(ran: &Ran) -> Vec<String> {
+    let mut clients = BTreeSet::new();
+    let mut fault = None;
+    for record in &ran.records {
+        match &record.event {
+            Event::Requested(exchange) => drop(clients.insert(&exchange.by.name)),
+            Event::PhaseStarted { phase: Phase::Fault } => fault = Some(record.at),
+            _ => {}
+        }
+    }
+    let excerpts = ran.result.diagnostics.iter().flat_map(|diagnostics| &diagnostics.excerpts);
+    let of_clients = excerpts.filter(|excerpt| clients.iter().any(|pod| excerpt.of.contains(*pod)));
+    of_clients
+        .flat_map(|excerpt| &excerpt.lines)
+        .filter(|(at, line)| {
+            Some(*at) >= fault && TROUBLE.iter().any(|word| line.to_lowercase().contains(word))
+        })
+        .map(|(_, line)| line.clone())
+        .take(MOST_LINES)
+        .collect()
+}

@@ -1,0 +1,110 @@
+//! Carries out the actions of an exercise. What existed before it is changed only with an undo.
+
+use recoup_model::{
+    actions::{ApiAction, Change, MARK, Part},
+    cluster::{digest::Listing, objects::ObjectRef},
+    faults::{Creation, Delete, ExerciseAction, Patch, PatchObject},
+    time::Span,
+};
+use serde_json::Value;
+
+use super::put_in_place;
+use crate::{context::Context, error::ExperimentError, perform::insist};
+
+/// The user of the application during one exercise.
+pub(super) struct Actor<'a> {
+    context: &'a Context,
+    /// For how long the API or a webhook may fail.
+    within: Span,
+    /// The objects of others that it has patched, as they were before.
+    originals: Vec<(ObjectRef, Value)>,
+    /// The object of the set-up that it has deleted last.
+    deleted: Value,
+}
+
+impl<'a> Actor<'a> {
+    pub fn new(context: &'a Context, within: Span) -> Actor<'a> {
+        Actor { context, within, originals: Vec::new(), deleted: Value::Null }
+    }
+
+    /// `first` has the objects at the beginning of the exercise, and `before` those before this action.
+    pub async fn carry_out(
+        &mut self,
+        action: &ExerciseAction,
+        first: &Listing,
+        before: &Listing,
+    ) -> Result<(), ExperimentError> {
+        let Some(object) = action.object() else { return Ok(()) };
+        let within = self.within;
+        let is_older = first.contains_key(&object);
+        let request = match action {
+            ExerciseAction { patch: Some(patch), .. } if is_older => {
+                return self.patch_with_undo(patch).await;
+            }
+            ExerciseAction { patch: Some(patch), .. } => patching(patch, false),
+            ExerciseAction { delete: Some(_), .. } if is_older => return self.delete_with_undo(object).await,
+            ExerciseAction { delete: Some(_), .. } => {
+                let uid = before.get(&object).map(|digest| digest.uid.clone()).unwrap_or_default();
+                ApiAction::Delete { object, uid }
+            }
+            // It keeps the mark of the set-up, which removes it.
+            ExerciseAction { copy: Some(copy), .. } if is_older && action.brought_back().is_some() => {
+                ApiAction::Create { object, manifest: copy.manifest(&self.deleted), within }
+            }
+            _ => return put_in_place(self.context, &Creation { object, action, within }).await,
+        };
+        insist(&*self.context.cluster, &request, within.0).await?;
+        Ok(())
+    }
+
+    /// Its finalizer may delete data, so it must be recoup's own.
+    async fn delete_with_undo(&mut self, object: ObjectRef) -> Result<(), ExperimentError> {
+        let read = ApiAction::Get { object: object.clone(), part: Part::Whole };
+        self.deleted =
+            insist(&*self.context.cluster, &read, self.within.0).await?.found.now.unwrap_or_default();
+        if self.deleted["metadata"]["labels"][MARK].is_null() {
+            return Err(ExperimentError::Setup(format!(
+                "recoup did not create {object}, so an exercise does not delete it"
+            )));
+        }
+        let deletion = Delete { object, duration: None, may_destroy_data: false, effects: Vec::new() };
+        put_in_place(self.context, &deletion).await
+    }
+
+    /// A patch that only takes earlier ones back needs no undo.
+    async fn patch_with_undo(&mut self, patch: &PatchObject) -> Result<(), ExperimentError> {
+        let api = &*self.context.cluster;
+        let tried = insist(api, &patching(patch, true), self.within.0).await?.found;
+        let after = tried.after.unwrap_or_default();
+        let original = self.originals.iter().find(|(object, _)| *object == patch.object);
+        // Controllers keep notes in the metadata, which the patch may not be about.
+        let is_restored = |original: &Value| {
+            let change = Change::between(original, &after).after;
+            patch.with.as_object().is_some_and(|fields| fields.keys().all(|key| change.get(key).is_none()))
+        };
+        if original.is_some_and(|(_, original)| is_restored(original)) {
+            insist(api, &patching(patch, false), self.within.0).await?;
+            return Ok(());
+        }
+        self.originals.push((patch.object.clone(), tried.now.unwrap_or_default()));
+        let change = Patch {
+            object: patch.object.clone(),
+            with: patch.with.clone(),
+            kind: patch.kind(),
+            duration: None,
+            may_destroy_data: false,
+            effects: Vec::new(),
+        };
+        put_in_place(self.context, &change).await
+    }
+}
+
+fn patching(patch: &PatchObject, dry_run: bool) -> ApiAction {
+    ApiAction::Patch {
+        object: patch.object.clone(),
+        part: Part::Whole,
+        patch: patch.with.clone(),
+        kind: patch.kind(),
+        dry_run,
+    }
+}
