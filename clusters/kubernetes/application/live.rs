@@ -21,7 +21,7 @@ use tokio::sync::{Mutex, OnceCell};
 use super::{
     collect::{Archive, Sources, collect},
     data,
-    logs::{NodeLogs, through_api},
+    logs::{NodeLogs, of_pod_since},
     members::Members,
     owners::Reader,
     state::{self, Earlier},
@@ -88,12 +88,7 @@ impl Application for LiveApplication {
 
     async fn log_since(&self, pod: &ApplicationPod, since: Timestamp) -> Result<Vec<String>, Failure> {
         let known = self.pods.lock().await.get(&pod.uid).cloned().unwrap_or_default();
-        let mut all = Vec::new();
-        for container in known.spec.iter().flat_map(|spec| &spec.containers) {
-            let lines = through_api(&self.api, &known, &container.name, pod.restarts > 0, since).await?;
-            all.extend(lines.into_iter().filter(|(at, _)| *at >= since).map(|(_, line)| line));
-        }
-        Ok(all)
+        of_pod_since(&self.api, &known, since).await
     }
 
     async fn hold_logs(&self) {

@@ -63,13 +63,37 @@ pub async fn through_api(
             };
             match api.within(REQUEST_TIMEOUT, pods.logs(name(&pod.metadata), &wanted)).await {
                 Ok(text) => lines.extend(parse(&text, 0)),
-                // A kubelet may have removed the former container.
-                Err(failure) if previous && failure.status == Some(400) => {}
+
                 Err(failure) => failed = Some(failure),
             }
         }
     }
     failed.filter(|_| lines.is_empty()).map_or(Ok(lines), Err)
+}
+
+/// The lines of all containers of a pod since a moment, with as few requests as possible.
+pub async fn of_pod_since(api: &ObjectApi, pod: &Pod, since: Timestamp) -> Result<Vec<String>, Failure> {
+    let pods = Api::<Pod>::namespaced(api.client(), pod.metadata.namespace.as_deref().unwrap_or_default());
+    let mut all = Vec::new();
+    for container in pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten()) {
+        let last_end =
+            container.last_state.as_ref().and_then(|state| state.terminated.as_ref()?.finished_at.as_ref());
+        let has_restarted = last_end.is_some_and(|end| end.0.as_second() >= since.as_second());
+        for previous in BTreeSet::from([false, has_restarted]) {
+            let wanted = LogParams {
+                container: Some(container.name.clone()),
+                previous,
+                // It is rounded to seconds.
+                since_time: Some(since - Duration::from_secs(1)),
+                limit_bytes: LOG_BYTES.try_into().ok(),
+                timestamps: true,
+                ..LogParams::default()
+            };
+            let text = api.within(REQUEST_TIMEOUT, pods.logs(name(&pod.metadata), &wanted)).await?;
+            all.extend(parse(&text, 0).into_iter().filter(|(at, _)| *at >= since).map(|(_, line)| line));
+        }
+    }
+    Ok(all)
 }
 
 /// The log files on the nodes of a kind cluster.

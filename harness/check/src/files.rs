@@ -27,6 +27,12 @@ pub(crate) fn suite_text(plan: &Plan) -> String {
     text += &format!("  hypothesis: {}\n  profile: {}\n", json!(plan.hypothesis), plan.profile);
     text += &setup_and_streams(&plan.setup, &plan.declared);
     text += &list("clients", &json!(plan.clients));
+    text += "  probes:\n";
+    for (probe, rate) in json!(plan.probes).as_object().into_iter().flatten() {
+        if let Some(period) = rate["period"].as_str() {
+            text += &format!("    {probe}: {{period: {period}}}\n");
+        }
+    }
     for (key, time) in [("baseline", plan.baseline), ("stable", plan.stable), ("observe", plan.observe)] {
         text += &format!("  {key}: {}\n", time.written());
     }

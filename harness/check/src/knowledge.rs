@@ -7,6 +7,7 @@ use recoup_model::{
     faults::{ExerciseAction, Step},
     figure::count,
     plan::{Plan, Screening},
+    probes::{ProbeSpecs, RateSpec},
     streams::{StreamSpec, Streams},
     suite::{ApplicationFile, Assertion, Gap, Nothing, Unchanged},
     time::Span,
@@ -23,7 +24,9 @@ use crate::{
 const OUTAGE: Span = Span::seconds(1);
 /// A container that has exited serves again within this time: a back-off of 10 s, and its start.
 pub(crate) const RESTART: Span = Span::seconds(20);
-/// Thirty attempts of the fastest probe, and sixteen of a derived stream.
+/// The probes only show that the cluster is sound. At their usual rates, those of several jobs overload a small machine.
+const PROBE_PERIOD: Span = Span::seconds(1);
+/// Four attempts of a probe, and sixteen of a derived stream.
 pub(crate) const BASELINE: Span = Span::seconds(4);
 /// The same for a screening, which has no probes.
 const SCREENING_BASELINE: Span = Span::seconds(2);
@@ -193,8 +196,18 @@ impl Knowledge {
     /// An ordinary experiment without assertions. All have the same clients, so that the proxy stays in place.
     pub(crate) fn plan(&self, id: String, steps: Vec<Step>, declared: Streams) -> Plan {
         let clients = self.workloads.iter().map(|(workload, _)| Client::Pods(workload.pods.clone()));
+        let slow = RateSpec { period: Some(PROBE_PERIOD), ..RateSpec::default() };
         Plan {
             id,
+            probes: ProbeSpecs {
+                api: slow,
+                etcd: slow,
+                leases: slow,
+                nodes: slow,
+                workload: slow,
+                health: slow,
+                ..ProbeSpecs::default()
+            },
             hypothesis: format!("Without faults, {} works.", self.name()),
             trial: 1,
             profile: self.profile.to_owned(),
