@@ -79,6 +79,33 @@ async fn only_the_patched_object_is_restored_and_only_in_the_version_that_was_re
 }
 
 #[tokio::test]
+async fn an_object_is_not_gone_because_a_starting_api_server_lacks_its_kind() {
+    let removed_if = async |readiness: u16| {
+        let mock = MockServer::start().await;
+        answer(&mock, "GET", "/api", 200, json!({ "items": [] })).await;
+        answer(&mock, "GET", "/apis", 200, json!({ "items": [] })).await;
+        answer(
+            &mock,
+            "GET",
+            "/readyz/poststarthook/apiservice-discovery-controller",
+            readiness,
+            json!("text"),
+        )
+        .await;
+        let remove = ApiAction::Remove {
+            object: ObjectRef::namespaced("shop", "cm", "a"),
+            mark: None,
+            with_dependents: false,
+        };
+        let done = ObjectApi::new(&server(&mock.uri())).request(&remove).await;
+        done.map(|report| report.changed).map_err(|failure| failure.status)
+    };
+    assert_eq!(removed_if(500).await, Err(Some(503)));
+    assert_eq!(removed_if(200).await, Ok(false));
+    assert_eq!(removed_if(403).await, Ok(false));
+}
+
+#[tokio::test]
 async fn a_wrong_kind_or_a_missing_namespace_is_explained() {
     let get = async |text: &str| {
         request(|_| ApiAction::Get { object: text.parse().unwrap(), part: Part::Whole }).await.0

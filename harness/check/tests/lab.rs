@@ -25,6 +25,8 @@ pub struct RecordedLab {
     pub ownership: Ownership,
     pub limits: Limits,
     pub lease_seconds: u32,
+    /// Its samples can be read and patched, so the check derives variations.
+    pub has_samples: bool,
     /// By id. Any other experiment is skipped.
     pub experiments: BTreeMap<String, Vec<Record>>,
     /// What the check has asked for.
@@ -58,6 +60,7 @@ impl RecordedLab {
             ownership: Ownership::Own,
             limits: Limits { time: Duration::from_secs(3600), seed: 1, shard: None, only },
             lease_seconds: 15,
+            has_samples: false,
             fails_at: None,
             experiments,
             plans: Vec::new(),
@@ -141,6 +144,10 @@ impl Lab for RecordedLab {
             ApiAction::Get { object, .. } if object.kind.starts_with("leases") => {
                 report.found.now = Some(json!({"spec": {"leaseDurationSeconds": self.lease_seconds}}));
             }
+            ApiAction::Get { .. } if self.has_samples => {
+                report.found.now = Some(json!({"spec": {"size": 1}}))
+            }
+            ApiAction::Patch { patch, .. } => report.found.after = Some(patch),
             _ => {}
         }
         Some(report)

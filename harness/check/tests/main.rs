@@ -6,4 +6,5 @@ mod jobs;
 mod lab;
 mod learning;
 mod programs;
+mod variations;
 mod verdicts;

@@ -34,6 +34,8 @@ pub const DUPLICATE: Program = Program {
 };
 /// It generates a Secret again at each start, and counts its attempts in the status.
 pub const NEW_PASSWORD: Program = operator("new-password", "password");
+/// For another size, it deletes one ConfigMap and then changes a second one. Without the first, it forgets the second.
+pub const HALF_RESIZE: Program = operator("half-resize", "resize");
 /// It ignores some Widgets.
 pub const FLAKY: Program = operator("flaky", "flaky");
 /// Sound. Its Lease is in kube-system, and a new container writes once before the election.

@@ -156,12 +156,11 @@ pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
             .map(|election| (&election.renewal, election.pause)),
     );
     regular.sort_by_key(|(kind, _)| (kind.resource == "leases", !kind.is_write()));
-    let mut all = Vec::new();
+    let mut all = Vec::from_iter(failing_writes(subject));
     for mishap in Mishap::all() {
         all.extend(exercised.iter().filter_map(|request| of_exercised(subject, request, mishap)));
         all.extend(regular.iter().filter_map(|(kind, pause)| of_regular(subject, kind, *pause, mishap)));
     }
-    all.extend(failing_writes(subject));
     all
 }
 

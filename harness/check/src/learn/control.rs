@@ -91,10 +91,7 @@ impl Knowledge {
             // Nothing of these was learned, or the trial's own baseline has shown it.
             _ => Control::Holds,
         };
-        // A variation is recoup's own guess, and is given up instead.
-        if let Control::Fails(why) = &control
-            && self.variation.is_none()
-        {
+        if let Control::Fails(why) = &control {
             self.doubt(disagreement(why));
         }
         Ok(control)

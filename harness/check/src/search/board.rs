@@ -100,7 +100,7 @@ impl Board {
     }
 
     /// True if the exercise of a trial has failed without a fault.
-    pub fn is_unreliable(&self, trial: &Trial) -> bool {
+    fn is_unreliable(&self, trial: &Trial) -> bool {
         trial.variation.as_ref().is_some_and(|name| self.unreliable.contains(name))
     }
 

@@ -13,7 +13,6 @@ use super::{
     naming::NamedHarm,
     outcome::Outcome,
     schedule::Suspicion,
-    vary::UNRELIABLE,
 };
 use crate::{Lab, Ran, files::suite_text, knowledge::is_about, learn::Control, trial::Trial};
 
@@ -83,10 +82,7 @@ impl<L: Lab> Job<'_, L> {
         let evidence = evidence_of(&suspicion.harms);
         let obstacle = self.repeat(&suspicion).await?;
         let has_finding = self.board.borrow().findings.has(trial);
-        if !has_finding && self.board.borrow().is_unreliable(trial) {
-            self.lab.say("  dropped: that exercise has other consequences from time to time");
-            self.conclude(trial, TrialOutcome::NotTried, UNRELIABLE);
-        } else if let Some(obstacle) = obstacle {
+        if let Some(obstacle) = obstacle {
             self.lab.say(&format!("  undecided: {obstacle}"));
             self.conclude(trial, TrialOutcome::Undecided, format!("{evidence}; {obstacle}"));
             self.board.borrow_mut().undecided.insert(trial.name.clone(), suspicion);

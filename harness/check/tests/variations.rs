@@ -1,0 +1,59 @@
+//! The variations of the exercise, and the explanation of their findings.
+
+use recoup_check::Ownership;
+use recoup_model::{
+    plan::from_suite::load,
+    result::{TrialOutcome, Verdict},
+};
+
+use crate::{lab::RecordedLab, programs::HALF_RESIZE};
+
+const LOST: &str = "widgets-scale-size-delete-configmaps-a-copy-2-1-lost";
+
+fn lab(only: &[&str]) -> RecordedLab {
+    let mut lab = RecordedLab::new(HALF_RESIZE, only);
+    lab.has_samples = true;
+    lab
+}
+
+#[test]
+fn a_harm_that_needs_a_change_is_found_explained_and_replayed() {
+    let mut lab = lab(&[LOST]);
+    let result = lab.check();
+    let finding = &result.findings[0];
+    assert_eq!(finding.name, "stale-configmaps-after-interrupted-write");
+    assert!(finding.evidence.contains("the change of widgets/a-copy"), "{}", finding.evidence);
+    assert_eq!(finding.writes[0].with_fault, "delete configmaps a-copy: applied, no answer");
+    assert_eq!(finding.writes[1].without_fault, "patch configmaps a-copy-disk");
+    assert_eq!(result.with(TrialOutcome::Harmful).next().unwrap().request, "delete configmaps");
+    let replay = load("replay.yaml", &lab.files[&finding.name]).unwrap();
+    assert_eq!(replay[0].steps, lab.plan(&finding.experiment).steps);
+    assert_eq!(replay[0].probes, lab.plan(&finding.experiment).probes);
+}
+
+#[test]
+fn a_variation_that_fails_without_a_fault_gives_no_finding_and_no_pass() {
+    let mut lab = lab(&[LOST]);
+    lab.experiments.retain(|id, _| !id.starts_with("control/"));
+    let result = lab.check();
+    assert!(result.findings.is_empty());
+    assert_eq!(result.verdict(), Verdict::Inconclusive);
+}
+
+#[test]
+fn every_kind_of_fault_comes_before_the_first_variation() {
+    let mut lab = lab(&[]);
+    lab.check();
+    let place = |id: &str| lab.plans.iter().position(|plan| plan.id == id).unwrap();
+    assert!(place("check/drain") < place("learn/widgets-scale-size-trying"));
+    assert!(place("learn/widgets-scale-size-trying") < place("check/watch-widgets-401"));
+}
+
+#[test]
+fn nothing_is_varied_on_a_foreign_cluster() {
+    let mut lab = lab(&[]);
+    lab.ownership = Ownership::Foreign;
+    lab.copy("learn/requests", "learn/objects");
+    let result = lab.check();
+    assert!(!result.trials.is_empty() && result.trials.iter().all(|trial| !trial.id.contains("scale")));
+}
