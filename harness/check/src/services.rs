@@ -33,7 +33,10 @@ pub(crate) fn candidates(manifests: &[Manifest], workloads: &[Workload]) -> Vec<
             false => one.has_labels(service.namespace(), &spec["selector"]),
         };
         let behind: Vec<&Workload> = workloads.iter().filter(is_behind).collect();
-        let is_entrance = spec["type"] == "LoadBalancer" || spec["type"] == "NodePort";
+        // On kind, an ingress controller often has only a cluster IP.
+        let may_be_controller = manifests.iter().any(|manifest| manifest.is("IngressClass"))
+            && behind.iter().any(|workload| workload.has_account());
+        let is_entrance = spec["type"] == "LoadBalancer" || spec["type"] == "NodePort" || may_be_controller;
         let is_wanted = |port: &&Value| {
             ["", "TCP"].contains(&text(&port["protocol"])) && !text(&port["name"]).contains("metrics")
         };
@@ -120,4 +123,32 @@ fn routes(manifests: &[Manifest]) -> Vec<(Option<String>, String)> {
             .map(move |one| (host.clone(), one["path"].as_str().unwrap_or("/").to_owned()))
     });
     each.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use recoup_model::suite::SetupStep;
+
+    use super::*;
+
+    #[test]
+    fn an_ingress_controller_with_a_cluster_ip_is_asked_for_a_route() {
+        let object = |kind: &str, spec: Value| json!({"apiVersion": "v1", "kind": kind, "metadata": {"name": "edge"}, "spec": spec});
+        let objects = [
+            object("IngressClass", json!({})),
+            object("Deployment", json!({"template": {"spec": {"serviceAccountName": "edge"}}})),
+            object("Service", json!({"ports": [{"port": 80}]})),
+            object(
+                "Ingress",
+                json!({"rules": [{"host": "shop.test", "http": {"paths": [{"path": "/cart"}]}}]}),
+            ),
+        ];
+        let first_path = |objects: &[Value]| {
+            let step: SetupStep = serde_json::from_value(json!({"apply": {"objects": objects}})).unwrap();
+            let manifests = Manifest::all(&[step]);
+            json!(candidates(&manifests, &Workload::all(&manifests))[0].ways[0])["http"]["path"].clone()
+        };
+        assert_eq!(first_path(&objects), "/cart");
+        assert_eq!(first_path(&objects[1..]), "/");
+    }
 }

@@ -15,7 +15,9 @@ use super::{
     NO_RETRY_STORM, Pruning, READ_TIMEOUT, Subject, WRITE_TIMEOUT, action_number, any_of, before_exercise,
 };
 use crate::{
+    Knowledge,
     learn::{ExercisedRequest, RequestKind},
+    manifests::{is_cheap, without_group},
     trial::{Downtime, FaultKind, Miss, Trial},
 };
 
@@ -34,6 +36,8 @@ const DELAY: Span = Span::seconds(5);
 const FAILING: Span = Span::seconds(10);
 /// The time in which a controller handles the events that it has got.
 const HANDLED: Span = Span::seconds(2);
+/// The time in which small pods become ready. With a back-off that doubles from 5 ms, the next retry comes soon after it.
+const PODS_STARTED: Span = Span::seconds(8);
 
 /// What one request gets.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -107,7 +111,7 @@ impl Mishap {
                 )
             }
             Mishap::Failing => {
-                let time = Span::seconds(HANDLED.0.as_secs() + subject.known.reaction.as_secs()).min(FAILING);
+                let time = time_until_quiet(subject.known);
                 rule.answer = Some(Answer::Status(COMMON_STATUS));
                 rule.duration = Some(time);
                 (
@@ -140,6 +144,15 @@ impl Mishap {
         }
         trial
     }
+}
+
+/// The time after a write in which the exercise may still cause events.
+fn time_until_quiet(known: &Knowledge) -> Span {
+    let mut written = known.written.iter().map(|collection| without_group(&collection.kind));
+    if written.any(|resource| !is_cheap(resource) && !known.exercises(resource)) {
+        return PODS_STARTED;
+    }
+    Span::seconds(HANDLED.0.as_secs() + known.reaction.as_secs()).min(PODS_STARTED)
 }
 
 pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {

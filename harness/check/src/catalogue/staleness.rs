@@ -48,6 +48,8 @@ pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
     if known.variation.is_none() {
         all.extend(view_of_creation(subject));
     }
+    // A late cache does most harm where the application creates objects, and these trials have a limit for that.
+    all.sort_by_key(|trial| trial.assertions.is_empty());
     all
 }
 

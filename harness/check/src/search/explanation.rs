@@ -16,7 +16,9 @@ use recoup_model::{
 use crate::{Knowledge, Ran, learn::Writes, manifests::without_group, trial::Trial};
 
 /// The most rows for one action.
-const MOST_ROWS: usize = 8;
+const MOST_ROWS: usize = 10;
+/// The most of them that are the same in both runs.
+const COMMON_ROWS: usize = 3;
 const MOST_LINES: usize = 4;
 const TROUBLE: [&str; 4] = ["error", "fail", "panic", "exception"];
 
@@ -66,7 +68,7 @@ pub(super) fn compare_writes(trial: &Trial, harm: &HarmKind, ran: &Ran, known: &
     pairs
 }
 
-/// From the last line that both have.
+/// From shortly before they part.
 fn side_by_side(action: &str, usual: &[String], faulty: &[String]) -> Vec<WritePair> {
     let common = usual.iter().zip(faulty).take_while(|(left, right)| left == right).count();
     let pair = |row: usize| WritePair {
@@ -74,7 +76,7 @@ fn side_by_side(action: &str, usual: &[String], faulty: &[String]) -> Vec<WriteP
         without_fault: usual.get(row).cloned().unwrap_or_default(),
         with_fault: faulty.get(row).cloned().unwrap_or_default(),
     };
-    (common.saturating_sub(1)..usual.len().max(faulty.len())).take(MOST_ROWS).map(pair).collect()
+    (common.saturating_sub(COMMON_ROWS)..usual.len().max(faulty.len())).take(MOST_ROWS).map(pair).collect()
 }
 
 /// A line for each series of equal writes.

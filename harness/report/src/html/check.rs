@@ -100,11 +100,15 @@ fn grids(check: &CheckResult) -> Markup {
     let (watches, others): (Vec<&CheckTrial>, Vec<&CheckTrial>) =
         of_requests.partition(|trial| trial.request.starts_with("watch "));
     html! {
-        @if !watches.is_empty() || !others.is_empty() {
-            h2 { "Requests and faults" }
-            p.quiet { "Each cell has the worst outcome of its trials, and how many of them had it." }
+        @for (title, trials) in [("Requests and faults", others), ("Watches and faults", watches)] {
+            @if !trials.is_empty() {
+                section {
+                    h2 { (title) }
+                    (grid(&trials))
+                    p.quiet { "Each cell has the worst outcome of its trials, and how many of them had it." }
+                }
+            }
         }
-        @for trials in [others, watches] { @if !trials.is_empty() { (grid(&trials)) } }
     }
 }
 
