@@ -26,7 +26,7 @@ const OUTAGE: Span = Span::seconds(1);
 pub(crate) const RESTART: Span = Span::seconds(20);
 /// The probes only show that the cluster is sound. At their usual rates, those of several jobs overload a small machine.
 const PROBE_PERIOD: Span = Span::seconds(1);
-/// Four attempts of a probe, and sixteen of a derived stream.
+/// Thirty attempts of the workload's probe, which keeps its rate, and sixteen of a derived stream.
 pub(crate) const BASELINE: Span = Span::seconds(4);
 /// The same for a screening, which has no probes.
 const SCREENING_BASELINE: Span = Span::seconds(2);
@@ -204,7 +204,6 @@ impl Knowledge {
                 etcd: slow,
                 leases: slow,
                 nodes: slow,
-                workload: slow,
                 health: slow,
                 ..ProbeSpecs::default()
             },

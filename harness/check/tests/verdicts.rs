@@ -150,7 +150,7 @@ fn an_accepted_finding_fails_nothing_and_hides_no_other_harm_of_its_trial() {
     let both = checked(true);
     assert_eq!(
         (both.verdict(), names(&both)),
-        (Verdict::Fail, vec![accepted, "deleted-widgets-after-interrupted-write"])
+        (Verdict::Fail, vec!["deleted-widgets-after-interrupted-write", accepted])
     );
 }
 
