@@ -74,7 +74,7 @@ impl Knowledge {
             if sample.is_custom {
                 is_unknown || self.behaviours().any(|seen| seen.follows(resource))
             } else {
-                self.behaviours().any(|seen| seen.watches.contains_key(resource))
+                self.watches(resource)
             }
         };
         self.samples.iter().filter(is_followed).take(MOST_SAMPLES).cloned().collect()

@@ -189,7 +189,7 @@ impl Knowledge {
         self.samples.iter().filter(is_input).filter_map(editing).collect()
     }
 
-    fn watches(&self, resource: &str) -> bool {
+    pub(super) fn watches(&self, resource: &str) -> bool {
         self.behaviours().any(|seen| seen.watches.contains_key(resource))
     }
 }
