@@ -15,20 +15,8 @@ use crate::{
 };
 
 /// Names of folders that say nothing about the application in them.
-const GENERIC: [&str; 12] = [
-    "deploy",
-    "deployment",
-    "manifests",
-    "k8s",
-    "kubernetes",
-    "chart",
-    "helm",
-    "config",
-    "base",
-    "default",
-    "installation",
-    "dist",
-];
+const GENERIC: [&str; 10] =
+    ["deploy", "deployment", "manifests", "k8s", "kubernetes", "chart", "helm", "config", "base", "default"];
 
 /// What the paths name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
