@@ -14,7 +14,10 @@ use recoup_model::{
     figure,
     limits::MANIFEST_BYTES,
     plan::Plan,
-    suite::yaml::{self, Problem, SuiteError},
+    suite::{
+        LocalProcess, SetupStep,
+        yaml::{self, Problem, SuiteError},
+    },
 };
 use serde_json::Value;
 use tokio::process::Command;
@@ -89,6 +92,9 @@ pub async fn require_preview(
 /// The first file or program that gives no valid manifests.
 pub async fn load(plan: &mut Plan, programs: Programs) -> Result<(), ManifestError> {
     let id = plan.id.clone();
+    for process in plan.setup.iter_mut().filter_map(SetupStep::process_mut) {
+        allow(&id, process, programs)?;
+    }
     let unread: Vec<&mut Apply> = plan.applies_mut().filter(|apply| apply.loaded.is_none()).collect();
     for apply in unread {
         check_paths(apply)?;
@@ -120,6 +126,28 @@ pub async fn load(plan: &mut Plan, programs: Programs) -> Result<(), ManifestErr
         }
         apply.loaded = Some(manifests);
     }
+    Ok(())
+}
+
+/// Allows a process, if the user does and its program exists.
+fn allow(id: &str, process: &mut LocalProcess, programs: Programs) -> Result<(), ManifestError> {
+    if process.is_allowed {
+        return Ok(());
+    }
+    let id = id.to_owned();
+    if programs == Programs::Refused {
+        return Err(ManifestError::NotAllowed { id, line: process.line() });
+    }
+    let program = process.command.first().cloned().unwrap_or_default();
+    if program.contains('/') {
+        let path: PathBuf = Path::new(&process.dir).join(program).components().collect();
+        if !path.is_file() {
+            return Err(problem(&path, "there is no such program: build it first").into());
+        }
+    } else if driver::in_path(Path::new(&program)).is_none() {
+        return Err(ManifestError::NoProgram { id, program });
+    }
+    process.is_allowed = true;
     Ok(())
 }
 

@@ -8,9 +8,9 @@ use std::{
     time::Duration,
 };
 
-use recoup_model::remedy::quoted;
+pub(crate) use recoup_model::remedy::command_line;
 use tokio::{
-    io::{AsyncBufReadExt, AsyncReadExt, BufReader},
+    io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader},
     process::{Child, Command},
     time::timeout,
 };
@@ -54,11 +54,51 @@ pub async fn run_tethered(
     limit: Duration,
     scratch: Option<&Path>,
 ) -> Result<Ended, ClusterError> {
+    run_beside(command, Some(guard(scratch)), line, limit, &mut |_| ()).await
+}
+
+/// A shell that kills its process group when its input ends, which is with this process at the latest.
+fn guard(scratch: Option<&Path>) -> Command {
     let mut guard = Command::new("/bin/sh");
-    // Its input ends with this process.
     guard.args(["-c", r#"read -r _; rm -f -- "$@"; kill -9 0"#, "sh"]).args(scratch);
     guard.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).kill_on_drop(true);
-    run_beside(command, Some(guard), line, limit, &mut |_| ()).await
+    guard
+}
+
+/// Runs a program without a time limit, and passes on each line of its output. All that it has started is killed when it
+/// ends, when the future is dropped, and when this process is killed.
+///
+/// # Errors
+/// If it cannot be started.
+pub async fn run_lasting(
+    mut command: Command,
+    on_line: &(dyn Fn(&str) + Sync),
+) -> std::io::Result<ExitStatus> {
+    let leader = guard(None).process_group(0).spawn()?;
+    let mut group = Group { pid: leader.id(), child: leader };
+    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+    let mut child = command.process_group(group.pid.unwrap_or_default().cast_signed()).spawn()?;
+    let stdout = read_lines(child.stdout.take(), on_line);
+    let stderr = read_lines(child.stderr.take(), on_line);
+    let ending = async {
+        let status = child.wait().await;
+        group.kill();
+        status
+    };
+    let (status, (), ()) = tokio::try_join!(ending, stdout, stderr)?;
+    Ok(status)
+}
+
+async fn read_lines(
+    stream: Option<impl AsyncRead + Unpin>,
+    mut on_line: impl FnMut(&str),
+) -> std::io::Result<()> {
+    let Some(stream) = stream else { return Ok(()) };
+    let mut lines = BufReader::new(stream).split(b'\n');
+    while let Some(line) = lines.next_segment().await? {
+        on_line(String::from_utf8_lossy(&line).trim_end());
+    }
+    Ok(())
 }
 
 /// Runs a program, with `guard` in its process group.
@@ -132,17 +172,10 @@ impl Group {
             }
             Ok::<Vec<u8>, std::io::Error>(bytes)
         };
-        let read_stderr = async {
-            let Some(stderr) = stderr else { return Ok(()) };
-            let (mut stderr, mut bytes) = (BufReader::new(stderr), Vec::new());
-            while stderr.read_until(b'\n', &mut bytes).await? > 0 {
-                let line = String::from_utf8_lossy(&bytes).trim_end().to_owned();
-                on_line(line.trim());
-                lines.push(line);
-                bytes.clear();
-            }
-            Ok::<(), std::io::Error>(())
-        };
+        let read_stderr = read_lines(stderr, |line| {
+            on_line(line.trim());
+            lines.push(line.to_owned());
+        });
         let (bytes, ()) = tokio::try_join!(read_stdout, read_stderr)?;
         Ok((self.child.wait().await?, bytes))
     }
@@ -166,12 +199,6 @@ pub fn kill_group(leader: u32) {
     {
         tracing::warn!(%error, leader, "a process group could not be killed");
     }
-}
-
-/// The command line of these words, to paste into a shell.
-pub fn command_line(words: &[impl AsRef<str>]) -> String {
-    let words: Vec<String> = words.iter().map(|word| quoted(word.as_ref())).collect();
-    words.join(" ")
 }
 
 /// The PIDs of all processes; empty if there is no such process table.

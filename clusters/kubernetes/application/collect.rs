@@ -4,13 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
-use recoup_model::cluster::{objects::ObjectRef, observation::Failure};
+use recoup_model::{
+    cluster::{objects::ObjectRef, observation::Failure},
+    record::credentials::Secrets,
+};
 use serde_json::{Value, json};
 
 use super::{
     logs::{self, LOG_BYTES, Lines, NodeLogs},
     owners::{Reader, reference, unless_forbidden},
-    secrets::Secrets,
+    secrets::secrets_of,
     state::all_containers,
 };
 use crate::{
@@ -178,7 +181,7 @@ pub async fn collect(
         let Ok(found) = unless_forbidden(reader.get(part).await) else { break };
         statuses.extend(found.map(|found| (part.to_string(), found["status"].clone())));
     }
-    let (secrets, unread) = Secrets::of(&mut reader, &pods).await;
+    let (secrets, unread) = secrets_of(&mut reader, &pods).await;
     if !unread.is_empty() {
         collected
             .missing

@@ -20,6 +20,8 @@ use crate::kubernetes::{
 
 /// The bytes that are kept of one log, from the start of the experiment on.
 pub const LOG_BYTES: usize = 1 << 20;
+/// The most bytes of a log that are searched. A kubelet rotates it before that.
+const SEARCHED_BYTES: usize = 16 << 20;
 /// The last lines of a log are kept in any case.
 const LAST_LINES: i64 = 40;
 /// A node may be frozen.
@@ -47,53 +49,62 @@ pub async fn through_api(
     has_restarted: bool,
     since: Timestamp,
 ) -> Result<Lines, Failure> {
-    let pods = Api::<Pod>::namespaced(api.client(), pod.metadata.namespace.as_deref().unwrap_or_default());
-    let (mut lines, mut failed) = (Lines::new(), None);
+    let mut lines = Lines::new();
+    let mut failed = None;
     for previous in BTreeSet::from([false, has_restarted]) {
         for (since_time, tail_lines) in [(Some(since), None), (None, Some(LAST_LINES))] {
-            let (container, limit_bytes) = (Some(container.to_owned()), LOG_BYTES.try_into().ok());
-            let wanted = LogParams {
-                container,
-                previous,
-                since_time,
-                tail_lines,
-                limit_bytes,
-                timestamps: true,
-                ..LogParams::default()
-            };
-            match api.within(REQUEST_TIMEOUT, pods.logs(name(&pod.metadata), &wanted)).await {
+            let wanted = LogParams { previous, since_time, tail_lines, ..LogParams::default() };
+            match read(api, pod, container, wanted, LOG_BYTES).await {
                 Ok(text) => lines.extend(parse(&text, 0)),
-
                 Err(failure) => failed = Some(failure),
             }
         }
     }
-    failed.filter(|_| lines.is_empty()).map_or(Ok(lines), Err)
+    match failed {
+        Some(failure) if lines.is_empty() => Err(failure),
+        _ => Ok(lines),
+    }
 }
 
-/// The lines of all containers of a pod since a moment, with as few requests as possible.
+/// All lines of all containers of a pod since a moment, with as few requests as possible.
 pub async fn of_pod_since(api: &ObjectApi, pod: &Pod, since: Timestamp) -> Result<Vec<String>, Failure> {
-    let pods = Api::<Pod>::namespaced(api.client(), pod.metadata.namespace.as_deref().unwrap_or_default());
     let mut all = Vec::new();
     for container in pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten()) {
         let last_end =
             container.last_state.as_ref().and_then(|state| state.terminated.as_ref()?.finished_at.as_ref());
         let has_restarted = last_end.is_some_and(|end| end.0.as_second() >= since.as_second());
         for previous in BTreeSet::from([false, has_restarted]) {
-            let wanted = LogParams {
-                container: Some(container.name.clone()),
-                previous,
-                // It is rounded to seconds.
-                since_time: Some(since - Duration::from_secs(1)),
-                limit_bytes: LOG_BYTES.try_into().ok(),
-                timestamps: true,
-                ..LogParams::default()
-            };
-            let text = api.within(REQUEST_TIMEOUT, pods.logs(name(&pod.metadata), &wanted)).await?;
+            // It is rounded to seconds.
+            let since_time = Some(since - Duration::from_secs(1));
+            let wanted = LogParams { previous, since_time, ..LogParams::default() };
+            let text = read(api, pod, &container.name, wanted, SEARCHED_BYTES).await?;
+            if text.len() >= SEARCHED_BYTES {
+                return Err(Failure::answered(
+                    400,
+                    format!("{} has logged more than 16 MiB", container.name),
+                ));
+            }
             all.extend(parse(&text, 0).into_iter().filter(|(at, _)| *at >= since).map(|(_, line)| line));
         }
     }
     Ok(all)
+}
+
+async fn read(
+    api: &ObjectApi,
+    pod: &Pod,
+    container: &str,
+    wanted: LogParams,
+    bytes: usize,
+) -> Result<String, Failure> {
+    let pods = Api::<Pod>::namespaced(api.client(), pod.metadata.namespace.as_deref().unwrap_or_default());
+    let wanted = LogParams {
+        container: Some(container.to_owned()),
+        limit_bytes: bytes.try_into().ok(),
+        timestamps: true,
+        ..wanted
+    };
+    api.within(REQUEST_TIMEOUT, pods.logs(name(&pod.metadata), &wanted)).await
 }
 
 /// The log files on the nodes of a kind cluster.

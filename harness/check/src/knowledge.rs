@@ -3,13 +3,13 @@
 use std::{collections::BTreeSet, ops::Range, time::Duration};
 
 use recoup_model::{
-    cluster::{client::Client, digest::Collection},
+    cluster::digest::Collection,
     faults::{ExerciseAction, Step},
     figure::count,
     plan::{Plan, Screening},
     probes::{ProbeSpecs, RateSpec},
     streams::{StreamSpec, Streams},
-    suite::{ApplicationFile, Assertion, Gap, Nothing, Unchanged},
+    suite::{ApplicationFile, Assertion, Gap, Nothing, SetupStep, Unchanged},
     time::Span,
 };
 
@@ -69,6 +69,8 @@ pub struct Knowledge {
     pub(crate) variation: Option<Variation>,
     /// Of each run of the exercise without faults.
     pub(crate) usual_writes: Vec<Writes>,
+    /// It changes no object during the exercise, which shows only that its webhooks answer.
+    pub(crate) only_admits: bool,
     /// Its logs can be read, and have no panic at rest.
     pub(crate) seeks_panics: bool,
     /// The assertions of trials that have failed without a fault.
@@ -98,6 +100,9 @@ impl Knowledge {
         let declared = Workload::all(&manifests);
         let mut workloads: Vec<Workload> =
             (1..).zip(&spec.pods).map(|(number, pods)| Workload::selected(number, pods)).collect();
+        if spec.setup.iter().any(|step| step.process().is_some()) {
+            workloads.insert(0, Workload::local(&file.metadata.name));
+        }
         if workloads.is_empty() {
             workloads.clone_from(&declared);
         }
@@ -115,6 +120,7 @@ impl Knowledge {
             exercise: spec.exercise.clone().unwrap_or_default(),
             variation: None,
             usual_writes: Vec::new(),
+            only_admits: false,
             seeks_panics: false,
             given_up: Vec::new(),
             proposal: Vec::new(),
@@ -195,7 +201,7 @@ impl Knowledge {
 
     /// An ordinary experiment without assertions. All have the same clients, so that the proxy stays in place.
     pub(crate) fn plan(&self, id: String, steps: Vec<Step>, declared: Streams) -> Plan {
-        let clients = self.workloads.iter().map(|(workload, _)| Client::Pods(workload.pods.clone()));
+        let clients = self.workloads.iter().map(|(workload, _)| workload.client());
         let slow = RateSpec { period: Some(PROBE_PERIOD), ..RateSpec::default() };
         Plan {
             id,
@@ -234,6 +240,22 @@ impl Knowledge {
         });
         plan.baseline = baseline(&plan.declared, SCREENING_BASELINE);
         plan
+    }
+
+    /// In which ways its result says less than that of an ordinary check, in sentences.
+    pub(crate) fn caveats(&self) -> Vec<String> {
+        let mut all = Vec::new();
+        for step in &self.file.spec.setup {
+            match step {
+                SetupStep::Process(_) => all.push("it ran as a process on this machine, so its RBAC rules, its webhooks and faults of its pods are not tested"),
+                SetupStep::SimulateOperands(_) => all.push("the pods of its operands were SIMULATED: they became ready without running"),
+                _ => {}
+            }
+        }
+        if self.only_admits {
+            all.push("it changes no object in reaction to its samples, so its webhooks and watches are tested, and no reconciliation");
+        }
+        all.into_iter().map(str::to_owned).collect()
     }
 
     /// What is measured and what was seen, in sentences.

@@ -2,6 +2,7 @@
 
 use recoup_model::{
     cluster::{
+        client::Client,
         json::{items, text},
         objects::{ObjectRef, PodSelector},
     },
@@ -23,7 +24,7 @@ impl Manifest {
     pub fn all(setup: &[SetupStep]) -> Vec<Manifest> {
         let applies = setup.iter().filter_map(|step| match step {
             SetupStep::Apply(apply) => Some(apply),
-            SetupStep::LoadImage(_) | SetupStep::Prerequisite(_) | SetupStep::ReplaceImage(_) => None,
+            _ => None,
         });
         let each = applies.flat_map(|apply| {
             apply.manifests().into_iter().map(|value| Manifest {
@@ -55,34 +56,52 @@ pub(crate) struct Workload {
     pub replicas: Option<u64>,
     /// The template of its pods.
     pub template: Value,
+    /// It is a process on this machine, and has no pods.
+    pub is_local: bool,
 }
 
 impl Workload {
     /// The Deployments, StatefulSets and DaemonSets that have pods.
     pub fn all(manifests: &[Manifest]) -> Vec<Workload> {
-        let has_pods = |one: &&Manifest| {
-            ["Deployment", "StatefulSet", "DaemonSet"].iter().any(|kind| one.is(kind))
-                && one.value["spec"]["replicas"] != 0
+        let has_pods = |manifest: &&Manifest| {
+            ["Deployment", "StatefulSet", "DaemonSet"].iter().any(|kind| manifest.is(kind))
+                && manifest.value["spec"]["replicas"] != 0
         };
-        let each = manifests.iter().filter(has_pods).map(|one| {
-            let spec = &one.value["spec"];
-            let labels = [&spec["selector"]["matchLabels"], &spec["template"]["metadata"]["labels"]];
-            let mut pods = PodSelector { namespace: one.namespace().to_owned(), ..PodSelector::default() };
-            match one.is("Deployment") {
-                true => pods.deployment = Some(one.object.name.clone()),
-                false => {
-                    pods.labels = labels.iter().find_map(|all| serde_json::from_value((*all).clone()).ok())
-                }
-            }
-            Workload {
-                name: one.object.name.clone(),
-                object: Some(one.object.clone()),
-                pods,
-                replicas: (!one.is("DaemonSet")).then(|| spec["replicas"].as_u64().unwrap_or(1)),
-                template: spec["template"].clone(),
-            }
-        });
-        each.collect()
+        manifests.iter().filter(has_pods).map(Workload::of).collect()
+    }
+
+    fn of(manifest: &Manifest) -> Workload {
+        let spec = &manifest.value["spec"];
+        let mut pods = PodSelector { namespace: manifest.namespace().to_owned(), ..PodSelector::default() };
+        if manifest.is("Deployment") {
+            pods.deployment = Some(manifest.object.name.clone());
+        } else {
+            let selectors = [&spec["selector"]["matchLabels"], &spec["template"]["metadata"]["labels"]];
+            pods.labels =
+                selectors.into_iter().find_map(|labels| serde_json::from_value(labels.clone()).ok());
+        }
+        Workload {
+            name: manifest.object.name.clone(),
+            object: Some(manifest.object.clone()),
+            pods,
+            replicas: if manifest.is("DaemonSet") {
+                None
+            } else {
+                Some(spec["replicas"].as_u64().unwrap_or(1))
+            },
+            template: spec["template"].clone(),
+            is_local: false,
+        }
+    }
+
+    /// The `process` of a set-up.
+    pub fn local(name: &str) -> Workload {
+        Workload { name: name.to_owned(), replicas: Some(1), is_local: true, ..Workload::default() }
+    }
+
+    /// As rules name it.
+    pub fn client(&self) -> Client {
+        if self.is_local { Client::LOCAL } else { Client::Pods(self.pods.clone()) }
     }
 
     /// The pods that an Application file selects.
@@ -123,6 +142,18 @@ impl Workload {
         let rules = &self.template["spec"]["affinity"]["podAntiAffinity"];
         self.replicas > Some(1) && items(&rules["requiredDuringSchedulingIgnoredDuringExecution"]).count() > 0
     }
+}
+
+/// True if no object of this kind can be created while an admission webhook of the manifests is down.
+pub(crate) fn needs_webhook(kind: &str, manifests: &[Manifest]) -> bool {
+    let webhooks = manifests.iter().flat_map(|manifest| items(&manifest.value["webhooks"]));
+    let mut rules = webhooks
+        .filter(|webhook| webhook["failurePolicy"] != "Ignore")
+        .flat_map(|webhook| items(&webhook["rules"]));
+    rules.any(|rule| {
+        items(&rule["operations"]).any(|operation| operation == "CREATE" || operation == "*")
+            && items(&rule["resources"]).any(|resource| is_resource(kind, text(resource)))
+    })
 }
 
 /// An object with the plural by which requests name it, and with the scope of its CRD if that is among the manifests.

@@ -29,6 +29,7 @@ use crate::{
     probing::probes::Latest,
     record::recorder::Recorder,
     remote::RemoteControl,
+    setup::stand_ins::StandIns,
     sync::lock,
     undo::{
         in_flight::{ANSWER_LIMIT, InFlight, answer_limit},
@@ -64,6 +65,8 @@ pub struct Context {
     pub proxy: Proxy,
     /// The relays that lead clients to it.
     pub interception: Interception,
+    /// What the set-up runs on this machine.
+    pub stand_ins: StandIns,
     /// People look for the faults and mend them: the API gets no notes of their undos, and they need not last.
     pub is_game: bool,
     /// In a game, the checks which show that a fault on a node is still in place.
@@ -119,6 +122,7 @@ impl Context {
             remote: None,
             proxy: Proxy::default(),
             interception: Interception::default(),
+            stand_ins: StandIns::default(),
             is_game: false,
             unmended: Arc::default(),
             application: Arc::default(),

@@ -184,6 +184,12 @@ pub fn through_cargo(message: &str) -> String {
     text
 }
 
+/// The command line of these words, to paste into a shell.
+pub fn command_line(words: &[impl AsRef<str>]) -> String {
+    let words: Vec<String> = words.iter().map(|word| quoted(word.as_ref())).collect();
+    words.join(" ")
+}
+
 /// Quotes a word for a POSIX shell.
 pub fn quoted(word: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=,@%+".contains(c);

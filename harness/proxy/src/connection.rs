@@ -38,13 +38,11 @@ pub(crate) trait Link: Send + Sync {
     /// Resets a dead connection.
     fn close(&self) {}
 
-    /// A number that tells the client's container from its successor; 0 if it has none.
-    fn container(&self) -> u32 {
-        0
-    }
+    /// A number that tells the client's container from its successor.
+    fn container(&self) -> u32;
 
     /// Kills the client's container.
-    fn kill(&self) {}
+    fn kill(&self);
 
     /// Whether the request may pass. It may be changed for the server.
     fn admit(&self, _request: &mut Request<Incoming>) -> bool {
@@ -103,7 +101,11 @@ impl Proxy {
                 }
             }
         }
-        // It is not served, and not closed either.
+        self.hold_dead(&connection).await;
+    }
+
+    /// Neither serves nor closes a dead connection until the experiment is over.
+    pub(crate) async fn hold_dead(&self, connection: &Connection) {
         let released = self.state().released.clone();
         released.cancelled().await;
         // It may be idle in its client's pool, and would hang a request of the next experiment.

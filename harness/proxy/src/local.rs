@@ -39,6 +39,7 @@ pub struct LocalProxy {
     token: Token,
     /// The kubeconfig, and the certificate that it names. Only their owner can read them.
     files: [NamedTempFile; 2],
+    killed: CancellationToken,
     _serving: JoinSet<()>,
 }
 
@@ -82,7 +83,8 @@ impl LocalProxy {
         )?;
         let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         listener.set_nonblocking(true)?;
-        let (url, token) = (format!("https://{}", listener.local_addr()?), Token::random());
+        let url = format!("https://{}", listener.local_addr()?);
+        let token = Token::random();
         let certificate = private_file(&own.cert.pem())?;
         let kubeconfig = json!({
             "apiVersion": "v1",
@@ -93,10 +95,18 @@ impl LocalProxy {
             "current-context": "recoup",
         });
         let files = [private_file(&kubeconfig.to_string())?, certificate];
-        let door = Door { proxy, acceptor, upstream, bearer: hash_token(&format!("Bearer {}", token.0)) };
+        let killed = CancellationToken::new();
+        let process = proxy.state().number() as u32;
+        let bearer = hash_token(&format!("Bearer {}", token.0));
+        let door = Door { proxy, acceptor, upstream, bearer, process, killed: killed.clone() };
         let mut serving = JoinSet::new();
         serving.spawn(door.accept(TcpListener::from_std(listener)?));
-        Ok(LocalProxy { url, certificate: own.cert.der().to_vec(), token, files, _serving: serving })
+        Ok(LocalProxy { url, certificate: own.cert.der().to_vec(), token, files, killed, _serving: serving })
+    }
+
+    /// Waits until a rule wants its client killed. The successor needs a proxy of its own.
+    pub async fn killed(&self) {
+        self.killed.cancelled().await;
     }
 
     /// Its URL.
@@ -133,6 +143,9 @@ struct Door {
     upstream: Upstream,
     /// The hash of the header `Authorization`. Comparing hashes tells nothing about the token.
     bearer: String,
+    /// A number that tells the client from its successor.
+    process: u32,
+    killed: CancellationToken,
 }
 
 impl Door {
@@ -152,10 +165,10 @@ impl Door {
 
     async fn serve(self, client: TcpStream) -> io::Result<()> {
         client.set_nodelay(true)?;
-        let link = LocalLink { socket: SockRef::from(&client).try_clone()?, bearer: self.bearer };
+        let link = LocalLink { socket: SockRef::from(&client).try_clone()?, door: self.clone() };
         let instance = Instance { name: Client::LOCAL.to_string(), ..Instance::default() };
-        let (client, peer) =
-            (self.acceptor.accept(client).await?, Peer { instance, clients: vec![Client::LOCAL] });
+        let peer = Peer { instance, clients: vec![Client::LOCAL] };
+        let client = self.acceptor.accept(client).await?;
         self.proxy.serve(client, peer, Box::new(link), self.upstream, CancellationToken::new()).await;
         Ok(())
     }
@@ -164,7 +177,7 @@ impl Door {
 struct LocalLink {
     #[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only Linux has filters on sockets"))]
     socket: Socket,
-    bearer: String,
+    door: Door,
 }
 
 impl Link for LocalLink {
@@ -175,11 +188,19 @@ impl Link for LocalLink {
         let _ = self.socket.attach_filter(&[socket2::SockFilter::new(0x06, 0, 0, 0)]);
     }
 
+    fn container(&self) -> u32 {
+        self.door.process
+    }
+
+    fn kill(&self) {
+        self.door.killed.cancel();
+    }
+
     fn admit(&self, request: &mut Request<Incoming>) -> bool {
         let given = request.headers_mut().remove(AUTHORIZATION);
         request.headers_mut().remove(HOST);
         *request.uri_mut() = request.uri().path_and_query().cloned().map(Uri::from).unwrap_or_default();
         *request.version_mut() = Version::HTTP_11;
-        given.is_some_and(|given| given.to_str().is_ok_and(|given| hash_token(given) == self.bearer))
+        given.is_some_and(|given| given.to_str().is_ok_and(|given| hash_token(given) == self.door.bearer))
     }
 }

@@ -52,10 +52,7 @@ pub(crate) async fn follow(
     match seen.connection.dead.run_until_cancelled(passing_until_dead).await {
         Some(ended) => Ok(ended?),
         None => {
-            // The client must not see an end before the experiment's.
-            let released = proxy.state().released.clone();
-            released.cancelled().await;
-            seen.connection.link.close();
+            proxy.hold_dead(&seen.connection).await;
             Ok(())
         }
     }

@@ -106,6 +106,7 @@ fn by_group(check: &CheckResult, outcome: TrialOutcome, detail: &str) -> Option<
 pub(crate) fn notes(check: &CheckResult) -> Vec<(&'static str, String)> {
     let mut all = Vec::from_iter(check.problem.iter().map(|problem| ("Stopped", sentence(problem))));
     all.extend(check.doubts.iter().map(|doubt| ("In doubt", sentence(doubt))));
+    all.extend(check.caveats.iter().map(|caveat| ("Caveat", sentence(caveat))));
     all.extend(check.advice.iter().map(|advice| ("Advice", format!("{advice}."))));
     all.extend(by_group(check, TrialOutcome::Harmless, "").map(|groups| ("Harmless", sentence(&groups))));
     for (label, outcome) in [

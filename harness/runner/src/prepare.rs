@@ -140,6 +140,9 @@ impl Options {
             return read_manifests(&mut plans, true).map(|()| plans);
         }
         let mut copies = plans.clone();
+        for plan in &mut copies {
+            plan.setup.retain(|step| step.process().is_none());
+        }
         for apply in copies.iter_mut().flat_map(Plan::applies_mut) {
             check_paths(apply).map_err(ManifestError::from)?;
             (apply.helm, apply.kustomize) = (None, None);

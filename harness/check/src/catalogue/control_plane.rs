@@ -61,6 +61,9 @@ pub(super) fn outages(known: &Knowledge) -> Vec<Trial> {
 
 pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
     let Subject { known, workload, .. } = subject;
+    if workload.is_local {
+        return Vec::new();
+    }
     let restart = Trial {
         lasts: known.restart.0,
         patience: PATIENCE,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use recoup_model::{
     action::Signal,
-    cluster::{client::Client, objects::PodSelector, request::RequestMatch},
+    cluster::{client::Client, request::RequestMatch},
     faults::{Answer, Kill, KillPods, RequestsStep, Step},
     suite::Assertion,
     time::Span,
@@ -84,9 +84,13 @@ fn cut_off(subject: Subject<'_>, election: &Election, delay: Option<Span>) -> Tr
     };
     let expired = if election.has_standby { election.takeover() } else { election.duration + election.pause };
     let length = if election.has_standby { expired + DEPOSED } else { expired };
-    let rule = RequestsStep {
+    let mut leader = subject.workload.client();
+    if let Client::Pods(pods) = &mut leader {
         // The lock may be in another namespace than the pods.
-        of: Client::Pods(PodSelector { holder_of: Some(lock.to_string()), ..subject.workload.pods.clone() }),
+        pods.holder_of = Some(lock.to_string());
+    }
+    let rule = RequestsStep {
+        of: leader,
         answer: Some(Answer::Status(if delay.is_some() { 504 } else { 500 })),
         delay,
         duration: Some(Span(length)),

@@ -13,10 +13,7 @@ use std::time::Duration;
 pub(crate) use control_plane::restart_of;
 pub(crate) use pruning::Pruning;
 use recoup_model::{
-    cluster::{
-        client::Client,
-        request::{AnyOf, RequestMatch},
-    },
+    cluster::request::{AnyOf, RequestMatch},
     faults::{RequestsStep, Step, Wait},
     quantity::Frequency,
     suite::{Assertion, NoRetryStorm},
@@ -66,7 +63,7 @@ impl<'k> Subject<'k> {
     /// A rule for its pods that has yet to get its fault.
     fn rule(self, matching: RequestMatch) -> RequestsStep {
         RequestsStep {
-            of: Client::Pods(self.workload.pods.clone()),
+            of: self.workload.client(),
             on: None,
             matching,
             nth: None,

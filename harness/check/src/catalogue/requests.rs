@@ -201,7 +201,7 @@ fn of_regular(subject: Subject<'_>, kind: &RequestKind, pause: Duration, mishap:
     }
     let is_of_lock = subject.seen.election.is_some() && subject.seen.is_of_election(kind);
     let pruned = match mishap {
-        Mishap::Crash => Some(Pruning::CrashAtRest),
+        Mishap::Crash if !subject.workload.is_local => Some(Pruning::CrashAtRest),
         Mishap::Timeout if is_of_lock => Some(Pruning::HangingRenewal),
         _ => None,
     };

@@ -144,6 +144,9 @@ fn bystander(subject: Subject<'_>, resource: &str) -> Option<Step> {
     }
     let of_exercise = subject.known.exercise.iter().find_map(|action| action.object()?.namespace);
     let namespace = of_exercise.unwrap_or_else(|| subject.workload.pods.namespace.clone());
+    if namespace.is_empty() {
+        return None;
+    }
     let manifest = json!({ "apiVersion": "v1", "kind": kind, "metadata": { "name": "recoup-bystander", "namespace": namespace } });
     let unjudged = ExerciseAction { expect: Some(Expectation::default()), ..ExerciseAction::default() };
     let creation = ExerciseAction { create: Some(manifest), ..unjudged.clone() };

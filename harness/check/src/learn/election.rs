@@ -108,8 +108,8 @@ fn renewals<'r>(all: &[&'r Exchange], seen: &Behaviour) -> Vec<&'r Exchange> {
         let kind = RequestKind::of(exchange);
         let is_kept = seen.regular.get(&kind).map_or(lock.is_lease(), |rhythm| rhythm.senders == 1);
         // An object that is named after its writer, as a node's Lease is, elects nobody.
-        let is_shared =
-            !kind.name.is_empty() && !lock.namespace.is_empty() && !lock.name.contains(&exchange.by.node);
+        let is_of_node = !exchange.by.node.is_empty() && lock.name.contains(&exchange.by.node);
+        let is_shared = !kind.name.is_empty() && !lock.namespace.is_empty() && !is_of_node;
         if is_kept && is_shared && !found.iter().any(|known| lock.is_subject_of(&known.request)) {
             found.push(exchange);
         }

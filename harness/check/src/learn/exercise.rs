@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use recoup_model::{
     cluster::{
         digest::{Collection, Digest},
+        objects::ObjectRef,
         request::ApiRequest,
     },
     faults::{Exercise, ExerciseAction, Expectation, Listings, Step},
@@ -19,7 +20,11 @@ use super::{
     requests::Requests,
     usable,
 };
-use crate::{Knowledge, Lab, Ownership, Ran, manifests::without_group, yaml::slug};
+use crate::{
+    Knowledge, Lab, Ownership, Ran,
+    manifests::{Manifest, needs_webhook, without_group},
+    yaml::slug,
+};
 
 /// The garbage collector learns of a new kind only after half a minute.
 const ACTION_LIMIT: Span = Span::seconds(75);
@@ -49,7 +54,7 @@ enum Unfit {
 
 impl Knowledge {
     /// A run of these actions without faults.
-    pub(super) fn exercising(&self, id: &str, actions: Vec<ExerciseAction>) -> Plan {
+    pub(crate) fn exercising(&self, id: &str, actions: Vec<ExerciseAction>) -> Plan {
         let records = self.written.iter().cloned().collect();
         let is_open_ended = self.variation.is_some() && actions.iter().any(|action| action.expect.is_none());
         let limit = if is_open_ended { VARIATION_LIMIT } else { ACTION_LIMIT };
@@ -107,14 +112,26 @@ impl Knowledge {
                         sample.object
                     ));
                 }
-                Some(Unfit::Ignored) if is_watched => ignored.push(sample.object.to_string()),
+                Some(Unfit::Ignored) if is_watched => ignored.push(sample),
                 _ => {}
             }
         }
-        if runs.is_empty() && !ignored.is_empty() && self.served().next().is_none() {
+        if runs.is_empty() {
+            let admitted: Vec<&Sample> =
+                ignored.iter().copied().filter(|sample| self.admits(&sample.object)).collect();
+            self.exercise = admitted.into_iter().take(MOST_KINDS).flat_map(Sample::copying).collect();
+            self.only_admits = !self.exercise.is_empty();
+        }
+        if self.exercise.is_empty() && !ignored.is_empty() && self.served().next().is_none() {
+            let ignored: Vec<String> = ignored.iter().map(|sample| sample.object.to_string()).collect();
             self.doubt(format!("it changes no object in reaction to {}, so nothing shows that it works; add a stream, or {WRITE_ONE}", ignored.join(" or ")));
         }
         Ok(runs)
+    }
+
+    /// True if the creation of such an object needs one of its webhooks.
+    fn admits(&self, object: &ObjectRef) -> bool {
+        needs_webhook(&object.kind, &Manifest::all(&self.file.spec.setup))
     }
 
     /// Adds the first way to exercise a sample that works.
@@ -147,7 +164,11 @@ impl Knowledge {
     pub(super) async fn try_written_exercise<L: Lab>(&mut self, lab: &mut L) -> Result<Ran, Stop<L::Error>> {
         lab.say("trying whether it reacts to the exercise");
         let ran = usable(lab.run(self.exercising("learn/exercise", self.exercise.clone())).await?)?;
-        if !self.has_reacted(&ran, &self.exercise) {
+        let has_reacted = self.has_reacted(&ran, &self.exercise);
+        self.only_admits = !has_reacted
+            && refused_request(&ran).is_none()
+            && self.exercise.iter().filter_map(ExerciseAction::created).any(|object| self.admits(&object));
+        if !has_reacted && !self.only_admits {
             self.doubt("it changes no object in reaction to the exercise, which therefore tests nothing; act on a kind that it watches".to_owned());
         }
         self.written = self.written_in(&ran);
@@ -166,7 +187,10 @@ impl Knowledge {
                 return Some(Unfit::Failed(format!("after {}, {difference}", action.title())));
             }
         }
-        (!self.has_reacted(ran, actions)).then_some(Unfit::Ignored)
+        if self.has_reacted(ran, actions) {
+            return None;
+        }
+        Some(refused_request(ran).map_or(Unfit::Ignored, Unfit::Failed))
     }
 
     /// The collections in which it has written because of an action.
@@ -209,7 +233,7 @@ impl Knowledge {
             if let Some(why) = objection(&ran) {
                 return Err(Stop::Problem(disagreement(&why)));
             }
-            if self.doubts.is_empty() && !self.has_reacted(&ran, &self.exercise) {
+            if self.doubts.is_empty() && !self.only_admits && !self.has_reacted(&ran, &self.exercise) {
                 return Err(Stop::Problem(disagreement("it did not react to the exercise")));
             }
             runs.push(ran);
@@ -278,6 +302,14 @@ impl Knowledge {
             }
         }
     }
+}
+
+/// The first request that the API server has refused as forbidden or invalid, in words.
+fn refused_request(ran: &Ran) -> Option<String> {
+    let requests = Requests::of([ran]);
+    let mut work = requests.all().filter(|exchange| !exchange.request.is_bookkeeping());
+    let refused = work.find(|exchange| matches!(exchange.status, Some(400 | 403 | 422)))?;
+    Some(format!("its `{}` gets {}", refused.request, refused.status?))
 }
 
 /// The words for an application that has worked without faults, and at another time has not.

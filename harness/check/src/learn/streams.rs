@@ -66,7 +66,7 @@ impl Knowledge {
             self.restart = restart;
             return Ok(());
         }
-        if self.served().next().is_none() {
+        if self.served().next().is_none() || self.workloads.iter().any(|(workload, _)| workload.is_local) {
             return Ok(());
         }
         lab.say("restarting its containers, to see how long its start takes");

@@ -44,6 +44,8 @@ impl Knowledge {
         let mut namespaces: BTreeSet<String> =
             wanted.iter().filter_map(|collection| collection.namespace.clone()).collect();
         namespaces.extend(self.workloads.iter().map(|(workload, _)| workload.pods.namespace.clone()));
+        // A process on this machine has none.
+        namespaces.remove("");
         for namespace in namespaces {
             wanted.extend(
                 STORES.map(|kind| Collection { namespace: Some(namespace.clone()), kind: kind.to_owned() }),

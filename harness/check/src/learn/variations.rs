@@ -68,7 +68,7 @@ fn short(object: &ObjectRef) -> String {
 impl Knowledge {
     /// The variations of the samples that the exercise uses as recoup would. Each way to vary comes once before any comes twice.
     pub(crate) async fn variations<L: Lab>(&self, lab: &mut L) -> Vec<Variation> {
-        if self.ownership == Ownership::Foreign || self.unseen.is_some() {
+        if self.ownership == Ownership::Foreign || self.unseen.is_some() || self.only_admits {
             return Vec::new();
         }
         let mut groups = Vec::new();
@@ -118,14 +118,7 @@ impl Knowledge {
             }
             dry_runs += 1;
             let patch = PatchObject { object: sample.object.clone(), with: change.patch(&change.new) };
-            let dry_run = ApiAction::Patch {
-                kind: patch.kind(),
-                object: patch.object,
-                part: Part::Whole,
-                patch: patch.with,
-                dry_run: true,
-            };
-            let after = lab.read(dry_run).await.and_then(|report| report.found.after);
+            let after = lab.read(patch.request(true)).await.and_then(|report| report.found.after);
             if after.is_some_and(|after| after["spec"] != live["spec"]) {
                 accepted.push(change);
             }

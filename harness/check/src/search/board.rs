@@ -57,6 +57,8 @@ pub(super) struct Board {
     pub unreliable: Vec<String>,
     /// The words of `--only`.
     pub only: Vec<String>,
+    /// For those that are about variations: whether they have selected a trial.
+    pub used_words: BTreeMap<String, bool>,
     pub schedule: Schedule,
     pub findings: Findings,
     pub trials: Vec<CheckTrial>,
@@ -83,6 +85,7 @@ impl Board {
             unfit: Vec::new(),
             unreliable: Vec::new(),
             only: Vec::new(),
+            used_words: BTreeMap::new(),
             schedule: Schedule::default(),
             trials: Vec::new(),
             open: Vec::new(),

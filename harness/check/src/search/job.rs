@@ -35,7 +35,7 @@ pub(super) struct Job<'a, L> {
     /// Its installation has been exercised.
     is_warm: bool,
     /// The last trial, if it has passed and its installation is still in use.
-    previous: Option<Trial>,
+    pub previous: Option<Trial>,
 }
 
 impl<'a, L: Lab> Job<'a, L> {
@@ -189,7 +189,7 @@ impl<'a, L: Lab> Job<'a, L> {
     }
 
     /// The application was broken before the next fault, so the trial before it may have ended too early to show its harm.
-    async fn look_for_late_harm(&mut self, trial: Trial, why: &str) -> Result<(), L::Error> {
+    pub async fn look_for_late_harm(&mut self, trial: Trial, why: &str) -> Result<(), L::Error> {
         self.lab.say(&format!("  trying the trial before it again, and for longer: {why}"));
         let longer = Trial { aftermath: Some(AFTERMATH), ..trial };
         if let (Outcome::Harmed { harms, open }, ran) = self.run_screening(&longer, "longer").await? {

@@ -163,7 +163,8 @@ impl Check {
         let mut result = CheckResult {
             learned: [self.result.learned, board.sentences_on_variations()].concat(),
             took: Span::seconds(took.as_secs()),
-            problem: self.result.problem.or(problem),
+            problem: self.result.problem.or(problem).or_else(|| board.unused_word()),
+            caveats: board.known.caveats(),
             doubts: board.known.doubts,
             advice: board.known.advice,
             findings: board.findings.all,

@@ -5,7 +5,7 @@ use recoup_model::result::{CheckTrial, TrialOutcome};
 use super::{
     board::{Board, Conclusion},
     job::Job,
-    selection::{LEFT_OUT, VARIATIONS, keep_only},
+    selection::{LEFT_OUT, VARIATIONS, is_of_variation, keep_only, unknown_word},
 };
 use crate::{
     Knowledge, Lab,
@@ -20,7 +20,16 @@ impl<L: Lab> Job<'_, L> {
     pub(super) async fn vary(&mut self, variation: &Variation) -> Result<(), L::Error> {
         self.warm_up().await?;
         self.lab.say(&format!("trying whether it reacts to {}", variation.title));
-        let learned = self.known.learn_variation(variation, self.lab).await;
+        let previous = self.previous.take();
+        let mut learned = self.known.learn_variation(variation, self.lab).await;
+        if let Err(Stop::Problem(why)) = &learned
+            && let Some(previous) = previous
+            && !self.still_works().await?
+        {
+            self.look_for_late_harm(previous, why).await?;
+            self.warm_up().await?;
+            learned = self.known.learn_variation(variation, self.lab).await;
+        }
         match learned {
             Ok(varied) => self.board.borrow_mut().add_variation(variation, varied),
             Err(Stop::Problem(why)) => {
@@ -34,17 +43,42 @@ impl<L: Lab> Job<'_, L> {
         }
         Ok(())
     }
+
+    /// True if the installation is still in use, and the main exercise goes as expected on it.
+    async fn still_works(&mut self) -> Result<bool, L::Error> {
+        if self.lab.will_install() {
+            return Ok(false);
+        }
+        let id = self.board.borrow_mut().new_id("control/exercise");
+        let ran = self.lab.run(self.known.exercising(&id, self.known.exercise.clone())).await?;
+        if !ran.harms.is_empty() {
+            self.lab.reinstall("the last trial may have damaged it");
+        }
+        Ok(ran.harms.is_empty())
+    }
 }
 
 impl Board {
     fn add_variation(&mut self, variation: &Variation, varied: Knowledge) {
         let mut trials = trials_of_variation(&varied, variation);
+        let mut own_words = self.only.clone();
+        own_words.retain(|word| is_of_variation(word, variation));
+        for word in own_words {
+            let is_used = unknown_word(&trials, &[], std::slice::from_ref(&word)).is_none();
+            *self.used_words.entry(word).or_default() |= is_used;
+        }
         for trial in keep_only(&mut trials, &self.only) {
             self.conclude(&trial, Conclusion::new(TrialOutcome::NotTried, LEFT_OUT));
         }
         self.planned += trials.len();
         self.schedule.waiting.extend(trials);
         self.varied.insert(variation.name.clone(), varied);
+    }
+
+    /// The problem with a word of `--only` that has selected a variation, and then none of its trials.
+    pub fn unused_word(&self) -> Option<String> {
+        let (word, _) = self.used_words.iter().find(|(_, is_used)| !**is_used)?;
+        Some(format!("--only {word} selects no trial; results.json has the names of a variation's trials"))
     }
 
     /// What came of the variations that were tried, in sentences.

@@ -14,6 +14,13 @@ pub struct Args {
     /// kustomization allows `helm` or `kubectl` to run.
     #[arg(value_name = "PATH", required = true)]
     pub paths: Vec<PathBuf>,
+    /// The operator as a command, which runs on this machine as with `make run`, and must use KUBECONFIG. It starts after the
+    /// first PATH, which has its CRDs; of a project, only config/crd and the samples are installed.
+    #[arg(last = true, value_name = "COMMAND", conflicts_with_all = ["in_container", "adopt", "disrupt"])]
+    pub command: Vec<String>,
+    /// Let the pods that the operator creates become ready without running them, so that they need no images and no memory.
+    #[arg(long, conflicts_with_all = ["adopt", "disrupt"])]
+    pub simulate_operands: bool,
     /// Copy this image from this machine's Docker into the nodes; may be repeated.
     #[arg(long, value_name = "IMAGE")]
     pub load_image: Vec<String>,
@@ -42,7 +49,7 @@ pub struct Args {
     /// Learn what the application does, and print the names and kinds of its trials instead of running them.
     #[arg(long)]
     pub list: bool,
-    /// Run trials on this many kind clusters at once [default: what the machine has room for, up to 4; 1 with --only,
+    /// Run trials on this many kind clusters at once [default: what the machine has room for, up to 4; 1 with a COMMAND, --only,
     /// --name, --kind-config, --adopt or --disrupt].
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=16))]
     pub jobs: Option<u8>,

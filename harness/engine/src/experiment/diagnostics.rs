@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use recoup_clusters::application::{Collected, Component, Log};
 use recoup_model::{
     action::Process,
+    cluster::client::Client,
     plan::ResolvedPlan,
     result::{Change, Diagnostics, Excerpt, ExperimentResult},
 };
@@ -33,24 +34,31 @@ pub(crate) async fn keep(
     plan: &ResolvedPlan,
     result: &ExperimentResult,
 ) -> Option<Diagnostics> {
-    let (recorder, components) = (&context.recorder, components(plan, result));
-    let Ok(collected) = timeout(LIMIT, context.application.get()?.collect(&components)).await else {
+    let recorder = &context.recorder;
+    let components = components(plan, result);
+    let Ok(mut collected) = timeout(LIMIT, context.application.get()?.collect(&components)).await else {
         recorder.note("no logs were kept, because the cluster did not answer in time");
         return None;
     };
+    let now = recorder.clock().now();
+    let wall = Timestamp::now();
+    if let Some(process) = context.stand_ins.process() {
+        let lines = process.log_since(wall - now.since(result.started));
+        collected.logs.insert(0, Log { of: Client::LOCAL.to_string(), is_application: true, lines });
+    }
     if collected.logs.is_empty() && collected.statuses.is_empty() {
         return None;
     }
-    let ((around, moment), now, wall) = (result.turning_point(), recorder.clock().now(), Timestamp::now());
+    let (around, moment) = result.turning_point();
     let excerpt = |log: &Log| {
         let ago = |at: Timestamp| Duration::try_from(wall.duration_since(at)).unwrap_or_default();
         // An offset cannot be before the run's start.
         let recent = log.lines.iter().filter(|(at, _)| ago(*at).as_secs_f64() <= now.seconds());
         let lines: Vec<_> = recent.map(|(at, text)| (now.minus(ago(*at)), text.clone())).collect();
-        Some(Excerpt::around(&log.of, log.is_application, &lines, around)).filter(|one| !one.lines.is_empty())
+        Excerpt::around(&log.of, log.is_application, &lines, around)
     };
-    let (excerpts, mut missing) =
-        (collected.logs.iter().filter_map(excerpt).collect(), collected.missing.clone());
+    let excerpts = collected.logs.iter().map(excerpt).filter(|excerpt| !excerpt.lines.is_empty()).collect();
+    let mut missing = collected.missing.clone();
     let folder = format!("logs/{}-{}.{}", file_name(&plan.id), plan.trial, plan.earlier.len() + 1);
     let path = recorder.dir().join(&folder);
     if let Err(error) = blocking(move || write(&path, &collected)).await {

@@ -126,14 +126,14 @@ async fn put_setup(
     if interception::prepare(context, plan).await? {
         shared.discard("it has lost its connections with a relay");
     }
-    let provided = shared.provide(context, plan).await;
+    let provided = shared.provide(context, provider, plan).await;
     if let Some(application) = application {
         context.application.get_or_init(|| {
             if plan.screening.is_some() { shared.screened(application) } else { application }
         });
     }
     provided?;
-    setup::put(context, plan, &plan.id, &plan.setup[plan.shared_setup().len()..]).await
+    setup::put(context, provider, plan, &plan.id, &plan.setup[plan.shared_setup().len()..]).await
 }
 
 pub(super) fn record_settings(context: &Context, configuration: &Configuration) {

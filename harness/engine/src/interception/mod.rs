@@ -60,8 +60,8 @@ pub(crate) async fn prepare(context: &Context, plan: &Plan) -> Result<bool, Expe
 /// [`ExperimentError::Unmet`] if they cannot be intercepted on this cluster.
 pub(crate) async fn observe(context: &Context, plan: &Plan) -> Result<Observing, ExperimentError> {
     let has_local_proxy = context.remote.as_ref().is_some_and(|remote| remote.proxy.is_some());
-    if plan.proxied().contains(&Client::LOCAL) && !has_local_proxy {
-        let why = "its client `local` exists only in a test with the library's `Cluster`";
+    if plan.proxied().contains(&Client::LOCAL) && !has_local_proxy && context.stand_ins.process().is_none() {
+        let why = "its client `local` exists only in a test with the library's `Cluster`, or with a `process` in the set-up";
         return Err(ExperimentError::Unmet(why.to_owned()));
     }
     let recorder = context.recorder.clone();

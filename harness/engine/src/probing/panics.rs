@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use recoup_clusters::{Poll, kubernetes::is_refusal};
 use recoup_model::{
     actions::ApiAction,
-    cluster::application::PodStatus,
+    cluster::{application::PodStatus, client::Client},
     plan::ResolvedPlan,
     record::{event::Event, request::ClientLog},
     suite::{Assertion, Nothing},
@@ -42,6 +42,11 @@ fn panic_in(line: &str) -> Option<&'static str> {
 pub(crate) async fn record(context: &Context, plan: &ResolvedPlan, since: Timestamp) {
     if !plan.assertions.contains(&Assertion::NoPanic(Nothing {})) {
         return;
+    }
+    if let Some(process) = context.stand_ins.process() {
+        let panic = process.log_since(since).iter().find_map(|(_, line)| panic_in(line));
+        let log = ClientLog { pod: Client::LOCAL.to_string(), panic: panic.map(str::to_owned), unread: None };
+        context.recorder.record(Event::ClientLogRead(Box::new(log)));
     }
     let Some(application) = context.application.get() else { return };
     let mut clients = BTreeSet::new();

@@ -30,7 +30,7 @@ use crate::{
         recorder::{Listener, Recorder},
     },
     remote::RemoteControl,
-    setup::shared::SharedSetup,
+    setup::{shared::SharedSetup, stand_ins::StandIns},
     signals::PendingUndos,
     undo::{
         in_flight::{AbortOnDrop, InFlight},
@@ -63,6 +63,7 @@ pub struct Session {
     pub(super) shared: SharedSetup,
     pub(super) proxy: Proxy,
     interception: Interception,
+    stand_ins: StandIns,
     pub(super) overhead: JoinSet<()>,
     pub(super) reaper: Option<Reaper>,
     pub(super) in_flight: AbortOnDrop,
@@ -108,6 +109,7 @@ impl Session {
             remote: None,
             proxy: Proxy::default(),
             interception: Interception::default(),
+            stand_ins: StandIns::default(),
             settings,
             provider,
             dir,
@@ -159,6 +161,7 @@ impl Session {
         context.is_check = self.settings.job.is_some();
         context.proxy = self.proxy.clone();
         context.interception = self.interception.clone();
+        context.stand_ins = self.stand_ins.clone();
         context
     }
 
@@ -222,10 +225,8 @@ impl Session {
     ///
     /// The results are an error if the record cannot be written or read, or faults could not be undone.
     pub async fn finish(mut self) -> (Result<RunResult, EngineError>, Teardown) {
-        if self.settings.shared.is_none()
-            || self.kept.is_some()
-            || !self.shared.hand_over(&self.undo_log).await
-        {
+        let may_stay = self.settings.shared.is_some() && self.kept.is_none() && self.stand_ins.is_empty();
+        if !may_stay || !self.shared.hand_over(&self.undo_log).await {
             self.remove_shared().await;
         }
         self.stop_relays().await;

@@ -3,18 +3,12 @@
 use std::time::Duration;
 
 use recoup_clusters::{ClusterError, Poll};
-use recoup_model::{
-    actions::{ApiAction, Part, PatchKind},
-    cluster::objects::ObjectRef,
-    faults::Step,
-    plan::Plan,
-};
-use serde_json::json;
+use recoup_model::{actions::ApiAction, cluster::objects::ObjectRef, faults::Step, plan::Plan};
 
 use crate::{
     context::Context,
     perform::{BRIEFLY, insist},
-    undo::controllers::{restart_for_finalizers, with_finalizers},
+    undo::controllers::{remove_finalizers, restart_for_finalizers, with_finalizers},
 };
 
 /// A new pod may wait 15 s for its predecessor's Lease.
@@ -25,6 +19,11 @@ const PERIOD: Duration = Duration::from_millis(500);
 /// nonetheless loses its finalizers.
 pub(crate) async fn unblock(context: &Context, plan: &Plan) -> Result<(), ClusterError> {
     let blocked = restart_for_finalizers(&*context.cluster, &context.undo_log.pending(), BRIEFLY).await?;
+    if !blocked.is_empty()
+        && let Some(process) = context.stand_ins.process()
+    {
+        process.restart();
+    }
     let exercises = plan.steps.iter().filter_map(|step| match step {
         Step::Exercise(exercise) => Some(&exercise.actions),
         _ => None,
@@ -40,15 +39,7 @@ pub(crate) async fn unblock(context: &Context, plan: &Plan) -> Result<(), Cluste
                 context
                     .recorder
                     .progress(format!("set-up: nobody finalizes {object}, so its finalizers are removed"));
-                let (patch, kind) = (json!({ "metadata": { "finalizers": null } }), PatchKind::Merge);
-                let free = ApiAction::Patch {
-                    object: object.clone(),
-                    part: Part::Whole,
-                    patch,
-                    kind,
-                    dry_run: false,
-                };
-                insist(&*context.cluster, &free, BRIEFLY).await?;
+                remove_finalizers(&*context.cluster, object).await?;
                 break;
             }
         }

@@ -3,7 +3,10 @@
 pub(crate) mod backoff;
 pub(crate) mod finalizers;
 pub(crate) mod flags;
+mod local;
 pub(crate) mod objects;
+mod process;
 pub(crate) mod shared;
+pub(crate) mod stand_ins;
 
 pub(crate) use objects::{keep_fields, leave_in_place, put, remove};

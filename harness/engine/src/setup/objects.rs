@@ -2,7 +2,7 @@
 
 use std::{pin::pin, time::Duration};
 
-use recoup_clusters::ClusterError;
+use recoup_clusters::{ClusterError, Provider};
 use recoup_model::{
     actions::{Action, ApiAction},
     faults::{Apply, KeepField},
@@ -12,7 +12,7 @@ use recoup_model::{
 };
 use tokio::time::timeout;
 
-use super::flags;
+use super::{flags, local};
 use crate::{
     context::Context,
     error::ExperimentError,
@@ -32,6 +32,7 @@ const PROGRESS_PERIOD: Duration = Duration::from_secs(3);
 /// Puts the set-up in place, step by step. It comes before everything that needs pods, which it may give their network.
 pub(crate) async fn put(
     context: &Context,
+    provider: &dyn Provider,
     plan: &Plan,
     of: &str,
     steps: &[SetupStep],
@@ -43,6 +44,8 @@ pub(crate) async fn put(
             SetupStep::Apply(apply) | SetupStep::Prerequisite(apply) => install(context, apply).await,
             // It was done when the manifests were read.
             SetupStep::ReplaceImage(_) => Ok(()),
+            SetupStep::Process(process) => local::start_process(context, provider, process).await,
+            SetupStep::SimulateOperands(_) => local::simulate_operands(context, provider, plan).await,
         };
         done.map_err(ExperimentError::in_setup)?;
     }
@@ -124,6 +127,8 @@ pub(crate) async fn remove(context: &Context) -> Result<(), ExperimentError> {
     let restored = interception::stop_unless_kept(context).await.and(flags::restore(context).await);
     let entries = context.undo_log.pending_in(Scope::Experiment..Scope::Session);
     let undone = in_order(entries, |entry, is_api_away| undo_change(context, entry, is_api_away)).await;
+    // Only now, because they may have objects to finalize.
+    context.stand_ins.end();
     let removed = undone.into_iter().try_for_each(|(_, outcome)| outcome.map(drop));
     restored.and(removed.map_err(|error| ExperimentError::from(error).in_setup()))
 }

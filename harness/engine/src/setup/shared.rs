@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use recoup_clusters::{Poll, application::Application};
+use recoup_clusters::{Poll, Provider, application::Application};
 use recoup_model::{
     actions::ApiAction,
     cluster::{
@@ -87,7 +87,12 @@ impl SharedSetup {
     }
 
     /// Makes sure that the cluster has the plan's application, whole, and no other.
-    pub(crate) async fn provide(&self, context: &Context, plan: &Plan) -> Result<(), ExperimentError> {
+    pub(crate) async fn provide(
+        &self,
+        context: &Context,
+        provider: &dyn Provider,
+        plan: &Plan,
+    ) -> Result<(), ExperimentError> {
         self.take_over(context).await?;
         let Some(app) = &plan.app else { return self.remove(context).await };
         let installed =
@@ -115,11 +120,12 @@ impl SharedSetup {
         self.remove(context).await?;
         context.proxy.forget_requests();
         // Until it is complete, it has the scope of the experiment, which removes it after an error.
-        objects::put(context, plan, &app.name, plan.shared_setup()).await?;
+        objects::put(context, provider, plan, &app.name, plan.shared_setup()).await?;
         let whole = read(context, plan.app_scope()).await;
         let clients = read(context, plan.app_clients()).await.map(|(_, state)| state).unwrap_or_default();
         let aimed_at = whole.as_ref().map(|(_, state)| state.main_parts(&clients)).unwrap_or_default();
         context.undo_log.set_scope(Scope::Session);
+        context.stand_ins.set_scope(Scope::Session);
         *lock(&self.0) = Some(Installation {
             name: app.name.clone(),
             cluster: context.cluster.fingerprint().cluster.clone(),
@@ -170,6 +176,7 @@ impl SharedSetup {
             context.recorder.progress(format!("{name}: removing the set-up"));
         }
         context.undo_log.set_scope(Scope::Experiment);
+        context.stand_ins.set_scope(Scope::Experiment);
         objects::remove(context).await
     }
 

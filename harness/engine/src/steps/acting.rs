@@ -41,7 +41,7 @@ impl<'a> Actor<'a> {
             ExerciseAction { patch: Some(patch), .. } if is_older => {
                 return self.patch_with_undo(patch).await;
             }
-            ExerciseAction { patch: Some(patch), .. } => patching(patch, false),
+            ExerciseAction { patch: Some(patch), .. } => patch.request(false),
             ExerciseAction { delete: Some(_), .. } if is_older => return self.delete_with_undo(object).await,
             ExerciseAction { delete: Some(_), .. } => {
                 let uid = before.get(&object).map(|digest| digest.uid.clone()).unwrap_or_default();
@@ -74,7 +74,7 @@ impl<'a> Actor<'a> {
     /// A patch that only takes earlier ones back needs no undo.
     async fn patch_with_undo(&mut self, patch: &PatchObject) -> Result<(), ExperimentError> {
         let api = &*self.context.cluster;
-        let tried = insist(api, &patching(patch, true), self.within.0).await?.found;
+        let tried = insist(api, &patch.request(true), self.within.0).await?.found;
         let after = tried.after.unwrap_or_default();
         let original = self.originals.iter().find(|(object, _)| *object == patch.object);
         // Controllers keep notes in the metadata, which the patch may not be about.
@@ -83,7 +83,7 @@ impl<'a> Actor<'a> {
             patch.with.as_object().is_some_and(|fields| fields.keys().all(|key| change.get(key).is_none()))
         };
         if original.is_some_and(|(_, original)| is_restored(original)) {
-            insist(api, &patching(patch, false), self.within.0).await?;
+            insist(api, &patch.request(false), self.within.0).await?;
             return Ok(());
         }
         self.originals.push((patch.object.clone(), tried.now.unwrap_or_default()));
@@ -96,15 +96,5 @@ impl<'a> Actor<'a> {
             effects: Vec::new(),
         };
         put_in_place(self.context, &change).await
-    }
-}
-
-fn patching(patch: &PatchObject, dry_run: bool) -> ApiAction {
-    ApiAction::Patch {
-        object: patch.object.clone(),
-        part: Part::Whole,
-        patch: patch.with.clone(),
-        kind: patch.kind(),
-        dry_run,
     }
 }

@@ -31,7 +31,17 @@ pub(super) async fn hasten_restart(
     killed: &Instance,
 ) -> Result<(), ClusterError> {
     let api = &*context.cluster;
+    if *client == Client::LOCAL {
+        return free_leases(context, killed).await;
+    }
     let mut pods = insist(api, &ApiAction::Pods { of: client.pods() }, BRIEFLY).await?.pods;
+    free_leases(context, killed).await?;
+    pods.retain(|pod| pod.state.name == killed.name && pod.state.restarts > 0 && pod.controller.is_some());
+    insist(api, &ApiAction::DeletePods { pods, grace: None, own_grace: false }, BRIEFLY).await?;
+    hasten_readiness(context, client, killed).await
+}
+
+async fn free_leases(context: &Context, killed: &Instance) -> Result<(), ClusterError> {
     sleep(KILLED).await;
     for lease in context.proxy.leases_of(killed) {
         let free = ApiAction::Patch {
@@ -41,11 +51,9 @@ pub(super) async fn hasten_restart(
             kind: PatchKind::Merge,
             dry_run: false,
         };
-        insist(api, &free, BRIEFLY).await?;
+        insist(&*context.cluster, &free, BRIEFLY).await?;
     }
-    pods.retain(|pod| pod.state.name == killed.name && pod.state.restarts > 0 && pod.controller.is_some());
-    insist(api, &ApiAction::DeletePods { pods, grace: None, own_grace: false }, BRIEFLY).await?;
-    hasten_readiness(context, client, killed).await
+    Ok(())
 }
 
 /// A kubelet probes an unready container whenever its pod changes, and otherwise only once in each period.

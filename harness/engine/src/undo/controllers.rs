@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use recoup_clusters::{ClusterError, Objects};
 use recoup_model::{
-    actions::{Action, ApiAction, MARK, Part},
+    actions::{Action, ApiAction, MARK, Part, PatchKind},
     cluster::objects::{ObjectRef, PodSelector},
 };
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::undo_log::Entry;
 use crate::perform::{BRIEFLY, insist, insist_after_outage};
@@ -51,6 +51,38 @@ pub(crate) async fn restart_for_finalizers(
         }
     }
     Ok(blocked)
+}
+
+/// The object that a set-up has for as long as its controller is a process of the run.
+pub(crate) fn sign_of_process() -> ObjectRef {
+    ObjectRef::namespaced("kube-public", "ConfigMap", "recoup-process")
+}
+
+/// As [`restart_for_finalizers`], after a run has ended. If its controller has ended with it, the custom resources lose
+/// their finalizers. Only recoup's own clusters have such a controller.
+pub(super) async fn prepare_removal(
+    api: &dyn Objects,
+    entries: &[Entry],
+    patience: Duration,
+) -> Result<(), ClusterError> {
+    let blocked = restart_for_finalizers(api, entries, patience).await?;
+    if entries.iter().flat_map(removed_by).any(|removed| *removed.object == sign_of_process()) {
+        for (object, _) in blocked.iter().filter(|(_, found)| found["metadata"]["labels"][MARK].is_string()) {
+            remove_finalizers(api, object).await?;
+        }
+    }
+    Ok(())
+}
+
+pub(crate) async fn remove_finalizers(api: &dyn Objects, object: &ObjectRef) -> Result<(), ClusterError> {
+    let patch = ApiAction::Patch {
+        object: object.clone(),
+        part: Part::Whole,
+        patch: json!({ "metadata": { "finalizers": null } }),
+        kind: PatchKind::Merge,
+        dry_run: false,
+    };
+    insist(api, &patch, BRIEFLY).await.map(drop)
 }
 
 async fn replace_pods(api: &dyn Objects, deployment: &Removed<'_>) -> Result<(), ClusterError> {

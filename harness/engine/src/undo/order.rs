@@ -18,7 +18,7 @@ use tokio::{
 };
 
 use super::{
-    controllers::restart_for_finalizers,
+    controllers::prepare_removal,
     undo_log::{Entry, SETUP, UndoLog},
 };
 use crate::perform::{PATIENTLY, insist, is_unanswered};
@@ -92,7 +92,7 @@ async fn restart_controllers(provider: &dyn Provider, entries: &[Entry]) {
         entries.iter().filter(|entry| entry.step == SETUP && is_removal(entry)).cloned().collect();
     for of_cluster in removals.chunk_by(|entry, next| entry.cluster == next.cluster) {
         if let Ok(api) = provider.objects(&of_cluster[0].cluster).await
-            && let Err(error) = restart_for_finalizers(&*api, of_cluster, PATIENTLY).await
+            && let Err(error) = prepare_removal(&*api, of_cluster, PATIENTLY).await
         {
             tracing::debug!(%error, "the controllers were not restarted");
         }

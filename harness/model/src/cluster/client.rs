@@ -35,7 +35,7 @@ pub enum ClientName {
     KubeProxy,
     /// The pods of the cluster's DNS (`k8s-app=kube-dns` in kube-system).
     Coredns,
-    /// A process on this machine, with the client or the kubeconfig that the library has given it.
+    /// The `process` of the set-up, or a test with the client or the kubeconfig that the library has given it.
     Local,
 }
 

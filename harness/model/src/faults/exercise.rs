@@ -80,6 +80,17 @@ pub struct PatchObject {
 }
 
 impl PatchObject {
+    /// The request that carries it out, or only tries it.
+    pub fn request(&self, dry_run: bool) -> ApiAction {
+        ApiAction::Patch {
+            object: self.object.clone(),
+            part: Part::Whole,
+            patch: self.with.clone(),
+            kind: self.kind(),
+            dry_run,
+        }
+    }
+
     /// The kind of its patch.
     pub fn kind(&self) -> PatchKind {
         if self.with.is_array() { PatchKind::Json } else { PatchKind::Merge }

@@ -305,11 +305,7 @@ impl Fault for RequestsStep {
         }
         let is_local = self.of == Client::LOCAL;
         refuse(is_local && self.on.is_some(), ".on", "is not for `local`, which runs on no node");
-        refuse(
-            is_local && self.kill.is_some(),
-            ".kill",
-            "is not for `local`: use `answer: lost`, and end it yourself",
-        );
+
         let has_status = matches!(self.answer, Some(Answer::Status(_)));
         refuse(self.from.is_some() && !has_status, ".from", "is only for an `answer` with a status");
         let verbs: &[&str] = match self.harm() {

@@ -70,6 +70,13 @@ pub(crate) fn setup(steps: &[SetupStep], at: &str, found: &mut Findings<'_>) {
         step.check(&mut |condition, field, message| {
             found.refuse(condition, format!("{at}.setup[{n}]{field}"), message)
         });
+        let is_second =
+            step.process().is_some() && steps[..n].iter().any(|earlier| earlier.process().is_some());
+        found.refuse(
+            is_second,
+            format!("{at}.setup[{n}].process"),
+            "may come only once, because there is one client `local`",
+        );
     }
 }
 
@@ -130,6 +137,7 @@ pub(crate) fn variant(spec: &ExperimentSpec, variant: &Variant, at: &str, found:
             found.refuse(!is_stream && !is_lease, format!("{at}.steps[{n}].{}", one.key()), message);
         });
         if let Step::Requests(rule) = one {
+            super::clients::check_kill(rule, spec, variant, &format!("{at}.steps[{n}].requests"), found);
             super::clients::check_action(
                 rule,
                 &variant.steps[n..],

@@ -43,6 +43,24 @@ pub(super) fn check_action(rule: &RequestsStep, later: &[Step], at: &str, found:
     );
 }
 
+/// Checks that recoup has started the local client that a rule kills.
+pub(super) fn check_kill(
+    rule: &RequestsStep,
+    spec: &ExperimentSpec,
+    variant: &Variant,
+    at: &str,
+    found: &mut Findings<'_>,
+) {
+    let has_process = spec.setup.iter().chain(&variant.setup).any(|step| step.process().is_some());
+    let message =
+        "is not for `local` without a `process` in the set-up: use `answer: lost`, and end it yourself";
+    found.refuse(
+        rule.of == Client::LOCAL && rule.kill.is_some() && !has_process,
+        format!("{at}.kill"),
+        message,
+    );
+}
+
 /// True if the first exercise among the steps has an action with this number.
 fn has_action(steps: &[Step], number: u32) -> bool {
     let actions = steps.iter().find_map(|step| match step {

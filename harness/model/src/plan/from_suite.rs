@@ -56,6 +56,9 @@ pub(super) fn resolved(mut plan: Plan, file: &str) -> Plan {
     for path in plan.applies_mut().flat_map(Apply::paths_mut) {
         *path = suite::beside(file, path);
     }
+    for process in plan.setup.iter_mut().filter_map(suite::SetupStep::process_mut) {
+        process.dir = suite::beside(file, &process.dir);
+    }
     plan
 }
 

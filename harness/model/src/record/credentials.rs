@@ -1,9 +1,81 @@
-//! Keeps the passwords and tokens in URLs out of records.
+//! Keeps passwords and tokens out of the texts that recoup stores.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, collections::BTreeSet, ops::Range};
 
 /// What stands in the place of a secret.
 pub const HIDDEN: &str = "***";
+/// A shorter secret is hidden only as a word of its own.
+pub const SHORT: usize = 4;
+/// The ends of names whose values are secret.
+const NAMES: [&str; 8] =
+    ["password", "passwd", "secret", "token", "apikey", "api_key", "access_key", "secret_key"];
+/// What may stand around the `=` or `:` after such a name.
+const QUOTES: [char; 4] = ['\\', '"', '\'', ' '];
+
+/// True for a variable that is named like a password.
+pub fn is_secret_name(name: &str) -> bool {
+    NAMES.iter().any(|end| name.to_ascii_lowercase().ends_with(end))
+}
+
+/// The values to hide in the output of other programs.
+#[derive(Default)]
+pub struct Secrets(BTreeSet<String>);
+
+impl Secrets {
+    /// These values, also as a program would quote them.
+    pub fn new(values: impl IntoIterator<Item = String>) -> Secrets {
+        let values = values.into_iter().filter(|value| !value.is_empty());
+        Secrets(values.flat_map(|value| [value.escape_debug().to_string(), value]).collect())
+    }
+
+    /// The text without these values, credentials in URLs, JSON web tokens, and whatever follows `password=`, `Bearer` and
+    /// the like.
+    pub fn hide(&self, text: &str) -> String {
+        let text = hide_in_urls(text);
+        let mut is_secret = vec![false; text.len()];
+        for place in self.places(&text).into_iter().chain(announced(&text)) {
+            is_secret[place].fill(true);
+        }
+        let mut hidden = String::new();
+        for (at, character) in text.char_indices() {
+            if !is_secret[at] {
+                hidden.push(character);
+            } else if at == 0 || !is_secret[at - 1] {
+                hidden += HIDDEN;
+            }
+        }
+        hidden
+    }
+
+    fn places(&self, text: &str) -> Vec<Range<usize>> {
+        let mut places = Vec::new();
+        for (from, found) in self.0.iter().flat_map(|secret| text.match_indices(secret.as_str())) {
+            let to = from + found.len();
+            let is_in_word = text[..from].ends_with(char::is_alphanumeric)
+                || text[to..].starts_with(char::is_alphanumeric);
+            if found.len() >= SHORT || !is_in_word {
+                places.push(from..to);
+            }
+        }
+        places
+    }
+}
+
+/// The places of the words that the text itself shows to be secret.
+fn announced(text: &str) -> Vec<Range<usize>> {
+    let lower = text.to_ascii_lowercase();
+    let after = |name: &'static str| lower.match_indices(name).map(move |(at, _)| at + name.len());
+    let assigned = NAMES.into_iter().flat_map(after).filter_map(|at| {
+        let rest = lower[at..].trim_start_matches(QUOTES).strip_prefix(['=', ':'])?;
+        Some(lower.len() - rest.trim_start_matches(QUOTES).len())
+    });
+    let tokens = text.match_indices("eyJ").map(|(at, _)| at);
+    let word = |start: usize| {
+        let length = text[start..].find(|c: char| c.is_whitespace() || "\\\"'{[".contains(c));
+        start..length.map_or(text.len(), |length| start + length)
+    };
+    assigned.chain(after("bearer ")).chain(after("authorization: basic ")).chain(tokens).map(word).collect()
+}
 
 /// Hides the user, the password, the query and the fragment of every URL in a text, which may be JSON.
 pub fn hide_in_urls(text: &str) -> Cow<'_, str> {

@@ -26,6 +26,9 @@ pub struct CheckResult {
     /// What the runs without faults have left in doubt. With any of these, the check does not pass.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub doubts: Vec<String>,
+    /// In which ways it says less than an ordinary check, for example because pods were simulated.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub caveats: Vec<String>,
     /// The harm that it has found, by cause.
     pub findings: Vec<Finding>,
     /// What follows plainly from the manifests. It fails nothing.
@@ -175,7 +178,11 @@ impl CheckResult {
                 None => self.findings.push(finding),
             }
         }
-        for (known, mut more) in [(&mut self.advice, other.advice), (&mut self.doubts, other.doubts)] {
+        for (known, mut more) in [
+            (&mut self.advice, other.advice),
+            (&mut self.doubts, other.doubts),
+            (&mut self.caveats, other.caveats),
+        ] {
             more.retain(|sentence| !known.contains(sentence));
             known.extend(more);
         }

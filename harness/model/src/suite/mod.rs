@@ -20,7 +20,7 @@ pub use expects::{CONTAINERS, ContainerRestarts, Expected};
 pub use gameday::GameDay;
 pub use names::beside;
 pub use request_assertion::{AtMost, NoRetryStorm, Resumes, WatchesReturn};
-pub use setup::{ReplaceImage, SetupStep};
+pub use setup::{LocalProcess, ReplaceImage, SetupStep};
 pub use unchanged::Unchanged;
 
 use std::collections::BTreeMap;

@@ -1,11 +1,15 @@
 //! What is put in place before an experiment's baseline, and removed afterwards.
 
+use std::collections::BTreeMap;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::Nothing;
 use crate::{
     cluster::image::is_image,
     faults::{Apply, Fault as _},
+    remedy::command_line,
 };
 
 /// A step of the set-up.
@@ -21,6 +25,39 @@ pub enum SetupStep {
     Prerequisite(Box<Apply>),
     /// Puts another image into the manifests, without changing their files. A chart needs its own values for that.
     ReplaceImage(ReplaceImage),
+    /// Starts a controller on this machine, and again whenever it ends. It is the client `local`, with an administrator's
+    /// rights. It needs `--allow-programs`, and a cluster that recoup has created.
+    Process(LocalProcess),
+    /// Lets the pods that an operator creates become ready without running them. It needs a cluster that recoup has created.
+    SimulateOperands(Nothing),
+}
+
+/// The settings of `process`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct LocalProcess {
+    /// The program and its arguments. It must use the kubeconfig in `KUBECONFIG`.
+    pub command: Vec<String>,
+    /// Its working directory, relative to this file (default the folder of this file).
+    #[serde(default = "LocalProcess::default_dir")]
+    pub dir: String,
+    /// Environment variables, in addition to those of recoup.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub env: BTreeMap<String, String>,
+    /// The command line allows it. No file can set this.
+    #[serde(skip)]
+    pub is_allowed: bool,
+}
+
+impl LocalProcess {
+    fn default_dir() -> String {
+        ".".to_owned()
+    }
+
+    /// Its command, as a shell takes it.
+    pub fn line(&self) -> String {
+        command_line(&self.command)
+    }
 }
 
 /// The settings of `replaceImage`.
@@ -38,7 +75,7 @@ impl SetupStep {
     pub fn applied(&self) -> Option<&Apply> {
         match self {
             SetupStep::Apply(apply) | SetupStep::Prerequisite(apply) => Some(apply),
-            SetupStep::LoadImage(_) | SetupStep::ReplaceImage(_) => None,
+            _ => None,
         }
     }
 
@@ -46,7 +83,23 @@ impl SetupStep {
     pub fn applied_mut(&mut self) -> Option<&mut Apply> {
         match self {
             SetupStep::Apply(apply) | SetupStep::Prerequisite(apply) => Some(apply),
-            SetupStep::LoadImage(_) | SetupStep::ReplaceImage(_) => None,
+            _ => None,
+        }
+    }
+
+    /// The process that it starts.
+    pub fn process(&self) -> Option<&LocalProcess> {
+        match self {
+            SetupStep::Process(process) => Some(process),
+            _ => None,
+        }
+    }
+
+    /// As [`SetupStep::process`].
+    pub fn process_mut(&mut self) -> Option<&mut LocalProcess> {
+        match self {
+            SetupStep::Process(process) => Some(process),
+            _ => None,
         }
     }
 
@@ -57,6 +110,8 @@ impl SetupStep {
             SetupStep::Apply(apply) => apply.describe(""),
             SetupStep::Prerequisite(apply) => format!("{} as a prerequisite", apply.describe("")),
             SetupStep::ReplaceImage(image) => format!("the image {} replaced by {}", image.name, image.with),
+            SetupStep::Process(process) => format!("`{}` started on this machine", process.line()),
+            SetupStep::SimulateOperands(_) => "the pods of operands SIMULATED".to_owned(),
         }
     }
 
@@ -66,6 +121,10 @@ impl SetupStep {
             SetupStep::LoadImage(image) => refuse(!is_image(image), ".loadImage", NO_IMAGE),
             SetupStep::Apply(apply) => check_apply(apply, ".apply", refuse),
             SetupStep::Prerequisite(apply) => check_apply(apply, ".prerequisite", refuse),
+            SetupStep::Process(process) => {
+                refuse(process.command.is_empty(), ".process.command", "needs a program")
+            }
+            SetupStep::SimulateOperands(_) => {}
             SetupStep::ReplaceImage(image) => {
                 refuse(
                     !is_image(&image.name),

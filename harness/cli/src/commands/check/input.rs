@@ -7,7 +7,7 @@ use recoup_check::slug;
 use recoup_model::suite::{API_VERSION, ApplicationFile, SetupStep, yaml};
 use serde_json::{Value, json};
 
-use super::project::{KUSTOMIZATIONS, Project, entries, has_manifests, is_kustomization};
+use super::project::{CRDS, DEPLOYMENT, KUSTOMIZATIONS, Project, entries, has_manifests, is_kustomization};
 use crate::{
     args::check::Args,
     exit::{CliError, Exit},
@@ -31,7 +31,7 @@ pub(super) enum Source {
 pub(super) struct Input {
     pub file: ApplicationFile,
     pub source: Source,
-    /// The command line names a project, a chart or a kustomization.
+    /// The command line names a project, a chart, a kustomization or a command.
     pub names_programs: bool,
     /// What was chosen or left out, in sentences.
     pub notes: Vec<String>,
@@ -46,7 +46,8 @@ pub(super) fn read(args: &Args) -> Result<Input> {
     let name = name(&paths[0]);
     let mut notes = Vec::new();
     let mut source = Source::Manifests;
-    if let Some(project) = Project::find(&paths[0])? {
+    if let Some(project) = Project::find(&paths[0], if args.command.is_empty() { DEPLOYMENT } else { CRDS })?
+    {
         source = Source::Project;
         paths[0] = project.installation;
         if paths.len() == 1 {
@@ -58,16 +59,26 @@ pub(super) fn read(args: &Args) -> Result<Input> {
     let mut setup: Vec<Value> = args.load_image.iter().map(|image| json!({ "loadImage": image })).collect();
     setup.extend(args.prerequisite.iter().map(|path| json!({ "prerequisite": apply(&whole(path)) })));
     setup.extend(applies(&paths, args)?.iter().map(|apply| json!({ "apply": apply })));
+    if !args.command.is_empty() {
+        // A scaffold's webhook server does not start without its certificate.
+        let env = if source == Source::Project { json!({ "ENABLE_WEBHOOKS": "false" }) } else { json!({}) };
+        let after_first = setup.len() + 1 - paths.len();
+        setup.insert(after_first, json!({ "process": { "command": args.command, "env": env } }));
+    }
+    if args.simulate_operands {
+        setup.insert(0, json!({ "simulateOperands": {} }));
+    }
     let file = json!({ "apiVersion": API_VERSION, "kind": "Application", "metadata": { "name": name }, "spec": { "setup": setup } });
     let file = ApplicationFile::load("the command line", &yaml::write(&file))?;
     let mut applied = file.spec.setup.iter().filter_map(SetupStep::applied);
-    let names_programs = applied.any(|apply| apply.helm.is_some() || apply.kustomize.is_some());
+    let names_programs =
+        !args.command.is_empty() || applied.any(|apply| apply.helm.is_some() || apply.kustomize.is_some());
     Ok(Input { file, source, names_programs, notes })
 }
 
 fn of_file(path: &Path, args: &Args) -> Result<Input> {
     let has_more = args.paths.len() > 1 || args.namespace.is_some() || !args.prerequisite.is_empty();
-    if has_more || has_values(args) {
+    if has_more || has_values(args) || args.simulate_operands || !args.command.is_empty() {
         let message = format!("{} is an Application file, which has its own set-up", path.display());
         return Err(usage(&message, "name it alone, and add the rest to its `setup`").into());
     }

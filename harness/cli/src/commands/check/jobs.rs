@@ -53,8 +53,11 @@ impl Jobs {
     ) -> Result<Jobs> {
         let settings = &runner.options().settings;
         let wanted = settings.wanted(profile)?;
-        // A kind configuration may claim ports of this machine.
-        let is_one_cluster = settings.name.is_some() || settings.kind_config.is_some();
+        let mut setup = runner.options().app.iter().flat_map(|app| &app.spec.setup);
+        // A process or a kind configuration may claim ports of this machine.
+        let is_one_cluster = setup.any(|step| step.process().is_some())
+            || settings.name.is_some()
+            || settings.kind_config.is_some();
         let count = match args.jobs {
             _ if args.list => 1,
             Some(count) => usize::from(count),

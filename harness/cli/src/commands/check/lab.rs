@@ -117,6 +117,9 @@ impl Lab for RunningLab {
             }
             apply.paths_mut().into_iter().for_each(|path| *path = seen_from(&self.out, Path::new(path)));
         }
+        for process in steps.iter_mut().filter_map(SetupStep::process_mut) {
+            process.dir = seen_from(&self.out, Path::new(&process.dir));
+        }
         steps
     }
 

@@ -124,6 +124,7 @@ fn application(args: &Args, options: &mut Options) -> Result<ApplicationFile> {
     options.app = Some(file.clone());
     file.spec.setup = options.prepare(vec![first_plan(&file)])?[0].shared_setup().to_vec();
     require_charts(&mut file, options)?;
+    prerequisites::refuse_second_controller(&file.spec.setup)?;
     let mut images = Images::of(&file.spec.setup);
     args.use_image.iter().try_for_each(|option| images.replace(option))?;
     let settings = &options.settings;

@@ -9,10 +9,35 @@ use crate::exit::CliError;
 
 const WITH_PODS: [&str; 5] = ["Deployment", "StatefulSet", "DaemonSet", "Job", "Pod"];
 
+/// Refuses a controller in the manifests beside a process, because it would mend what a fault does to that process.
+pub(super) fn refuse_second_controller(setup: &[SetupStep]) -> Result<(), CliError> {
+    let Some(process) = setup.iter().find_map(SetupStep::process) else { return Ok(()) };
+    let own = setup.iter().filter(|step| matches!(step, SetupStep::Apply(_))).filter_map(SetupStep::applied);
+    for manifest in own.flat_map(|apply| apply.manifests()) {
+        let spec = &manifest["spec"];
+        if !is_custom(manifest)
+            && spec["replicas"] != 0
+            && spec["template"]["spec"]["serviceAccountName"].is_string()
+        {
+            let message = format!(
+                "the {} {} may be the same operator as `{}`, and would hide its mistakes",
+                text(&manifest["kind"]),
+                text(&manifest["metadata"]["name"]),
+                process.line()
+            );
+            return Err(usage(
+                &message,
+                "name only the CRDs and the samples; name other controllers with --prerequisite",
+            ));
+        }
+    }
+    Ok(())
+}
+
 /// Refuses custom resources without a CRD, up to the first step that starts pods. Those may create CRDs themselves.
 pub(super) fn require(setup: &[SetupStep]) -> Result<(), CliError> {
     let mut groups = BTreeSet::new();
-    for apply in setup.iter().filter_map(SetupStep::applied) {
+    for apply in setup.iter().take_while(|step| step.process().is_none()).filter_map(SetupStep::applied) {
         let manifests = apply.manifests();
         let crds = manifests.iter().filter(|manifest| manifest["kind"] == "CustomResourceDefinition");
         groups.extend(crds.map(|crd| text(&crd["spec"]["group"])));

@@ -11,7 +11,9 @@ use crate::exit::{CliError, Exit};
 
 pub(super) const KUSTOMIZATIONS: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
 /// What `make deploy` applies.
-const INSTALLATION: &str = "config/default";
+pub(super) const DEPLOYMENT: &str = "config/default";
+/// What `make install` applies.
+pub(super) const CRDS: &str = "config/crd";
 const SAMPLES: &str = "config/samples";
 
 /// The folders of a project that a check installs.
@@ -38,9 +40,9 @@ pub(super) fn has_manifests(folder: &Path) -> bool {
 }
 
 impl Project {
-    /// None if the folder is no project.
-    pub fn find(root: &Path) -> Result<Option<Project>, CliError> {
-        let installation = root.join(INSTALLATION);
+    /// None if the folder is no project. `wanted` is its kustomization to install.
+    pub fn find(root: &Path, wanted: &str) -> Result<Option<Project>, CliError> {
+        let installation = root.join(wanted);
         let is_project =
             root.join("PROJECT").is_file() || (root.join("go.mod").is_file() && installation.is_dir());
         if !is_project || is_kustomization(root) || root.join("Chart.yaml").is_file() {
@@ -53,10 +55,8 @@ impl Project {
             if !others.is_empty() {
                 help += &format!("; there are kustomizations in {}", others.join(", "));
             }
-            let message = format!(
-                "{} is an operator's project, but {INSTALLATION} is no kustomization",
-                root.display()
-            );
+            let message =
+                format!("{} is an operator's project, but {wanted} is no kustomization", root.display());
             return Err(CliError::new(Exit::Usage, message, help));
         }
         let samples = Some(root.join(SAMPLES)).filter(|folder| has_manifests(folder));

@@ -15,7 +15,7 @@ use recoup_clusters::driver::{in_path, is_program};
 use recoup_engine::recorder::Recorder;
 use recoup_model::{
     figure,
-    record::credentials::{HIDDEN, hide_in_urls},
+    record::credentials::{HIDDEN, SHORT, Secrets},
     time::Span,
 };
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
@@ -39,9 +39,6 @@ const GRACE: Duration = Duration::from_secs(180);
 
 /// Observation before and after a command.
 const MARGIN: Duration = Duration::from_secs(5);
-
-/// A shorter text is hidden only as a word of its own, and only if it is a whole argument or value.
-const SHORT: usize = 4;
 
 /// An observation did not cover what it was asked to.
 #[derive(Debug)]
@@ -96,14 +93,14 @@ pub async fn run(
         return Err(Shortfall::interrupted("before the command began"));
     }
     recorder.progress(format!("begins: {line}"));
-    let (began, mut last, secrets) = (Instant::now(), String::new(), Secrets::of(arguments));
+    let (began, mut last, secrets) = (Instant::now(), String::new(), secrets_in(arguments));
     let stop = async {
         interrupted.cancelled().await;
         recorder.progress(format!("interrupted: the command has {} to end", Span(GRACE)));
     };
     let status = execute(program, arguments, stop, |printed| {
         // Shortened last, so that no secret is cut in two.
-        let printed: String = secrets.hide(&hide_in_urls(&printed)).chars().take(LONGEST_LINE).collect();
+        let printed: String = secrets.hide(&printed).chars().take(LONGEST_LINE).collect();
         recorder.progress(format!("output: {printed}"));
         last = format!("; its last line: {printed}");
     });
@@ -128,47 +125,22 @@ pub async fn run(
 }
 
 /// What a command may repeat of its arguments, as in a trace of the shell or a complaint about an option.
-struct Secrets(BTreeSet<String>);
-
-impl Secrets {
-    fn of(arguments: &[OsString]) -> Secrets {
-        let mut all = BTreeSet::new();
-        for argument in arguments.iter().map(|argument| argument.to_string_lossy()) {
-            let words = argument.split(|c: char| c.is_whitespace() || "'\";".contains(c));
-            for word in argument.lines().map(str::trim).chain(words) {
-                let value = word.split_once('=').map(|(_, value)| value);
-                // As in `-pVALUE`.
-                let attached = word.strip_prefix('-').filter(|rest| !rest.starts_with('-'));
-                let parts =
-                    word.split(['=', ':', '@', '/', ',', '&', '?', '#']).filter(|part| part.len() >= SHORT);
-                let whole = Some(word).filter(|word| word.len() >= SHORT || *word == argument);
-                let texts = [whole, value, attached.and_then(|rest| rest.get(1..))].into_iter().flatten();
-                all.extend(texts.chain(parts).filter(|text| !text.is_empty()).map(str::to_owned));
-            }
+fn secrets_in(arguments: &[OsString]) -> Secrets {
+    let mut all = BTreeSet::new();
+    for argument in arguments.iter().map(|argument| argument.to_string_lossy()) {
+        let words = argument.split(|c: char| c.is_whitespace() || "'\";".contains(c));
+        for word in argument.lines().map(str::trim).chain(words) {
+            let value = word.split_once('=').map(|(_, value)| value);
+            // As in `-pVALUE`.
+            let attached = word.strip_prefix('-').filter(|rest| !rest.starts_with('-'));
+            let parts =
+                word.split(['=', ':', '@', '/', ',', '&', '?', '#']).filter(|part| part.len() >= SHORT);
+            let whole = Some(word).filter(|word| word.len() >= SHORT || *word == argument);
+            let texts = [whole, value, attached.and_then(|rest| rest.get(1..))].into_iter().flatten();
+            all.extend(texts.chain(parts).filter(|text| !text.is_empty()).map(str::to_owned));
         }
-        Secrets(all)
     }
-
-    fn hide(&self, line: &str) -> String {
-        let mut is_secret = vec![false; line.len()];
-        for (from, found) in self.0.iter().flat_map(|secret| line.match_indices(secret.as_str())) {
-            let to = from + found.len();
-            let in_word = line[..from].ends_with(char::is_alphanumeric)
-                || line[to..].starts_with(char::is_alphanumeric);
-            if found.len() >= SHORT || !in_word {
-                is_secret[from..to].fill(true);
-            }
-        }
-        let mut hidden = String::new();
-        for (at, c) in line.char_indices() {
-            if !is_secret[at] {
-                hidden.push(c);
-            } else if at == 0 || !is_secret[at - 1] {
-                hidden += HIDDEN;
-            }
-        }
-        hidden
-    }
+    Secrets::new(all)
 }
 
 /// Runs a program to completion. `print` receives the non-empty lines of its stdout and stderr. After `stop`, the
@@ -277,7 +249,7 @@ mod tests {
             ("-----KEY\nAbCdEf\n", "bad line AbCdEf", "bad line ***"),
             ("", "nothing", "nothing"),
         ] {
-            assert_eq!(Secrets::of(&[argument.into()]).hide(printed), hidden, "{argument}");
+            assert_eq!(secrets_in(&[argument.into()]).hide(printed), hidden, "{argument}");
         }
     }
 }

@@ -1,0 +1,72 @@
+//! Carries out the steps `process` and `simulateOperands`.
+
+use std::{sync::Arc, time::Duration};
+
+use recoup_clusters::{Provider, cluster::kube, operands::Operands};
+use recoup_model::{faults::Apply, plan::Plan, suite::LocalProcess};
+use serde_json::{Value, json};
+use tokio::{task::JoinSet, time::sleep};
+
+use super::{process::Supervised, stand_ins::StandIn};
+use crate::{
+    context::Context, error::ExperimentError, steps::put_in_place, undo::controllers::sign_of_process,
+};
+
+/// An API server takes up a new admission policy within this time.
+const POLICY_DELAY: Duration = Duration::from_millis(1500);
+
+pub(super) async fn start_process(
+    context: &Context,
+    provider: &dyn Provider,
+    settings: &LocalProcess,
+) -> Result<(), ExperimentError> {
+    let api = client(context, provider, "process").await?;
+    let sign = sign_of_process();
+    let metadata = json!({ "namespace": sign.namespace, "name": sign.name });
+    create(context, vec![json!({ "apiVersion": "v1", "kind": sign.kind, "metadata": metadata })]).await?;
+    let process = Supervised::start(settings, &context.proxy, api).await?;
+    context.stand_ins.add(StandIn::Process(Arc::new(process)));
+    Ok(())
+}
+
+pub(super) async fn simulate_operands(
+    context: &Context,
+    provider: &dyn Provider,
+    plan: &Plan,
+) -> Result<(), ExperimentError> {
+    let api = client(context, provider, "simulateOperands").await?;
+    let Some(operands) = Operands::of(&plan.setup) else {
+        let why =
+            "`simulateOperands` must know the pods of a chart, and Helm cannot render it without a cluster";
+        return Err(ExperimentError::Setup(why.to_owned()));
+    };
+    create(context, operands.policy()).await?;
+    sleep(POLICY_DELAY).await;
+    let mut task = JoinSet::new();
+    task.spawn(operands.simulate(api));
+    context.stand_ins.add(StandIn::Operands { _task: task });
+    Ok(())
+}
+
+async fn create(context: &Context, objects: Vec<Value>) -> Result<(), ExperimentError> {
+    put_in_place(context, &Apply { objects, loaded: Some(Vec::new()), ..Apply::of_files(Vec::new()) }).await
+}
+
+/// An administrator's client that passes on whatever happens.
+async fn client(
+    context: &Context,
+    provider: &dyn Provider,
+    step: &str,
+) -> Result<kube::Client, ExperimentError> {
+    let cluster = context.cluster.fingerprint();
+    if cluster.profile.is_empty() {
+        let why = format!(
+            "`{step}` would also act on the objects of others, so it needs a cluster that recoup has created"
+        );
+        return Err(ExperimentError::Setup(why));
+    }
+    let mut config = provider.client_config(&cluster.cluster).await?;
+    config.default_retry = false;
+    config.read_timeout = None;
+    kube::Client::try_from(config).map_err(|error| ExperimentError::Setup(error.to_string()))
+}
