@@ -1,16 +1,18 @@
 //! The files that a check writes: the replay of a finding, and the Application file.
 
 use recoup_model::{
+    cluster::json::items,
     faults::{ExerciseAction, Step},
     plan::Plan,
-    suite::{API_VERSION, SetupStep},
+    streams::Streams,
+    suite::{
+        API_VERSION, SetupStep,
+        yaml::{entry, flow, scalar},
+    },
 };
 use serde_json::{Value, json};
 
-use crate::{
-    Knowledge,
-    yaml::{entry, flow, list, setup_and_streams},
-};
+use crate::Knowledge;
 
 const PROPOSED: &str = "  \
 # recoup has not run this exercise. A copy names the same databases and other resources as its original, and its
@@ -89,4 +91,37 @@ impl Knowledge {
         }
         text + &format!("  accepted: {}\n", flow(&Value::from(spec.accepted.clone())))
     }
+}
+
+/// A list in a `spec`; nothing if it is empty.
+fn list(key: &str, entries: &Value) -> String {
+    let lines: String = items(entries).map(|value| format!("    - {}\n", entry(value))).collect();
+    if lines.is_empty() { lines } else { format!("  {key}:\n{lines}") }
+}
+
+/// Takes a field out if it has its default value.
+fn without(settings: &mut Value, key: &str, default: &Value) {
+    if let Some(fields) = settings.as_object_mut().filter(|fields| fields.get(key) == Some(default)) {
+        fields.remove(key);
+    }
+}
+
+/// The fields `setup` and `streams` of a `spec`.
+fn setup_and_streams(setup: &[SetupStep], streams: &Streams) -> String {
+    let mut steps: Vec<Value> = setup.iter().map(|step| json!(step)).collect();
+    steps
+        .iter_mut()
+        .filter_map(|step| step.get_mut("apply"))
+        .for_each(|apply| without(apply, "within", &json!("2m")));
+    let mut text = list("setup", &steps.into());
+    text += if streams.is_empty() { "" } else { "  streams:\n" };
+    for (name, stream) in streams {
+        let mut stream = json!(stream);
+        for settings in stream.as_object_mut().into_iter().flat_map(|fields| fields.values_mut()) {
+            without(settings, "connection", &json!("new"));
+            without(settings, "expect", &json!({}));
+        }
+        text += &format!("    {}: {}\n", scalar(name), flow(&stream));
+    }
+    text
 }

@@ -10,12 +10,11 @@ mod knowledge;
 mod lab;
 mod learn;
 mod manifests;
+mod pruning;
 mod search;
 mod services;
 mod trial;
-mod yaml;
 
 pub use knowledge::{Knowledge, NoPods, Ownership};
 pub use lab::{Lab, Progress, Ran};
 pub use search::{Check, Limits};
-pub use yaml::slug;

@@ -3,13 +3,11 @@
 use recoup_model::{
     cluster::json::{items, text},
     streams::{StreamSpec, is_declared},
+    suite::yaml::slug,
 };
 use serde_json::{Value, json};
 
-use crate::{
-    manifests::{Manifest, Workload},
-    yaml::slug,
-};
+use crate::manifests::{Manifest, Workload};
 
 /// The most ports that are tried.
 const MOST_PORTS: usize = 8;

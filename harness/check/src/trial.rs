@@ -15,9 +15,9 @@ use recoup_model::{
 
 use crate::{
     Knowledge,
-    catalogue::Pruning,
     knowledge::{NO_PANIC, is_about},
     learn::{Behaviour, Election, RequestKind},
+    pruning::Pruning,
 };
 
 /// A takeover with the usual Lease of 15 s, for which every trial's patience has room.

@@ -24,7 +24,7 @@ use tracing::Instrument as _;
 
 use crate::{
     error::ExperimentError,
-    interception::Interception,
+    interception::relays::Interception,
     perform::{BRIEFLY, insist, perform},
     probing::probes::Latest,
     record::recorder::Recorder,

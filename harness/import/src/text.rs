@@ -2,20 +2,11 @@
 
 use std::time::Duration;
 
-use recoup_model::time::Span;
-use serde_json::json;
+pub use recoup_model::suite::yaml::scalar;
+use recoup_model::{suite::yaml, time::Span};
 
 /// The width of comments, with their indentation.
 const WIDTH: usize = 116;
-
-/// A text within one line of YAML, with quotes if it needs them.
-pub fn scalar(text: &str) -> String {
-    const WORDS: [&str; 9] = ["y", "n", "yes", "no", "on", "off", "true", "false", "null"];
-    let is_plain = text.starts_with(|c: char| c.is_ascii_alphabetic() || c == '/')
-        && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_./=".contains(c))
-        && !WORDS.contains(&&*text.to_lowercase());
-    if is_plain { text.to_owned() } else { json!(text).to_string() }
-}
 
 pub fn time(length: Duration) -> String {
     Span(length).written()
@@ -42,9 +33,9 @@ pub fn comment(indent: usize, text: &str) -> String {
 
 /// A name of lower-case letters, digits and dashes: the first words of a title.
 pub fn slug(title: &str, or: &str) -> String {
-    let words: Vec<&str> =
-        title.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty()).take(8).collect();
-    if words.is_empty() { or.to_owned() } else { words.join("-").to_lowercase() }
+    let whole = yaml::slug(title);
+    let first: Vec<&str> = whole.split('-').take(8).collect();
+    if whole.is_empty() { or.to_owned() } else { first.join("-") }
 }
 
 /// The text that a regular expression stands for, if it has no special character but dots.

@@ -1,4 +1,4 @@
-//! One connection of a client.
+//! Serves one connection of a client.
 
 use std::{pin::pin, sync::Arc};
 
@@ -7,56 +7,19 @@ use hyper_util::{
     rt::{TokioExecutor, TokioIo},
     server::conn::auto::Builder,
 };
-use recoup_model::{
-    cluster::{client::Client, request::ApiRequest},
-    faults::Sender,
-    record::request::Instance,
-};
+use recoup_model::{cluster::request::ApiRequest, faults::Sender};
 use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 
-use crate::{Body, BoxError, Proxy, answers, boxed, exchange, upstream::Upstream};
+use crate::{
+    Body, BoxError, Proxy, answers, boxed, exchange,
+    peer::{Connection, Link, Peer},
+    upstream::Upstream,
+};
 
 /// What an API server allows at least. With more, a watch would wait in the proxy until another one ends.
 const STREAMS: u32 = 100;
-
-/// Who is at the other end of a connection.
-#[derive(Clone, Debug)]
-pub struct Peer {
-    /// The process or pod.
-    pub instance: Instance,
-    /// The clients of the plan that it belongs to, without `holderOf`.
-    pub clients: Vec<Client>,
-}
-
-/// What only the machine of a client can do to its connection.
-pub(crate) trait Link: Send + Sync {
-    /// Lets the client get no more packets.
-    fn deaden(&self);
-
-    /// Resets a dead connection.
-    fn close(&self) {}
-
-    /// A number that tells the client's container from its successor.
-    fn container(&self) -> u32;
-
-    /// Kills the client's container.
-    fn kill(&self);
-
-    /// Whether the request may pass. It may be changed for the server.
-    fn admit(&self, _request: &mut Request<Incoming>) -> bool {
-        true
-    }
-}
-
-pub(crate) struct Connection {
-    pub id: u64,
-    pub peer: Peer,
-    pub link: Box<dyn Link>,
-    /// Cancelled by a rule.
-    pub dead: CancellationToken,
-}
 
 /// Keeps a connection among the open ones of its proxy.
 struct Listed<'a>(&'a Proxy, u64);

@@ -13,8 +13,8 @@ use recoup_model::faults::{Harm, NoAnswer};
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    Body, BoxError, Proxy, answers, boxed, connection::Connection, creation::NewObject, request,
-    rule::Active, state::Seen, upstream::Upstream, watch, websocket,
+    Body, BoxError, Proxy, answers, boxed, creation::NewObject, peer::Connection, request, rule::Active,
+    state::Seen, upstream::Upstream, watch, websocket,
 };
 
 /// Reports a request when it is dropped, so also one that its client has given up.

@@ -28,9 +28,7 @@ use tokio::{
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
-use crate::{
-    BoxError, Peer, Proxy, ProxyError, Token, boxed, connection::Link, identity, upstream::Upstream,
-};
+use crate::{BoxError, Peer, Proxy, ProxyError, Token, boxed, identity, peer::Link, upstream::Upstream};
 
 /// A proxy on this machine, which is the client `local` of rules. Dropping it closes its connections.
 pub struct LocalProxy {

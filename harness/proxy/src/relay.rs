@@ -27,7 +27,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use crate::{BoxError, Identities, Peer, Proxy, ProxyError, connection::Link, upstream};
+use crate::{BoxError, Identities, Peer, Proxy, ProxyError, peer::Link, upstream};
 
 /// The relay runs iptables before it is ready, which may wait for kube-proxy's lock.
 const READY_LIMIT: Duration = Duration::from_secs(20);

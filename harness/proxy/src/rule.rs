@@ -2,7 +2,7 @@
 
 use recoup_model::{
     cluster::{client::Client, request::ApiRequest},
-    faults::{Harm, RequestsStep},
+    faults::{Harm, RequestsStep, WatchFault},
     random::SplitMix64,
 };
 use tokio::sync::watch;
@@ -85,4 +85,13 @@ impl Active {
         self.taken += u32::from(is_hit);
         is_hit
     }
+}
+
+/// What a rule does to a watch.
+pub(crate) struct Strike {
+    pub fault: WatchFault,
+    /// Cancelled at the end of a rule with a duration.
+    pub until: Option<CancellationToken>,
+    /// Cancelled at the end of the experiment.
+    pub released: CancellationToken,
 }

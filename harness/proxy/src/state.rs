@@ -25,10 +25,9 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    connection::Connection,
     creation::NewObject,
-    rule::{Active, Rule},
-    watch::Strike,
+    peer::Connection,
+    rule::{Active, Rule, Strike},
 };
 
 /// The most requests of one experiment that are reported: 20 MB in memory.

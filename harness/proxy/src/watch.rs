@@ -16,19 +16,10 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use crate::{Body, BoxError, Proxy, boxed, frames::Frames, state::Seen};
+use crate::{Body, BoxError, Proxy, boxed, frames::Frames, rule::Strike, state::Seen};
 
 /// The most late parts of one watch that are held. Further ones wait at the server, and are later still.
 const MOST_HELD: usize = 4096;
-
-/// What a rule does to a watch.
-pub(crate) struct Strike {
-    pub fault: WatchFault,
-    /// Cancelled at the end of a rule with a duration.
-    pub until: Option<CancellationToken>,
-    /// Cancelled at the end of the experiment.
-    pub released: CancellationToken,
-}
 
 /// Some bytes, an error, or the end.
 type Part = Option<Result<Bytes, BoxError>>;

@@ -3,7 +3,6 @@
 mod control_plane;
 mod leader;
 mod order;
-mod pruning;
 mod requests;
 mod staleness;
 mod watches;
@@ -11,12 +10,11 @@ mod watches;
 use std::time::Duration;
 
 pub(crate) use control_plane::restart_of;
-pub(crate) use pruning::Pruning;
 use recoup_model::{
     cluster::request::{AnyOf, RequestMatch},
     faults::{RequestsStep, Step, Wait},
     quantity::Frequency,
-    suite::{Assertion, NoRetryStorm},
+    suite::{Assertion, NoRetryStorm, yaml::slug},
     time::Span,
 };
 pub(crate) use watches::NOTICED;
@@ -26,7 +24,6 @@ use crate::{
     learn::{Behaviour, Variation},
     manifests::Workload,
     trial::{FaultKind, Trial},
-    yaml::slug,
 };
 
 /// An API server gives up a write after this time, and answers 504.

@@ -11,13 +11,12 @@ use recoup_model::{
     time::Span,
 };
 
-use super::{
-    NO_RETRY_STORM, Pruning, READ_TIMEOUT, Subject, WRITE_TIMEOUT, action_number, any_of, before_exercise,
-};
+use super::{NO_RETRY_STORM, READ_TIMEOUT, Subject, WRITE_TIMEOUT, action_number, any_of, before_exercise};
 use crate::{
     Knowledge,
     learn::{ExercisedRequest, RequestKind},
     manifests::{is_cheap, without_group},
+    pruning::Pruning,
     trial::{Downtime, FaultKind, Miss, Trial},
 };
 

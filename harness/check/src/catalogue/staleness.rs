@@ -11,13 +11,14 @@ use recoup_model::{
 use serde_json::json;
 
 use super::{
-    Pruning, Subject, action_number, any_of,
+    Subject, action_number, any_of,
     requests::{CRASH, crash_after_last_write},
     watches::{ON_DEMAND, strike},
 };
 use crate::{
     Knowledge, Ownership,
     manifests::{holds_data, is_cheap, is_resource, without_group},
+    pruning::Pruning,
     trial::{Downtime, FaultKind, Miss, Trial},
 };
 

@@ -8,8 +8,11 @@ use recoup_model::{
     time::Span,
 };
 
-use super::{NO_RETRY_STORM, Pruning, Subject, any_of, before_exercise};
-use crate::trial::{FaultKind, Miss, Trial};
+use super::{NO_RETRY_STORM, Subject, any_of, before_exercise};
+use crate::{
+    pruning::Pruning,
+    trial::{FaultKind, Miss, Trial},
+};
 
 /// client-go notices a dead connection after 45 s, and other clients a silent watch after little more than a minute.
 pub(crate) const NOTICED: Duration = Duration::from_secs(85);

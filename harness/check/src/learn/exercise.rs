@@ -10,6 +10,7 @@ use recoup_model::{
     },
     faults::{Exercise, ExerciseAction, Expectation, Listings, Step},
     plan::Plan,
+    suite::yaml::slug,
     time::Span,
 };
 
@@ -23,7 +24,6 @@ use super::{
 use crate::{
     Knowledge, Lab, Ownership, Ran,
     manifests::{Manifest, needs_webhook, without_group},
-    yaml::slug,
 };
 
 /// The garbage collector learns of a new kind only after half a minute.

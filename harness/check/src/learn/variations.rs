@@ -9,6 +9,7 @@ use recoup_model::{
     actions::{ApiAction, Part},
     cluster::{digest::Fields, objects::ObjectRef},
     faults::{ExerciseAction, PatchObject},
+    suite::yaml::slug,
 };
 use serde_json::{Value, json};
 
@@ -20,7 +21,6 @@ use super::{
 use crate::{
     Knowledge, Lab, Ownership,
     manifests::{Manifest, spec_schema, without_group},
-    yaml::slug,
 };
 
 /// The most variations of one sample with the same purpose.

@@ -7,12 +7,14 @@ use recoup_model::result::{CheckTrial, TrialOutcome};
 use super::{
     findings::Findings,
     schedule::{Schedule, Suspicion, Task},
-    vary::{self, UNRELIABLE},
+    selection::VARIATIONS,
 };
-use crate::{Knowledge, Progress, trial::Trial};
+use crate::{Knowledge, Progress, learn::Variation, trial::Trial};
 
 /// No trial begins in the last eighth of the time, or in this much of it: the clean-up needs it.
 const RESERVE: Duration = Duration::from_secs(30);
+
+const UNRELIABLE: &str = "their exercise has other consequences from time to time, even without a fault";
 
 /// What came of a trial.
 #[derive(Debug)]
@@ -168,7 +170,7 @@ impl Board {
             self.conclude(&trial, Conclusion::new(TrialOutcome::NotTried, why));
         }
         for variation in std::mem::take(&mut self.schedule.variations) {
-            self.trials.push(vary::entry(&variation, why));
+            self.trials.push(variation_entry(&variation, why));
         }
     }
 
@@ -190,5 +192,17 @@ impl Board {
         }
         let former = std::mem::replace(&mut self.known, of_job.clone());
         self.add_remarks(&former);
+    }
+}
+
+/// A variation that was not learned, as the result lists it. `why` is empty if there was no time for it.
+pub(super) fn variation_entry(variation: &Variation, why: &str) -> CheckTrial {
+    CheckTrial {
+        id: format!("check/{}", variation.name),
+        group: VARIATIONS.to_owned(),
+        fault: format!("faults when {}", variation.title),
+        request: String::new(),
+        outcome: TrialOutcome::NotTried,
+        detail: why.to_owned(),
     }
 }

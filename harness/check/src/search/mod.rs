@@ -22,7 +22,7 @@ use recoup_model::{
 };
 
 use self::{
-    board::{Board, Conclusion},
+    board::{Board, Conclusion, variation_entry},
     job::Job,
 };
 use crate::{
@@ -97,7 +97,7 @@ impl Check {
             if only.is_empty() || only.iter().any(|word| selection::is_of_variation(word, &variation)) {
                 board.schedule.variations.push(variation);
             } else {
-                board.trials.push(vary::entry(&variation, selection::LEFT_OUT));
+                board.trials.push(variation_entry(&variation, selection::LEFT_OUT));
             }
         }
     }
@@ -132,7 +132,7 @@ impl Check {
             .waiting
             .iter()
             .map(|trial| Conclusion::new(TrialOutcome::NotTried, "").entry(trial));
-        let variations = board.schedule.variations.iter().map(|variation| vary::entry(variation, ""));
+        let variations = board.schedule.variations.iter().map(|variation| variation_entry(variation, ""));
         self.result.problem.is_none().then(|| listed.chain(variations).collect())
     }
 

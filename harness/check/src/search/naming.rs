@@ -3,10 +3,10 @@
 use recoup_model::{
     faults::Difference,
     judge::{Harm, HarmKind},
-    suite::{Assertion, AtMost},
+    suite::{Assertion, AtMost, yaml::slug},
 };
 
-use crate::{manifests::without_group, yaml::slug};
+use crate::manifests::without_group;
 
 pub(super) const LOST_WATCH: &str = "lost-watch";
 pub(super) const STOPPED_REQUESTS: &str = "stopped-requests";

@@ -1,8 +1,8 @@
 //! `--shard` and `--only`.
 
-use recoup_model::{hash::stable, plan::shard::Shard};
+use recoup_model::{hash::stable, plan::shard::Shard, suite::yaml::slug};
 
-use crate::{learn::Variation, trial::Trial, yaml::slug};
+use crate::{learn::Variation, trial::Trial};
 
 /// The word for all variations.
 pub(super) const VARIATIONS: &str = "variations";

@@ -1,20 +1,17 @@
 //! Turns a variation of the exercise into trials.
 
-use recoup_model::result::{CheckTrial, TrialOutcome};
+use recoup_model::result::TrialOutcome;
 
 use super::{
     board::{Board, Conclusion},
     job::Job,
-    selection::{LEFT_OUT, VARIATIONS, is_of_variation, keep_only, unknown_word},
+    selection::{LEFT_OUT, is_of_variation, keep_only, unknown_word},
 };
 use crate::{
     Knowledge, Lab,
     catalogue::trials_of_variation,
     learn::{Stop, Variation},
 };
-
-pub(super) const UNRELIABLE: &str =
-    "their exercise has other consequences from time to time, even without a fault";
 
 impl<L: Lab> Job<'_, L> {
     pub(super) async fn vary(&mut self, variation: &Variation) -> Result<(), L::Error> {
@@ -90,17 +87,5 @@ impl Board {
             all.insert(0, format!("it also reacts to {}", titles.join(", to ")));
         }
         all
-    }
-}
-
-/// A variation that was not learned, as the result lists it. `why` is empty if there was no time for it.
-pub(super) fn entry(variation: &Variation, why: &str) -> CheckTrial {
-    CheckTrial {
-        id: format!("check/{}", variation.name),
-        group: VARIATIONS.to_owned(),
-        fault: format!("faults when {}", variation.title),
-        request: String::new(),
-        outcome: TrialOutcome::NotTried,
-        detail: why.to_owned(),
     }
 }

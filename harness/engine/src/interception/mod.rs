@@ -4,9 +4,10 @@
 //! set-up start before it, and those for an application stay from one experiment to the next.
 
 mod clients;
-mod relays;
+pub(crate) mod relays;
+mod starting;
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, time::Duration};
 
 use futures::future::join_all;
 use recoup_clusters::Poll;
@@ -14,16 +15,11 @@ use recoup_model::{
     action::NodeAction, actions::Action, cluster::client::Client, plan::Plan, record::event::Event,
 };
 use recoup_proxy::Observing;
-use tokio::sync::Mutex;
 
 use self::relays::Relays;
 use crate::{context::Context, error::ExperimentError, undo::undo_log::Scope};
 
 const PERIOD: Duration = Duration::from_millis(100);
-
-/// The relays of a session, while it has some. Clones share them.
-#[derive(Clone, Default)]
-pub struct Interception(Arc<Mutex<Option<Relays>>>);
 
 fn clients_in_cluster(plan: &Plan) -> BTreeSet<Client> {
     plan.proxied().into_iter().filter(|client| **client != Client::LOCAL).map(Client::all_replicas).collect()

@@ -1,6 +1,7 @@
 //! Writes and reads a run's record.
 
 pub(crate) mod directory;
+pub(crate) mod jobs;
 pub(crate) mod lines;
 pub mod reader;
 pub mod recorder;

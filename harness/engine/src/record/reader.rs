@@ -19,7 +19,7 @@ use serde::{Deserialize, de::Error};
 use zstd::Decoder;
 
 use super::{
-    directory::job_dirs,
+    jobs::job_dirs,
     lines::{EVENTS, Lines, is_sample},
 };
 

@@ -22,10 +22,11 @@ use crate::{
     context::Context,
     error::EngineError,
     experiment::set_up_failures::SetUpFailures,
-    interception::{self, Interception},
+    interception::{self, relays::Interception},
     probing::overhead,
     record::{
-        directory::{JOBS, start_record},
+        directory::start_record,
+        jobs::JOBS,
         reader::read_results,
         recorder::{Listener, Recorder},
     },

@@ -29,7 +29,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 use crate::{
-    record::directory::job_dirs,
+    record::jobs::job_dirs,
     sync::{blocking, lock},
 };
 

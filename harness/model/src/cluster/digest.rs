@@ -6,7 +6,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+pub use super::fields::{Fields, is_goal};
 use super::{
+    fields::{FINALIZERS, IS_OBSERVED, PHASES, is_condition},
     objects::{ObjectRef, is_name},
     redaction::Redaction,
 };
@@ -15,12 +17,8 @@ use super::{
 const MOST_FIELDS: usize = 200;
 /// Fields that count or explain attempts, and so differ after a fault that did no harm.
 const INCIDENTAL: [&str; 5] = ["observedGeneration", "resourceVersion", "uid", "message", "reason"];
-/// The fields in which controllers say, by convention, how far an object has come.
-const PHASES: [&str; 4] = [".status.phase", ".status.state", ".status.status", ".status.ready"];
 /// The conditions that say the same.
 const READINESS: [&str; 2] = [".status.conditions[Ready].status", ".status.conditions[Available].status"];
-/// True if `.status.observedGeneration` is the object's generation.
-const IS_OBSERVED: &str = ".status.observedGeneration(current)";
 
 /// The objects of one kind: `NAMESPACE/KIND`, or `KIND` for a kind without namespaces.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
@@ -65,9 +63,6 @@ impl fmt::Display for Collection {
     }
 }
 
-/// The values of an object by their paths, as in `.status.conditions[Ready].status`.
-pub type Fields = BTreeMap<String, Value>;
-
 /// The objects of some collections at one moment.
 pub type Listing = BTreeMap<ObjectRef, Digest>;
 
@@ -89,7 +84,7 @@ pub struct Digest {
 
 impl Digest {
     /// The path of an object's finalizers among its fields.
-    pub const FINALIZERS: &str = ".metadata.finalizers";
+    pub const FINALIZERS: &str = FINALIZERS;
 
     /// The digest of an object as the API has it.
     pub fn of(object: &Value, redaction: Redaction<'_>) -> Digest {
@@ -147,15 +142,6 @@ impl Digest {
         let paths = PHASES.iter().chain(&READINESS).chain([&IS_OBSERVED]);
         paths.filter_map(|path| self.fields.get(*path)).any(is_passing)
     }
-}
-
-fn is_condition(path: &str) -> bool {
-    path.starts_with(".status.conditions[") && path.ends_with("].status")
-}
-
-/// True for a field that may be part of [`Digest::goal`].
-pub fn is_goal(path: &str) -> bool {
-    is_condition(path) || PHASES.contains(&path) || path == IS_OBSERVED
 }
 
 fn flatten(value: &Value, path: &str, all: &mut Vec<(String, Value)>) {

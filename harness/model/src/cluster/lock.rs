@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::{objects::is_name, request::ApiRequest};
+use super::{name::is_name, request::ApiRequest};
 
 const LEASES: &str = "leases";
 

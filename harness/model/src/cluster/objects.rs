@@ -5,6 +5,8 @@ use std::{collections::BTreeMap, fmt, str::FromStr};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
+pub use super::name::is_name;
+
 /// An object: `NAMESPACE/KIND/NAME`, or `KIND/NAME` if its kind has no namespaces.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
@@ -33,12 +35,6 @@ impl ObjectRef {
     pub fn global(kind: &str, name: &str) -> ObjectRef {
         ObjectRef { namespace: None, kind: kind.to_owned(), name: name.to_owned() }
     }
-}
-
-/// True if it can be a segment of a URL's path as it is. Names of roles have colons and capitals.
-pub fn is_name(text: &str) -> bool {
-    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-._:@".contains(c);
-    !matches!(text, "" | "." | "..") && text.chars().all(is_allowed)
 }
 
 impl FromStr for ObjectRef {

@@ -4,7 +4,7 @@ use std::hash::{BuildHasher as _, RandomState};
 
 use serde_json::Value;
 
-use super::digest::{Digest, Fields, is_goal};
+use super::fields::{FINALIZERS, Fields, is_goal};
 use crate::hash;
 
 /// Stands for a text that a restart may rightly change: a certificate with its key, or the name of a pod.
@@ -66,7 +66,7 @@ fn is_public(path: &str, text: &str) -> bool {
     let is_shown = path.starts_with(".status") || path.starts_with(".metadata.labels");
     // An expectation takes these for a field that is not set.
     let is_unset = ["", "0", "false"].contains(&text);
-    path == Digest::FINALIZERS || is_unset || (is_shown && is_plain_word(path, text))
+    path == FINALIZERS || is_unset || (is_shown && is_plain_word(path, text))
 }
 
 /// True if the value stands for a text that the record does not have.

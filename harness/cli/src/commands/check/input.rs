@@ -3,8 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
-use recoup_check::slug;
-use recoup_model::suite::{API_VERSION, ApplicationFile, SetupStep, yaml};
+use recoup_model::suite::{
+    API_VERSION, ApplicationFile, SetupStep,
+    yaml::{self, slug},
+};
 use serde_json::{Value, json};
 
 use super::project::{CRDS, DEPLOYMENT, KUSTOMIZATIONS, Project, entries, has_manifests, is_kustomization};

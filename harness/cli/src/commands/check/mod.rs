@@ -14,7 +14,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use recoup_check::{Check, Knowledge, Limits, Ownership, slug};
+use recoup_check::{Check, Knowledge, Limits, Ownership};
 use recoup_clusters::manifests::{Programs, require_preview};
 use recoup_engine::{runtime, signals::Signals};
 use recoup_model::{
@@ -22,7 +22,7 @@ use recoup_model::{
     record::event::Event,
     remedy::Remedy,
     result::CheckTrial,
-    suite::{ApplicationFile, SetupStep},
+    suite::{ApplicationFile, SetupStep, yaml::slug},
 };
 use recoup_runner::{Options, RunnerError};
 

@@ -1,10 +1,11 @@
-//! Reads YAML, and JSON, which is YAML too. No other module uses the YAML library.
+//! Reads and writes YAML, which includes JSON. No other module uses the YAML library.
 //!
 //! Every problem has its file, line, column and field, and says what is expected.
 
 mod document;
 mod findings;
 mod foreign;
+mod line;
 mod node;
 mod problem;
 mod scan;
@@ -15,5 +16,6 @@ pub(crate) use document::{Document, documents, only_document};
 pub use document::{parse, parse_manifests};
 pub(crate) use findings::Findings;
 pub use foreign::{Untyped, parse_untyped, write};
+pub use line::{entry, flow, scalar, slug};
 pub use problem::{Problem, SuiteError};
 pub use text::decode;
