@@ -11,6 +11,7 @@ use crate::manifests::{Manifest, Workload};
 
 /// The most ports that are tried.
 const MOST_PORTS: usize = 8;
+const MOST_ROUTES: usize = 2;
 /// Four attempts a second show an outage of seconds well, and are no load.
 const PERIOD: &str = "250ms";
 
@@ -21,50 +22,77 @@ pub(crate) struct Candidates {
     pub ways: Vec<StreamSpec>,
 }
 
+/// What a `GET` asks for.
+#[derive(Clone)]
+struct Route {
+    host: Option<String>,
+    path: String,
+}
+
+/// A port that is known to speak HTTP.
+struct HttpPort {
+    is_tls: bool,
+    /// That of a readiness probe is left out, because it may rightly fail without the API while users are served.
+    liveness_path: Option<String>,
+}
+
 /// The candidates for all Services that users may call.
 pub(crate) fn candidates(manifests: &[Manifest], workloads: &[Workload]) -> Vec<Candidates> {
-    let (mut all, routes) = (Vec::new(), routes(manifests));
-    for service in manifests.iter().filter(|one| one.is("Service") && has_users(one, manifests)) {
-        let spec = &service.value["spec"];
-        let is_behind = |one: &&Workload| match spec["selector"].is_null() {
-            true => one.pods.namespace == service.namespace(),
-            false => one.has_labels(service.namespace(), &spec["selector"]),
-        };
-        let behind: Vec<&Workload> = workloads.iter().filter(is_behind).collect();
-        // On kind, an ingress controller often has only a cluster IP.
-        let may_be_controller = manifests.iter().any(|manifest| manifest.is("IngressClass"))
-            && behind.iter().any(|workload| workload.has_account());
-        let is_entrance = spec["type"] == "LoadBalancer" || spec["type"] == "NodePort" || may_be_controller;
-        let is_wanted = |port: &&Value| {
-            ["", "TCP"].contains(&text(&port["protocol"])) && !text(&port["name"]).contains("metrics")
-        };
-        for port in items(&spec["ports"]).filter(is_wanted) {
-            let to = json!({ "service": format!("{}/{}", service.namespace(), service.object.name), "port": port["port"] });
-            let mut ways = Vec::new();
-            if let Some((is_tls, liveness)) = http(port, &behind) {
-                let routed = routes.iter().filter(|_| is_entrance).take(2).cloned();
-                let paths = ["/".to_owned()].into_iter().chain(liveness).map(|path| (None, path));
-                ways.extend(routed.chain(paths).map(|(host, path)| get(&to, is_tls, host, &path)));
+    let mut all: Vec<Candidates> = Vec::new();
+    for service in
+        manifests.iter().filter(|manifest| manifest.is("Service") && has_users(manifest, manifests))
+    {
+        let behind: Vec<&Workload> =
+            workloads.iter().filter(|workload| is_behind(workload, service)).collect();
+        let routes = if is_entrance(service, &behind, manifests) { routes(manifests) } else { Vec::new() };
+        for port in items(&service.value["spec"]["ports"]) {
+            if !["", "TCP"].contains(&text(&port["protocol"])) || text(&port["name"]).contains("metrics") {
+                continue;
             }
-            ways.push(json!({ "tcp": to, "period": PERIOD }));
-            ways.dedup();
             let label = port["name"].as_str().map_or_else(|| port["port"].to_string(), str::to_owned);
             let mut name = slug(&format!("{}-{label}", service.object.name));
-            if !is_declared(&name) || all.iter().any(|other: &Candidates| other.name == name) {
+            if !is_declared(&name) || all.iter().any(|other| other.name == name) {
                 name = slug(&format!("{}-{name}", service.namespace()));
             }
-            let ways = ways.into_iter().filter_map(|way| serde_json::from_value(way).ok()).collect();
-            all.push(Candidates { name, ways });
+            all.push(Candidates { name, ways: ways(service, port, &behind, routes.clone()) });
         }
     }
     all.truncate(MOST_PORTS);
     all
 }
 
-fn get(to: &Value, is_tls: bool, host: Option<String>, path: &str) -> Value {
+fn is_behind(workload: &Workload, service: &Manifest) -> bool {
+    let selector = &service.value["spec"]["selector"];
+    if selector.is_null() {
+        return workload.pods.namespace == service.namespace();
+    }
+    workload.has_labels(service.namespace(), selector)
+}
+
+/// True if it may serve the Ingresses. On kind, an ingress controller often has only a cluster IP.
+fn is_entrance(service: &Manifest, behind: &[&Workload], manifests: &[Manifest]) -> bool {
+    let may_be_controller = manifests.iter().any(|manifest| manifest.is("IngressClass"))
+        && behind.iter().any(|workload| workload.has_account());
+    may_be_controller || ["LoadBalancer", "NodePort"].contains(&text(&service.value["spec"]["type"]))
+}
+
+fn ways(service: &Manifest, port: &Value, behind: &[&Workload], mut routes: Vec<Route>) -> Vec<StreamSpec> {
+    let to = json!({ "service": format!("{}/{}", service.namespace(), service.object.name), "port": port["port"] });
+    let mut ways = Vec::new();
+    if let Some(http) = http(port, behind) {
+        routes.push(Route { host: None, path: "/".to_owned() });
+        routes.extend(http.liveness_path.map(|path| Route { host: None, path }));
+        ways.extend(routes.into_iter().map(|route| get(&to, http.is_tls, route)));
+    }
+    ways.push(json!({ "tcp": to, "period": PERIOD }));
+    ways.dedup();
+    ways.into_iter().filter_map(|way| serde_json::from_value(way).ok()).collect()
+}
+
+fn get(to: &Value, is_tls: bool, route: Route) -> Value {
     let mut http = to.clone();
-    http["path"] = path.into();
-    if let Some(host) = host {
+    http["path"] = route.path.into();
+    if let Some(host) = route.host {
         http["headers"] = json!({ "Host": host });
     }
     if is_tls {
@@ -75,12 +103,13 @@ fn get(to: &Value, is_tls: bool, host: Option<String>, path: &str) -> Value {
 
 /// False for a Service without an address, one for metrics, and one that only the API server calls.
 fn has_users(service: &Manifest, manifests: &[Manifest]) -> bool {
-    let (spec, name) = (&service.value["spec"], &service.object.name);
+    let spec = &service.value["spec"];
+    let name = &service.object.name;
     let names_it = |reference: &Value| reference["name"] == **name;
-    let is_called_by_api = manifests.iter().map(|one| &one.value).any(|one| {
-        items(&one["webhooks"]).any(|hook| names_it(&hook["clientConfig"]["service"]))
-            || names_it(&one["spec"]["conversion"]["webhook"]["clientConfig"]["service"])
-            || (one["kind"] == "APIService" && names_it(&one["spec"]["service"]))
+    let is_called_by_api = manifests.iter().map(|manifest| &manifest.value).any(|object| {
+        items(&object["webhooks"]).any(|hook| names_it(&hook["clientConfig"]["service"]))
+            || names_it(&object["spec"]["conversion"]["webhook"]["clientConfig"]["service"])
+            || (object["kind"] == "APIService" && names_it(&object["spec"]["service"]))
     });
     spec["clusterIP"] != "None"
         && spec["type"] != "ExternalName"
@@ -88,39 +117,47 @@ fn has_users(service: &Manifest, manifests: &[Manifest]) -> bool {
         && !is_called_by_api
 }
 
-/// If the port is known to speak HTTP: whether with TLS, and the path of its liveness probe. That of a readiness probe is
-/// left out, because it may rightly fail without the API while users are served.
-fn http(port: &Value, behind: &[&Workload]) -> Option<(bool, Option<String>)> {
-    let target = if port["targetPort"].is_null() { &port["port"] } else { &port["targetPort"] };
-    let containers = behind.iter().flat_map(|one| items(&one.template["spec"]["containers"]));
-    let probes = |key: &'static str| {
-        containers.clone().filter_map(move |container| {
-            let number = |named: &Value| {
-                let declared = items(&container["ports"]).find(|one| one["name"] == *named);
-                declared.map_or(named.clone(), |one| one["containerPort"].clone())
-            };
-            let probe = &container[key]["httpGet"];
-            (probe.is_object() && number(&probe["port"]) == number(target)).then_some(probe)
-        })
-    };
-    let liveness = probes("livenessProbe").next();
-    let probe = liveness.or(probes("readinessProbe").next()).or(probes("startupProbe").next());
+fn http(port: &Value, behind: &[&Workload]) -> Option<HttpPort> {
+    let probes = ["livenessProbe", "readinessProbe", "startupProbe"].map(|kind| probe_of(port, behind, kind));
+    let liveness_path = probes[0].and_then(|probe| probe["path"].as_str()).map(str::to_owned);
+    if let Some(probe) = probes.into_iter().flatten().next() {
+        return Some(HttpPort { is_tls: probe["scheme"] == "HTTPS", liveness_path });
+    }
     let words = format!("{} {}", text(&port["name"]), text(&port["appProtocol"]));
-    let is_tls = probe.map_or(words.contains("https") || port["port"] == 443, |one| one["scheme"] == "HTTPS");
-    let is_http = probe.is_some() || is_tls || words.contains("http") || port["port"] == 80;
-    is_http.then(|| (is_tls, liveness.and_then(|probe| Some(probe["path"].as_str()?.to_owned()))))
+    let is_tls = words.contains("https") || port["port"] == 443;
+    let is_http = is_tls || words.contains("http") || port["port"] == 80;
+    is_http.then_some(HttpPort { is_tls, liveness_path })
 }
 
-/// The hosts and paths of the Ingresses.
-fn routes(manifests: &[Manifest]) -> Vec<(Option<String>, String)> {
-    let ingresses = manifests.iter().filter(|one| one.is("Ingress"));
-    let rules = ingresses.flat_map(|one| items(&one.value["spec"]["rules"]));
-    let each = rules.flat_map(|rule| {
-        let host = rule["host"].as_str().map(|host| host.replace('*', "any"));
-        items(&rule["http"]["paths"])
-            .map(move |one| (host.clone(), one["path"].as_str().unwrap_or("/").to_owned()))
-    });
-    each.collect()
+/// The `httpGet` of the first probe of that kind on a port of a Service.
+fn probe_of<'w>(port: &Value, behind: &[&'w Workload], kind: &str) -> Option<&'w Value> {
+    let target = if port["targetPort"].is_null() { &port["port"] } else { &port["targetPort"] };
+    for container in behind.iter().flat_map(|workload| items(&workload.template["spec"]["containers"])) {
+        let probe = &container[kind]["httpGet"];
+        if probe.is_object() && port_number(container, &probe["port"]) == port_number(container, target) {
+            return Some(probe);
+        }
+    }
+    None
+}
+
+fn port_number<'v>(container: &'v Value, name_or_number: &'v Value) -> &'v Value {
+    let named = items(&container["ports"]).find(|port| port["name"] == *name_or_number);
+    named.map_or(name_or_number, |port| &port["containerPort"])
+}
+
+/// The first routes of the Ingresses.
+fn routes(manifests: &[Manifest]) -> Vec<Route> {
+    let ingresses = manifests.iter().filter(|manifest| manifest.is("Ingress"));
+    let mut routes = Vec::new();
+    for rule in ingresses.flat_map(|ingress| items(&ingress.value["spec"]["rules"])) {
+        for path in items(&rule["http"]["paths"]) {
+            let host = rule["host"].as_str().map(|host| host.replace('*', "any"));
+            routes.push(Route { host, path: path["path"].as_str().unwrap_or("/").to_owned() });
+        }
+    }
+    routes.truncate(MOST_ROUTES);
+    routes
 }
 
 #[cfg(test)]

@@ -178,7 +178,7 @@ fn advice_on_refusal(error: &RunnerError) -> Option<String> {
             &format!("if you trust that program, add {}; nothing was run", driver::option(named))
         }
         RunnerError::HostAccess(_) => "if you trust that file, add --allow-host-access; nothing was run",
-        RunnerError::TwoClusters(..) => "run them one profile at a time",
+        RunnerError::TwoClusters { .. } => "run them one profile at a time",
         RunnerError::Operations(_) => {
             "a driver must print the names of its operations if it is called with `describe`"
         }

@@ -46,6 +46,6 @@ mod tests {
         assert!(slow.as_mut().now_or_never().is_none());
         let first = copies.of(b"scheduler", ready(Ok(copy.clone()))).now_or_never();
         let second = copies.of(b"scheduler", pending()).now_or_never();
-        assert_eq!([first, second].map(|one| one?.ok()), [Some(copy.clone()), Some(copy)]);
+        assert_eq!([first, second].map(|signed| signed?.ok()), [Some(copy.clone()), Some(copy)]);
     }
 }

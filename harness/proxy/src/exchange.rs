@@ -85,17 +85,20 @@ fn before<'a>(
     upstream: &'a Upstream,
     request: &Request<Body>,
 ) -> impl Future<Output = Result<Option<Response<Body>>, BoxError>> + use<'a> {
-    let older =
-        |revision| request::at_revision(request.uri(), revision).filter(|_| seen.request.verb == "list");
+    let is_list = seen.request.verb == "list";
+    let older = |revision| request::at_revision(request.uri(), revision);
     let applies = |active: &Active| match active.harm {
         _ if follows_write(active, seen) => false,
         Harm::Status(..) | Harm::NoAnswer(NoAnswer::Never) | Harm::Delay(_) => true,
-        Harm::OldView => older(active.rule.revision).is_some(),
+        Harm::OldView => is_list && older(active.rule.revision).is_some(),
         Harm::NoAnswer(NoAnswer::Lost) | Harm::Kill | Harm::Watches(_) | Harm::DeadConnections => false,
     };
     let mut state = proxy.state();
     let taken = state.take(seen, applies).map(|(rule, harm)| {
-        let old_view = older(rule.revision).filter(|_| harm == Harm::OldView).map(|uri| copy(request, uri));
+        let old_view = match harm {
+            Harm::OldView => older(rule.revision).map(|uri| copy(request, uri)),
+            _ => None,
+        };
         if old_view.is_none() {
             state.hit(rule.step, seen);
         }
@@ -105,8 +108,12 @@ fn before<'a>(
         let Some((rule, harm, old_view, released)) = taken else { return Ok(None) };
         if let Some(old_view) = old_view {
             // A revision that is compacted would get an error that this list cannot have.
-            let response = Some(upstream(old_view).await?).filter(|response| response.status().is_success());
-            return Ok(response.inspect(|_| proxy.state().hit(rule.step, seen)));
+            let response = upstream(old_view).await?;
+            if !response.status().is_success() {
+                return Ok(None);
+            }
+            proxy.state().hit(rule.step, seen);
+            return Ok(Some(response));
         }
         if let Some(delay) = rule.settings.delay {
             released.run_until_cancelled(sleep(delay.0)).await;

@@ -20,8 +20,8 @@ use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 
 use crate::{ProxyError, copies::Copies};
 
-/// Has a node sign a certificate. The error is a sentence.
-pub type Signer = Box<dyn Fn(Reissue) -> BoxFuture<'static, Result<Reissued, String>> + Send + Sync>;
+/// Has a node sign a certificate.
+pub type Signer = Box<dyn Fn(Reissue) -> BoxFuture<'static, Result<Reissued, ProxyError>> + Send + Sync>;
 
 /// A name that the certificate of every API server has.
 const API_SERVER: &str = "kubernetes.default.svc";
@@ -66,7 +66,7 @@ impl Identities {
     pub async fn new(signer: Signer, addresses: Vec<IpAddr>) -> Result<Identities, ProxyError> {
         let key = KeyPair::generate().map_err(ProxyError::certificate)?;
         let wanted = Reissue { public_key: key.public_key_pem(), of: Original::Server(addresses) };
-        let Reissued { certificate, ca } = signer(wanted).await.map_err(ProxyError::Certificate)?;
+        let Reissued { certificate, ca } = signer(wanted).await?;
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(CertificateDer::pem_slice_iter(ca.as_bytes()).flatten());
         let roots = Arc::new(roots);
@@ -86,7 +86,8 @@ impl Identities {
         let client = self.acceptor.accept(client).await?;
         let session = client.get_ref().1;
         let protocols = Vec::from_iter(session.alpn_protocol().map(<[u8]>::to_vec));
-        let original = session.peer_certificates().and_then(<[_]>::first).map(|one| one.to_vec());
+        let original =
+            session.peer_certificates().and_then(<[_]>::first).map(|certificate| certificate.to_vec());
         let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
         let builder = builder.with_safe_default_protocol_versions().map_err(ProxyError::certificate)?;
         let builder = builder.with_root_certificates(Arc::clone(&self.roots));
@@ -106,7 +107,7 @@ impl Identities {
         let sign = async {
             let of = Original::Client(pem::encode(&pem::Pem::new("CERTIFICATE", original.clone())));
             let signed = (self.signer)(Reissue { public_key: self.key.public_key_pem(), of }).await;
-            read(&signed.map_err(ProxyError::Certificate)?.certificate)
+            read(&signed?.certificate)
         };
         self.copies.of(&original, sign).await
     }

@@ -278,8 +278,9 @@ impl State {
     }
 
     fn offer_watch(&mut self, rule: usize, id: u64) {
-        let (active, watch) = (&mut self.rules[rule], self.watches.get_mut(&id));
-        let (Harm::Watches(fault), Some(watch)) = (active.harm, watch) else { return };
+        let active = &mut self.rules[rule];
+        let Harm::Watches(fault) = active.harm else { return };
+        let Some(watch) = self.watches.get_mut(&id) else { return };
         let Some(strikes) = &watch.strikes else { return };
         if !active.take(&watch.seen.connection.peer, Some(&watch.seen.request)) {
             return;
@@ -287,7 +288,9 @@ impl State {
         let until = active.rule.settings.duration.map(|_| active.over.clone());
         // It fails if the watch is ending at this moment.
         let _ = strikes.send(Strike { fault, until, released: self.released.clone() });
-        watch.strikes.take_if(|_| active.harm.ends_watch());
+        if active.harm.ends_watch() {
+            watch.strikes = None;
+        }
         let (step, seen) = (active.rule.step, watch.seen.clone());
         self.hit(step, &seen);
     }
@@ -299,8 +302,12 @@ impl State {
         }
         connection.link.deaden();
         connection.dead.cancel();
-        let watches = self.watches.values_mut().filter(|one| one.seen.connection.id == connection.id);
-        let ids = watches.filter_map(|one| one.strikes.take().map(|_| one.seen.id)).collect();
+        let mut ids = Vec::new();
+        for watch in self.watches.values_mut() {
+            if watch.seen.connection.id == connection.id && watch.strikes.take().is_some() {
+                ids.push(watch.seen.id);
+            }
+        }
         let hit =
             RuleHit { step: active.rule.step, by: connection.peer.instance.clone(), ids, request: None };
         self.count(hit);
@@ -336,7 +343,7 @@ impl Armed {
             let limit =
                 if settings.matching.from_action.is_some() { Duration::MAX } else { settings.limit().0 };
             let is_hit = timeout(limit, hits.wait_for(|hits| *hits >= wanted)).await.is_ok();
-            if let Some(duration) = settings.duration.filter(|_| is_hit) {
+            if is_hit && let Some(duration) = settings.duration {
                 sleep(duration.0).await;
             }
         };

@@ -83,7 +83,7 @@ async fn open_http2(server: Io, closing: CancellationToken) -> Result<Upstream, 
             };
             let (is_unsent, error) = (failure.take_message().is_some(), failure.into_error());
             let cause = error.source().and_then(|source| source.downcast_ref::<h2::Error>());
-            if !is_unsent && !cause.is_some_and(|one| one.is_go_away() && one.is_remote()) {
+            if !is_unsent && !cause.is_some_and(|cause| cause.is_go_away() && cause.is_remote()) {
                 return Err(error.into());
             }
             // The server has not processed it, so the client may send it again on a new connection.

@@ -79,7 +79,7 @@ impl Watch {
             let due = self.held.front().map(|(due, _)| *due);
             // No event stays late into the next experiment.
             let released = self.strike.as_ref().map(|strike| strike.released.clone()).unwrap_or_default();
-            let server = self.server.as_mut().filter(|_| self.held.len() < MOST_HELD);
+            let server = if self.held.len() < MOST_HELD { self.server.as_mut() } else { None };
             tokio::select! {
                 biased;
                 Some(strike) = self.strikes.recv() => self.strike = Some(strike),
@@ -87,7 +87,9 @@ impl Watch {
                     break self.held.pop_front().and_then(|(_, part)| part);
                 }
                 part = read(server) => {
-                    self.server.take_if(|_| !matches!(part, Some(Ok(_))));
+                    if !matches!(part, Some(Ok(_))) {
+                        self.server = None;
+                    }
                     match self.delay() {
                         None if self.held.is_empty() => break part,
                         delay => self.held.push_back((Instant::now() + delay.unwrap_or_default(), part)),
@@ -122,7 +124,7 @@ impl Watch {
             _ => {}
         }
         self.ended_by = Some(EndedBy::Rule);
-        let gone = self.frames.gone().filter(|_| strike.fault == WatchFault::Expired);
+        let gone = if strike.fault == WatchFault::Expired { self.frames.gone() } else { None };
         Some(gone.ok_or_else(|| "a rule has cut the watch".into()))
     }
 }

@@ -48,11 +48,15 @@ impl Consent {
         for Plan { id, steps, .. } in plans {
             for step in steps {
                 let Step::Operation(operation) = step else { continue };
-                let real_path = |named: String| match self.named_drivers {
-                    true => allow(Path::new(&named)),
-                    false => self.drivers.check(&named).map_err(|_| RunnerError::Driver(id.clone(), named)),
+                operation.driver = match operation.driver.take() {
+                    Some(path) if self.named_drivers => Some(allow(Path::new(&path))?),
+                    Some(path) => Some(
+                        self.drivers
+                            .check(&path)
+                            .map_err(|_| RunnerError::Driver { id: id.clone(), path })?,
+                    ),
+                    None => None,
                 };
-                operation.driver = operation.driver.take().map(real_path).transpose()?;
                 if operation.driver.is_none() || operation.driver == given {
                     unassigned.push(operation);
                 }

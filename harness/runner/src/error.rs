@@ -15,15 +15,28 @@ pub enum RunnerError {
         "--disrupt breaks the real cluster of {0}, and --cluster sim or RECOUP_CLUSTER=sim asks for the simulation"
     )]
     RealAndSimulated(String),
-    /// An experiment names a driver that is not allowed: its id, and the driver.
-    #[error("{} would run the program {} on this machine, which the command line does not allow", .0, quoted(.1))]
-    Driver(String, String),
+    /// An experiment names a driver that is not allowed.
+    #[error(
+        "{id} would run the program {} on this machine, which the command line does not allow",
+        quoted(path)
+    )]
+    Driver {
+        /// The experiment.
+        id: String,
+        /// The driver.
+        path: String,
+    },
     /// A kind configuration reaches into this machine, as described, and that is not allowed.
     #[error("{0}; the command line does not allow that")]
     HostAccess(String),
-    /// Experiments need different clusters under one name: what gives the name, and their profiles.
-    #[error("{0} names one cluster, and these experiments need two: {1}")]
-    TwoClusters(String, String),
+    /// Experiments need different clusters under one name.
+    #[error("{named_by} names one cluster, and these experiments need two: {profiles}")]
+    TwoClusters {
+        /// The option or the field that gives the name.
+        named_by: String,
+        /// The experiments, each with its profile.
+        profiles: String,
+    },
     /// An experiment does not go with its cluster or with the application.
     #[error("{0}")]
     Unfit(String),

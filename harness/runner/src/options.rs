@@ -46,8 +46,12 @@ impl Options {
 
     /// Refuses to disturb a real cluster if the simulation is asked for.
     pub fn check(&self) -> Result<(), RunnerError> {
-        let real = self.existing.context().filter(|_| self.cluster == ClusterOption::Sim);
-        real.map_or(Ok(()), |context| Err(RunnerError::RealAndSimulated(context.to_owned())))
+        match self.existing.context() {
+            Some(context) if self.cluster == ClusterOption::Sim => {
+                Err(RunnerError::RealAndSimulated(context.to_owned()))
+            }
+            _ => Ok(()),
+        }
     }
 }
 

@@ -33,7 +33,7 @@ impl Deref for Prepared {
 impl Prepared {
     /// Copies of the plans. They run only if they are prepared again.
     pub fn plans(all: &[Prepared]) -> Vec<Plan> {
-        all.iter().map(|one| one.0.clone()).collect()
+        all.iter().map(|plan| plan.0.clone()).collect()
     }
 }
 
@@ -100,10 +100,13 @@ impl Options {
         plans.sort_by_key(|plan| order.iter().position(|profile| *profile == plan.profile));
         let profiles = plans.chunk_by(|a, b| a.profile == b.profile);
         self.check_names(profiles.clone().map(|same| &*same[0]))?;
-        let rounds = profiles.flat_map(|same| (1..=self.repeat.unwrap_or(1)).map(move |trial| (trial, same)));
-        Ok(rounds
-            .flat_map(|(trial, same)| same.iter().map(move |one| Prepared(Plan { trial, ..one.0.clone() })))
-            .collect())
+        let mut scheduled = Vec::new();
+        for of_profile in profiles {
+            for trial in 1..=self.repeat.unwrap_or(1) {
+                scheduled.extend(of_profile.iter().map(|plan| Prepared(Plan { trial, ..plan.0.clone() })));
+            }
+        }
+        Ok(scheduled)
     }
 
     /// Refuses experiments that need different clusters under one name.
@@ -114,17 +117,19 @@ impl Options {
             let clash = earlier
                 .iter()
                 .find(|(_, other)| other.name == wanted.name && !other.profile.is_same_as(&wanted.profile));
-            if let Some((first, _)) = clash.filter(|_| self.existing.context().is_none()) {
-                let by = match self.settings.name {
+            if let Some((first, _)) = clash
+                && self.existing.context().is_none()
+            {
+                let named_by = match self.settings.name {
                     Some(_) if self.settings.adopt => "--adopt".to_owned(),
                     Some(_) => "--name".to_owned(),
                     None => format!("`name: {}`", wanted.name),
                 };
-                let both = format!(
+                let profiles = format!(
                     "{} runs on profile {}, {} on {}",
                     first.id, first.profile, plan.id, plan.profile
                 );
-                return Err(RunnerError::TwoClusters(by, both));
+                return Err(RunnerError::TwoClusters { named_by, profiles });
             }
             earlier.push((plan, wanted));
         }
@@ -135,7 +140,11 @@ impl Options {
     /// instead of refused.
     pub fn dry_run(&self, mut plans: Vec<Plan>) -> Result<Vec<Plan>, RunnerError> {
         self.adapt(&mut plans)?;
-        self.upgrade_to.iter().filter(|to| !to.is_empty()).for_each(|to| upgrade_to(&mut plans, to));
+        if let Some(release) = &self.upgrade_to
+            && !release.is_empty()
+        {
+            upgrade_to(&mut plans, release);
+        }
         if self.consent.programs {
             return read_manifests(&mut plans, true).map(|()| plans);
         }

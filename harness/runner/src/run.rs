@@ -8,12 +8,12 @@ use std::{
 
 use recoup_clusters::{Cluster, Discarded, Provider};
 use recoup_engine::{
-    EngineError, Job, RemoteControl, Session, Teardown, reader::read_run, recorder::Recorder,
+    Conducted, EngineError, Job, RemoteControl, Session, Teardown, reader::read_run, recorder::Recorder,
     signals::Signals,
 };
 use recoup_model::{
     acceptance::LEFT_OUT,
-    result::{ExperimentResult, RunResult, Verdict},
+    result::{RunResult, Verdict},
 };
 use recoup_report::{ReportError, write_all};
 
@@ -63,10 +63,10 @@ impl Run {
         &mut self,
         plan: &Prepared,
         remote: Option<RemoteControl>,
-    ) -> Result<Result<ExperimentResult, String>, EngineError> {
+    ) -> Result<Conducted, EngineError> {
         if let Some(reason) = self.options.consent.missing_driver(plan) {
             self.session.skip(plan, &reason);
-            return Ok(Err(reason));
+            return Ok(Conducted::Skipped { why: reason });
         }
         let ran = match remote {
             Some(remote) => self.session.run_controlled(plan, remote).await,
@@ -78,8 +78,7 @@ impl Run {
     /// Runs the experiments in their order.
     pub async fn all(&mut self, plans: &[Prepared]) -> Result<(), EngineError> {
         for (number, plan) in plans.iter().enumerate() {
-            let verdict =
-                self.experiment(plan, None).await?.map_or(Verdict::Skipped, |result| result.verdict);
+            let verdict = self.experiment(plan, None).await?.verdict();
             if self.options.fail_fast && matches!(verdict, Verdict::Fail | Verdict::Inconclusive) {
                 let reason = format!("{LEFT_OUT}: the result of {} was {verdict}", plan.id);
                 plans[number + 1..].iter().for_each(|later| self.session.skip(later, &reason));
@@ -139,7 +138,11 @@ impl Finished {
             }
         };
         let left = self.teardown.tear_down(&|message| say(&message), called_off).await;
-        left.iter().flatten().filter(|_| !self.simulated).for_each(|(name, what)| created(name, *what));
+        if !self.simulated {
+            for (name, what) in left.iter().flatten() {
+                created(name, *what);
+            }
+        }
         let results = self.results?;
         left?;
         self.written?;

@@ -79,11 +79,13 @@ fn components(plan: &ResolvedPlan, result: &ExperimentResult) -> Vec<Component> 
             names.chain(daemons).flat_map(|name| fault.targets.iter().map(move |node| (name, &**node))),
         );
     }
-    all.extend(result.bystanders.iter().filter(|one| !one.expected).filter_map(|one| match one.change {
-        Change::NodeNotReady => Some((Process::Kubelet.program(), &*one.who)),
-        Change::LeaderMoves => Some((Process::Etcd.program(), &*one.who)),
-        Change::ContainerRestarts => one.who.split_once(" on "),
-        Change::LeaseMoves => None,
+    all.extend(result.bystanders.iter().filter(|bystander| !bystander.expected).filter_map(|bystander| {
+        match bystander.change {
+            Change::NodeNotReady => Some((Process::Kubelet.program(), &*bystander.who)),
+            Change::LeaderMoves => Some((Process::Etcd.program(), &*bystander.who)),
+            Change::ContainerRestarts => bystander.who.split_once(" on "),
+            Change::LeaseMoves => None,
+        }
     }));
     all.into_iter()
         .take(MOST_COMPONENTS)

@@ -33,14 +33,8 @@ pub fn record(recorder: &Recorder, stage: Stage, snapshots: Snapshots) -> Result
     for (node, found) in snapshots {
         match found {
             Ok(lines) => {
-                let disturbs = |line: &&String| {
-                    (line.starts_with("packet filter: ") || line.contains(" netem "))
-                        && !line.contains("recoup")
-                };
-                for line in lines.iter().filter(disturbs).filter(|_| stage == Stage::Before) {
-                    recorder.note(format!(
-                        "{node} delays or drops packets by a rule that recoup did not create: {line}"
-                    ));
+                if stage == Stage::Before {
+                    note_foreign_rules(recorder, &node, &lines);
                 }
                 recorder.record(Event::SnapshotTaken { stage, node, lines });
             }
@@ -48,6 +42,16 @@ pub fn record(recorder: &Recorder, stage: Stage, snapshots: Snapshots) -> Result
         }
     }
     outcome
+}
+
+fn note_foreign_rules(recorder: &Recorder, node: &str, snapshot: &[String]) {
+    for line in snapshot {
+        let is_rule = line.starts_with("packet filter: ") || line.contains(" netem ");
+        if is_rule && !line.contains("recoup") {
+            recorder
+                .note(format!("{node} delays or drops packets by a rule that recoup did not create: {line}"));
+        }
+    }
 }
 
 /// The snapshots of the last experiment, if they differ.

@@ -12,11 +12,15 @@ const MOST_NODES: usize = 9;
 
 /// The profile with the nodes that these experiments need, if it is a user's kind configuration.
 pub fn with_needed_nodes<'a>(profile: &Profile, plans: impl IntoIterator<Item = &'a Plan>) -> Profile {
-    let needs =
-        plans.into_iter().map(requirements).filter(|one| one.control_planes.max(one.workers) <= MOST_NODES);
-    let (planes, workers) = needs
-        .fold((0, 0), |(planes, workers), one| (one.control_planes.max(planes), one.workers.max(workers)));
-    profile.with_nodes(planes, workers)
+    let mut control_planes = 0;
+    let mut workers = 0;
+    for needs in plans.into_iter().map(requirements) {
+        if needs.control_planes <= MOST_NODES && needs.workers <= MOST_NODES {
+            control_planes = needs.control_planes.max(control_planes);
+            workers = needs.workers.max(workers);
+        }
+    }
+    profile.with_nodes(control_planes, workers)
 }
 
 /// What an experiment needs that clusters of this profile do not have.
@@ -54,7 +58,9 @@ pub fn cluster_lacks(plan: &Plan, cluster: &dyn Cluster) -> Vec<String> {
         lacks
             .push("it needs recoup's own pods, and no image is given for them (--workload-image)".to_owned());
     }
-    if let Some(what) = needs.real.filter(|_| cluster.fingerprint().provider.simulated()) {
+    if let Some(what) = needs.real
+        && cluster.fingerprint().provider.simulated()
+    {
         lacks.push(format!("it needs a real cluster: the simulation does not have {what}"));
     }
     let missing = needs.capabilities.iter().filter(|needed| !cluster.capabilities().contains(needed));
@@ -73,9 +79,9 @@ pub(crate) fn unobserved_stream(
     fixture: &Fixture,
 ) -> Option<String> {
     let is_observed = |name: &String| {
-        let mut all = plan.streams.iter().map(|stream| &stream.observation);
-        all.any(|one| {
-            matches!(one, Observation::Declared { name: of, .. } if of == name) && cluster.observes(one)
+        plan.streams.iter().any(|stream| {
+            matches!(&stream.observation, Observation::Declared { name: of, .. } if of == name)
+                && cluster.observes(&stream.observation)
         })
     };
     let name = plan.declared.keys().find(|name| !is_observed(name))?;

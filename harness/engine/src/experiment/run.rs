@@ -1,8 +1,8 @@
 //! One experiment, phase by phase: preparation, baseline, faults, recovery, undo, final checks.
 
-use recoup_clusters::{ClusterError, Provider};
+use recoup_clusters::{Cluster, ClusterError, Provider};
 use recoup_model::{
-    cluster::topology::NodeRole,
+    cluster::{configuration::Configuration, topology::NodeRole},
     faults::Rebuild,
     judge::judge,
     plan::{
@@ -25,6 +25,7 @@ use super::{
 use crate::{
     context::Context,
     error::{EngineError, ExperimentError},
+    record::recorder::Recorder,
     setup::{self, flags, shared::SharedSetup},
     signals::unless_cancelled,
     steps,
@@ -63,34 +64,10 @@ pub async fn run(
         ready => ready,
     };
     recorder.begin_experiment();
-    plan.unload_setup();
-    let control_planes = cluster.fingerprint().with_role(NodeRole::ControlPlane).count();
-    let mut plan =
-        ResolvedPlan { earlier: earlier.to_vec(), ..plan.for_control_planes(control_planes).into() };
     let unrouted = ready.as_ref().map(|(fixture, _)| fixture.unrouted.clone()).unwrap_or_default();
-    let processors = cluster.fingerprint().provider.shares_machine().then_some(cluster.fingerprint().cpus);
-    if plan.screening.is_none() {
-        plan.resolve_probes(&cluster.fingerprint().nodes, &unrouted, processors);
-    }
-    plan.streams.retain(|stream| cluster.observes(&stream.observation));
-    plan.streams.extend(streams::streams(&plan.declared, &cluster.fingerprint().nodes, &unrouted));
-    plan.predictions = predict(&plan, &configuration);
-    plan.grace = audit::grace(&configuration);
-    plan.lacks.clone_from(&configuration.lacks);
-    let mut recorded = Box::new(plan.clone());
-    recorded.hide_values();
-    recorder.record(Event::ExperimentStarted { plan: recorded });
-    for warning in &configuration.warnings {
-        recorder.note(warning.clone());
-    }
-    for (milestone, why) in unpredicted(&plan, &configuration) {
-        recorder.note(format!("{milestone}: no interval is predicted: {why}"));
-    }
-    for (pod, args) in &plan.flags {
-        let flags = flags::describe_flags(*pod, args);
-        recorder.note(format!("on every control plane during the experiment: {flags}"));
-    }
-    recorder.record(Event::PhaseStarted { phase: Phase::Setup });
+    let plan =
+        ResolvedPlan { earlier: earlier.to_vec(), ..resolve(plan, &**cluster, &configuration, &unrouted) };
+    record_start(recorder, &plan, &configuration);
     for (finding, remedy) in backoffs {
         recorder.record(Event::Precondition { finding, remedy });
     }
@@ -140,10 +117,53 @@ pub async fn run(
     }
 }
 
+/// The plan with the streams and the predictions for this cluster.
+fn resolve(
+    mut plan: Plan,
+    cluster: &dyn Cluster,
+    configuration: &Configuration,
+    unrouted: &[String],
+) -> ResolvedPlan {
+    let fingerprint = cluster.fingerprint();
+    plan.unload_setup();
+    let control_planes = fingerprint.with_role(NodeRole::ControlPlane).count();
+    let mut plan = ResolvedPlan::from(plan.for_control_planes(control_planes));
+    if plan.screening.is_none() {
+        let processors = fingerprint.provider.shares_machine().then_some(fingerprint.cpus);
+        plan.resolve_probes(&fingerprint.nodes, unrouted, processors);
+    }
+    plan.streams.retain(|stream| cluster.observes(&stream.observation));
+    plan.streams.extend(streams::streams(&plan.declared, &fingerprint.nodes, unrouted));
+    plan.predictions = predict(&plan, configuration);
+    plan.grace = audit::grace(configuration);
+    plan.lacks.clone_from(&configuration.lacks);
+    plan
+}
+
+fn record_start(recorder: &Recorder, plan: &ResolvedPlan, configuration: &Configuration) {
+    let mut recorded = Box::new(plan.clone());
+    recorded.hide_values();
+    recorder.record(Event::ExperimentStarted { plan: recorded });
+    for warning in &configuration.warnings {
+        recorder.note(warning.clone());
+    }
+    for (milestone, why) in unpredicted(plan, configuration) {
+        recorder.note(format!("{milestone}: no interval is predicted: {why}"));
+    }
+    for (pod, args) in &plan.flags {
+        let flags = flags::describe_flags(*pod, args);
+        recorder.note(format!("on every control plane during the experiment: {flags}"));
+    }
+    recorder.record(Event::PhaseStarted { phase: Phase::Setup });
+}
+
 /// Keeps the logs of an experiment that will not pass, before its set-up is removed; and the set-up too, if the user has
 /// asked for that. Otherwise, sees to it that the set-up can be removed.
 async fn examine(context: &Context, plan: &ResolvedPlan, is_aborted: bool) -> Option<Diagnostics> {
-    let application = context.application.get().filter(|_| !context.is_game)?;
+    if context.is_game {
+        return None;
+    }
+    let application = context.application.get()?;
     let mut records = context.recorder.experiment();
     // The snapshots to compare them with are yet to be taken.
     records.retain(|record| !matches!(record.event, Event::SnapshotTaken { .. }));

@@ -55,12 +55,15 @@ impl SetUpFailures {
             self.in_a_row = 0;
             return;
         }
+        if !is_plain(plan) {
+            return;
+        }
         let why = records.iter().find_map(|record| match &record.event {
             Event::Health { problems, .. } => Some(problems.join("; ")),
             Event::ExperimentAborted { reason, .. } => Some(reason.clone()),
             _ => None,
         });
-        let Some(why) = why.filter(|_| is_plain(plan)) else { return };
+        let Some(why) = why else { return };
         self.in_a_row += 1;
         if self.in_a_row >= IN_A_ROW {
             self.blocked = Some((format!("{IN_A_ROW} experiments in a row could not be set up"), why));

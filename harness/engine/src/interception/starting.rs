@@ -14,7 +14,7 @@ use recoup_model::{
     record::event::Event,
     relay::{Reissue, Reissued, RelaySettings},
 };
-use recoup_proxy::{Identities, Relay, Token};
+use recoup_proxy::{Identities, ProxyError, Relay, Token};
 use tokio::{task::JoinSet, time::sleep};
 use tokio_util::sync::CancellationToken;
 
@@ -147,14 +147,18 @@ async fn identities(context: &Context) -> Result<Identities, ExperimentError> {
 }
 
 /// Asks one control plane after the other: a fault may have taken some.
-async fn sign(context: Context, wanted: Reissue) -> Result<Reissued, String> {
+async fn sign(context: Context, wanted: Reissue) -> Result<Reissued, ProxyError> {
     let (action, mut why) = (NodeAction::CertificateReissue(wanted), "there is no control plane".to_owned());
     for node in context.nodes(NodeRole::ControlPlane) {
         match context.cluster.act(&node, &action).await {
-            Ok(report) => return report.reissued.ok_or_else(|| format!("{node} has signed nothing")),
+            Ok(report) => {
+                return report
+                    .reissued
+                    .ok_or_else(|| ProxyError::Certificate(format!("{node} has signed nothing")));
+            }
             Err(error) => why = error.to_string(),
         }
     }
     context.recorder.note(format!("no node signed a certificate for the proxy: {why}"));
-    Err(why)
+    Err(ProxyError::Certificate(why))
 }

@@ -27,20 +27,39 @@ use crate::{
 const RECOVERY_LIMIT: Duration = Duration::from_secs(150);
 const HEALTH_PERIOD: Duration = Duration::from_millis(500);
 
+/// What has become of an experiment that no error has ended.
+#[derive(Debug)]
+pub enum Conducted {
+    /// It has this result.
+    Ran(Box<ExperimentResult>),
+    /// It could not run.
+    Skipped {
+        /// What the cluster or the run lacks.
+        why: String,
+    },
+}
+
+impl Conducted {
+    /// Its verdict.
+    pub fn verdict(&self) -> Verdict {
+        match self {
+            Conducted::Ran(result) => result.verdict,
+            Conducted::Skipped { .. } => Verdict::Skipped,
+        }
+    }
+}
+
 impl Session {
     /// Runs an experiment. If the cluster lacks something that it needs, skips it and returns what is missing.
     ///
     /// # Errors
     /// As [`Session::experiment`].
-    pub async fn run_or_skip(
-        &mut self,
-        plan: &Plan,
-    ) -> Result<Result<ExperimentResult, String>, EngineError> {
+    pub async fn run_or_skip(&mut self, plan: &Plan) -> Result<Conducted, EngineError> {
         if let Some((id, _)) = &self.kept {
             let reason =
                 format!("{LEFT_OUT}, which --keep-failed implies: the set-up of {id} stays in place");
             self.skip(plan, &reason);
-            return Ok(Err(reason));
+            return Ok(Conducted::Skipped { why: reason });
         }
         let mut lacks = Vec::new();
         // The profile says nothing about the nodes of an adopted cluster.
@@ -58,17 +77,17 @@ impl Session {
         if lacks.is_empty() {
             let result = self.experiment(plan).await?;
             if result.verdict != Verdict::Skipped {
-                return Ok(Ok(result));
+                return Ok(Conducted::Ran(Box::new(result)));
             }
             let unmet = self.recorder.experiment().into_iter().find_map(|record| match record.event {
                 Event::RequirementUnmet { reason } => Some(reason),
                 _ => None,
             });
-            return Ok(unmet.map_or(Ok(result), Err));
+            return Ok(unmet.map_or(Conducted::Ran(Box::new(result)), |why| Conducted::Skipped { why }));
         }
         let lacks = lacks.join("; ");
         self.skip(plan, &lacks);
-        Ok(Err(lacks))
+        Ok(Conducted::Skipped { why: lacks })
     }
 
     /// As [`Session::run_or_skip`], under remote control. [`crate::Settings::tries`] must be 1: a second try would inject
@@ -80,7 +99,7 @@ impl Session {
         &mut self,
         plan: &Plan,
         remote: RemoteControl,
-    ) -> Result<Result<ExperimentResult, String>, EngineError> {
+    ) -> Result<Conducted, EngineError> {
         // An aborted experiment has undone its faults, but has not waited for the recovery.
         let cluster = self.cluster(&plan.profile).await?;
         let recovering = async {

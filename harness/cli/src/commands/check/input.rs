@@ -207,7 +207,7 @@ fn applies(paths: &[PathBuf], args: &Args) -> Result<Vec<Value>, CliError> {
 /// The name of the file, or of the first folder above it that has a telling one.
 fn name(path: &Path) -> String {
     let whole = path.canonicalize().unwrap_or_default();
-    let names = whole.ancestors().filter_map(|one| Some(slug(one.file_stem()?.to_str()?)));
+    let names = whole.ancestors().filter_map(|folder| Some(slug(folder.file_stem()?.to_str()?)));
     names
         .into_iter()
         .find(|name| !name.is_empty() && !GENERIC.contains(&name.as_str()))

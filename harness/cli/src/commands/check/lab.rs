@@ -11,6 +11,7 @@ use std::{
 use anyhow::{Context as _, Result};
 use recoup_check::{Lab, Progress, Ran};
 use recoup_clusters::Cluster;
+use recoup_engine::Conducted;
 use recoup_model::{
     actions::{ApiAction, ApiReport},
     faults::Step,
@@ -84,8 +85,10 @@ impl Lab for RunningLab {
         let cluster = self.cluster.insert(self.run.cluster(plan).await?);
         self.will_install = false;
         Ok(match self.run.experiment(plan, None).await? {
-            Ok(result) => Ran::new(result, self.run.recorder().experiment(), cluster.fingerprint()),
-            Err(lacks) => Ran::skipped(lacks),
+            Conducted::Ran(result) => {
+                Ran::new(*result, self.run.recorder().experiment(), cluster.fingerprint())
+            }
+            Conducted::Skipped { why } => Ran::skipped(why),
         })
     }
 
@@ -179,13 +182,11 @@ fn seen_from(folder: &Path, path: &Path) -> String {
     let (Ok(from), Ok(to)) = (folder.canonicalize(), path.canonicalize()) else {
         return path.display().to_string();
     };
-    let common = from.components().zip(to.components()).take_while(|(one, other)| one == other).count();
+    let common = from.components().zip(to.components()).take_while(|(left, right)| left == right).count();
     let up = from.components().skip(common).map(|_| Component::ParentDir);
     let relative: PathBuf = up.chain(to.components().skip(common)).collect();
-    match relative.starts_with("..") {
-        true => relative.display().to_string(),
-        false => format!("./{}", relative.display()),
-    }
+    let dot = if relative.starts_with("..") { "" } else { "./" };
+    format!("{dot}{}", relative.display())
 }
 
 #[cfg(test)]
