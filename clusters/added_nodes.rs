@@ -24,10 +24,11 @@ impl KindConfig {
     /// The same with at least so many nodes; unchanged if it has them. Control planes are added up to an odd number,
     /// because an even one tolerates no more failures. The name gets the numbers, so that it is another cluster's.
     pub(crate) fn with_nodes(&self, control_planes: usize, workers: usize) -> KindConfig {
-        let (had_planes, had_workers) =
-            (self.of_role(Role::ControlPlane).count(), self.of_role(Role::Worker).count());
+        let had_planes = self.of_role(Role::ControlPlane).count();
+        let had_workers = self.of_role(Role::Worker).count();
         let planes = if control_planes > had_planes { control_planes | 1 } else { had_planes };
-        let (workers, mut config) = (workers.max(had_workers), self.clone());
+        let workers = workers.max(had_workers);
+        let mut config = self.clone();
         if (planes, workers) == (had_planes, had_workers) {
             return config;
         }
@@ -74,10 +75,12 @@ impl KindConfig {
         let documents = |patches: &[Patch]| {
             Vec::from_iter(patches.iter().flat_map(|patch| patch.documents().unwrap_or_default()))
         };
-        let (mut merging, mut json) = (documents(&self.kubeadm_config_patches), self.json_patches.clone());
+        let mut merging = documents(&self.kubeadm_config_patches);
+        let mut json = self.json_patches.clone();
         // What the file says about all nodes that join applies by itself.
         if merging.iter().any(|one| one["kind"] == JOIN) || json.iter().any(|one| one.kind == JOIN) {
-            (merging, json) = (Vec::new(), Vec::new());
+            merging = Vec::new();
+            json = Vec::new();
         }
         merging.extend(documents(&model.kubeadm_config_patches));
         json.extend(model.json_patches);

@@ -263,7 +263,8 @@ async fn output(id: &str, words: &[String], programs: Programs) -> Result<Vec<u8
     command.args(arguments);
     let ended = subprocess::run(command, &line, RENDER_LIMIT, &mut |_| ()).await?;
     if !ended.status.success() {
-        let (status, output) = (ended.status.to_string(), ended.lines.join("\n"));
+        let status = ended.status.to_string();
+        let output = ended.lines.join("\n");
         return Err(ClusterError::Command { command: line, status, output }.into());
     }
     Ok(ended.stdout)

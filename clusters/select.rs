@@ -140,7 +140,8 @@ mod tests {
         let refused = select(Err(missing()), true).expect_err("a false green").to_string();
         assert!(refused.contains("there is no `kind`"), "{refused}");
         for is_ci in [false, true] {
-            let (what, last) = ("the Docker engine to answer".into(), "no answer".into());
+            let what = "the Docker engine to answer".into();
+            let last = "no answer".into();
             let hangs = ClusterError::TimedOut { waited: std::time::Duration::from_secs(5), what, last };
             assert!(
                 matches!(select(Err(hangs), is_ci), Err(ClusterError::TimedOut { .. })),

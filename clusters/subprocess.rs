@@ -164,7 +164,8 @@ impl Group {
         lines: &mut Vec<String>,
         on_line: &mut (dyn FnMut(&str) + Send),
     ) -> std::io::Result<(ExitStatus, Vec<u8>)> {
-        let (stdout, stderr) = (self.child.stdout.take(), self.child.stderr.take());
+        let stdout = self.child.stdout.take();
+        let stderr = self.child.stderr.take();
         let read_stdout = async {
             let mut bytes = Vec::new();
             if let Some(mut stdout) = stdout {

@@ -81,7 +81,8 @@ mod tests {
         assert!(path().unwrap().starts_with("/kind/recoup/recoup-node-"));
         let dir = tempfile::tempdir().unwrap();
         let copy = |name: &str, bytes: &[u8]| {
-            let (to, size) = (dir.path().join(name), built.len().to_string());
+            let to = dir.path().join(name);
+            let size = built.len().to_string();
             let mut sh = Command::new("sh");
             let mut sh = sh.args(["-c", COPY, "t"]).arg(&to).arg(size).stdin(Stdio::piped()).spawn().unwrap();
             std::io::Write::write_all(&mut sh.stdin.take().unwrap(), bytes).unwrap();

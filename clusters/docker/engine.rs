@@ -179,7 +179,8 @@ impl Docker {
     async fn exec_unlimited(&self, container: &str, argv: &[&str], stdin: Stdin) -> Result<Output, Error> {
         let Attached { exec_id, mut output, mut input } =
             self.attach(container, argv, stdin != Stdin::Closed).await?;
-        let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
+        let mut stdout = Vec::new();
+        let mut stderr = Vec::new();
         // Writes while reading: otherwise a command that produces output during its input would block on a full pipe.
         let feed = async {
             // An open stdin is closed with `input`, when the command has ended or nobody waits for it.

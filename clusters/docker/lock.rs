@@ -37,7 +37,8 @@ pub async fn take(
     cluster: &str,
     holder: &Holder,
 ) -> Result<Arc<dyn ClusterLock>, ClusterError> {
-    let (cluster, holder) = (cluster.to_owned(), holder.clone());
+    let cluster = cluster.to_owned();
+    let holder = holder.clone();
     let lock = Lock { docker, cluster, holder, held: Mutex::default(), free_since: Mutex::default() };
     lock.renew().await?;
     Ok(Arc::new(lock))

@@ -26,7 +26,8 @@ impl Docker {
     /// Streams the stdout of one command into the stdin of another. Both must succeed.
     pub async fn pipe(&self, from: Command<'_>, to: Command<'_>) -> Result<(), ClusterError> {
         let what = format!("`{}` in {} piped into {}", from.1.join(" "), from.0, to.0);
-        let (source, mut stderr) = (in_time(&what, self.attach(from.0, from.1, false)).await?, Vec::new());
+        let source = in_time(&what, self.attach(from.0, from.1, false)).await?;
+        let mut stderr = Vec::new();
         let parts = source.output.try_filter_map(|part| {
             ready(Ok(match part {
                 LogOutput::StdErr { message } => {
@@ -61,7 +62,8 @@ impl Docker {
         containers: &[&str],
         argv: &[&str],
     ) -> Result<(), ClusterError> {
-        let (mut inputs, mut ends) = (Vec::new(), Vec::new());
+        let mut inputs = Vec::new();
+        let mut ends = Vec::new();
         for container in containers {
             let mut sink = in_time(what, self.attach(container, argv, true)).await?;
             inputs.push(sink.input);

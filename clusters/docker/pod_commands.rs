@@ -42,7 +42,9 @@ impl Agents {
                 sleep(POLL).await;
                 continue;
             };
-            let (agents, docker, node) = (Arc::clone(self), docker.clone(), node.to_owned());
+            let agents = Arc::clone(self);
+            let docker = docker.clone();
+            let node = node.to_owned();
             let start = tokio::spawn(async move {
                 let _starting = starting;
                 let agent = docker.attach(&node, &[path()?, "exec"], true).await.map_err(failed(DOING))?;

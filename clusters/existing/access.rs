@@ -62,7 +62,8 @@ pub(super) struct Reached {
 /// # Errors
 /// If the kubeconfig cannot be used, or the server does not answer.
 pub async fn read_certificates(options: &KubeconfigOptions) -> Result<Vec<Certificate>, ClusterError> {
-    let (target, now) = (options.read().await?, Timestamp::now());
+    let target = options.read().await?;
+    let now = Timestamp::now();
     let own = target.client_certificate_expires();
     let own = own.map(|expires| describe("this machine", target.place.clone(), expires, now));
     let (host, port) = host_and_port(&target.config.cluster_url);
@@ -240,7 +241,8 @@ impl Reached {
         let url = format!("https://{}", authority(ip, port)).parse::<Uri>();
         let url = url.map_err(|error| error.to_string())?;
         let client = client.with_address(target, url).map_err(|error| error.to_string())?;
-        let (endpoint, requests) = (Endpoint::Node(self.name_of(ip)), Arc::new(client));
+        let endpoint = Endpoint::Node(self.name_of(ip));
+        let requests = Arc::new(client);
         let server = Server { endpoint, requests, period: PERIOD };
         let answer = server
             .call(Conn::New, read_call(Some(&self.namespace), Freshness::Linearizable), REACHABLE)

@@ -106,7 +106,9 @@ impl AgentHosts {
     /// # Errors
     /// As [`AgentHosts::start`].
     pub async fn follow(&self, lb: &Server, nodes: Vec<Node>) -> Result<AgentHosts, ClusterError> {
-        let (client, key, minor) = (self.client.clone(), self.key.clone(), self.minor);
+        let client = self.client.clone();
+        let key = self.key.clone();
+        let minor = self.minor;
         let hosts = AgentHosts { client, key, nodes, minor };
         hosts.wait(lb, Instant::now() + START_LIMIT).await
     }

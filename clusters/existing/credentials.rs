@@ -42,7 +42,8 @@ impl Credentials {
         let authorized = BoxCloneSyncService::new(layer.layer(kept));
         let file = config.auth_info.token_file.clone().filter(|_| config.auth_info.token.is_none());
         Ok(Credentials(Some(keep_renewed(move || {
-            let (authorized, file) = (authorized.clone(), file.clone());
+            let authorized = authorized.clone();
+            let file = file.clone();
             async move {
                 match file {
                     // kube does not accept the line break that `kubectl create token > FILE` writes.

@@ -20,8 +20,10 @@ pub(super) fn tls_of(config: &Config) -> Result<ClientConfig, AnyError> {
     };
     let mut anonymous = config.clone();
     let info = &mut anonymous.auth_info;
-    (info.client_certificate, info.client_certificate_data) = (None, None);
-    (info.client_key, info.client_key_data) = (None, None);
+    info.client_certificate = None;
+    info.client_certificate_data = None;
+    info.client_key = None;
+    info.client_key_data = None;
     let mut tls = anonymous.rustls_client_config()?;
     if !tls.client_auth_cert_resolver.has_certs() {
         tls.client_auth_cert_resolver = identity(&certificate, &key)?;

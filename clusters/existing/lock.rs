@@ -274,7 +274,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_lock_taken_over_by_another_process_is_not_removed() {
-        let (theirs, ours) = (MockServer::start().await, MockServer::start().await);
+        let theirs = MockServer::start().await;
+        let ours = MockServer::start().await;
         for (mock, held) in [(&theirs, false), (&ours, true)] {
             drop(lock(mock, held));
         }

@@ -86,8 +86,10 @@ pub async fn observe(
 ) -> Result<Observed, ClusterError> {
     check_declared(options)?;
     let reached = connect(&options.kubeconfig, options.namespace.clone()).await?;
-    let (all, namespace) = (reached.fingerprint.nodes.clone(), reached.namespace.clone());
-    let (mut not_testable, notes) = (reached.not_testable.clone(), reached.notes.clone());
+    let all = reached.fingerprint.nodes.clone();
+    let namespace = reached.namespace.clone();
+    let mut not_testable = reached.not_testable.clone();
+    let notes = reached.notes.clone();
     let (mut cluster, lock, fixture) = match &options.workload_image {
         Some(image) => place_workload(reached, image, interrupted).await?,
         None => {
@@ -98,7 +100,8 @@ pub async fn observe(
             (KubernetesCluster::by_api(reached.api, reached.fingerprint, reached.left_out)?, None, None)
         }
     };
-    let (mut streams, mut unrouted) = (Vec::new(), Vec::new());
+    let mut streams = Vec::new();
+    let mut unrouted = Vec::new();
     if let Some(fixture) = fixture {
         unrouted = fixture.unrouted;
         streams = workload_streams(&cluster, &unrouted, options.rate);
@@ -113,7 +116,8 @@ pub async fn observe(
     // Also the nodes that the workload leaves out are observed.
     cluster.fingerprint.nodes = all;
     cluster.observer.guest_of = Some(namespace);
-    let (cluster, is_read_only) = (Arc::new(cluster), options.read_only);
+    let cluster = Arc::new(cluster);
+    let is_read_only = options.read_only;
     let mut found = Observed { streams, not_testable, notes, cluster, is_read_only, lock };
     if let Err(error) = found.add_streams(options, declared, interrupted).await {
         found.clean_up().await.iter().for_each(|left| tracing::warn!("{left}"));
@@ -146,7 +150,8 @@ async fn place_workload(
     image: &str,
     interrupted: &CancellationToken,
 ) -> Result<(KubernetesCluster, Option<Arc<dyn ClusterLock>>, Option<Fixture>), ClusterError> {
-    let (holder, fingerprint) = (Holder::this_process(Role::Run, Path::new(".")), &reached.fingerprint);
+    let holder = Holder::this_process(Role::Run, Path::new("."));
+    let fingerprint = &reached.fingerprint;
     let lb = reached.api.lb.clone();
     let lb = Server { requests: lb.requests.with_own_connections(), ..lb };
     let lock = lock::take(lb, &fingerprint.cluster, &fingerprint.nodes, &holder).await?;

@@ -81,7 +81,8 @@ impl ExistingProvider {
     /// The agents on the cluster's usable nodes; starts them at the first call. None if agents
     /// are disabled.
     async fn agents(&self, cluster: &Reached) -> Result<Option<Arc<AgentHosts>>, ClusterError> {
-        let (lb, nodes) = (&cluster.api.lb, cluster.usable_nodes());
+        let lb = &cluster.api.lb;
+        let nodes = cluster.usable_nodes();
         let Some(name) = self.image.clone().filter(|_| self.node_agent) else { return Ok(None) };
         let mut agents = self.agents.lock().await;
         let started = match &*agents {
@@ -135,7 +136,8 @@ impl ExistingProvider {
         let again = |error: ClusterError| (error.to_string(), AGENTS_AGAIN.to_owned());
         let cluster = self.reach(cluster).await.map_err(again)?;
         let Reached { api, fingerprint, left_out, .. } = &cluster;
-        let (mut nodes, minor) = (cluster.usable_nodes(), parse_minor(&fingerprint.kubernetes));
+        let mut nodes = cluster.usable_nodes();
+        let minor = parse_minor(&fingerprint.kubernetes);
         // A killed run may be why a kubelet is silent. Its agent still answers then.
         let silent: Vec<Node> =
             fingerprint.nodes.iter().filter(|node| left_out.is_silent(&node.name)).cloned().collect();
@@ -434,7 +436,8 @@ mod tests {
         let nodes = ResponseTemplate::new(200).set_body_json(json!({ "items": [new] }));
         Mock::given(path("/api/v1/nodes")).respond_with(nodes).mount(&server).await;
         let (mut provider, _dir) = provider(&server);
-        (provider.image, provider.node_agent) = (Some("image".to_owned()), true);
+        provider.image = Some("image".to_owned());
+        provider.node_agent = true;
         let address = "127.0.0.10".parse().unwrap();
         let replaced = Node { name: "replaced".to_owned(), role: NodeRole::Worker, zone: None, address };
         let agents = AgentHosts::new("key", vec![replaced], 33).unwrap();
@@ -531,7 +534,8 @@ mod tests {
     #[tokio::test]
     async fn nodes_of_another_architecture_are_left_out_or_else_get_a_warning() {
         let own = crate::agent::architecture();
-        let (mixed, other) = (MockServer::start().await, MockServer::start().await);
+        let mixed = MockServer::start().await;
+        let other = MockServer::start().await;
         Mock::given(path("/api/v1/nodes")).respond_with(nodes_of(&["s390x", own])).mount(&mixed).await;
         let (cluster, warning) = open(&mixed).await;
         let names: Vec<&str> = cluster.fingerprint.nodes.iter().map(|node| &*node.name).collect();

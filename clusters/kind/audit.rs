@@ -160,7 +160,8 @@ impl Log {
     /// Parses the node's answer; `took` is the duration of the request.
     fn new(answer: AuditLines, took: Duration) -> Result<Log, String> {
         let time = |micros| Timestamp::from_microsecond(micros).map_err(|error| error.to_string());
-        let (began, ended) = (time(answer.began)?, time(answer.ended)?);
+        let began = time(answer.began)?;
+        let ended = time(answer.ended)?;
         // The rest is the round trip; assume that each direction took half.
         let uncertainty = took.saturating_sub(elapsed(began, ended)) / 2;
         let asked = began.checked_sub(uncertainty).map_err(|error| error.to_string())?;

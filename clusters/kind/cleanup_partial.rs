@@ -42,7 +42,8 @@ pub async fn discard(
     kind: impl Fn(Duration) -> Kind + Send + Sync,
 ) -> Result<Discarded, ClusterError> {
     let deadline = Instant::now() + limit;
-    let (mut result, mut quiet_since) = (Discarded::Nothing, Instant::now());
+    let mut result = Discarded::Nothing;
+    let mut quiet_since = Instant::now();
     let mut last_error = String::new();
     let expired = |last: String| ClusterError::TimedOut {
         waited: limit,
@@ -54,7 +55,8 @@ pub async fn discard(
             progress(format!("stopping kind (process {pid}), which is still creating cluster {name}"));
             // Also kills the docker commands that kind has started: recoup gives kind its own process group.
             kill_group(pid);
-            (result, quiet_since) = (Discarded::Deleted, Instant::now());
+            result = Discarded::Deleted;
+            quiet_since = Instant::now();
         }
         let listed = timeout_at(deadline.max(Instant::now() + CHECK_LIMIT), docker.containers(name)).await;
         let containers = listed.map_err(|_| expired(format!("docker does not answer{last_error}")))??;
@@ -82,7 +84,8 @@ pub async fn discard(
             }
             let left = deadline.saturating_duration_since(Instant::now());
             let deleted = kind(left).delete(name).await;
-            (result, quiet_since) = (Discarded::Deleted, Instant::now());
+            result = Discarded::Deleted;
+            quiet_since = Instant::now();
             // kind may have failed at a container that was just being created: the next check decides.
             if let Err(error) = deleted {
                 progress(format!("trying again: {error}"));

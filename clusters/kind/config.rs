@@ -52,7 +52,8 @@ pub async fn patch_warnings(docker: &Docker, wanted: &ClusterRequest) -> Vec<Str
     let Some(config) = wanted.profile.kind_config.as_ref().filter(|_| !wanted.adopt) else {
         return Vec::new();
     };
-    let (file, node) = (&wanted.profile.name, format!("{}-control-plane", wanted.name));
+    let file = &wanted.profile.name;
+    let node = format!("{}-control-plane", wanted.name);
     match docker.shell(&node, "grep -E '^(apiVersion:|kind:|---)' /kind/kubeadm.conf").await {
         Ok(generated) => config
             .ignored_patches(&generated)
@@ -175,7 +176,8 @@ nodes:
   kubeadmConfigPatchesJSON6902: [{{kind: ClusterConfiguration, patch: '[]'}}]
 - role: worker"
         ));
-        let (patches, node) = (&config["kubeadmConfigPatches"], &config["nodes"][0]);
+        let patches = &config["kubeadmConfigPatches"];
+        let node = &config["nodes"][0];
         let ours = patches[0].as_str().unwrap();
         assert!(ours.contains("audit-log-path") && !ours.contains("quota"), "{ours}");
         assert_eq!(patches[1], theirs);
@@ -227,7 +229,8 @@ nodes:
             renew_deadline: Span::millis(3500),
             retry_period: Span::seconds(60),
         };
-        let (default, patch) = (patched(None), patched(Some(election)));
+        let default = patched(None);
+        let patch = patched(Some(election));
         assert_eq!(patch.get("apiVersion"), None, "versioned patches fit only some of kind's releases");
         for component in ["apiServer", "controllerManager", "scheduler"] {
             let arguments = patch[component]["extraArgs"].as_object().expect("a map");

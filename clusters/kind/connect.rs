@@ -143,7 +143,8 @@ fn choose_addresses(
         } else if !internal.is_empty() {
             let only_ipv6 = internal.iter().all(IpAddr::is_ipv6);
             let internal: Vec<String> = internal.iter().map(ToString::to_string).collect();
-            let (internal, address) = (internal.join(" and "), node.address);
+            let internal = internal.join(" and ");
+            let address = node.address;
             let what = format!("has nodes that Kubernetes reaches by {internal}, and recoup by {address}");
             let remedy = if only_ipv6 {
                 "use a cluster with IPv4 addresses; recoup does not support IPv6"

@@ -355,7 +355,8 @@ fn find_module(name: &str) -> Option<bool> {
 }
 
 async fn check_clusters(docker: &Docker) -> Check {
-    let (mut ours, mut others) = (Vec::new(), Vec::new());
+    let mut ours = Vec::new();
+    let mut others = Vec::new();
     for (name, containers) in docker.clusters().await.unwrap_or_default() {
         match ClusterOwner::read(docker, &containers).await {
             Ok(Some(_)) => ours.push(name),

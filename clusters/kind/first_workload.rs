@@ -44,7 +44,8 @@ pub async fn begin(docker: &Docker, cluster: &str) -> Result<(Server, Vec<Manife
     let (lb, _, prober) = open_api(docker, cluster).await?;
     let image = Image { name: archive.name, pulled: false };
     let has_workers = nodes(&containers).any(|node| node.role == Some(NodeRole::Worker));
-    let (probers, workload) = (apps("daemonsets", PROBER), WorkloadSpec::default());
+    let probers = apps("daemonsets", PROBER);
+    let workload = WorkloadSpec::default();
     let (mut first, others): (Vec<_>, Vec<_>) = manifests::all(&image, &prober, &workload, has_workers, &[])
         .into_iter()
         .partition(|manifest| manifest.path == probers);

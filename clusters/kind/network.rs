@@ -114,7 +114,8 @@ async fn reaches_gateway(docker: &Docker) -> bool {
 fn container_id(mounts: &str) -> Option<&str> {
     let source = mounts.lines().find_map(|line| {
         let mut fields = line.split(' ').skip(3);
-        let (source, target) = (fields.next()?, fields.next()?);
+        let source = fields.next()?;
+        let target = fields.next()?;
         (target == "/etc/hosts").then_some(source)
     });
     let (_, rest) = source?.split_once("/containers/")?;

@@ -99,7 +99,8 @@ pub async fn choose(
     let choice = match (find_named(docker, wanted).await?, configured.as_deref()) {
         (Some(choice), _) => choice,
         (None, Some([image, ..])) => {
-            let (local, because) = (docker.has_image(image).await?, "the configuration's".to_owned());
+            let local = docker.has_image(image).await?;
+            let because = "the configuration's".to_owned();
             SelectedImage { image: (*image).to_owned(), because, local }
         }
         (None, _) => find_default(docker, kind).await?,

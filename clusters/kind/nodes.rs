@@ -147,7 +147,8 @@ fn uptime() -> Option<Duration> {
 /// If the node has the same uptime, because it is a container on this machine, the time in between is known and added.
 /// Otherwise the times still hold as bounds: the wait began after it was asked for and ended before its answer came.
 fn widen(answer: &mut Answer, asked: Option<Duration>, answered: Option<Duration>) {
-    let (began, ended) = (answer.began.0, answer.ended.0);
+    let began = answer.began.0;
+    let ended = answer.ended.0;
     let shared = asked.zip(answered).filter(|(asked, answered)| {
         asked.saturating_sub(UPTIME_RESOLUTION) <= began && ended <= *answered + UPTIME_RESOLUTION
     });

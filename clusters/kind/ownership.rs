@@ -53,7 +53,8 @@ impl ClusterOwner {
 
     /// What the cluster was created from, if that is not this profile.
     pub fn other_origin(&self, profile: &Profile) -> Option<String> {
-        let (was, is) = (&self.profile, &profile.name);
+        let was = &self.profile;
+        let is = &profile.name;
         match (&self.kind_config, &profile.kind_config) {
             (None, None) if was == is => None,
             (Some(digest), Some(config)) if *digest == config.digest() => None,

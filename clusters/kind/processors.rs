@@ -67,9 +67,13 @@ fn sums(text: &str) -> Option<Processors> {
     let mut lines = text.lines();
     let mut ticks = lines.next()?.strip_prefix("cpu ")?.split_whitespace().map(str::parse::<u64>);
     let mut next = || ticks.next()?.ok().map(|ticks| ticks * TICK_MS);
-    let (user, nice, system) = (next()?, next()?, next()?);
+    let user = next()?;
+    let nice = next()?;
+    let system = next()?;
     let idle_ms = next()? + next()?;
-    let (interrupts, soft, stolen_ms) = (next()?, next()?, next()?);
+    let interrupts = next()?;
+    let soft = next()?;
+    let stolen_ms = next()?;
     let count = lines.take_while(|line| line.starts_with("cpu")).count();
     Some(Processors {
         count: u32::try_from(count).unwrap_or(u32::MAX),

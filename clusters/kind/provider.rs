@@ -181,7 +181,8 @@ impl Provider for KindProvider {
         progress: Progress<'_>,
     ) -> Result<Discarded, ClusterError> {
         let docker = Docker::connect().await?;
-        let (limit, kind) = (cleanup_partial::LIMIT, Kind::within);
+        let limit = cleanup_partial::LIMIT;
+        let kind = Kind::within;
         cleanup_partial::discard(&docker, name, token, even_complete, progress, limit, kind).await
     }
 
@@ -328,7 +329,8 @@ async fn find_existing(docker: &Docker, wanted: &ClusterRequest) -> Result<Exist
 /// Describes the containers that are not running, and the commands that start them again.
 fn describe_down(containers: &[Container]) -> (Option<String>, Option<String>) {
     let down = containers.iter().filter(|container| !container.running || container.paused);
-    let (mut names, mut commands) = (Vec::new(), Vec::new());
+    let mut names = Vec::new();
+    let mut commands = Vec::new();
     for Container { name, paused, .. } in down {
         let (state, verb) = if *paused { ("paused", "unpause") } else { ("stopped", "start") };
         names.push(format!("{name} is {state}"));

@@ -24,7 +24,8 @@ const NO_NETWORK: &str = "NetworkReady=false";
 
 /// Waits until the Ready condition of each node is true. If the pod network is the user's, a node may lack it.
 pub async fn wait(docker: &Docker, wanted: &ClusterRequest, limit: Duration) -> Result<(), ClusterError> {
-    let (cluster, needs_network) = (&wanted.name, !wanted.profile.has_own_pod_network());
+    let cluster = &wanted.name;
+    let needs_network = !wanted.profile.has_own_pod_network();
     wait_for(format!("the nodes of {cluster} to be Ready"), Instant::now() + limit, || async {
         let last = match find_unready(docker, cluster, needs_network).await {
             Ok(unready) if unready.is_empty() => return Ok(()),
@@ -77,7 +78,8 @@ mod tests {
 
     #[test]
     fn every_node_is_waited_for_except_the_load_balancer() {
-        let (plane, worker) = (Some(NodeRole::ControlPlane), Some(NodeRole::Worker));
+        let plane = Some(NodeRole::ControlPlane);
+        let worker = Some(NodeRole::Worker);
         let containers =
             [("c-control-plane", plane), ("c-worker", worker), ("c-worker2", worker), ("c-lb", None)]
                 .map(|(name, role)| Container::example(name, role, [127, 0, 0, 1]));

@@ -91,7 +91,8 @@ fn pack(program: &[u8]) -> io::Result<Archive> {
     .to_string();
     let config_hash = hash(config.as_bytes());
     let name = format!("{REPOSITORY}:{}", &config_hash[..12]);
-    let (config_file, layer_file) = (format!("{config_hash}.json"), format!("{layer_hash}/layer.tar"));
+    let config_file = format!("{config_hash}.json");
+    let layer_file = format!("{layer_hash}/layer.tar");
     let manifest = json!([{ "Config": config_file, "RepoTags": [name], "Layers": [layer_file] }]).to_string();
     let mut archive = Builder::new(Vec::new());
     append(&mut archive, &config_file, 0o644, config.as_bytes())?;

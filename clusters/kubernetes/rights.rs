@@ -356,7 +356,8 @@ impl Rights {
         own["metadata"]["labels"][namespace::KEEP] = json!(name);
         let roles = self.0.iter().flat_map(|(namespace, rules)| {
             let rules: Vec<Value> = rules.iter().map(|(subject, verbs)| rule(subject, verbs)).collect();
-            let (kind, group) = (if namespace.is_some() { "Role" } else { "ClusterRole" }, RBAC);
+            let kind = if namespace.is_some() { "Role" } else { "ClusterRole" };
+            let group = RBAC;
             let mut metadata = json!({ "name": name });
             namespace.iter().for_each(|namespace| metadata["namespace"] = json!(namespace));
             let version = format!("{group}/v1");

@@ -57,7 +57,8 @@ impl SimCluster {
     ) -> Result<T, Failure> {
         let Call { via, kept, request, latency, limit } = call;
         let key = kept.map(|kind| (via, kind));
-        let (mut asked, mut own) = (None, None);
+        let mut asked = None;
+        let mut own = None;
         let latency = if kept.is_none() { latency + CONNECT } else { latency };
         self.answer(latency, limit, |world| {
             let asked = *asked.get_or_insert(world.now);
@@ -97,7 +98,8 @@ impl SimCluster {
         Attempt { number, timeout }: Attempt,
     ) -> Result<Observed, Failure> {
         let kept = (conn == Conn::Reused).then_some(WRITES);
-        let (via, request) = (self.via(via)?, Request::Quorum);
+        let via = self.via(via)?;
+        let request = Request::Quorum;
         let call = Call { via, kept, request, latency: WRITE, limit: timeout };
         let write = |world: &mut World, _| {
             let revision = world.commit_number(&observation.stream(), number % SLOTS, number);
@@ -122,7 +124,8 @@ impl SimCluster {
         attempt: Attempt,
         answer: impl FnMut(&mut World, usize) -> T,
     ) -> Result<T, Failure> {
-        let (via, limit) = (Some(self.turn(attempt.number)), attempt.timeout);
+        let via = Some(self.turn(attempt.number));
+        let limit = attempt.timeout;
         let call = Call { via, kept: Some(READS), request: Request::Quorum, latency: READ, limit };
         self.call(call, answer).await
     }
@@ -191,7 +194,8 @@ impl SimCluster {
         node: &str,
         attempt: Attempt,
     ) -> Result<Observed, Failure> {
-        let (node, process) = (self.plane(node)?, component.process());
+        let node = self.plane(node)?;
+        let process = component.process();
         self.answer(READ, attempt.timeout, |world| {
             if !world.reaches(Party::Observer, Party::Node(node), PORT) || world.frozen(node, process) {
                 return None;

@@ -176,7 +176,8 @@ fn name_nodes(cluster: &str, profile: &Profile) -> Vec<Node> {
         };
         *count += 1;
         let number = if *count == 1 { String::new() } else { count.to_string() };
-        let (name, zone) = (format!("{cluster}-{role}{number}"), node.zone.clone());
+        let name = format!("{cluster}-{role}{number}");
+        let zone = node.zone.clone();
         let address = [172, 18, 0, u8::try_from(index + 2).unwrap_or(u8::MAX)].into();
         Node { name, role: node.role, zone, address }
     };
@@ -267,7 +268,8 @@ impl Cluster for SimCluster {
                 revision
             }
         };
-        let (mut connection, mut opened) = (None, false);
+        let mut connection = None;
+        let mut opened = false;
         let asked = self.lock_world().now;
         loop {
             {
@@ -340,7 +342,8 @@ impl Cluster for SimCluster {
             // systemd units are not containers.
             let units = [Process::Kubelet, Process::Containerd];
             for process in node.slots.keys().filter(|process| !units.contains(process)) {
-                let (name, pid) = (process.program(), world.pid(index, *process));
+                let name = process.program();
+                let pid = world.pid(index, *process);
                 all.extend(pid.map(|pid| state(index, format!("{name}-{}", node.name), name, pid)));
             }
         }

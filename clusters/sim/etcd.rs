@@ -35,7 +35,8 @@ impl SimCluster {
     pub(super) async fn etcd_status(&self, member: &str, attempt: Attempt) -> Result<Observed, Failure> {
         let member = self.plane(member)?;
         let status = |world: &mut World| {
-            let (state, applied) = (&world.raft.members[member], world.revision(member));
+            let state = &world.raft.members[member];
+            let applied = world.revision(member);
             let observed =
                 Observed::Member { id: id(member), leader: state.leader.map(id), term: state.term, applied };
             Some(reach(world, member)?.map(|()| observed))
@@ -81,7 +82,8 @@ impl SimCluster {
 
     /// The members are asked in turn.
     pub(super) async fn node_lease(&self, node: &str, attempt: Attempt) -> Result<Observed, Failure> {
-        let (node, member) = (self.node(node)?, self.turn(attempt.number));
+        let node = self.node(node)?;
+        let member = self.turn(attempt.number);
         let renewed = |world: &mut World| Observed::Renewed { revision: world.nodes[node].lease_revision };
         self.ask_member(member, READ, attempt.timeout, renewed).await
     }

@@ -24,7 +24,8 @@ const HALF_EXEC: Duration = timing::ms(50);
 impl Nodes for SimCluster {
     async fn act(&self, name: &str, action: &NodeAction) -> Result<ActionReport, ClusterError> {
         let node = self.node(name).map_err(|_| ClusterError::NoSuchNode(name.to_owned()))?;
-        let (cluster, sent) = (self.clone(), action.clone());
+        let cluster = self.clone();
+        let sent = action.clone();
         // As with `docker exec`: what was sent is carried out whether or not anybody still waits for the answer.
         let carried_out = tokio::spawn(async move {
             sleep(HALF_EXEC).await;
@@ -165,7 +166,8 @@ pub(super) fn act(world: &mut World, node: usize, action: &NodeAction) -> Result
         NodeAction::Disconnect { process, tag } => {
             let rule = DropRule { tag: tag.clone(), peers: Vec::new(), ports: Vec::new(), only: None };
             add_filter(world, node, rule, Some(*process));
-            (report.processes, report.changed) = (processes_of(world, *process), true);
+            report.processes = processes_of(world, *process);
+            report.changed = true;
         }
         NodeAction::DropRemove { tag } => {
             let removed = world.nodes[node].filters.extract_if(.., |filter| filter.rule.tag == *tag);
@@ -178,7 +180,8 @@ pub(super) fn act(world: &mut World, node: usize, action: &NodeAction) -> Result
         NodeAction::DeadlineSet { id, after, undo, step } => {
             let deadline = (world.now + after.0, *step, (**undo).clone());
             world.nodes[node].deadlines.insert(id.clone(), deadline);
-            (report.changed, report.how) = (true, Some("SIMULATED".into()));
+            report.changed = true;
+            report.how = Some("SIMULATED".into());
         }
         NodeAction::DeadlineClear { id } => {
             report.changed = world.nodes[node].deadlines.remove(id).is_some();

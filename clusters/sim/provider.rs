@@ -105,7 +105,8 @@ impl Provider for SimProvider {
     fn lacks(&self, profile: &Profile) -> Option<String> {
         let mut lacking = profile.kind_config.as_ref()?.changes();
         lacking.extend((profile.count(NodeRole::Worker) == 0).then_some("pods on control planes"));
-        let (what, file) = (lacking.join(", "), &profile.name);
+        let what = lacking.join(", ");
+        let file = &profile.name;
         (!lacking.is_empty())
             .then(|| format!("it needs a real cluster: the simulation does not have the {what} of {file}"))
     }

@@ -37,14 +37,16 @@ async fn failures_are_detected_and_recovered_within_the_configured_times() {
     for seed in 0..20 {
         let cluster = SimCluster::new(&wanted("ha", seed), 1);
         let after = async |node: usize, action: NodeAction, happens: fn(&Truth) -> bool| {
-            let (name, began) = (cluster.fingerprint().nodes[node].name.clone(), cluster.lock_world().now);
+            let name = cluster.fingerprint().nodes[node].name.clone();
+            let began = cluster.lock_world().now;
             cluster.act(&name, &action).await.unwrap();
             sleep(secs(70)).await;
             let world = cluster.lock_world();
             let found = world.truth.iter().find(|(at, truth)| *at > began && happens(truth));
             (found.expect("it happens").0 - began).as_secs_f64()
         };
-        let (leader, manager) = (cluster.lock_world().leader().unwrap(), Process::KubeControllerManager);
+        let leader = cluster.lock_world().leader().unwrap();
+        let manager = Process::KubeControllerManager;
         let elected: fn(&Truth) -> bool = |truth| matches!(truth, Truth::LeaderElected(..));
         let acquired: fn(&Truth) -> bool = |truth| matches!(truth, Truth::HolderAcquired(..));
         let not_ready: fn(&Truth) -> bool = |truth| matches!(truth, Truth::NodeNotReady(_));

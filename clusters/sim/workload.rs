@@ -33,7 +33,8 @@ fn has_no_prober(world: &World, node: usize) -> bool {
 impl SimCluster {
     /// Deploys the workload afresh, and waits until it serves through every node's routes.
     pub(super) async fn deploy(&self, workload: &WorkloadSpec) -> Result<Fixture, ClusterError> {
-        let (began, replicas) = (Instant::now(), workload.replicas as usize);
+        let began = Instant::now();
+        let replicas = workload.replicas as usize;
         let deploy = |world: &mut World| {
             world.toleration =
                 workload.toleration_seconds.map_or(timing::TOLERATION, |s| timing::secs(s.into()));
@@ -42,7 +43,9 @@ impl SimCluster {
             world.raft.changes.clear();
             world.writes.clear();
             world.pods.iter_mut().for_each(|pod| pod.deleting = true);
-            (world.replicas, world.converged, world.routing) = (replicas, 0, workload.routing);
+            world.replicas = replicas;
+            world.converged = 0;
+            world.routing = workload.routing;
             // The next experiment opens new connections through the load balancer.
             world.kept.retain(|(via, _), _| via.is_some());
         };
@@ -87,7 +90,8 @@ impl SimCluster {
             }
             world.create_pod(format!("other-{number}"), Owner::Other);
             let pod = world.pods.last_mut()?;
-            (pod.number, pod.node) = (number, Some(node));
+            pod.number = number;
+            pod.node = Some(node);
             Some(Ok(()))
         })
         .await
@@ -167,7 +171,8 @@ impl SimCluster {
                 };
             };
             let node = pod.node?;
-            let (from, to) = (Party::Node(from), Party::Node(node));
+            let from = Party::Node(from);
+            let to = Party::Node(node);
             if world.nodes[node].paused || !world.reaches(from, to, WORKLOAD_PORT) {
                 return None;
             }
@@ -185,7 +190,8 @@ impl SimCluster {
 
     /// Sends a request from the prober on one node to the prober on another.
     pub(super) async fn ask_node(&self, from: &str, to: &str, attempt: Attempt) -> Result<Observed, Failure> {
-        let (from, to) = (self.node(from)?, self.node(to)?);
+        let from = self.node(from)?;
+        let to = self.node(to)?;
         self.answer(LATENCY, attempt.timeout, |world| {
             if has_no_prober(world, from) {
                 return failed(FailureClass::Observer, "the node's prober does not answer");
@@ -198,7 +204,8 @@ impl SimCluster {
 
     /// Has a pod of the workload on one node ask one on another.
     pub(super) async fn ask_pod(&self, from: &str, to: &str, attempt: Attempt) -> Result<Observed, Failure> {
-        let (from, to) = (self.node(from)?, self.node(to)?);
+        let from = self.node(from)?;
+        let to = self.node(to)?;
         self.answer(LATENCY, attempt.timeout, |world| {
             let on = |node| {
                 let pods = world.pods.iter().filter(|pod| pod.owner == Owner::Workload && !pod.deleting);

@@ -84,7 +84,8 @@ async fn act(nodes: &dyn Nodes, node: &str, action: &NodeAction) -> recoup_model
 #[tokio::test]
 #[ignore = "creates a kind cluster twice: about three minutes"]
 async fn a_cluster_is_created_found_again_and_deleted() {
-    let (name, provider) = ("recoup-provider-test", KindProvider::default());
+    let name = "recoup-provider-test";
+    let provider = KindProvider::default();
     let wanted = wanted(name);
     let (cluster, created) = provider.obtain(&wanted, &print).await.expect("created");
     assert!(created && cluster.fingerprint().nodes.len() == 2);
@@ -125,7 +126,8 @@ async fn a_cluster_is_created_found_again_and_deleted() {
 #[tokio::test]
 #[ignore = "begins to create a kind cluster: about ten seconds"]
 async fn a_cluster_whose_creation_was_interrupted_can_be_deleted_although_it_is_paused() {
-    let (name, provider) = ("recoup-interrupted-test", KindProvider::default());
+    let name = "recoup-interrupted-test";
+    let provider = KindProvider::default();
     let wanted = wanted(name);
     let prepared = tokio::sync::Notify::new();
     let progress = |message: String| {
@@ -148,7 +150,8 @@ async fn a_cluster_whose_creation_was_interrupted_can_be_deleted_although_it_is_
 #[tokio::test]
 #[ignore = "creates a kind cluster that fails: about half a minute"]
 async fn a_cluster_that_cannot_be_created_leaves_logs_and_nothing_else() {
-    let (name, provider) = ("recoup-broken-test", KindProvider::default());
+    let name = "recoup-broken-test";
+    let provider = KindProvider::default();
     // Not a node's image: containers start, and kind gives up on them.
     for (image, has_logs) in [("recoup.invalid/no-such-image:none", false), ("busybox:latest", true)] {
         let wanted = ClusterRequest { image: Some(image.into()), ..wanted(name) };
@@ -167,7 +170,8 @@ async fn a_cluster_that_cannot_be_created_leaves_logs_and_nothing_else() {
 #[ignore = "needs a kind cluster that recoup did not create"]
 async fn a_foreign_cluster_is_refused_listed_and_never_deleted() {
     let (cluster, node) = adopt().await;
-    let (name, provider) = (&cluster.fingerprint().cluster, KindProvider::default());
+    let name = &cluster.fingerprint().cluster;
+    let provider = KindProvider::default();
     let obtained = provider.obtain(&wanted(name), &print).await.map(drop);
     assert!(matches!(obtained, Err(ClusterError::Foreign { .. })), "{obtained:?}");
     let deleted = provider.delete(name, &print).await;
@@ -188,7 +192,8 @@ async fn a_foreign_cluster_is_refused_listed_and_never_deleted() {
 #[ignore = "needs a kind cluster that recoup did not create"]
 async fn the_lock_is_exclusive_even_with_a_paused_node_and_released_when_dropped() {
     let (cluster, node) = adopt().await;
-    let (name, provider) = (&cluster.fingerprint().cluster, KindProvider::default());
+    let name = &cluster.fingerprint().cluster;
+    let provider = KindProvider::default();
     let [holder, other] = [Role::Run, Role::Heal].map(|role| Holder::this_process(role, Path::new(".")));
     let held = provider.lock(name, &holder).await.expect("free");
     assert!(held.is_held());
@@ -233,11 +238,13 @@ async fn a_cluster_has_one_lock_by_its_name_and_by_its_kubeconfig() {
 #[ignore = "needs a kind cluster that recoup did not create"]
 async fn pending_undos_are_read_from_a_paused_node_and_keep_the_agent_there() {
     let (cluster, node) = adopt().await;
-    let (name, provider) = (&cluster.fingerprint().cluster, KindProvider::default());
+    let name = &cluster.fingerprint().cluster;
+    let provider = KindProvider::default();
     let agents = || shell(&node, "ls /kind/recoup | grep recoup-node- || true");
     let id = "pending-test-3".to_owned();
     for undo in [NodeAction::Unpause, NodeAction::UnitStart { unit: Unit::Kubelet }] {
-        let (after, step) = (Span::seconds(3600), 2);
+        let after = Span::seconds(3600);
+        let step = 2;
         let set = NodeAction::DeadlineSet { id: id.clone(), after, undo: Box::new(undo.clone()), step };
         act(&*cluster, &node, &set).await;
         run("docker", &["pause", &node]);
@@ -264,7 +271,8 @@ async fn pending_undos_are_read_from_a_paused_node_and_keep_the_agent_there() {
 #[ignore = "needs a kind cluster that recoup did not create"]
 async fn everything_that_a_fixture_creates_is_removed_also_after_a_killed_run() {
     let (cluster, node) = adopt().await;
-    let (name, provider) = (&cluster.fingerprint().cluster, KindProvider::default());
+    let name = &cluster.fingerprint().cluster;
+    let provider = KindProvider::default();
     let state = || {
         let images = shell(&node, "ctr --namespace=k8s.io images ls -q name~=recoup.local");
         (kubectl(&node, "get namespaces -o name"), images)

@@ -46,7 +46,8 @@ async fn engine() -> MockServer {
 /// the calls of `kind`, and what was printed.
 async fn run_inside(test: &str, prepare: fn(&Path)) -> (Vec<String>, String) {
     let lab = tempfile::tempdir().expect("a folder");
-    let (text, bin) = (lab.path().join("text"), lab.path().join("bin"));
+    let text = lab.path().join("text");
+    let bin = lab.path().join("bin");
     fs::create_dir(&bin).expect("created");
     fs::write(&text, KIND).expect("written");
     fs::set_permissions(&text, fs::Permissions::from_mode(0o755)).expect("set");

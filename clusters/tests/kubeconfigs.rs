@@ -170,7 +170,8 @@ fn options(file: &Path, context: Option<&str>) -> ObservationOptions {
 }
 
 async fn observe_with(file: &Path, context: Option<&str>) -> Result<Observed> {
-    let (options, interrupted) = (options(file, context), CancellationToken::new());
+    let options = options(file, context);
+    let interrupted = CancellationToken::new();
     Ok(time::timeout(Duration::from_secs(20), observe(&options, &interrupted)).await??)
 }
 
@@ -181,7 +182,8 @@ fn base64(bytes: impl AsRef<[u8]>) -> String {
 
 async fn serve(listener: TcpListener, acceptor: TlsAcceptor, served: Arc<Mutex<Served>>) {
     while let Ok((stream, _)) = listener.accept().await {
-        let (acceptor, served) = (acceptor.clone(), Arc::clone(&served));
+        let acceptor = acceptor.clone();
+        let served = Arc::clone(&served);
         tokio::spawn(async move {
             let Ok(stream) = acceptor.accept(stream).await else { return };
             let (_, session) = stream.get_ref();
@@ -274,7 +276,8 @@ async fn a_certificate_of_an_intermediate_authority_with_an_ec_private_key() {
     let key = KeyPair::generate().unwrap();
     let intermediate = params.signed_by(&key, &lab.issuer).unwrap().pem();
     let (_, key, Identity { certificate, .. }) = issued("somebody", &Issuer::new(params, key)).unwrap();
-    let (chain, key) = (base64(certificate + &intermediate), base64(ec_private_key(&key)));
+    let chain = base64(certificate + &intermediate);
+    let key = base64(ec_private_key(&key));
     let user = format!("client-certificate-data: {chain}, client-key-data: {key}");
     is_complete(&lab.try_out(&lab.trusted(), &user).await.unwrap());
 }
@@ -397,8 +400,8 @@ async fn no_request_waits_for_a_credential_plugin() {
     let runs = lab.directory.path().join("runs");
     let user = with_expired_token(&format!("echo >> {}; sleep 1; T={TOKEN}", runs.display()));
     is_complete(&lab.try_out(&lab.trusted(), &user).await.unwrap());
-    let (runs, asked) =
-        (fs::read_to_string(runs).unwrap().lines().count(), lab.served.lock().unwrap().asked.len());
+    let runs = fs::read_to_string(runs).unwrap().lines().count();
+    let asked = lab.served.lock().unwrap().asked.len();
     assert!(runs < asked / 2, "{runs} runs for {asked} requests");
 }
 
@@ -445,7 +448,8 @@ async fn start_proxy(
     server: SocketAddr,
 ) -> Result<(SocketAddr, Arc<Mutex<Vec<String>>>)> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
-    let (address, heard) = (listener.local_addr()?, Arc::<Mutex<Vec<String>>>::default());
+    let address = listener.local_addr()?;
+    let heard = Arc::<Mutex<Vec<String>>>::default();
     let hears = Arc::clone(&heard);
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
@@ -522,14 +526,16 @@ async fn addresses_without_scheme_or_port_and_of_ipv6() {
             lab.trusted().replace(&format!("https://{}", lab.address), server)
         );
         is_complete(&lab.try_out(&cluster, &format!("token: {TOKEN}")).await.unwrap());
-        let (heard, asked) = (heard.lock().unwrap(), format!("CONNECT {asked} "));
+        let heard = heard.lock().unwrap();
+        let asked = format!("CONNECT {asked} ");
         assert!(!heard.is_empty() && heard.iter().all(|head| head.starts_with(&asked)), "{heard:?}");
     }
 }
 
 #[tokio::test]
 async fn a_redirect_of_an_application_is_not_an_outage() {
-    let (lab, shop) = (Lab::start("127.0.0.1").await.unwrap(), MockServer::start().await);
+    let lab = Lab::start("127.0.0.1").await.unwrap();
+    let shop = MockServer::start().await;
     let to_login = ResponseTemplate::new(302).insert_header("location", "/login");
     Mock::given(any()).respond_with(to_login).mount(&shop).await;
     let file = lab.write(&lab.trusted(), &format!("token: {TOKEN}")).unwrap();
@@ -544,7 +550,8 @@ async fn a_redirect_of_an_application_is_not_an_outage() {
 async fn api_servers_that_do_not_answer_are_tried_at_the_same_time() {
     let lab = Lab::start("127.0.0.1").await.unwrap();
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (address, port) = (json!({ "ip": "127.0.0.1" }), silent.local_addr().unwrap().port());
+    let address = json!({ "ip": "127.0.0.1" });
+    let port = silent.local_addr().unwrap().port();
     // One after the other, they would take longer than the observation may.
     let subset = json!({ "addresses": vec![address; 15], "ports": [{ "port": port }] });
     lab.served.lock().unwrap().endpoints = Some(json!({ "subsets": [subset] }).to_string());
@@ -620,13 +627,15 @@ async fn individual_api_servers_get_frequent_reads_and_rare_writes() {
     let balancer = balancer(Arc::new(Mutex::new(lab.address))).await.unwrap();
     let cluster = lab.trusted().replace(&lab.address.to_string(), &balancer.to_string());
     let cluster = format!("{cluster}, tls-server-name: kubernetes.default.svc");
-    let (address, port) = (json!({ "ip": lab.address.ip() }), lab.address.port());
+    let address = json!({ "ip": lab.address.ip() });
+    let port = lab.address.port();
     let subset = json!({ "addresses": [address], "ports": [{ "port": port }] });
     lab.served.lock().unwrap().endpoints = Some(json!({ "subsets": [subset] }).to_string());
     let observed = lab.try_out(&cluster, &format!("token: {TOKEN}")).await.unwrap();
     let own = observed.streams.iter().filter(|stream| stream.name.contains("/127.0.0.1/"));
     let own: Vec<(&str, Span)> = own.map(|stream| (stream.name.as_str(), stream.rate.period)).collect();
-    let (often, seldom) = (Span::millis(200), Span::seconds(1));
+    let often = Span::millis(200);
+    let seldom = Span::seconds(1);
     assert_eq!(
         own,
         [

@@ -113,7 +113,8 @@ async fn one_control_plane_and_two_workers_run_the_experiments_that_fit() {
 #[ignore = "creates a kind cluster: about two minutes"]
 async fn nodes_on_two_other_docker_networks_are_reached_as_kubernetes_reaches_them() {
     // The first one by name is not the one that Kubernetes uses.
-    let (unused, used) = ("recoup-shape-a", "recoup-shape-b");
+    let unused = "recoup-shape-a";
+    let used = "recoup-shape-b";
     let nodes = "nodes: [{role: control-plane}, {role: worker}]";
     let shape = Shape::create(nodes, &[("KIND_EXPERIMENTAL_DOCKER_NETWORK", used)], &[unused, used]);
     docker(&["network", "create", unused]);

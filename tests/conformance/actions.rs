@@ -52,7 +52,8 @@ pub async fn check_actions_and_undos(provider: &Arc<dyn Provider>, cluster: Arc<
         let node = fingerprint.with_role(role).last().expect("a node of each role").name.clone();
         NodeHandle { nodes: Arc::clone(&nodes), node }
     };
-    let (plane, worker) = (of(NodeRole::ControlPlane), of(NodeRole::Worker));
+    let plane = of(NodeRole::ControlPlane);
+    let worker = of(NodeRole::Worker);
     let unknown_node = nodes.act("nobody", &NodeAction::InspectNode).await;
     assert!(matches!(unknown_node, Err(ClusterError::NoSuchNode(_))), "{unknown_node:?}");
 
@@ -164,7 +165,8 @@ async fn static_pod(handle: &NodeHandle, pod: StaticPod, by: HoldMethod) {
     for kill in [true, true] {
         handle.act(NodeAction::StaticPodHold { pod, kill, by }).await;
     }
-    let (change, within) = (ProcessChange::NoneLeft, Span::seconds(20));
+    let change = ProcessChange::NoneLeft;
+    let within = Span::seconds(20);
     let wait = ProcessWait { process: pod.process(), change, within };
     let held = handle.act(NodeAction::AwaitProcess(wait)).await;
     assert!(held.waited.is_some_and(|waited| waited.happened()) && held.processes.is_empty(), "{held:?}");
@@ -225,7 +227,8 @@ async fn drops(handle: &NodeHandle) {
     assert!(remove("conformance-1").await.changed);
     assert!(!remove("conformance-1").await.changed, "removed twice");
     assert!(remove("conformance-11").await.changed, "removing one tag removed another");
-    let (process, tag) = (Process::KubeProxy, "conformance-2".to_owned());
+    let process = Process::KubeProxy;
+    let tag = "conformance-2".to_owned();
     handle.act(NodeAction::Disconnect { process, tag }).await;
     assert!(remove("conformance-2").await.changed, "nothing was disconnected");
     assert_eq!(count("conformance-1").await.packets, 0);

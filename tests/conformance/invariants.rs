@@ -134,7 +134,8 @@ pub async fn a_watcher_survives_its_server(cluster: &dyn Cluster, nodes: &dyn No
     crate::healthy(cluster).await;
     let after = write_through_endpoints(cluster, 310..313).await;
     let last = *after.last().unwrap();
-    let (mut known, mut lists) = (log.revisions(), Vec::new());
+    let mut known = log.revisions();
+    let mut lists = Vec::new();
     let mut from = known.last().copied();
     // Normally this takes at most two rounds: an expired watch, then a relist.
     for _ in 0..20 {

@@ -77,7 +77,8 @@ async fn flags(handle: &NodeHandle) {
         let fits = |ids: &Vec<_>| !ids.is_empty() && ids.iter().all(|id| !before.contains(id));
         until("a scheduler of the other flags", || handle.ids(process), fits).await
     };
-    let (before, snapshot) = (handle.wait_for_process(process).await, handle.snapshot().await);
+    let before = handle.wait_for_process(process).await;
+    let snapshot = handle.snapshot().await;
     let args = BTreeMap::from([("leader-elect-lease-duration".to_owned(), "16s".to_owned())]);
     let runs_with = NodeAction::RunsWith { pod: SCHEDULER, args: args.clone() };
     assert_eq!(handle.act(runs_with.clone()).await.processes, [], "it has not been given these flags yet");

@@ -72,7 +72,8 @@ pub async fn requests_of_every_kind_are_answered_and_leave_nothing(cluster: &dyn
         ]
     );
     // The 32 initial objects remain, plus those that were created and not deleted.
-    let (created, deleted) = (verbs[&LoadVerb::Create].answered, verbs[&LoadVerb::Delete].answered);
+    let created = verbs[&LoadVerb::Create].answered;
+    let deleted = verbs[&LoadVerb::Delete].answered;
     assert!((32 + created - deleted.min(created)..=32 + created).contains(&left), "{left} of {created} made");
     let node = cluster.fingerprint().with_role(NodeRole::ControlPlane).next().unwrap().name.clone();
     let clear = async || cluster.request(&ApiAction::RemoveLoad).await.unwrap().changed;

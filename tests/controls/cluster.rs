@@ -184,13 +184,15 @@ impl ClusterControl {
         }
         *state = State::Applied;
         let send = |signal| NodeAction::SignalPod { pod: pod.to_owned(), signal };
-        let (stop, thaw) = (send(Signal::Stop), send(Signal::Cont));
+        let stop = send(Signal::Stop);
+        let thaw = send(Signal::Cont);
         let armed =
             self.cluster().and_then(|cluster| register_undo(&self.undo_log, &*cluster, node, thaw.clone()));
         if armed.is_err() {
             return;
         }
-        let (nodes, node) = (Arc::clone(nodes), node.to_owned());
+        let nodes = Arc::clone(nodes);
+        let node = node.to_owned();
         let task = tokio::spawn(async move {
             let back = Instant::now() + RESTART_TIMEOUT;
             while Instant::now() < back {

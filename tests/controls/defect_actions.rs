@@ -154,7 +154,8 @@ pub async fn plan_actions(
                 }
             }
             NodeDefect::Disconnected(process) => {
-                let (process, tag) = (*process, "control".to_owned());
+                let process = *process;
+                let tag = "control".to_owned();
                 add(NodeAction::Disconnect { process, tag: tag.clone() }, NodeAction::DropRemove { tag });
             }
             NodeDefect::Dropped(ports) => {

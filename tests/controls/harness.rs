@@ -148,7 +148,8 @@ impl HarnessControl {
                 nodes.act(node, &add).await
             }
             (HarnessDefect::OtherCgroup(other), NodeAction::LimitSet { limit, .. }) => {
-                let (process, limit) = (*other, *limit);
+                let process = *other;
+                let limit = *limit;
                 self.register_undo(node, NodeAction::LimitClear { process })?;
                 nodes.act(node, &NodeAction::LimitSet { process, limit }).await
             }
@@ -158,7 +159,9 @@ impl HarnessControl {
             (HarnessDefect::EndsEarly(after), _) => {
                 let report = nodes.act(node, action).await?;
                 if let Some(undo) = undo_of(action) {
-                    let (nodes, node, after) = (Arc::clone(nodes), node.to_owned(), after.0);
+                    let nodes = Arc::clone(nodes);
+                    let node = node.to_owned();
+                    let after = after.0;
                     tokio::spawn(async move {
                         sleep(after).await;
                         let _ = nodes.act(&node, &undo).await;
@@ -400,7 +403,8 @@ impl Interceptor for HarnessControl {
         let replaced = *lock(&self.replaced);
         if let (HarnessDefect::LateWrite(lease), Some(node), Some(replaced)) = (&self.defect, old, replaced) {
             let ago = replaced.elapsed().saturating_sub(LATE_WRITE_DELAY);
-            let (verb, object) = ("patch".into(), "deployments default/late".into());
+            let verb = "patch".into();
+            let object = "deployments default/late".into();
             writes.push(AuditedWrite { lease: lease.clone(), node, ago, verb, object });
         }
         Ok(writes)

@@ -91,7 +91,8 @@ fn run(mut arguments: Arguments) -> Result<ExitCode> {
     let mut trials = vec![Trial::test("schema", || schema_is_current().map_err(Failed::from))];
     for control in controls {
         for provider in control.spec.on.clone() {
-            let (program, control) = (program.clone(), control.clone());
+            let program = program.clone();
+            let control = control.clone();
             let name = format!("controls::{provider}::{}", control.name);
             let slow = provider == ProviderKind::Kind && !(kind && control.spec.smoke);
             let trial = Trial::ignorable_test(name, move || match &program {

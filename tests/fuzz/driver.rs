@@ -37,10 +37,14 @@ pub fn check(name: &str, cases: u64, input: impl Fn(&mut Dice) -> Vec<u8>, prope
     });
     let length = env::var("RECOUP_FUZZ").ok().map(|text| text.parse::<Span>().unwrap().0);
     let first: u64 = env::var("RECOUP_FUZZ_SEED").map_or(0, |text| text.parse().unwrap());
-    let (began, mut failures, mut done, mut accepted) = (Instant::now(), BTreeMap::new(), 0, 0);
+    let began = Instant::now();
+    let mut failures = BTreeMap::new();
+    let mut done = 0;
+    let mut accepted = 0;
     while length.map_or(done < cases, |length| began.elapsed() < length) {
         let seed = first + done;
-        let (bytes, started) = (input(&mut Dice::new(seed)), Instant::now());
+        let bytes = input(&mut Dice::new(seed));
+        let started = Instant::now();
         PANIC.set(Some(Default::default()));
         let outcome = panic::catch_unwind(AssertUnwindSafe(|| property(&bytes)));
         let panicked = PANIC.take().filter(|_| outcome.is_err());
@@ -53,7 +57,8 @@ pub fn check(name: &str, cases: u64, input: impl Fn(&mut Dice) -> Vec<u8>, prope
                 eprintln!("{place}: {message}\n  RECOUP_FUZZ_SEED={seed}, input in {}", kept.display());
             });
         }
-        (done, accepted) = (done + 1, accepted + u64::from(outcome.unwrap_or(false)));
+        done = done + 1;
+        accepted = accepted + u64::from(outcome.unwrap_or(false));
     }
     eprintln!("{name}: {done} inputs from seed {first} in {:.0?}, {accepted} accepted", began.elapsed());
     assert!(failures.is_empty(), "it failed at {:?}", failures.keys());

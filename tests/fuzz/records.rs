@@ -77,7 +77,8 @@ async fn impossible_counters_and_times_are_judged_or_refused() {
 
 /// The compressed record of an experiment.
 async fn simulated(id: &str) -> Vec<u8> {
-    let (lab, mut plan) = (Lab::new().unwrap(), plan(id).unwrap());
+    let lab = Lab::new().unwrap();
+    let mut plan = plan(id).unwrap();
     // Fewer samples make more inputs per second.
     let probes = &mut plan.probes;
     for probe in [&mut probes.api, &mut probes.etcd, &mut probes.workload, &mut probes.health] {
@@ -106,7 +107,8 @@ fn original(compressed: &[u8]) -> Original {
 }
 
 fn input(dice: &mut Dice, originals: &[Original]) -> Vec<u8> {
-    let (original, other) = (dice.pick(originals), dice.pick(originals));
+    let original = dice.pick(originals);
+    let other = dice.pick(originals);
     let line_of = |dice: &mut Dice, record: &Original| {
         let event = dice.pick(&record.by_event);
         *dice.pick(event)
@@ -115,7 +117,8 @@ fn input(dice: &mut Dice, originals: &[Original]) -> Vec<u8> {
     // A line that cannot be read hides what the other changes would do.
     let readable = dice.below(5) > 0;
     for _ in 0..=dice.below(16) {
-        let (at, donor) = (line_of(dice, original).min(lines.len() - 1), &other.lines[line_of(dice, other)]);
+        let at = line_of(dice, original).min(lines.len() - 1);
+        let donor = &other.lines[line_of(dice, other)];
         if dice.below(8) == 0 {
             dice.change_list(&mut lines, at, &[donor.into()]);
         } else {

@@ -64,7 +64,8 @@ fn input(dice: &mut Dice, values: &[Value]) -> Vec<u8> {
     } else {
         let mut lines: Vec<&str> = dice.pick(SUITES).1.split_inclusive('\n').collect();
         for _ in 0..dice.below(3) {
-            let (at, others) = (dice.below(lines.len()), dice.pick(SUITES).1.split_inclusive('\n'));
+            let at = dice.below(lines.len());
+            let others = dice.pick(SUITES).1.split_inclusive('\n');
             dice.change_list(&mut lines, at, &others.collect::<Vec<_>>());
         }
         let mut bytes = lines.concat().into_bytes();
@@ -107,7 +108,8 @@ fn is_usable(plan: &Plan) {
 
 fn is_plain(error: &SuiteError, bytes: &[u8]) {
     assert!(!error.0.is_empty() && !error.to_string().is_empty());
-    let (text, lines) = (String::from_utf8_lossy(bytes), bytes.split(|byte| b"\n\r".contains(byte)).count());
+    let text = String::from_utf8_lossy(bytes);
+    let lines = bytes.split(|byte| b"\n\r".contains(byte)).count();
     for problem in &error.0 {
         assert!(problem.line <= lines + 1, "{problem}");
         let jargon = JARGON.iter().find(|word| problem.message.contains(**word) && !text.contains(**word));

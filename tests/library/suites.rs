@@ -111,7 +111,8 @@ fn a_directory_without_suites_and_a_mistyped_header_are_failures() {
 }
 
 fn variables_that_cannot_be_followed_are_refused() {
-    let (project, disrupt) = (project(SUITE), ("RECOUP_DISRUPT", "staging"));
+    let project = project(SUITE);
+    let disrupt = ("RECOUP_DISRUPT", "staging");
     for (variables, message) in [
         (&[disrupt, SIM][..], "asks for the simulation"),
         (&[disrupt, ("RECOUP_ADOPT", "a")], "name two clusters"),

@@ -88,8 +88,8 @@ impl Interceptor for Api {
 
     async fn request(&self, api: &dyn Objects, action: &ApiAction) -> Result<ApiReport, Failure> {
         let Shop { versions, hit, .. } = &*self.0;
-        let (mut report, now) =
-            (ApiReport::of_change(true), versions.lock().unwrap().last().cloned().unwrap());
+        let mut report = ApiReport::of_change(true);
+        let now = versions.lock().unwrap().last().cloned().unwrap();
         match action {
             ApiAction::Get { .. } | ApiAction::Evict { .. } => {}
             ApiAction::Patch { patch, dry_run: true, .. } => report.found.after = Some(patch.clone()),
@@ -102,7 +102,8 @@ impl Interceptor for Api {
                 versions.lock().unwrap().extend(report.changed.then(|| change.revert(&now)));
             }
             ApiAction::PodsOn { node } => {
-                let (name, node) = ("web-1".to_owned(), Some(node.clone()));
+                let name = "web-1".to_owned();
+                let node = Some(node.clone());
                 let state = PodState { name, node, ip: None, ready: true, deleting: false, restarts: 0 };
                 let pod = Pod {
                     controller: Some("ReplicaSet".into()),
@@ -124,11 +125,12 @@ async fn run(script: Script, has_data: bool, steps: &str) -> (ExperimentResult, 
          observe: 20s, assertions: [noLostWrites], variants: [{{name: default, steps: [{steps}]}}]}}}}"
     );
     let versions = Mutex::new(vec![json!({ "spec": { "replicas": 3 } })]);
-    let (mut lab, shop) =
-        (Lab::new().unwrap(), Arc::new(Shop { script, has_data, versions, hit: OnceLock::new() }));
+    let mut lab = Lab::new().unwrap();
+    let shop = Arc::new(Shop { script, has_data, versions, hit: OnceLock::new() });
     lab.provider = Some(FaultyProvider::with(lab.sim.clone(), Arc::new(Api(shop.clone()))));
     let mut finished = lab.run(&load("f", &suite).unwrap(), 1).await.unwrap();
-    let (page, result) = (recoup_report::html(&finished.run), finished.run.experiments.remove(0));
+    let page = recoup_report::html(&finished.run);
+    let result = finished.run.experiments.remove(0);
     let has_log = result
         .diagnostics
         .as_ref()

@@ -60,7 +60,8 @@ fn a_report_fits_a_phone_and_paper_and_its_labels_do_not_overlap() {
         .arg(format!("file://{}", file.display()))
         .output()
         .unwrap();
-    let (found, log) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let found = String::from_utf8_lossy(&output.stdout);
+    let log = String::from_utf8_lossy(&output.stderr);
     let errors: Vec<&str> = log.lines().filter(|line| line.contains("CONSOLE")).collect();
     assert_eq!(errors, [""; 0]);
     assert!(found.contains("<body>in order</body>"), "{found}");

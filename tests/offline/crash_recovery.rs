@@ -169,7 +169,9 @@ impl Interceptor for Late {
         if !breaks(action) {
             return nodes.act(node, action).await;
         }
-        let (nodes, node, action) = (Arc::clone(nodes), node.to_owned(), action.clone());
+        let nodes = Arc::clone(nodes);
+        let node = node.to_owned();
+        let action = action.clone();
         let landed = Arc::clone(&self.landed);
         let sent = tokio::spawn(async move {
             sleep(Duration::from_millis(1500)).await;

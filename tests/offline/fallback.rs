@@ -71,7 +71,8 @@ fn a_skipped_experiment_of_the_suites() {
 
 #[test]
 fn the_suites_fail_if_every_experiment_was_skipped() {
-    let (test, sim) = ("a_skipped_experiment_of_the_suites", ("RECOUP_CLUSTER", "sim"));
+    let test = "a_skipped_experiment_of_the_suites";
+    let sim = ("RECOUP_CLUSTER", "sim");
     let stderr = run_without_docker(test, &[sim]);
     assert!(stderr.contains("finished: Err(nothing was tested"), "{stderr}");
     let one_of_many = run_without_docker(test, &[sim, ("NEXTEST_RUN_ID", "1")]);

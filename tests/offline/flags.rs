@@ -113,7 +113,8 @@ impl TestBed {
 
     /// Cancels the run when `cancels` returns true for an event and the number of changes so far.
     async fn run(&self, plan: &Plan, cancels: fn(&Event, usize) -> bool) -> FinishedRun {
-        let (cancel, seen) = (self.lab.cancel.clone(), Arc::clone(&self.seen));
+        let cancel = self.lab.cancel.clone();
+        let seen = Arc::clone(&self.seen);
         let listener = move |record: &recoup_model::record::event::Record| {
             if cancels(&record.event, seen.lock().unwrap().len()) {
                 cancel.cancel();
@@ -263,8 +264,8 @@ impl Interceptor for Proxies {
                 report.found.now = Some(json!({ "data": { "config.conf": "mode: iptables\n" } }))
             }
             ApiAction::Patch { dry_run: true, .. } => {
-                (report.found.now, report.found.after) =
-                    (reading("kube-proxy"), reading("recoup-kube-proxy"));
+                report.found.now = reading("kube-proxy");
+                report.found.after = reading("recoup-kube-proxy");
             }
             ApiAction::Create { manifest, .. } => {
                 assert_eq!(manifest["data"]["config.conf"], "\nmode: nftables\n")

@@ -33,7 +33,8 @@ fn faults() -> Vec<Plan> {
     let mut dropped = plan("kubelet/down").unwrap();
     dropped.id = "test/drop".into();
     let duration = Span(Duration::from_secs(30));
-    let (on, peers) = (Some(Target::RaftFollower), Some(Peers::ControlPlanes));
+    let on = Some(Target::RaftFollower);
+    let peers = Some(Peers::ControlPlanes);
     dropped.steps =
         vec![Step::Drop(DropFault { on, peers, ports: vec![2380], duration, ..DropFault::default() })];
     let mut all = vec![
@@ -71,7 +72,9 @@ impl Interceptor for Busy {
         if !breaks(action) && !matches!(action, NodeAction::DeadlineSet { .. }) {
             return nodes.act(node, action).await;
         }
-        let (nodes, node, action) = (Arc::clone(nodes), node.to_owned(), action.clone());
+        let nodes = Arc::clone(nodes);
+        let node = node.to_owned();
+        let action = action.clone();
         let sent = tokio::spawn(async move {
             sleep(BUSY).await;
             nodes.act(&node, &action).await
@@ -88,10 +91,13 @@ async fn cancelled(
     after: Duration,
 ) -> (FinishedRun, Duration) {
     let at = Arc::new(Mutex::new(None));
-    let (cancel, noted, begun) = (lab.cancel.clone(), Arc::clone(&at), AtomicBool::new(false));
+    let cancel = lab.cancel.clone();
+    let noted = Arc::clone(&at);
+    let begun = AtomicBool::new(false);
     let telling = move |record: &Record| {
         if counts(&record.event) && !begun.swap(true, Ordering::Relaxed) {
-            let (cancel, noted) = (cancel.clone(), Arc::clone(&noted));
+            let cancel = cancel.clone();
+            let noted = Arc::clone(&noted);
             tokio::spawn(async move {
                 sleep(after).await;
                 *noted.lock().unwrap() = Some(Instant::now());
@@ -167,12 +173,15 @@ impl Interceptor for LostResponse {
         if !breaks(action) || self.0.swap(true, Ordering::Relaxed) {
             return nodes.act(node, action).await;
         }
-        let (nodes, to, late) = (Arc::clone(nodes), node.to_owned(), action.clone());
+        let nodes = Arc::clone(nodes);
+        let to = node.to_owned();
+        let late = action.clone();
         tokio::spawn(async move {
             sleep(Duration::from_secs(2)).await;
             nodes.act(&to, &late).await
         });
-        let (waited, what) = (Duration::from_secs(30), action.name());
+        let waited = Duration::from_secs(30);
+        let what = action.name();
         Err(ClusterError::TimedOut { waited, what, last: "it still runs".into() })
     }
 }
@@ -259,7 +268,8 @@ async fn a_cancel_at_any_moment_ends_the_run_within_seconds() {
     };
     let (whole, cleanup) = length(&slow, &plan).await;
     assert!(whole > cleanup + Duration::from_secs(300), "{whole:?} with the last phase from {cleanup:?}");
-    let (early, late) = (4 * thoroughness(), 8 * thoroughness());
+    let early = 4 * thoroughness();
+    let late = 8 * thoroughness();
     let mut moments: Vec<Duration> = (1..early).map(|part| cleanup * part / early).collect();
     moments.extend((0..late).map(|part| cleanup + (whole - cleanup) * part / late));
     for after in moments {

@@ -99,7 +99,8 @@ async fn a_fault_that_somebody_else_ends_early_is_inconclusive() {
     let cluster = Arc::clone(&lab.sim);
     let meddle = move |record: &Record| {
         if let Event::Evidence { node, .. } = &record.event {
-            let (sim, node) = (Arc::clone(&cluster), node.clone());
+            let sim = Arc::clone(&cluster);
+            let node = node.clone();
             tokio::spawn(async move {
                 let restore = NodeAction::StaticPodRestore { pod: StaticPod::Etcd };
                 sim.cluster(CLUSTER).unwrap().act(&node, &restore).await.map(drop)

@@ -91,7 +91,8 @@ fn ramp(from: &str, to: &str, steps: u32, find_limit: bool, wanted: &str) -> Pla
     let mut plan = plan("apiserver/load").unwrap();
     for step in &mut plan.steps {
         if let Step::Load(load) = step {
-            let (from, to) = (from.parse().unwrap(), to.parse().unwrap());
+            let from = from.parse().unwrap();
+            let to = to.parse().unwrap();
             load.ramp = Some(Ramp { from, to, steps, find_limit });
             load.duration = format!("{}s", 15 * steps).parse().unwrap();
         }
@@ -232,7 +233,8 @@ async fn a_failed_load_cleanup_does_not_change_the_verdict_and_is_retried() {
 #[tokio::test(start_paused = true)]
 async fn a_run_that_is_interrupted_leaves_no_object() {
     let lab = Lab::new().unwrap();
-    let (cancel, clusters) = (lab.cancel.clone(), Arc::<Mutex<Vec<String>>>::default());
+    let cancel = lab.cancel.clone();
+    let clusters = Arc::<Mutex<Vec<String>>>::default();
     let names = Arc::clone(&clusters);
     let listener = move |record: &Record| match &record.event {
         Event::LoadSlice(_) => cancel.cancel(),

@@ -44,7 +44,8 @@ impl Interceptor for Api {
             }
             ApiAction::PodsOn { node } => {
                 let pod = |(name, controller): (&str, Option<&str>)| {
-                    let (name, node) = (name.to_owned(), Some(node.clone()));
+                    let name = name.to_owned();
+                    let node = Some(node.clone());
                     let state = PodState { name, node, ip: None, ready: true, deleting: false, restarts: 0 };
                     Pod { controller: controller.map(str::to_owned), ..state.into() }
                 };
@@ -92,7 +93,8 @@ spec:
 }
 
 fn lab(api: Api) -> (Lab, Arc<Api>) {
-    let (mut lab, api) = (Lab::new().unwrap(), Arc::new(api));
+    let mut lab = Lab::new().unwrap();
+    let api = Arc::new(api);
     lab.provider = Some(FaultyProvider::with(lab.sim.clone(), api.clone()));
     (lab, api)
 }
@@ -126,7 +128,8 @@ async fn heal_finds_the_undos_in_the_api_from_another_folder() {
     let (lab, api) = lab(Api::default());
     let patch = plan("patch: {object: shop/deployment/web, with: {a: 1}, for: 1m}");
     lab.killed(&patch, |event| matches!(event, Event::Evidence { .. })).await.unwrap();
-    let (elsewhere, provider) = (tempfile::tempdir().unwrap(), lab.provider.clone().unwrap());
+    let elsewhere = tempfile::tempdir().unwrap();
+    let provider = lab.provider.clone().unwrap();
     let report = heal(elsewhere.path(), &*provider).await.unwrap();
     assert_eq!(*api.done.lock().unwrap(), IN_ORDER, "{report:?}");
     assert!(heal(elsewhere.path(), &*provider).await.unwrap().healed.is_empty(), "a note was left");

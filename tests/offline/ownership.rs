@@ -179,7 +179,8 @@ async fn an_action_that_arrives_after_a_crash_is_healed() {
     lab.make(ClusterCreation::new("t-1", |_| async { Ok(()) })).await.unwrap();
     let before = lab.snapshots().await.unwrap();
     let held = lab.sim.lock(CLUSTER, &Holder::this_process(Role::Run, lab.runs())).await.unwrap();
-    let (late, unit) = (lab.sim.cluster(CLUSTER).unwrap(), Unit::Kubelet);
+    let late = lab.sim.cluster(CLUSTER).unwrap();
+    let unit = Unit::Kubelet;
     tokio::spawn(async move {
         sleep(Duration::from_secs(1)).await;
         let undo = Box::new(NodeAction::UnitStart { unit });

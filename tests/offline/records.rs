@@ -57,7 +57,9 @@ async fn the_record_is_determined_by_the_seed() {
         let ran = lab.run(&plans, seed).await.unwrap();
         records.push(events(&ran.dir));
     }
-    let (first, again, other) = (&records[0], &records[1], &records[2]);
+    let first = &records[0];
+    let again = &records[1];
+    let other = &records[2];
     for (number, (a, b)) in first.iter().zip(again).enumerate() {
         assert_eq!(a, b, "line {} differs", number + 2);
     }
@@ -98,7 +100,8 @@ async fn a_record_is_readable_wherever_it_is_truncated() {
 
 /// The complete file contains every record that the listener received.
 fn a_compressed_record_can_be_read_up_to_its_last_whole_line(lab: &Lab, dir: &Path) {
-    let (whole, records) = (fs::read(dir.join(EVENTS)).unwrap(), lab.records());
+    let whole = fs::read(dir.join(EVENTS)).unwrap();
+    let records = lab.records();
     let cut = lab.runs().join("cut.jsonl.zst");
     let mut before = 0;
     for length in (0..=whole.len()).step_by(whole.len() / 40).chain([whole.len()]) {

@@ -58,7 +58,8 @@ impl Interceptor for Unfit {
 }
 
 fn lab(unfit: Unfit) -> (Lab, Arc<Unfit>) {
-    let (mut lab, unfit) = (Lab::new().unwrap(), Arc::new(unfit));
+    let mut lab = Lab::new().unwrap();
+    let unfit = Arc::new(unfit);
     lab.provider = Some(FaultyProvider::with(lab.sim.clone(), unfit.clone()));
     (lab, unfit)
 }

@@ -43,7 +43,8 @@ impl Shop {
 #[async_trait]
 impl Application for Shop {
     async fn state(&self) -> Result<ApplicationState, Failure> {
-        let (of, is_ready) = ("shop/Deployment.apps/web", self.story().ends_with('+'));
+        let of = "shop/Deployment.apps/web";
+        let is_ready = self.story().ends_with('+');
         let pod =
             json!({ "of": of, "name": "web", "uid": "1", "node": NODE, "status": "ready", "restarts": 0 });
         let pods = Vec::from_iter(is_ready.then_some(pod));
@@ -89,7 +90,9 @@ fn experiment(steps: &str) -> Plan {
 fn shop() -> (Lab, Shop, Plan) {
     let app = "{apiVersion: recoup/v1, kind: Application, metadata: {name: shop}, spec: {setup: [apply: {objects: \
                [{apiVersion: apps/v1, kind: Deployment, metadata: {name: web, namespace: shop}}]}]}}";
-    let (mut lab, shop, mut plan) = (Lab::new().unwrap(), Shop::default(), experiment(STEP));
+    let mut lab = Lab::new().unwrap();
+    let shop = Shop::default();
+    let mut plan = experiment(STEP);
     ApplicationFile::load("shop.yaml", app).unwrap().put_under(&mut plan).unwrap();
     lab.provider = Some(FaultyProvider::with(lab.sim.clone(), Arc::new(shop.clone())));
     (lab, shop, plan)

@@ -9,7 +9,8 @@ use crate::experiments::{first_run, results};
 fn a_run_writes_little_for_each_experiment() {
     let areas = ["etcd/", "controller-manager/", "scheduler/"];
     let run = results(&areas);
-    let (record, number) = (areas.iter().map(|area| first_run(area).1).sum::<u64>(), run.experiments.len());
+    let record = areas.iter().map(|area| first_run(area).1).sum::<u64>();
+    let number = run.experiments.len();
     let files = [
         ("record", usize::try_from(record).unwrap(), 300_000),
         ("results.json", json(&run).unwrap().len(), 150_000),

@@ -220,8 +220,9 @@ impl Interceptor for OperatingVendor {
         let run = std::fs::read_dir(&self.runs).unwrap().next().unwrap().unwrap().path();
         self.done.lock().unwrap().push((command, peek(&run).unwrap().len()));
         if command == DriverCommand::Inject && self.then == Then::Fails {
-            let (command, status, output) =
-                ("driver inject x".into(), "exit status: 1".into(), String::new());
+            let command = "driver inject x".into();
+            let status = "exit status: 1".into();
+            let output = String::new();
             return Err(ClusterError::Command { command, status, output });
         }
         Ok(ActionReport { changed: true, ..ActionReport::default() })
@@ -246,7 +247,8 @@ async fn pods_start_and_applications_serve_during_a_harmless_operation() {
         include_str!("../../suites/acceptance/provider/applications.yaml"),
     ] {
         let mut lab = Lab::new().unwrap();
-        let (runs, cancel) = (lab.runs().to_owned(), lab.cancel.clone());
+        let runs = lab.runs().to_owned();
+        let cancel = lab.cancel.clone();
         let operating = OperatingVendor { runs, then: Then::Ends, cancel, done: Mutex::default() };
         lab.provider = Some(FaultyProvider::with(lab.sim.clone(), Arc::new(operating)));
         let ran = lab.run(&[with_driver(suite)], 1).await.unwrap();
@@ -265,7 +267,8 @@ async fn a_failed_or_interrupted_vendor_operation_is_undone_from_the_undo_log() 
         (Then::Lasts, [(Inject, 1), (Undo, 1)]),
     ] {
         let mut lab = Lab::new().unwrap();
-        let (runs, cancel) = (lab.runs().to_owned(), lab.cancel.clone());
+        let runs = lab.runs().to_owned();
+        let cancel = lab.cancel.clone();
         let operating = Arc::new(OperatingVendor { runs, then, cancel, done: Mutex::default() });
         lab.provider = Some(FaultyProvider::with(lab.sim.clone(), operating.clone()));
         let ran = lab.run(std::slice::from_ref(&plan), 1).await.unwrap();

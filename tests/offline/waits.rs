@@ -37,7 +37,8 @@ async fn awaiting_a_restart_takes_few_node_commands_and_gives_correct_bounds() {
     let mut plan = plan("scheduler/lease-expiry/kill").unwrap();
     for step in &mut plan.steps {
         let Step::Signal(fault) = step else { continue };
-        (fault.times, fault.on) = (3, Target::Node("recoup-ha-control-plane2".into()));
+        fault.times = 3;
+        fault.on = Target::Node("recoup-ha-control-plane2".into());
     }
     let ran = lab.run(&[plan], 1).await.unwrap();
     let records = lab.records();

@@ -38,7 +38,8 @@ impl Hanging {
 
     /// The PIDs of kind and its child.
     async fn processes(&self) -> Vec<u32> {
-        let (note, began) = (self.0.path().join("processes"), Instant::now());
+        let note = self.0.path().join("processes");
+        let began = Instant::now();
         while !note.exists() {
             assert!(began.elapsed() < Duration::from_secs(20), "it did not start");
             sleep(Duration::from_millis(5)).await;
@@ -62,7 +63,8 @@ impl Hanging {
 async fn every_call_of_a_kind_that_hangs_ends_and_leaves_no_process() {
     let check = |call: &'static str| async move {
         let hanging = Hanging::new();
-        let (kind, path) = (hanging.kind(SOON), Path::new("/nonexistent"));
+        let kind = hanging.kind(SOON);
+        let path = Path::new("/nonexistent");
         let error = match call {
             "create" => kind.create("c", path, &|_| (), oneshot::channel().0).await.unwrap_err().to_string(),
             "delete" => kind.delete("c").await.unwrap_err().to_string(),
@@ -91,7 +93,9 @@ async fn a_cancelled_call_kills_kind_and_its_children() {
 #[tokio::test]
 async fn deleting_a_partial_cluster_keeps_its_limit_if_kind_hangs() {
     let (_engine, docker) = engine().await;
-    let (hanging, limit, began) = (Hanging::new(), 2 * SOON, Instant::now());
+    let hanging = Hanging::new();
+    let limit = 2 * SOON;
+    let began = Instant::now();
     let kind = |left: Duration| {
         assert!(left <= limit);
         hanging.kind(left)

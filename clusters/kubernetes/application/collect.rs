@@ -157,7 +157,8 @@ pub async fn collect(
     mut pods: Vec<Pod>,
     components: &[Component],
 ) -> Collected {
-    let (mut reader, mut collected) = (Reader::new(sources.api), Collected::default());
+    let mut reader = Reader::new(sources.api);
+    let mut collected = Collected::default();
     if let Some(nodes) = sources.nodes {
         nodes.update(&nodes.nodes).await;
     }

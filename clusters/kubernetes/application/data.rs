@@ -150,7 +150,8 @@ impl Guard<'_> {
     }
 
     async fn deletion(&mut self, now: &Value) -> Result<Option<String>, Failure> {
-        let (object, data) = (reference(now), self.data_of(now).await?);
+        let object = reference(now);
+        let data = self.data_of(now).await?;
         if let Some(names) = self.foreign(&object, data).await? {
             return Ok(Some(format!("{names} may be deleted with {object}; {ALLOW}")));
         }
@@ -183,7 +184,8 @@ impl Guard<'_> {
         match &*object.kind {
             STATEFUL_SET => {
                 let set = self.reader.get(&object).await?.unwrap_or_default();
-                let (old, new) = (ordinals(&set, before), ordinals(&set, after));
+                let old = ordinals(&set, before);
+                let new = ordinals(&set, after);
                 // The undo of a step that adds pods takes pods away.
                 let deletes = deletes_when_scaled(&set) || deletes_when_scaled(after);
                 self.scaling(&set, deletes && old != new, |number| {

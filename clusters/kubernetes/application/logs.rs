@@ -163,10 +163,8 @@ impl NodeLogs {
         if !is_name(container) || !uid.is_none_or(is_name) {
             return Err(format!("{container:?} is no name of a container"));
         }
-        let (pod, since) = (
-            uid.map_or("kube-system_*".to_owned(), |uid| format!("*_{uid}")),
-            since.strftime("%Y-%m-%dT%H:%M:%S"),
-        );
+        let pod = uid.map_or("kube-system_*".to_owned(), |uid| format!("*_{uid}"));
+        let since = since.strftime("%Y-%m-%dT%H:%M:%S");
         let script = format!(
             "all() {{ ls -tr {LINKS}/{pod}/{container}/* 2> /dev/null | xargs -r cat; }}; \
              all | awk '$1 >= \"{since}\"' | head -c {LOG_BYTES}; echo; all | tail -n {LAST_LINES}"

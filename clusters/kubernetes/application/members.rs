@@ -35,7 +35,9 @@ impl Members {
     /// The parts that the scope names, those behind its Services, those that use its ConfigMaps and Secrets, those that
     /// its custom resources and releases own, and those in the namespaces that recoup has created for it.
     pub async fn find(reader: &mut Reader<'_>, scope: &Scope) -> Result<Members, Failure> {
-        let (mut members, mut pods, mut custom) = (Members::default(), Vec::new(), BTreeSet::new());
+        let mut members = Members::default();
+        let mut pods = Vec::new();
+        let mut custom = BTreeSet::new();
         let mut settings = BTreeSet::new();
         for named in &scope.objects {
             if named.namespace.as_deref() == Some(NAMESPACE) {

@@ -82,8 +82,10 @@ pub fn part_of(pod: &Pod) -> ObjectRef {
 
 /// The ConfigMaps and Secrets in a pod's volumes and variables.
 pub fn settings_of(pod: &Pod) -> Vec<ObjectRef> {
-    let (spec, namespace) = (json!(pod.spec), pod.metadata.namespace.as_deref().unwrap_or_default());
-    let (mut left, mut found) = (vec![&spec], Vec::new());
+    let spec = json!(pod.spec);
+    let namespace = pod.metadata.namespace.as_deref().unwrap_or_default();
+    let mut left = vec![&spec];
+    let mut found = Vec::new();
     while let Some(value) = left.pop() {
         left.extend(items(value));
         for (key, field) in value.as_object().into_iter().flatten() {
@@ -139,7 +141,8 @@ impl Reader<'_> {
 
     /// An object, its owners and theirs, as far as recoup may read them.
     pub async fn lineage(&mut self, object: Value) -> Result<Vec<Value>, Failure> {
-        let (mut all, mut next) = (vec![object], 0);
+        let mut all = vec![object];
+        let mut next = 0;
         while let Some(metadata) =
             all.get(next).filter(|_| next < MOST_OWNERS).map(|one| one["metadata"].clone())
         {

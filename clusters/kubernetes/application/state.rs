@@ -128,7 +128,8 @@ fn describe(pod: &Pod, set: &Value) -> ApplicationPod {
     let ended = states.find_map(|state| state.terminated.as_ref());
     let ended =
         ended.map(|one| format!("{}, exit code {}", one.reason.as_deref().unwrap_or("ended"), one.exit_code));
-    let (status, revision) = (status(pod), label(&pod.metadata, "controller-revision-hash"));
+    let status = status(pod);
+    let revision = label(&pod.metadata, "controller-revision-hash");
     // A pod that still runs the former template may only be waiting for its turn in an update.
     let runs = status == PodStatus::NotReady("NotReady".to_owned()) || status == PodStatus::BackOff;
     let is_former = runs && set["status"]["currentRevision"].as_str() == revision;

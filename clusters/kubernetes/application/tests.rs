@@ -42,7 +42,8 @@ fn object(kind: &str, name: &str, mut rest: Value) -> Value {
 }
 
 fn owned(mut object: Value, by: &Value) -> Value {
-    let (name, uid) = (&by["metadata"]["name"], &by["metadata"]["uid"]);
+    let name = &by["metadata"]["name"];
+    let uid = &by["metadata"]["uid"];
     object["metadata"]["ownerReferences"] = json!([{ "apiVersion": by["apiVersion"], "kind": by["kind"], "name": name, "uid": uid, "controller": true }]);
     object
 }
@@ -112,7 +113,8 @@ struct Shop {
 }
 
 async fn shop(objects: &[Value], named: &[&str]) -> Shop {
-    let (mock, objects) = (MockServer::start().await, Arc::new(Mutex::new(objects.to_vec())));
+    let mock = MockServer::start().await;
+    let objects = Arc::new(Mutex::new(objects.to_vec()));
     let served = Arc::clone(&objects);
     let respond = move |request: &Request| answer(&served.lock().unwrap(), request.url.path());
     Mock::given(method("GET")).respond_with(respond).mount(&mock).await;

@@ -101,7 +101,8 @@ impl AppConnection {
         stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
         is_http2: bool,
     ) -> hyper::Result<AppConnection> {
-        let (stream, mut task) = (TokioIo::new(stream), JoinSet::new());
+        let stream = TokioIo::new(stream);
+        let mut task = JoinSet::new();
         let sender = if is_http2 {
             let (sender, connection) = http2::handshake(TokioExecutor::new(), stream).await?;
             task.spawn(connection);

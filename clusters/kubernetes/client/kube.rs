@@ -59,7 +59,8 @@ async fn to_call(request: Request<Body>) -> Result<Call, Failure> {
         let named = head.headers.get(header).and_then(|value| value.to_str().ok()).unwrap_or(JSON);
         MEDIA_TYPES.into_iter().find(|known| known.starts_with(named)).unwrap_or(JSON)
     };
-    let (accept, content) = (media_type(ACCEPT), media_type(CONTENT_TYPE));
+    let accept = media_type(ACCEPT);
+    let content = media_type(CONTENT_TYPE);
     let body = body.collect_bytes().await.map_err(observer)?;
     let path = head.uri.path_and_query().map(ToString::to_string).unwrap_or_default();
     Ok(Call {

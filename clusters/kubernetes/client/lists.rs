@@ -79,7 +79,8 @@ impl Server {
 pub async fn all_pages<T, F: Future<Output = Result<(Vec<T>, Option<String>), Failure>>>(
     read: impl Fn(Option<String>) -> F,
 ) -> Result<Vec<T>, Failure> {
-    let (mut all, mut token) = (Vec::new(), None);
+    let mut all = Vec::new();
+    let mut token = None;
     loop {
         let (items, next) = read(token).await?;
         all.extend(items);

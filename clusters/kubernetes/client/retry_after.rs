@@ -89,7 +89,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_throttled_request_waits_as_told_even_beyond_its_time_limit() {
-        let (api, began) = (refusing(429, "3", 1).await, Instant::now());
+        let api = refusing(429, "3", 1).await;
+        let began = Instant::now();
         server(&api.uri()).delete("/x", Duration::from_secs(2)).await.unwrap();
         assert!(began.elapsed() >= Duration::from_secs(3), "{:?}", began.elapsed());
         assert_eq!(count_requests(&api).await, 2);
@@ -122,7 +123,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_measured_request_is_never_repeated() {
-        let (via, conn) = (Endpoint::Lb, Conn::Reused);
+        let via = Endpoint::Lb;
+        let conn = Conn::Reused;
         for observation in [
             Observation::ApiRead { via: via.clone(), conn, from: Freshness::Linearizable },
             Observation::ApiWrite { via, conn },

@@ -67,7 +67,8 @@ impl Http2 {
         let noted = Arc::clone(&asked);
         thread::spawn(move || {
             for (number, stream) in listener.incoming().flatten().enumerate() {
-                let (noted, report_ping) = (Arc::clone(&noted), report_ping.clone());
+                let noted = Arc::clone(&noted);
+                let report_ping = report_ping.clone();
                 thread::spawn(move || serve(stream, number, &noted, answer, &report_ping));
             }
         });

@@ -24,7 +24,8 @@ use crate::ClusterError;
 /// server or load balancer, and TLS as the cluster's administrator.
 pub fn read_kubeconfig(text: &str) -> Result<(String, ClientConfig), ClusterError> {
     let config: Value = yaml::parse("kubeconfig", text).map_err(unusable)?;
-    let (cluster, user) = (&config["clusters"][0]["cluster"], &config["users"][0]["user"]);
+    let cluster = &config["clusters"][0]["cluster"];
+    let user = &config["users"][0]["user"];
     let decode = |entry: &Value, key: &str| {
         let decoded =
             ByteString::deserialize(&entry[key]).map_err(|error| unusable(format!("{key}: {error}")))?;

@@ -211,11 +211,13 @@ fn end_of(prefix: &str) -> Vec<u8> {
 async fn read_pages<F: Future<Output = Result<Page, Failure>>>(
     read: impl Fn(Vec<u8>, Vec<u8>) -> F,
 ) -> Result<ReadBack, Failure> {
-    let (mut found, mut from) = (ReadBack::new(), PUTS.as_bytes().to_vec());
+    let mut found = ReadBack::new();
+    let mut from = PUTS.as_bytes().to_vec();
     loop {
         let page = read(from, end_of(PUTS)).await?;
         for (key, value) in &page.pairs {
-            let (key, value) = (String::from_utf8_lossy(key), String::from_utf8_lossy(value));
+            let key = String::from_utf8_lossy(key);
+            let value = String::from_utf8_lossy(value);
             let stream = key.strip_prefix(PUTS).and_then(|rest| rest.rsplit_once('/'));
             let put =
                 stream.and_then(|(member, slot)| Some((member, slot.parse().ok()?, value.parse().ok()?)));

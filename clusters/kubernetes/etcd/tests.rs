@@ -47,7 +47,8 @@ fn answer(store: &mut Store, method: &str, request: &[u8]) -> Result<Vec<u8>, u8
             Alarms { alarms: [1, 2, 1].map(|kind| Alarm { kind }).into() }.encode_to_vec()
         }
         "/etcdserverpb.Cluster/MemberList" => {
-            let (peer_urls, client_urls) = (vec!["peer".into()], vec!["client".into()]);
+            let peer_urls = vec!["peer".into()];
+            let client_urls = vec!["client".into()];
             let member = Listed { id: 0xa1, name: "cp".into(), peer_urls, client_urls, learner: true };
             Members { members: vec![member] }.encode_to_vec()
         }

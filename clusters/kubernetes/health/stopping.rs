@@ -42,7 +42,8 @@ fn happened(event: &Event) -> Option<Timestamp> {
 /// UID than its mirror pod, so names are compared.
 fn stopping(pod: &Pod, killings: &[Event]) -> Vec<String> {
     let found = containers(pod).iter().filter_map(|container| {
-        let (started, field) = (started_at(container)?, format!("spec.containers{{{}}}", container.name));
+        let started = started_at(container)?;
+        let field = format!("spec.containers{{{}}}", container.name);
         let killing = killings.iter().find(|event| {
             let object = &event.involved_object;
             (&object.name, object.field_path.as_ref()) == (&pod.metadata.name, Some(&field))

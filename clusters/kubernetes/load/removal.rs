@@ -42,7 +42,8 @@ pub async fn remove(api: &ObjectApi) -> Result<bool, Failure> {
         !api.within(LIMIT, services.list(&ListParams::default().limit(1))).await?.items.is_empty();
     let (limit, period) = if has_services { (SERVICES_LIMIT, 2000) } else { (GONE_LIMIT, 500) };
     let maps = Request::new(ConfigMap::url_path(&(), Some(LOAD_NAMESPACE)));
-    let (all, of_load) = (DeleteParams::default(), ListParams::default().labels(LOAD_LABEL));
+    let all = DeleteParams::default();
+    let of_load = ListParams::default().labels(LOAD_LABEL);
     api.within(LIMIT, api.client().request_text(maps.delete_collection(&all, &of_load).map_err(observer)?))
         .await?;
     let is_active = !deleting(&found.metadata);

@@ -115,7 +115,8 @@ impl ApiLoad {
         tls: &ClientConfig,
         wanted: &LoadSettings,
     ) -> Result<ApiLoad, ClusterError> {
-        let (api, deadline) = (&cluster.api, Instant::now() + LOAD_SETUP_TIMEOUT);
+        let api = &cluster.api;
+        let deadline = Instant::now() + LOAD_SETUP_TIMEOUT;
         namespace::claim(&api.lb, LOAD_NAMESPACE, deadline).await?;
         namespace::manifest(LOAD_NAMESPACE).apply(&api.lb, deadline).await?;
         let names: Vec<String> = (0..wanted.objects).map(|number| format!("standing-{number}")).collect();
@@ -128,7 +129,8 @@ impl ApiLoad {
             try_join_all(created).await?;
         }
         let connections = LoadConnections::open(addresses, tls, wanted.connections).await?;
-        let (api, services) = (Arc::clone(api), ApiServices::new(cluster));
+        let api = Arc::clone(api);
+        let services = ApiServices::new(cluster);
         Ok(ApiLoad { api, connections, services, settings: wanted.clone(), created: Mutex::default() })
     }
 

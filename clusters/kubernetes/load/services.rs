@@ -127,7 +127,9 @@ impl ApiServices {
 
     /// The endpoints of the Service with that number, and the Service.
     fn manifests(&self, number: u32, endpoints: u32) -> [Manifest; 2] {
-        let (version, pod, name) = (self.discovery, self.pod(number).ip(), format!("service-{number}"));
+        let version = self.discovery;
+        let pod = self.pod(number).ip();
+        let name = format!("service-{number}");
         let ports = json!([{ "name": "http", "port": PORT, "protocol": "TCP" }]);
         let address = |index: u32| if endpoints == 1 { pod } else { unused(pod, number * endpoints + index) };
         let endpoints = (0..endpoints).map(address);
@@ -232,7 +234,9 @@ impl ApiServices {
         created: Instant,
         limit: Duration,
     ) -> Option<Duration> {
-        let (mut ticks, mut requests, mut last) = (interval(PERIOD), FuturesUnordered::new(), Duration::ZERO);
+        let mut ticks = interval(PERIOD);
+        let mut requests = FuturesUnordered::new();
+        let mut last = Duration::ZERO;
         loop {
             tokio::select! {
                 _ = ticks.tick(), if created.elapsed() < limit => {
@@ -266,7 +270,8 @@ impl ServiceTarget for ApiServices {
     }
 
     async fn prepare(&self, numbers: Range<u32>) -> Result<(), ClusterError> {
-        let (server, deadline) = (&self.servers[0], Instant::now() + LOAD_SETUP_TIMEOUT);
+        let server = &self.servers[0];
+        let deadline = Instant::now() + LOAD_SETUP_TIMEOUT;
         for number in numbers {
             let [slice, service] = self.manifests(number, 1);
             slice.apply(server, deadline).await?;
@@ -282,7 +287,8 @@ impl ServiceTarget for ApiServices {
     }
 
     async fn time(&self, number: u32, limit: Duration) -> Result<BTreeMap<String, RouteTime>, ClusterError> {
-        let (server, deadline) = (&self.servers[0], Instant::now() + LOAD_SETUP_TIMEOUT);
+        let server = &self.servers[0];
+        let deadline = Instant::now() + LOAD_SETUP_TIMEOUT;
         let [_, service] = self.manifests(number, 1);
         let measured = self.ingress(number, &host_name(number)).unwrap_or(service);
         self.pause().await;

@@ -146,8 +146,8 @@ pub fn created(object: &Value) -> Option<Timestamp> {
 impl ObjectApi {
     /// Any list without a `resourceVersion` has it.
     async fn revision(&self) -> Result<u64, Failure> {
-        let (api, first) =
-            (Api::<Service>::namespaced(self.client(), "default"), ListParams::default().limit(1));
+        let api = Api::<Service>::namespaced(self.client(), "default");
+        let first = ListParams::default().limit(1);
         let revision =
             self.within(REQUEST_TIMEOUT, api.list_metadata(&first)).await?.metadata.resource_version;
         revision
@@ -246,7 +246,8 @@ impl ObjectApi {
         }
         if compare && now.as_ref().is_some_and(|now| !contains(now, manifest)) {
             // The server knows that `0.5` is `500m`.
-            let (tried, applied) = (PatchParams::apply(MANAGER).force().dry_run(), Patch::Apply(manifest));
+            let tried = PatchParams::apply(MANAGER).force().dry_run();
+            let applied = Patch::Apply(manifest);
             after = Some(json!(self.within(WRITE_TIMEOUT, api.patch(&object.name, &tried, &applied)).await?));
         }
         Ok(Found { namespaced: Some(resource.namespaced), now, after })

@@ -235,7 +235,8 @@ impl ObjectApi {
 
     /// The selected pods. `holderOf` must have the form `NAMESPACE/NAME`.
     pub async fn pods(&self, of: &PodSelector, limit: Duration) -> Result<Vec<Pod>, Failure> {
-        let (mut of, mut holder) = (of.clone(), None);
+        let mut of = of.clone();
+        let mut holder = None;
         if let Some(lease) = of.holder_of.take() {
             let (namespace, name) = lease.split_once('/').unwrap_or(("default", &lease));
             let leases = Api::<Lease>::namespaced(self.client(), namespace);

@@ -99,7 +99,8 @@ impl ObjectApi {
             field_manager: Some(self.field_manager.unwrap_or(MANAGER).to_owned()),
             ..PatchParams::default()
         };
-        let (settings, collection) = (settings.validation_strict(), Request::new(api.resource_url()));
+        let settings = settings.validation_strict();
+        let collection = Request::new(api.resource_url());
         let send = async |media_type: &'static str| {
             let request = match part {
                 Part::Whole => collection.patch(&object.name, &settings, &Patch::Merge(patch)),

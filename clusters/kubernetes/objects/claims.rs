@@ -78,7 +78,8 @@ impl ObjectApi {
             {
                 continue;
             }
-            let (uid, volume) = (text(&now["metadata"]["uid"]), text(&now["spec"]["volumeName"]));
+            let uid = text(&now["metadata"]["uid"]);
+            let volume = text(&now["spec"]["volumeName"]);
             // A provisioner names a volume after its claim. Another one may have somebody's data, and go with the claim.
             let is_foreign = !volume.is_empty()
                 && !volume.ends_with(uid)

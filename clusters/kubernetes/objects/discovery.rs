@@ -69,7 +69,8 @@ impl Resources {
 }
 
 fn resource(group: &str, version: &str, listed: APIResourceDiscovery) -> Option<Resource> {
-    let (plural, kind) = (listed.resource?, listed.response_kind?.kind?);
+    let plural = listed.resource?;
+    let kind = listed.response_kind?.kind?;
     let names = [kind.to_lowercase(), plural.clone()].into_iter();
     let names = names.chain(listed.singular_resource).chain(listed.short_names).collect();
     let api_version = if group.is_empty() { version.to_owned() } else { format!("{group}/{version}") };

@@ -310,7 +310,8 @@ mod tests {
             let put = requests.iter().find(|request| request.url.path().ends_with("/recoup/finalize"))?;
             Some(put.body_json::<Value>().unwrap()["spec"]["finalizers"].take())
         };
-        let (discovery, content) = ("NamespaceDeletionDiscoveryFailure", "NamespaceContentRemaining");
+        let discovery = "NamespaceDeletionDiscoveryFailure";
+        let content = "NamespaceContentRemaining";
         assert_eq!(finalized(kept(&[discovery], "recoup")).await, Some(json!(["example.com/other"])));
         assert_eq!(finalized(kept(&[discovery, content], "recoup")).await, None);
         assert_eq!(finalized(kept(&[discovery], "helm")).await, None);

@@ -42,7 +42,8 @@ impl ObjectApi {
 
     /// Creates recoup's namespace unless it exists. Somebody else's of that name gets no notes.
     async fn claim_namespace(&self) -> Result<(), Failure> {
-        let (all, poll) = (Api::<Namespace>::all(self.client()), Poll::new(PERIOD, GONE_LIMIT));
+        let all = Api::<Namespace>::all(self.client());
+        let poll = Poll::new(PERIOD, GONE_LIMIT);
         loop {
             match self.within(REQUEST_TIMEOUT, all.get_opt(NAMESPACE)).await? {
                 Some(found) if deleting(&found.metadata) && poll.again().await => {}

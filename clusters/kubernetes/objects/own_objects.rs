@@ -36,7 +36,8 @@ impl KubernetesCluster {
 
     /// See [`crate::Cluster::remove_own_objects`]; regardless of who created the cluster.
     pub async fn delete_own_objects(&self) -> Vec<String> {
-        let (api, deadline) = (ObjectApi::new(&self.api.lb), Instant::now() + LIMIT);
+        let api = ObjectApi::new(&self.api.lb);
+        let deadline = Instant::now() + LIMIT;
         let notes = match wait_for_answer("the list of notes", deadline, || api.notes()).await {
             Ok(notes) => notes,
             Err(error) => {
@@ -44,7 +45,8 @@ impl KubernetesCluster {
             }
         };
         if !notes.is_empty() {
-            let (count, heal) = (notes.len(), recoup_model::remedy::Remedy::Heal(None));
+            let count = notes.len();
+            let heal = recoup_model::remedy::Remedy::Heal(None);
             return vec![format!(
                 "the namespace {NAMESPACE} stays, because it notes {count} undos: see `{heal}`"
             )];
@@ -122,10 +124,12 @@ mod tests {
 
     /// An API server whose admission refuses one object, and that has namespaces of recoup's only.
     async fn api(refused: String) -> (MockServer, Arc<AtomicBool>) {
-        let (mock, there) = (MockServer::start().await, Arc::new(AtomicBool::new(false)));
+        let mock = MockServer::start().await;
+        let there = Arc::new(AtomicBool::new(false));
         let shown = there.clone();
         let answer = move |request: &Request| {
-            let (method, path) = (request.method.as_str(), request.url.path());
+            let method = request.method.as_str();
+            let path = request.url.path();
             let made = path == format!("/api/v1/namespaces/{NAMESPACE}");
             match method {
                 "GET" if path == format!("/api/v1/namespaces/{LOAD_NAMESPACE}") => ResponseTemplate::new(404),

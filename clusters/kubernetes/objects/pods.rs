@@ -90,10 +90,8 @@ impl ObjectApi {
     }
 
     pub(super) async fn pods_on(&self, node: &str) -> Result<Vec<Pod>, Failure> {
-        let (all, there) = (
-            Api::<ApiPod>::all(self.client()),
-            ListParams::default().fields(&format!("spec.nodeName={node}")),
-        );
+        let all = Api::<ApiPod>::all(self.client());
+        let there = ListParams::default().fields(&format!("spec.nodeName={node}"));
         Ok(targets(&self.list_all(&all, there, REQUEST_TIMEOUT).await?, OWN_POD.as_ref()))
     }
 
@@ -107,7 +105,8 @@ impl ObjectApi {
         let grace = grace.map_or(0, |grace| u32::try_from(grace.0.as_secs()).unwrap_or(u32::MAX).max(1));
         let deletions = pods.iter().map(|pod| async move {
             let preconditions = Preconditions { uid: pod.uid.clone(), resource_version: None };
-            let (api, grace_period_seconds) = (self.collection_of(pod), (!own_grace).then_some(grace));
+            let api = self.collection_of(pod);
+            let grace_period_seconds = (!own_grace).then_some(grace);
             let settings = DeleteParams { grace_period_seconds, ..DeleteParams::default() };
             let settings = settings.preconditions(preconditions);
             unless_gone(self.within(DELETE_TIMEOUT, api.delete(&pod.state.name, &settings)).await)
@@ -117,7 +116,9 @@ impl ObjectApi {
 
     pub(super) async fn evict(&self, pods: &[Pod]) -> Result<bool, Failure> {
         let evictions = pods.iter().map(|pod| async move {
-            let (api, name, settings) = (self.collection_of(pod), &pod.state.name, PostParams::default());
+            let api = self.collection_of(pod);
+            let name = &pod.state.name;
+            let settings = PostParams::default();
             let eviction = json!({
                 "apiVersion": "policy/v1",
                 "kind": "Eviction",
@@ -129,7 +130,8 @@ impl ObjectApi {
                 let Some(status) = failure.status.filter(|_| failure.is(DisruptionBudget)) else {
                     return failure;
                 };
-                let (namespace, why) = (pod.namespace.as_deref().unwrap_or(NAMESPACE), failure.text());
+                let namespace = pod.namespace.as_deref().unwrap_or(NAMESPACE);
+                let why = failure.text();
                 let text = format!("{BLOCKED} the eviction of {namespace}/{name}: {why}");
                 Failure { cause: failure.cause, ..Failure::answered(status, text) }
             })

@@ -135,7 +135,8 @@ impl ObjectApi {
         let selector = selector.and_then(|one| Selector::try_from(one).ok()).filter(|one| !one.selects_all());
         let pods = match (selector, &object.namespace) {
             (Some(selector), Some(namespace)) => {
-                let (namespace, selector) = (namespace.clone(), Some(selector.to_string()));
+                let namespace = namespace.clone();
+                let selector = Some(selector.to_string());
                 let of = PodSelector { namespace, selector, ..PodSelector::default() };
                 self.pods(&of, REQUEST_TIMEOUT).await.unwrap_or_default()
             }

@@ -106,7 +106,8 @@ pub(super) fn judge(object: &Value) -> Option<Unready> {
 
 /// What a workload's pods lack.
 fn judge_rollout(object: &Value, kind: &str) -> Option<String> {
-    let (spec, status) = (&object["spec"], &object["status"]);
+    let spec = &object["spec"];
+    let status = &object["status"];
     let count = |value: &Value| value.as_u64().unwrap_or_default();
     let (wanted, fields) = match kind {
         "DaemonSet" => (

@@ -129,7 +129,8 @@ async fn the_holder_of_a_lease_is_the_pod_with_the_longest_matching_name() {
 #[test]
 fn an_object_is_ready_only_when_its_controller_says_so() {
     let why = |version: &str, kind: &str, status: Value| {
-        let (metadata, spec) = (json!({ "generation": 1 }), json!({ "replicas": 2 }));
+        let metadata = json!({ "generation": 1 });
+        let spec = json!({ "replicas": 2 });
         let object = json!({ "apiVersion": version, "kind": kind, "metadata": metadata, "spec": spec, "status": status });
         judge(&object).map(|unready| unready.why).unwrap_or_default()
     };
@@ -239,7 +240,8 @@ async fn only_the_claims_that_a_stateful_set_has_created_are_deleted() {
     )
     .await;
     answer(&mock, "GET", "/apis", 200, json!({ "items": [] })).await;
-    let (old, new) = ("2025-01-01T00:00:00Z", "2026-01-01T00:00:00Z");
+    let old = "2025-01-01T00:00:00Z";
+    let new = "2026-01-01T00:00:00Z";
     let claims = [("data-db-0", old, ""), ("data-db-1", new, "pvc-u"), ("data-db-2", new, "theirs"), ("data-db-x-0", new, "")]
         .map(|(name, at, volume)| json!({ "metadata": { "name": name, "uid": "u", "creationTimestamp": at }, "spec": { "volumeName": volume } }));
     answer(

@@ -300,7 +300,8 @@ mod tests {
             address: [127, 0, 0, n].into(),
             ..cluster.fingerprint.nodes[0].clone()
         };
-        let (web, nodes) = ("shop/web".to_owned().try_into().unwrap(), (1..=4).map(node).collect());
+        let web = "shop/web".to_owned().try_into().unwrap();
+        let nodes = (1..=4).map(node).collect();
         let found = Addresses::of_service(&web, None, Some(nodes), false, &cluster.api).await.unwrap();
         assert_eq!([0, 1, 2].map(|n| found.pick(n).unwrap().0), ["127.0.0.2", "127.0.0.4", "127.0.0.2"]);
     }
@@ -317,7 +318,8 @@ mod tests {
                 |(host, port)| format!("{}:{port}", host.as_deref().unwrap_or("node")),
             )
         };
-        let (web, admin) = (|| Some(Port::Number(80)), || Some(Port::Name("admin".into())));
+        let web = || Some(Port::Number(80));
+        let admin = || Some(Port::Name("admin".into()));
         assert_eq!(find(&service, admin(), false), "10.0.0.1:81");
         assert_eq!(find(&service, web(), true), "node:30080");
         assert!(find(&service, admin(), true).contains("from: workers"));

@@ -42,8 +42,8 @@ impl KubernetesCluster {
     ) -> Result<Observed, Failure> {
         let namespace = self.observer.guest_of.as_ref();
         let namespace = namespace.ok_or_else(|| observer("experiments have watchers instead"))?;
-        let (server, stream) =
-            (self.api.at(via)?, self.label(via, &Observation::ApiWatch { via: via.clone() }));
+        let server = self.api.at(via)?;
+        let stream = self.label(via, &Observation::ApiWatch { via: via.clone() });
         let watch = {
             let mut watches = self.observer.watches.lock().unwrap_or_else(PoisonError::into_inner);
             let start =
@@ -105,7 +105,8 @@ mod tests {
             let path = format!("/api/v1/namespaces/{namespace}/configmaps?labelSelector=k");
             keep_watch(&server, path)
         };
-        let (ours, limit) = (watch("ours"), Duration::from_secs(10));
+        let ours = watch("ours");
+        let limit = Duration::from_secs(10);
         assert_eq!(ours.shows(7, limit).await, Ok(()));
         assert_eq!(ours.shows(8, PAUSE).await.unwrap_err().class, FailureClass::Timeout);
         assert_eq!(watch("theirs").shows(1, limit).await.unwrap_err().class, FailureClass::Rejected);

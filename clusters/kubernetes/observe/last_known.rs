@@ -43,7 +43,8 @@ impl<T: Clone + Send + 'static> LastKnown<T> {
     {
         let looked = Arc::clone(&self.looked).try_lock_owned().ok();
         let Some(mut looked) = looked.filter(|at| at.elapsed() >= period) else { return };
-        let (known, look) = (Arc::clone(&self.known), look());
+        let known = Arc::clone(&self.known);
+        let look = look();
         tokio::spawn(async move {
             let found = look.await;
             let mut known = known.lock().unwrap_or_else(PoisonError::into_inner);

@@ -110,7 +110,8 @@ impl NodeProber {
     }
 
     async fn ask(&self, from: IpAddr, query: &str, limit: Duration) -> Result<Fetched, Failure> {
-        let (server, request) = (SocketAddr::new(from, PROBER_PORT), self.with_limit(query, limit));
+        let server = SocketAddr::new(from, PROBER_PORT);
+        let request = self.with_limit(query, limit);
         let asked = Instant::now();
         let answer = self.client.get(server, &request, limit + LATE).await;
         read_report(from, answer.and_then(|body| parse(&body)), asked)
@@ -151,7 +152,8 @@ impl NodeProber {
             stream.set_nodelay(true)?;
             stream.write_all(request.as_bytes()).await?;
             // The answer is one flat JSON object. What follows it is from a server that speaks first.
-            let (mut answer, mut piece) = (Vec::new(), [0; 512]);
+            let mut answer = Vec::new();
+            let mut piece = [0; 512];
             while !answer.ends_with(b"}")
                 && answer.len() < 4096
                 && let count @ 1.. = stream.peek(&mut piece).await?

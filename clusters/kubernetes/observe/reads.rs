@@ -31,7 +31,8 @@ impl KubernetesCluster {
         from: Freshness,
         limit: Duration,
     ) -> Result<Observed, Failure> {
-        let (server, guest_of) = (self.api.at(via)?, self.observer.guest_of.as_deref());
+        let server = self.api.at(via)?;
+        let guest_of = self.observer.guest_of.as_deref();
         server.call(conn, read_call(guest_of, from), limit).await?;
         let certificate =
             server.requests.newest_certificate().filter(|_| conn == Conn::New && guest_of.is_some());

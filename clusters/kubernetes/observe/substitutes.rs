@@ -46,7 +46,8 @@ impl Substitutes {
         // A node that has just joined has no routes to Services yet.
         let able = names(|node| node.ready == "True");
         let first: Vec<String> = self.first.iter().filter(|name| routed(name)).cloned().collect();
-        let (api, substitutes) = (Arc::clone(api), Arc::clone(&self.found));
+        let api = Arc::clone(api);
+        let substitutes = Arc::clone(&self.found);
         tokio::spawn(async move {
             if let Ok(found) = find_substitutes(&api.lb, &first, &staying, &able).await {
                 *substitutes.write().unwrap_or_else(PoisonError::into_inner) = found;
@@ -99,7 +100,8 @@ mod tests {
         let api = MockServer::start().await;
         let answer = ResponseTemplate::new(200).set_body_json(json!({ "items": pods }));
         Mock::given(path(core("pods"))).respond_with(answer).mount(&api).await;
-        let (lb, first) = (server(&api.uri()), ["a", "b", "c"].map(str::to_owned));
+        let lb = server(&api.uri());
+        let first = ["a", "b", "c"].map(str::to_owned);
         let from = async |staying: &[&str]| {
             let staying: Vec<String> = staying.iter().map(ToString::to_string).collect();
             let found = find_substitutes(&lb, &first, &staying, &staying).await.unwrap();

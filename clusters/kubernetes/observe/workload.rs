@@ -100,7 +100,8 @@ impl KubernetesCluster {
         to: &str,
         attempt: Attempt,
     ) -> Result<Observed, Failure> {
-        let (pod, target) = (self.pod_on(from, attempt.number)?, self.pod_on(to, attempt.number)?);
+        let pod = self.pod_on(from, attempt.number)?;
+        let target = self.pod_on(to, attempt.number)?;
         connected(self.prober.fetch_from_pod(self.node(from)?.address, pod, target, attempt.timeout).await?)
     }
 

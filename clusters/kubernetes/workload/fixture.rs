@@ -108,8 +108,8 @@ impl KubernetesCluster {
             return Ok(Fixture::default());
         };
         if workload.ingress.is_none() && matches!(self.ingress, Some(IngressController::StandIn(_))) {
-            let (what, path) =
-                ("the stand-in for an ingress controller to be removed", apps("daemonsets", INGRESS));
+            let what = "the stand-in for an ingress controller to be removed";
+            let path = apps("daemonsets", INGRESS);
             wait_for_answer(what, deadline, || lb.delete(&path, REQUEST_TIMEOUT)).await?;
         }
         let taints = self.read_taints().await;
@@ -253,7 +253,8 @@ impl KubernetesCluster {
         let mut workers: Vec<Vec<&PodState>> =
             self.fingerprint.with_role(NodeRole::Worker).map(on_node).collect();
         workers.sort_by_key(Vec::len);
-        let (least, most) = (workers.first()?, workers.last()?);
+        let least = workers.first()?;
+        let most = workers.last()?;
         (most.len() > least.len() + 1).then(|| most[0].name.clone())
     }
 

@@ -515,7 +515,8 @@ mod tests {
 
     #[tokio::test]
     async fn an_internal_error_that_lasts_is_final() {
-        let (mock, words) = (MockServer::start().await, "etcdserver: mvcc: database space exceeded");
+        let mock = MockServer::start().await;
+        let words = "etcdserver: mvcc: database space exceeded";
         answer(&mock, 500, words, u64::MAX).await;
         let deadline = Instant::now() + Duration::from_secs(20);
         let error = probe().apply(&server(&mock.uri()), deadline).await.unwrap_err();

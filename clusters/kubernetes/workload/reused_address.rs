@@ -48,7 +48,8 @@ fn before(ip: IpAddr) -> IpAddr {
 impl KubernetesCluster {
     /// See [`crate::Cluster::reuse_address`].
     pub async fn give_address(&self, pod: &PodState, limit: Duration) -> Result<(), ClusterError> {
-        let (deadline, lb) = (Instant::now() + limit, &self.api.lb);
+        let deadline = Instant::now() + limit;
+        let lb = &self.api.lb;
         let ip = pod.ip.as_ref().and_then(|ip| ip.parse::<IpAddr>().ok());
         let (Some(ip), Some(node), Some(hosts)) = (ip, &pod.node, &self.hosts) else {
             return Err(ClusterError::Missing {

@@ -235,7 +235,8 @@ impl KubernetesCluster {
         pods: &BTreeSet<String>,
         deadline: Instant,
     ) -> Result<Option<Finding>, ClusterError> {
-        let (name, began) = (&node.name, Instant::now());
+        let name = &node.name;
+        let began = Instant::now();
         let limit = deadline.min(began + if self.own { FOLLOW_LIMIT } else { OTHERS_FOLLOW_LIMIT });
         let mut earlier_cpu = None;
         let (last, is_busy) = loop {
@@ -319,7 +320,8 @@ impl KubernetesCluster {
     /// Deletes the node's kube-proxy pod once, and waits until it is gone.
     async fn replace_kube_proxy(&self, node: &str, deadline: Instant) -> Result<(), ClusterError> {
         let doing = || while_doing(format!("replace kube-proxy on {node}"));
-        let (lb, system) = (&self.api.lb, pods_in("kube-system"));
+        let lb = &self.api.lb;
+        let system = pods_in("kube-system");
         let old = kube_proxies(lb, node).await.map_err(doing())?;
         for pod in &old {
             // A hanging kube-proxy would use up its full grace period of 30 s.
@@ -399,7 +401,8 @@ mod tests {
         Mock::given(method("DELETE")).respond_with(ResponseTemplate::new(200)).mount(&api).await;
         let cluster = cluster(&api.uri(), own);
         let service: SocketAddr = ([127, 0, 0, 1], 1).into();
-        let (node, pods) = (&cluster.fingerprint.nodes[0], BTreeSet::from(["workload-x".to_owned()]));
+        let node = &cluster.fingerprint.nodes[0];
+        let pods = BTreeSet::from(["workload-x".to_owned()]);
         let deadline = Instant::now() + Duration::from_secs(1);
         let found = cluster.check_route(node, &[service], &pods, deadline).await;
         let requests = api.received_requests().await.unwrap();
@@ -456,10 +459,12 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_kube_proxy_is_not_deleted_for_being_slow() {
         let check = async |percent| {
-            let (began, pods) = (Instant::now(), BTreeSet::from(["workload-x".to_owned()]));
+            let began = Instant::now();
+            let pods = BTreeSet::from(["workload-x".to_owned()]);
             let mut cluster = cluster("http://127.0.0.1:1", true);
             cluster.hosts = Some(Arc::new(Proxy(percent, began)));
-            let (node, service) = (&cluster.fingerprint.nodes[0], ([127, 0, 0, 1], 1).into());
+            let node = &cluster.fingerprint.nodes[0];
+            let service = ([127, 0, 0, 1], 1).into();
             let found = cluster.check_route(node, &[service], &pods, began + Duration::from_secs(120)).await;
             (found, began.elapsed().as_secs())
         };
@@ -474,7 +479,8 @@ mod tests {
     async fn kube_proxy_may_take_ten_seconds_to_sync_on_clusters_that_recoup_did_not_create() {
         let cluster = cluster("http://127.0.0.1:1", false);
         let service: SocketAddr = ([127, 0, 0, 1], 1).into();
-        let (began, pods) = (Instant::now(), BTreeSet::from(["workload-x".to_owned()]));
+        let began = Instant::now();
+        let pods = BTreeSet::from(["workload-x".to_owned()]);
         let deadline = began + Duration::from_secs(100);
         let found = cluster.check_route(&cluster.fingerprint.nodes[0], &[service], &pods, deadline).await;
         assert!(found.unwrap().unwrap().left_out && began.elapsed() > Duration::from_secs(20));

@@ -89,7 +89,8 @@ impl World {
             if !self.works(node, Process::KubeApiserver) {
                 continue;
             }
-            let (etcd, now) = (self.follows(node, leader), self.now);
+            let etcd = self.follows(node, leader);
+            let now = self.now;
             if etcd && !self.apis[node].initialised {
                 let cache_from = self.revision(node);
                 self.apis[node] = ApiServer { initialised: true, cache_from, etcd_lost: None };
@@ -110,7 +111,8 @@ impl World {
             backend.check_at = self.now + timing::LB_INTERVAL;
             backend.streak = if good == backend.up { 0 } else { backend.streak + 1 };
             if backend.streak >= if good { timing::LB_RISE } else { timing::LB_FALL } {
-                (backend.up, backend.streak) = (good, 0);
+                backend.up = good;
+                backend.streak = 0;
             }
         }
     }

@@ -12,7 +12,8 @@ const SCHEDULER: usize = 1;
 
 impl World {
     fn log(&mut self, component: usize, node: usize, verb: &str, object: String) {
-        let (lease, node) = (ELECTED[component].1.to_owned(), self.nodes[node].name.clone());
+        let lease = ELECTED[component].1.to_owned();
+        let node = self.nodes[node].name.clone();
         self.writes.push((
             self.now,
             AuditedWrite { lease, node, ago: Duration::ZERO, verb: verb.to_owned(), object },

@@ -86,7 +86,9 @@ impl World {
         let lost = runtime.running.as_ref().map_or(runtime.exited, |run| run.frozen);
         let works = lost.is_none_or(|at| self.now < at + timing::RUNTIME_DOWN);
         let machine = &mut self.nodes[node];
-        (machine.renewed, machine.lease_revision, machine.renew_at) = (self.now, revision, self.now + jitter);
+        machine.renewed = self.now;
+        machine.lease_revision = revision;
+        machine.renew_at = self.now + jitter;
         self.set_ready(node, if works { Ready::True } else { Ready::False });
     }
 
@@ -99,7 +101,8 @@ impl World {
 
     /// Reconciles one pod; true if it is gone.
     fn run_pod(&mut self, node: usize, index: usize, api: bool, runtime: bool) -> bool {
-        let (now, starts) = (self.now, runtime && self.pods[index].container.running.is_none());
+        let now = self.now;
+        let starts = runtime && self.pods[index].container.running.is_none();
         if starts && !self.pods[index].deleting && now >= self.pods[index].container.start_at {
             let run = self.new_process(node, timing::POD_READY);
             let pod = &mut self.pods[index];

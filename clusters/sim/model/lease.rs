@@ -50,10 +50,12 @@ impl World {
     }
 
     fn try_acquire_or_renew(&mut self, component: usize, node: usize, process: Process) {
-        let (now, times) = (self.now, self.election_of(component, node));
+        let now = self.now;
+        let times = self.election_of(component, node);
         let retry = times.retry_period.value.0;
         let asked = self.api_ready(node);
-        let (elector, lease) = (&mut self.electors[node][component], &mut self.leases[component]);
+        let elector = &mut self.electors[node][component];
+        let lease = &mut self.leases[component];
         let mine = lease.holder == elector.identity;
         let expired = lease.holder.is_empty() || now >= lease.renewed + times.lease_duration.value.0;
         let success = asked && (mine || expired);

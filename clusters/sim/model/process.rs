@@ -151,7 +151,8 @@ impl World {
 
     /// Sends a signal to a component; false if it has no process or nothing changed.
     pub fn signal(&mut self, node: usize, process: Process, signal: Signal) -> bool {
-        let (now, paused) = (self.now, self.nodes[node].paused);
+        let now = self.now;
+        let paused = self.nodes[node].paused;
         let Ok(slot) = self.slot(node, process) else { return false };
         let Some(run) = &mut slot.running else { return false };
         match signal {
@@ -159,7 +160,8 @@ impl World {
             Signal::Stop | Signal::Cont => return slot.freeze(signal == Signal::Stop, paused, now),
             Signal::Term if run.ends.is_some() => {}
             Signal::Term => {
-                let (api, moves) = (process == Process::KubeApiserver, run.frozen.is_none());
+                let api = process == Process::KubeApiserver;
+                let moves = run.frozen.is_none();
                 run.ends = Some(now + if api { timing::GRACE } else { timing::EXIT });
                 match process {
                     Process::Etcd if moves => self.hand_over(node),
@@ -172,7 +174,8 @@ impl World {
     }
 
     pub fn pause(&mut self, node: usize, paused: bool) -> bool {
-        let (now, machine) = (self.now, &mut self.nodes[node]);
+        let now = self.now;
+        let machine = &mut self.nodes[node];
         for slot in machine.slots.values_mut() {
             let stopped = slot.running.as_ref().is_some_and(|run| run.stopped);
             slot.freeze(stopped, paused, now);

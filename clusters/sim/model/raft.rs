@@ -78,10 +78,12 @@ impl World {
     pub fn run_raft(&mut self) {
         let leader = self.leader();
         self.follow(leader);
-        let (now, members) = (self.now, &self.raft.members);
+        let now = self.now;
+        let members = &self.raft.members;
         // PreVote: a member does not vote while it hears from a leader, nor for a candidate that lags behind it.
         let wins = |member: &usize| {
-            let (since, own) = (members[*member].heard + members[*member].timeout, members[*member].revision);
+            let since = members[*member].heard + members[*member].timeout;
+            let own = members[*member].revision;
             now >= since
                 && self.majority(*member).is_some_and(|mut voters| {
                     voters.all(|peer| members[peer].leader.is_none() && members[peer].revision <= own)
@@ -98,7 +100,8 @@ impl World {
     fn follow(&mut self, leader: Option<usize>) {
         for member in 0..self.planes {
             let follows = self.follows(member, leader);
-            let (now, raft) = (self.now, &mut self.raft);
+            let now = self.now;
+            let raft = &mut self.raft;
             let state = &mut raft.members[member];
             if follows {
                 let timeout = state.timeout;

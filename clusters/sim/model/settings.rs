@@ -55,7 +55,8 @@ impl World {
         if let Some((flag, value)) = flags.into_iter().flatten().find(|(flag, value)| !models(flag, value)) {
             return Err(format!("the simulation does not have --{flag}={value} of {process}"));
         }
-        let (now, all) = (self.now, &mut self.nodes[node].flags);
+        let now = self.now;
+        let all = &mut self.nodes[node].flags;
         match flags {
             Some(flags) => all.entry(process).or_default().extend(flags.clone()),
             None if all.remove(&process).is_none() => return Ok(false),

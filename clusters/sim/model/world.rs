@@ -126,7 +126,8 @@ impl World {
             // Static pods run on control planes only.
             let processes = &Process::ALL[if index < planes { 0 } else { 4 }..];
             let slots = processes.iter().map(|process| (*process, Slot::default())).collect();
-            let (name, address) = (node.name.clone(), node.address.to_string());
+            let name = node.name.clone();
+            let address = node.address.to_string();
             Node { name, address, slots, next_pid: 200, ..Node::default() }
         };
         let mut world = World {
@@ -179,7 +180,8 @@ impl World {
                 continue;
             }
             let name = |node: usize| self.nodes[node].name.clone();
-            let (before, now) = (before.map(name), now.map(name));
+            let before = before.map(name);
+            let now = now.map(name);
             let (lost, found) = match index.checked_sub(1).map(|component| ELECTED[component].1.to_owned()) {
                 None => (before.map(Truth::LeaderLost), now.map(Truth::LeaderElected)),
                 Some(lease) => (

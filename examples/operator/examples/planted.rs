@@ -60,7 +60,8 @@ impl Operator {
     }
 
     async fn reconcile(&self, widget: &DynamicObject) -> kube::Result<()> {
-        let (name, size) = (widget.name_any(), &widget.data["spec"]["size"]);
+        let name = widget.name_any();
+        let size = &widget.data["spec"]["size"];
         let has_finalizer = widget.finalizers().iter().any(|one| one == FINALIZER);
         match (widget.metadata.deletion_timestamp.is_some(), has_finalizer) {
             (true, false) => Ok(()),

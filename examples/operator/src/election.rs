@@ -28,12 +28,14 @@ impl Election {
     /// Returns when this pod holds the Lease.
     pub async fn acquire(&self) {
         // By this pod's own clock, which may differ from the holder's.
-        let (mut version, mut changed) = (None, Instant::now());
+        let mut version = None;
+        let mut changed = Instant::now();
         loop {
             let attempt = async {
                 let lease = self.leases.get(LEASE).await?;
                 if lease.metadata.resource_version != version {
-                    (version, changed) = (lease.metadata.resource_version.clone(), Instant::now());
+                    version = lease.metadata.resource_version.clone();
+                    changed = Instant::now();
                 }
                 let is_free = holder(&lease).is_none_or(|holder| holder == self.identity);
                 if !is_free && changed.elapsed() < DURATION {
@@ -80,7 +82,8 @@ impl Election {
     }
 
     async fn write(&self, mut lease: Lease, holder: Option<&str>) -> kube::Result<()> {
-        let (spec, now) = (lease.spec.get_or_insert_default(), MicroTime(Timestamp::now()));
+        let spec = lease.spec.get_or_insert_default();
+        let now = MicroTime(Timestamp::now());
         if holder.is_some() && spec.holder_identity.as_deref() != holder {
             spec.acquire_time = Some(now.clone());
             *spec.lease_transitions.get_or_insert(0) += 1;

@@ -15,7 +15,8 @@ pub fn duration(length: Duration) -> String {
     if rounded(nanos, 10_000) == 0 {
         return "below 0.01 ms".into();
     }
-    let (ms, s) = ((1_000_000, "ms"), (1_000_000_000, "s"));
+    let ms = (1_000_000, "ms");
+    let s = (1_000_000_000, "s");
     let forms = [(ms, 10, 2), (ms, 100, 1), (ms, 1000, 0), (s, 10, 2), (s, 100, 1), (s, 120, 0)];
     // The rounded value determines the form: 999.6 ms is 1.00 s.
     for ((unit, name), below, digits) in forms {
@@ -23,7 +24,8 @@ pub fn duration(length: Duration) -> String {
             return format!("{text} {name}");
         }
     }
-    let (seconds, minutes) = (rounded(nanos, 1_000_000_000), rounded(nanos, 60_000_000_000));
+    let seconds = rounded(nanos, 1_000_000_000);
+    let minutes = rounded(nanos, 60_000_000_000);
     let (whole, unit, rest, smaller) = match seconds {
         ..7200 => (seconds / 60, "min", seconds % 60, "s"),
         _ => (minutes / 60, "h", minutes % 60, "min"),

@@ -137,7 +137,8 @@ impl fmt::Display for Limited {
         let force = if self.in_force { "in force" } else { "not in force" };
         write!(f, "limit {force} in {}", self.cgroup)?;
         if self.periods > 0 {
-            let (throttled, periods) = (self.throttled, self.periods);
+            let throttled = self.throttled;
+            let periods = self.periods;
             write!(f, ", {throttled} of {periods} periods throttled for {}", self.throttled_for)?;
         }
         if self.disks > 0 {

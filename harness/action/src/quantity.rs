@@ -168,7 +168,8 @@ fn write(f: &mut fmt::Formatter<'_>, number: u64, units: &[(&str, u64)]) -> fmt:
         return write!(f, "{}{suffix}", number / size);
     }
     let Some((suffix, size)) = units.first() else { return Ok(()) };
-    let (whole, mut rest) = (number / size, number % size);
+    let whole = number / size;
+    let mut rest = number % size;
     write!(f, "{whole}{}", if rest > 0 { "." } else { "" })?;
     while rest > 0 {
         rest *= 10;

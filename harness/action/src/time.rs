@@ -103,14 +103,18 @@ const UNITS: [(&str, u64); 13] = [
 
 /// Reads numbers with units, larger units first: `1m30s`, `1.5 s`.
 fn read(text: &str) -> Option<Duration> {
-    let (mut rest, mut nanos, mut last) = (text.trim(), 0_u64, u64::MAX);
+    let mut rest = text.trim();
+    let mut nanos = 0_u64;
+    let mut last = u64::MAX;
     while !rest.is_empty() || last == u64::MAX {
         let (number, behind) = rest.split_at(rest.find(char::is_alphabetic)?);
         let (unit, behind) =
             behind.split_at(behind.find(|c: char| !c.is_alphabetic()).unwrap_or(behind.len()));
         let (_, size) = UNITS.into_iter().find(|(name, _)| *name == unit).filter(|(_, size)| *size < last)?;
         let part = quantity::read(&format!("{}{unit}", number.trim_end()), &UNITS)?;
-        (rest, nanos, last) = (behind.trim_start(), nanos.checked_add(part)?, size);
+        rest = behind.trim_start();
+        nanos = nanos.checked_add(part)?;
+        last = size;
     }
     // Records have microseconds, so anything finer would be judged as another time.
     nanos.is_multiple_of(1_000).then(|| Duration::from_nanos(nanos))

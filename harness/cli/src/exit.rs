@@ -203,7 +203,8 @@ fn find_help(cause: &(dyn Error + 'static)) -> Option<String> {
             "docs/guides/your-cluster.md describes kind configurations; nothing was created".to_owned(),
         );
     }
-    let (doctor, simulate) = (Remedy::Doctor, Remedy::Run(RunOn::Simulation));
+    let doctor = Remedy::Doctor;
+    let simulate = Remedy::Run(RunOn::Simulation);
     if let Some(error) = cause.downcast_ref::<ClusterError>() {
         return match error {
             ClusterError::Docker { .. } => Some(format!(
@@ -269,7 +270,9 @@ mod tests {
 
     #[test]
     fn a_docker_timeout_exits_as_no_cluster() {
-        let (waited, what, last) = (std::time::Duration::from_secs(5), String::new(), String::new());
+        let waited = std::time::Duration::from_secs(5);
+        let what = String::new();
+        let last = String::new();
         let error = ClusterError::TimedOut { waited, what, last };
         assert_eq!(Exit::of_error(&error.into()), Exit::NoCluster);
     }

@@ -256,7 +256,8 @@ impl Context {
         let to = node.to_owned();
         // Tracked as an in-flight change, so that a delayed request cannot set the deadline after it was cleared.
         let arming = self.in_flight.change(node, step, DISK_LIMIT + ANSWER_LIMIT, async move {
-            let (provider, name) = (cluster.fingerprint().provider, cluster.fingerprint().cluster.clone());
+            let provider = cluster.fingerprint().provider;
+            let name = cluster.fingerprint().cluster.clone();
             let on = to.clone();
             let register_undo =
                 move |undo_log: &UndoLog| undo_log.register_undo(provider, &name, &on, step, undo);
@@ -320,14 +321,17 @@ impl StepContext {
     #[tracing::instrument(skip_all, fields(node = node, action = action.name()))]
     pub async fn inject(&self, node: &str, action: Action) -> Result<ActionReport, ClusterError> {
         let Context { cluster, recorder, in_flight, .. } = self.context.clone();
-        let (step, to, limit) = (self.step, node.to_owned(), answer_limit(&action));
+        let step = self.step;
+        let to = node.to_owned();
+        let limit = answer_limit(&action);
         let experiment = recorder.experiment_number();
         let injecting = self.context.in_flight.change(node, step, limit, async move {
             let began = recorder.clock().now();
             let answer = perform(&cluster, &to, &action).await;
             in_flight.note_answer(&to, step, &answer);
             let report = answer?.report;
-            let (ended, recorded) = (recorder.clock().now(), Box::new(report.clone()));
+            let ended = recorder.clock().now();
+            let recorded = Box::new(report.clone());
             if step != SETUP {
                 let action = action.redacted();
                 recorder.record_in(

@@ -84,7 +84,8 @@ impl Signals {
     pub fn receive() -> io::Result<Signals> {
         let (count, received) = watch::channel(0);
         for kind in [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()] {
-            let (mut signals, count) = (signal(kind)?, count.clone());
+            let mut signals = signal(kind)?;
+            let count = count.clone();
             tokio::spawn(async move {
                 while signals.recv().await.is_some() {
                     count.send_modify(|count| *count += 1);

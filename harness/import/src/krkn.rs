@@ -121,7 +121,8 @@ fn containers(scenario: &Field<'_>) -> Read<Item> {
 
 /// The node of a scenario, by the field with its name or by its labels.
 fn target(scenario: &Field<'_>, name: &str) -> Read<String> {
-    let (labels, count) = (scenario.at("label_selector"), scenario.at("instance_count"));
+    let labels = scenario.at("label_selector");
+    let count = scenario.at("instance_count");
     if count.count()?.is_some_and(|count| count != 1) {
         return Err(count.refuse("recoup takes one node in a step"));
     }
@@ -142,7 +143,8 @@ fn target(scenario: &Field<'_>, name: &str) -> Read<String> {
 
 fn node(scenario: &Field<'_>, action: &str) -> Read<Item> {
     let on = target(scenario, "node_name")?;
-    let (duration, runs) = (scenario.at("duration").seconds()?, scenario.at("runs").count()?.unwrap_or(1));
+    let duration = scenario.at("duration").seconds()?;
+    let runs = scenario.at("runs").count()?.unwrap_or(1);
     let within = scenario.at("timeout").seconds()?.or(Some(Duration::from_secs(120)));
     let is_cloud = scenario.at("cloud_type").text()?.is_some_and(|cloud| cloud != "docker");
     scenario.skip(&["kube_check", "parallel", "poll_interval"]);

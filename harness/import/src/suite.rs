@@ -125,7 +125,8 @@ impl Suite {
             );
             self.created.extend(fault.objects.iter().cloned());
         }
-        let (number, within) = (self.step_count, fault.within.unwrap_or(RECOVERY));
+        let number = self.step_count;
+        let within = fault.within.unwrap_or(RECOVERY);
         self.last = Some((number, Duration::ZERO));
         self.ending = Duration::ZERO;
         let why = if fault.within.is_some() {

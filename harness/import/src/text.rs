@@ -21,7 +21,8 @@ pub fn mapping<K: AsRef<str>>(fields: &[(K, String)]) -> String {
 
 /// Lines of a comment. No character of the text can end it.
 pub fn comment(indent: usize, text: &str) -> String {
-    let (begin, mut lines) = (format!("{:indent$}#", ""), Vec::<String>::new());
+    let begin = format!("{:indent$}#", "");
+    let mut lines = Vec::<String>::new();
     for word in text.split(|c: char| c.is_whitespace() || c.is_control()).filter(|word| !word.is_empty()) {
         match lines.last_mut().filter(|line| line.len() + word.len() < WIDTH) {
             Some(line) => line.extend([" ", word]),

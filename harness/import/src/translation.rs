@@ -75,7 +75,9 @@ pub fn translate(file: &str, text: &str, options: &Options) -> Result<Translatio
         return Err(Problem::of_file(file, message).into());
     };
     let elsewhere: Vec<Untranslated> = roots.iter().flat_map(|root| root.unread()).collect();
-    let (mut untranslated, mut suites, mut names) = (elsewhere.clone(), Vec::new(), Vec::new());
+    let mut untranslated = elsewhere.clone();
+    let mut suites = Vec::new();
+    let mut names = Vec::new();
     for (number, draft) in (1..).zip(&drafts) {
         let mut name = format!("imported/{}", slug(&draft.title, "experiment"));
         if names.contains(&name) {

@@ -293,7 +293,8 @@ mod tests {
 
     #[test]
     fn the_budget_is_used_up_before_the_objective_is_missed_and_returns_with_time() {
-        let (objective, mut window) = ("99% over 24h".parse().unwrap(), Window::default());
+        let objective = "99% over 24h".parse().unwrap();
+        let mut window = Window::default();
         window.add(&objective, 0, false);
         (0..199).for_each(|n| window.add(&objective, 3600 + n, true));
         assert_eq!(window.standing(&objective, 4000).budget_left(), 0.5);

@@ -173,7 +173,8 @@ impl fmt::Display for Remedy {
 pub fn through_cargo(message: &str) -> String {
     let mut text = message.to_owned();
     for (at, program) in message.rmatch_indices("recoup ") {
-        let (before, after) = (&message[..at], &message[at + program.len()..]);
+        let before = &message[..at];
+        let after = &message[at + program.len()..];
         let word = after.split(|c: char| !c.is_alphanumeric() && c != '-').next().unwrap_or_default();
         let begins =
             before.is_empty() || before.ends_with([' ', '\n', '`', '(']) && !before.ends_with("cargo ");

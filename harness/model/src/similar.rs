@@ -10,7 +10,8 @@ const LONGEST: usize = 200;
 /// At most three of the known names that may have been meant, the most similar first: those with a few other letters, or
 /// else those that contain the given one.
 pub fn similar<'a>(given: &str, known: impl IntoIterator<Item = &'a str>) -> Vec<&'a str> {
-    let (ranked, lower) = (ranked(given, known), given.to_lowercase());
+    let ranked = ranked(given, known);
+    let lower = given.to_lowercase();
     let least = ranked.first().map_or(0, |(distance, _)| *distance);
     let is_typo = |(distance, name): &&(usize, &str)| {
         *distance == least && *distance <= 1 + name.len().min(given.len()) / 4

@@ -33,7 +33,8 @@ fn objects_that_are_twice_stale_or_created_again_are_differences() {
     let action = "{patch: {object: a/widget/b, with: {}}, expect: {created: {a/configmaps: 1}, \
                   fields: {a/widget/b: {.status.size: 2}}, sameUid: [a/configmaps/b]}}";
     let state = |size: u32, uid: &str, second: &str| {
-        let (widget, map) = (json!({"status": {"size": size}}), json!({"metadata": {"uid": uid}}));
+        let widget = json!({"status": {"size": size}});
+        let map = json!({"metadata": {"uid": uid}});
         listing(&[("a/widget/b", widget), ("a/configmaps/b", map), (second, json!({}))])
     };
     let before = state(1, "x", "a/configmaps/old");

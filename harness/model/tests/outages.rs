@@ -134,7 +134,8 @@ fn an_outage_while_the_last_attempts_were_lost_could_have_remained_unseen() {
 
 #[test]
 fn an_outage_that_only_delayed_the_next_attempt_may_have_begun_with_the_fault() {
-    let (fault, end) = (Offset(100_000), Offset(5_000_000));
+    let fault = Offset(100_000);
+    let end = Offset(5_000_000);
     let delayed = || vec![sample(1_000_000, 4_700_000, None), sample(4_700_000, 4_705_000, None)];
     let unseen = |samples| resolution(&series(samples, None).attempts, fault, end).as_millis();
     assert_eq!(unseen([vec![sample(0, 5_000, None)], delayed()].concat()), 4_600);
@@ -185,7 +186,8 @@ fn probed(mut answer: impl FnMut(u64) -> (u64, Option<FailureClass>)) -> Series 
 fn only(series: &Series) -> (u64, u64, [u64; 4]) {
     let found = outages(&series.attempts);
     let [o] = found.as_slice() else { panic!("{found:?}") };
-    let (end, to) = (o.end().unwrap_or_default(), o.to.unwrap_or_default());
+    let end = o.end().unwrap_or_default();
+    let to = o.to.unwrap_or_default();
     (o.start().0, end.0, [o.start_low.0, o.start_high.0, o.end_low.0, to.0])
 }
 

@@ -74,7 +74,8 @@ fn every_prediction_is_the_sum_of_its_addends() {
             let config = Configuration::documented(minor, planes);
             for plan in plans() {
                 for (name, prediction) in predict(&plan, &config) {
-                    let (low, high) = (prediction.low.0.as_secs_f64(), prediction.high.0.as_secs_f64());
+                    let low = prediction.low.0.as_secs_f64();
+                    let high = prediction.high.0.as_secs_f64();
                     let lines = &prediction.arithmetic;
                     let context = format!("{}: {name}: {lines:#?}", plan.id);
                     assert!(adds_up(&prediction, "low ", low), "{low} {context}");
@@ -182,7 +183,9 @@ fn a_released_lease_is_taken_over_at_once() {
         }
         interval("scheduler/lease-expiry/term", "new holder", &config)
     };
-    let (kept, given, unknown) = (of(Some(false)), of(Some(true)), of(None));
+    let kept = of(Some(false));
+    let given = of(Some(true));
+    let unknown = of(None);
     assert!(kept.0 > 12.0 && given.0 == 0.0 && given.1 < kept.0, "{kept:?} {given:?}");
     assert!(unknown.0 == 0.0 && (unknown.1 - kept.1).abs() < 1e-9, "{unknown:?}");
 }
@@ -252,7 +255,8 @@ fn new_connections_follow_the_load_balancers_health_checks() {
         let config = Configuration { balancer: Some(balancer), ..old() };
         interval("apiserver/instance-loss/stop", "new connections through the load balancer", &config).1
     };
-    let (haproxy, envoy) = (of(Balancer::haproxy()), of(Balancer::envoy()));
+    let haproxy = of(Balancer::haproxy());
+    let envoy = of(Balancer::envoy());
     // 3 * (2 s + 2 s), 2 * (2 s + 3 s); a probe every second with 2 s; a fifth.
     assert!((haproxy - (12.0 + 3.0) * 1.2).abs() < 1e-9, "{haproxy}");
     assert!((envoy - (10.0 + 3.0) * 1.2).abs() < 1e-9, "{envoy}");
@@ -276,7 +280,8 @@ fn kept_connections_depend_on_how_the_api_server_failed() {
         predict(&held, &config)["kept connections through the load balancer"].clone()
     };
     // A server without its etcd member responds to pings, so the connection stays until the member is back.
-    let (short, usual) = (held(5).high, held(30).high);
+    let short = held(5).high;
+    let usual = held(30).high;
     assert!(short < usual && usual.0.as_secs() < 110, "{short} {usual}");
     // If the member is away for longer, the liveness probe restarts the server earlier: 8 failures and a grace period of 30 s.
     let long = held(90);
@@ -395,7 +400,8 @@ fn measured_times_are_inside_the_predictions() {
         plans().into_iter().map(|plan| (plan.id.clone(), predict(&plan, &config))).collect();
     for (id, milestone, values) in MEASURED {
         let prediction = &all[*id][*milestone];
-        let (low, high) = (prediction.low.0.as_secs_f64(), prediction.high.0.as_secs_f64());
+        let low = prediction.low.0.as_secs_f64();
+        let high = prediction.high.0.as_secs_f64();
         for value in *values {
             assert!((low..=high).contains(value), "{id}: {milestone}: {value} is not in {low} to {high}");
         }
@@ -406,10 +412,12 @@ fn measured_times_are_inside_the_predictions() {
 #[test]
 fn a_removed_manifest_takes_longer_with_a_current_kubelet() {
     let back = |id: &str, config: &Configuration| interval(id, "member answers", config).1;
-    let (old, current) = (old(), Configuration::documented(36, 3));
+    let old = old();
+    let current = Configuration::documented(36, 3);
     let held = back("etcd/member-loss", &current);
     assert!(held < 25.0 && (back("etcd/member-loss", &old) - held).abs() < 1.0, "{held}");
-    let (before, after) = (back("etcd/manifest-removed", &old), back("etcd/manifest-removed", &current));
+    let before = back("etcd/manifest-removed", &old);
+    let after = back("etcd/manifest-removed", &current);
     // Measured delays: 40 to 95 s on Kubernetes 1.36.2.
     assert!(before < 60.0 && after > before + 95.0, "{before} {after}");
 }

@@ -26,7 +26,8 @@ fn plans(text: &str) -> Vec<Plan> {
 
 /// The same document, saved in other ways.
 fn forms(text: &str) -> Vec<(&'static str, Vec<u8>)> {
-    let (windows, marked) = (text.replace('\n', "\r\n"), format!("\u{feff}{text}"));
+    let windows = text.replace('\n', "\r\n");
+    let marked = format!("\u{feff}{text}");
     let json: serde_json::Value = yaml::parse("t", text).unwrap_or_default();
     let texts = [
         ("mark", marked.clone()),

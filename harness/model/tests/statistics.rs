@@ -112,12 +112,14 @@ fn the_rank_sum_test_has_five_percent_false_positives() {
             let cut = |x: f64| if x > 1.5 { Value::MoreThan(1.5) } else { Value::Exactly(x) };
             dice.waits(20).into_iter().map(cut).collect()
         };
-        let (a, b) = (sample(&mut dice), sample(&mut dice));
+        let a = sample(&mut dice);
+        let b = sample(&mut dice);
         called += usize::from(rank_sum(&a, &b).expect("two samples").p < 0.05);
         let (low, high) = shift(&a, &b, 0.05).expect("two samples").interval.expect("twenty each");
         outside += usize::from(low > 0.0 || high < 0.0);
     }
-    let (called, outside) = (called as f64 / ROUNDS as f64, outside as f64 / ROUNDS as f64);
+    let called = called as f64 / ROUNDS as f64;
+    let outside = outside as f64 / ROUNDS as f64;
     assert!((0.03..0.065).contains(&called), "{called}");
     assert!(outside < 0.06, "{outside}");
 }
@@ -199,8 +201,10 @@ proptest! {
         }).collect();
         prop_assume!(!interleaved(&shown));
         let all: Vec<Value> = truth.iter().map(|x| Value::Exactly(*x)).collect();
-        let (known, guessed) = (percentile(&all, 0.5, 0.05), percentile(&shown, 0.5, 0.05));
-        let (known, guessed) = (known.expect("values"), guessed.expect("values"));
+        let known = percentile(&all, 0.5, 0.05);
+        let guessed = percentile(&shown, 0.5, 0.05);
+        let known = known.expect("values");
+        let guessed = guessed.expect("values");
         prop_assert!(guessed.low.expect("six").least() <= known.low.expect("six").known());
         prop_assert!(guessed.high.expect("six").most() >= known.high.expect("six").known());
     }
@@ -209,11 +213,13 @@ proptest! {
     fn swapping_the_samples_only_flips_the_sign(
         a in prop::collection::vec(value(), 1..12), b in prop::collection::vec(value(), 1..12)
     ) {
-        let (there, back) = (rank_sum(&a, &b).expect("two"), rank_sum(&b, &a).expect("two"));
+        let there = rank_sum(&a, &b).expect("two");
+        let back = rank_sum(&b, &a).expect("two");
         prop_assert_eq!(there.score, -back.score);
         prop_assert!((there.p - back.p).abs() < 1e-9, "{} {}", there.p, back.p);
         prop_assert!((0.0..=1.0).contains(&there.p));
-        let (there, back) = (shift(&a, &b, 0.05).expect("two"), shift(&b, &a, 0.05).expect("two"));
+        let there = shift(&a, &b, 0.05).expect("two");
+        let back = shift(&b, &a, 0.05).expect("two");
         prop_assert_eq!(there.least, -back.most);
         prop_assert_eq!(there.interval.map(|(low, high)| (-high, -low)), back.interval);
     }

@@ -163,7 +163,8 @@ impl Group {
             })
         };
         let counters = if self.version == 1 {
-            let (count, bytes) = ("blkio.throttle.io_serviced", "blkio.throttle.io_service_bytes");
+            let count = "blkio.throttle.io_serviced";
+            let bytes = "blkio.throttle.io_service_bytes";
             [read(count, "Read"), read(count, "Write"), read(bytes, "Read"), read(bytes, "Write")]
         } else {
             ["rios", "wios", "rbytes", "wbytes"].map(|name| read("io.stat", name))
@@ -184,7 +185,8 @@ impl Group {
 /// may see only a part of the machine's hierarchy: then the root of the mount is cut off the path.
 fn find(controller: &str, cgroup: &str, mounts: &str) -> Option<Group> {
     let has_controller = |list: &str| list.split(',').any(|name| name == controller);
-    let (mut first, mut unified) = (None, None);
+    let mut first = None;
+    let mut unified = None;
     for line in cgroup.lines() {
         let mut parts = line.splitn(3, ':').skip(1);
         match (parts.next()?, parts.next()?) {
@@ -205,7 +207,8 @@ fn find(controller: &str, cgroup: &str, mounts: &str) -> Option<Group> {
         let mut file_system = file_system.split(' ');
         let matches = file_system.next()? == kind && (version == 2 || has_controller(file_system.nth(1)?));
         let mut mount = mount.split(' ').skip(3);
-        let (root, point) = (mount.next()?, mount.next()?);
+        let root = mount.next()?;
+        let point = mount.next()?;
         let below = if root == "/" { path } else { path.strip_prefix(root)? };
         (matches && (below.is_empty() || below.starts_with('/')))
             .then(|| Group { version, path: format!("{point}{}", below.trim_end_matches('/')).into() })

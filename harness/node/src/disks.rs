@@ -19,7 +19,8 @@ impl Node {
     fn disk_of_mount(&self, mount: &str) -> Option<String> {
         let (mount, file_system) = mount.split_once(" - ")?;
         let mut mount = mount.split(' ').skip(2);
-        let (number, options) = (mount.next()?, mount.nth(2)?);
+        let number = mount.next()?;
+        let options = mount.nth(2)?;
         if options.split(',').next() != Some("rw") {
             return None;
         }

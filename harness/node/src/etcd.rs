@@ -38,7 +38,8 @@ pub fn send_with(
     body: Option<&Value>,
     seconds: u32,
 ) -> Result<(u16, String)> {
-    let (seconds, body_text) = (seconds.to_string(), body.map(Value::to_string).unwrap_or_default());
+    let seconds = seconds.to_string();
+    let body_text = body.map(Value::to_string).unwrap_or_default();
     let mut arguments = vec!["--silent", "--show-error", "--noproxy", "*", "--max-time", &seconds];
     arguments.extend(["--write-out", "\n%{http_code}"]);
     arguments.extend(["--cacert", AUTHORITY, "--cert", CERTIFICATE, "--key", KEY]);

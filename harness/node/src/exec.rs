@@ -132,7 +132,8 @@ mod tests {
 
     fn ran(script: &str, seconds: u64) -> Ran {
         let dir = tempfile::tempdir().unwrap();
-        let (file, mut sh) = (dir.path().join("pid").display().to_string(), Command::new("sh"));
+        let file = dir.path().join("pid").display().to_string();
+        let mut sh = Command::new("sh");
         sh.args(["-c", script, &file]);
         supervise(&Node::this(), sh, &file, Instant::now() + Duration::from_secs(seconds)).unwrap()
     }

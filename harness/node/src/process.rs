@@ -200,7 +200,8 @@ mod tests {
     fn processes_are_distinguished_by_their_whole_name_and_signalled_by_their_identity() {
         let lab = Lab::new();
         // The first 15 characters are the same.
-        let (mut right, _wrong) = (lab.start("recoup-test-prog-a"), lab.start("recoup-test-prog-b"));
+        let mut right = lab.start("recoup-test-prog-a");
+        let _wrong = lab.start("recoup-test-prog-b");
         let found = lab.node.find_program("recoup-test-prog-a");
         assert_eq!(found.iter().map(|process| process.id.pid).collect::<Vec<_>>(), [right.0.id()]);
 

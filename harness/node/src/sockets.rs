@@ -42,7 +42,8 @@ impl Node {
 
     /// The connections to other machines that a process has opened, each with its file descriptor.
     pub fn connections(&self, pid: u32) -> Vec<(i32, Socket)> {
-        let (files, sockets) = (self.socket_files(pid), self.sockets(pid));
+        let files = self.socket_files(pid);
+        let sockets = self.sockets(pid);
         let listens = |port| sockets.iter().any(|socket| socket.state == LISTEN && socket.own.port() == port);
         let opened = sockets.iter().filter(|socket| {
             socket.state == ESTABLISHED && !socket.peer.ip().is_loopback() && !listens(socket.own.port())
@@ -55,7 +56,8 @@ impl Node {
 fn parse_socket(line: &str) -> Option<Socket> {
     let fields: Vec<&str> = line.split_whitespace().collect();
     let [_, own, peer, state, _, _, _, _, _, inode, ..] = fields[..] else { return None };
-    let (state, inode) = (u8::from_str_radix(state, 16).ok()?, inode.parse().ok()?);
+    let state = u8::from_str_radix(state, 16).ok()?;
+    let inode = inode.parse().ok()?;
     Some(Socket { own: parse_address(own)?, peer: parse_address(peer)?, state, inode })
 }
 

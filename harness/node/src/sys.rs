@@ -27,7 +27,8 @@ pub fn send_signal(pid: u32, number: c_int) -> io::Result<()> {
 /// Sets an option of a socket.
 #[cfg(target_os = "linux")]
 fn set_option<T>(socket: &impl std::os::fd::AsRawFd, level: c_int, name: c_int, value: &T) -> io::Result<()> {
-    let (value, length) = (std::ptr::from_ref(value).cast(), size_of::<T>() as libc::socklen_t);
+    let value = std::ptr::from_ref(value).cast();
+    let length = size_of::<T>() as libc::socklen_t;
     // SAFETY: the value lives through the call and has the length that is passed.
     check(unsafe { libc::setsockopt(socket.as_raw_fd(), level, name, value, length) }).map(drop)
 }
@@ -161,8 +162,10 @@ mod tcp {
     pub fn original_destination(stream: &TcpStream) -> io::Result<SocketAddr> {
         let is_v6 = stream.local_addr()?.is_ipv6();
         let level = if is_v6 { libc::SOL_IPV6 } else { libc::SOL_IP };
-        let (mut raw, mut length) = (RawAddress::default(), size_of::<RawAddress>() as libc::socklen_t);
-        let (fd, name) = (stream.as_raw_fd(), libc::SO_ORIGINAL_DST);
+        let mut raw = RawAddress::default();
+        let mut length = size_of::<RawAddress>() as libc::socklen_t;
+        let fd = stream.as_raw_fd();
+        let name = libc::SO_ORIGINAL_DST;
         // SAFETY: the buffer lives through the call and has the length that is passed.
         check(unsafe { libc::getsockopt(fd, level, name, raw.as_mut_ptr().cast(), &raw mut length) })?;
         let ip = match is_v6 {

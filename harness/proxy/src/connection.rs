@@ -44,7 +44,8 @@ impl Proxy {
         let connection = Arc::new(Connection { id, peer, link, dead: CancellationToken::new() });
         self.state().connections.insert(id, Arc::clone(&connection));
         let _listed = Listed(self, id);
-        let (proxy, served) = (self.clone(), Arc::clone(&connection));
+        let proxy = self.clone();
+        let served = Arc::clone(&connection);
         let service = service_fn(move |request| {
             admit(proxy.clone(), Arc::clone(&served), Arc::clone(&upstream), request)
         });

@@ -41,7 +41,8 @@ mod tests {
 
     #[test]
     fn a_client_waits_only_for_its_own_copy_which_is_signed_once() {
-        let (copies, copy) = (Copies::default(), CertificateDer::from(vec![1]));
+        let copies = Copies::default();
+        let copy = CertificateDer::from(vec![1]);
         let mut slow = Box::pin(copies.of(b"kubelet", pending()));
         assert!(slow.as_mut().now_or_never().is_none());
         let first = copies.of(b"scheduler", ready(Ok(copy.clone()))).now_or_never();

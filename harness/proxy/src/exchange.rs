@@ -143,7 +143,8 @@ fn needs_object(harm: Harm, seen: &Seen) -> bool {
 /// The same read with another URL.
 fn copy(request: &Request<Body>, uri: Uri) -> Request<Body> {
     let mut copy = Request::new(boxed(Empty::new()));
-    (*copy.uri_mut(), *copy.version_mut()) = (uri, request.version());
+    *copy.uri_mut() = uri;
+    *copy.version_mut() = request.version();
     copy.headers_mut().clone_from(request.headers());
     copy
 }
@@ -181,7 +182,8 @@ async fn after_write(
 
 /// Copies between the two ends of an upgraded connection.
 async fn join(client: OnUpgrade, server: OnUpgrade) -> Result<(), BoxError> {
-    let (mut client, mut server) = (TokioIo::new(client.await?), TokioIo::new(server.await?));
+    let mut client = TokioIo::new(client.await?);
+    let mut server = TokioIo::new(server.await?);
     tokio::io::copy_bidirectional(&mut client, &mut server).await?;
     Ok(())
 }

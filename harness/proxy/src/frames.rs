@@ -98,7 +98,8 @@ mod tests {
             let event = Frames::of(content.as_bytes()).gone().unwrap();
             let stream = event.repeat(2);
             for size in 1..=stream.len() {
-                let (mut frames, mut passed) = (Frames::of(content.as_bytes()), 0);
+                let mut frames = Frames::of(content.as_bytes());
+                let mut passed = 0;
                 for chunk in stream.chunks(size) {
                     frames.pass(chunk);
                     passed += chunk.len();

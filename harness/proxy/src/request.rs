@@ -24,7 +24,8 @@ pub fn read(method: &Method, uri: &Uri) -> ApiRequest {
         ["api", _, rest @ ..] if !rest.is_empty() => ("", rest),
         ["apis", group, _, rest @ ..] if !rest.is_empty() => (*group, rest),
         _ => {
-            let (verb, resource) = (method.as_str().to_lowercase(), short(uri.path()));
+            let verb = method.as_str().to_lowercase();
+            let resource = short(uri.path());
             return ApiRequest { verb, resource, ..ApiRequest::default() };
         }
     };
@@ -57,7 +58,9 @@ pub fn read(method: &Method, uri: &Uri) -> ApiRequest {
     // Clients may write the terms in any order.
     let terms = fields.split(',').chain(labels.split(',')).filter(|term| !term.is_empty());
     let selectors = terms.map(|term| hash::stable(0, term) as u32).reduce(u32::wrapping_add);
-    let (verb, group, namespace) = (verb.to_owned(), short(group), short(namespace));
+    let verb = verb.to_owned();
+    let group = short(group);
+    let namespace = short(namespace);
     let [has_timeout, dry_run] = ["timeoutSeconds", "dryRun"].map(|key| parameter(uri, key).is_some());
     ApiRequest { verb, group, resource, subresource, namespace, name, selectors, has_timeout, dry_run }
 }

@@ -291,7 +291,8 @@ impl State {
         if active.harm.ends_watch() {
             watch.strikes = None;
         }
-        let (step, seen) = (active.rule.step, watch.seen.clone());
+        let step = active.rule.step;
+        let seen = watch.seen.clone();
         self.hit(step, &seen);
     }
 
@@ -356,7 +357,8 @@ impl Armed {
 
 impl Drop for Armed {
     fn drop(&mut self) {
-        let (mut state, step) = (self.proxy.state(), self.rule.step);
+        let mut state = self.proxy.state();
+        let step = self.rule.step;
         state.rules.extract_if(.., |active| active.rule.step == step).for_each(|active| active.over.cancel());
         state.tell(Event::RuleEnded { step });
     }

@@ -45,7 +45,8 @@ type Io = TokioIo<TlsStream<TcpStream>>;
 
 async fn open_http1(server: Io, closing: CancellationToken) -> Result<Upstream, BoxError> {
     let (sender, connection) = http1::handshake::<_, Body>(server).await?;
-    let (sender, is_upgrading) = (Arc::new(Mutex::new(sender)), Arc::new(AtomicBool::new(false)));
+    let sender = Arc::new(Mutex::new(sender));
+    let is_upgrading = Arc::new(AtomicBool::new(false));
     let was_upgrading = Arc::clone(&is_upgrading);
     tokio::spawn(async move {
         // Its requests get its error. After an upgrade, the connection lives on without HTTP.
@@ -75,13 +76,15 @@ async fn open_http2(server: Io, closing: CancellationToken) -> Result<Upstream, 
         closed.cancel();
     });
     Ok(Arc::new(move |request| {
-        let (sending, closing) = (sender.clone().try_send_request(request), closing.clone());
+        let sending = sender.clone().try_send_request(request);
+        let closing = closing.clone();
         Box::pin(async move {
             let mut failure = match sending.await {
                 Ok(response) => return Ok(response.map(boxed)),
                 Err(failure) => failure,
             };
-            let (is_unsent, error) = (failure.take_message().is_some(), failure.into_error());
+            let is_unsent = failure.take_message().is_some();
+            let error = failure.into_error();
             let cause = error.source().and_then(|source| source.downcast_ref::<h2::Error>());
             if !is_unsent && !cause.is_some_and(|cause| cause.is_go_away() && cause.is_remote()) {
                 return Err(error.into());

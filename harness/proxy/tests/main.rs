@@ -43,13 +43,13 @@ struct Bench {
 
 impl Bench {
     fn new() -> Bench {
-        let (proxy, received, watches, events) = (
-            Proxy::default(),
-            Arc::<Mutex<Vec<_>>>::default(),
-            Arc::<Mutex<Vec<_>>>::default(),
-            Arc::<Mutex<Vec<_>>>::default(),
-        );
-        let (log, open, told) = (Arc::clone(&received), Arc::clone(&watches), Arc::clone(&events));
+        let proxy = Proxy::default();
+        let received = Arc::<Mutex<Vec<_>>>::default();
+        let watches = Arc::<Mutex<Vec<_>>>::default();
+        let events = Arc::<Mutex<Vec<_>>>::default();
+        let log = Arc::clone(&received);
+        let open = Arc::clone(&watches);
+        let told = Arc::clone(&events);
         let local = LocalProxy::start(&proxy, "db", move |request: Request<Bytes>| {
             assert!(!request.headers().contains_key("authorization"));
             log.lock().unwrap().push(format!("{} {}", request.method(), request.uri()));
@@ -224,7 +224,8 @@ async fn a_write_is_applied_before_its_late_answer() {
 #[tokio::test]
 async fn a_request_is_delayed_or_never_answered() {
     let bench = Bench::new();
-    let (armed, began) = (bench.arm(json!({"delay": "200ms"})), Instant::now());
+    let armed = bench.arm(json!({"delay": "200ms"}));
+    let began = Instant::now();
     assert_eq!(bench.status("GET", PODS).await, Some(200));
     assert!(began.elapsed() >= Duration::from_millis(200));
     drop(armed);
@@ -275,7 +276,8 @@ async fn an_expired_watch_finishes_its_event_misses_the_others_and_gets_410() {
 async fn late_events_keep_their_order_also_after_the_rule() {
     let bench = Bench::new();
     let mut watch = bench.send("GET", WATCH).await.unwrap();
-    let (armed, began) = (bench.arm(json!({"watches": {"late": "600ms"}, "for": "1m"})), Instant::now());
+    let armed = bench.arm(json!({"watches": {"late": "600ms"}, "for": "1m"}));
+    let began = Instant::now();
     bench.publish("1\n");
     assert!(timeout(SILENCE, next(&mut watch)).await.is_err());
     drop(armed);
@@ -300,7 +302,8 @@ async fn an_older_view_is_only_for_lists_that_accept_one() {
 
 #[tokio::test]
 async fn a_rule_ends_after_its_hits_its_time_or_its_limit() {
-    let (bench, never) = (Bench::new(), CancellationToken::new());
+    let bench = Bench::new();
+    let never = CancellationToken::new();
     assert_eq!(bench.arm(json!({"answer": 500, "within": "50ms"})).finish(&never).await, 0);
     for settings in [json!({"answer": 500}), json!({"answer": 500, "for": "50ms"})] {
         let armed = bench.arm(settings);

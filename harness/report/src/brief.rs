@@ -54,7 +54,9 @@ pub fn brief(run: &RunResult) -> String {
     out += &compared(run, false);
     out.extend(parties::lines(run, WIDTH).iter().map(|line| clean(line) + "\n"));
     for cluster in &run.clusters {
-        let (name, origin, version) = (&cluster.cluster, cluster.origin(), &cluster.kubernetes);
+        let name = &cluster.cluster;
+        let origin = cluster.origin();
+        let version = &cluster.kubernetes;
         out += &wrap_at(&format!("{name} ({origin}): Kubernetes {version}; {}", cluster.size()), "", WIDTH);
     }
     if run.incomplete {
@@ -119,7 +121,8 @@ impl<'a> Blocks<'a> {
             if trial.never_began() { Ok(&trial.reasons) } else { Err(trial.trial) }
         };
         for (key, alike) in group(open.map(|trial| (key(trial), trial))) {
-            let (first, number) = (alike[0], repetition::trial_number(self.run, alike[0]));
+            let first = alike[0];
+            let number = repetition::trial_number(self.run, alike[0]);
             match key {
                 Ok(_) => {
                     self.never_began(first, &format!("{}{number}{}", first.id, and_more(alike.len() - 1)))

@@ -22,7 +22,8 @@ pub fn comparison_json(comparison: &Comparison) -> Result<String, ReportError> {
 pub fn comparison_markdown(comparison: &Comparison) -> String {
     let simulated = if comparison.simulated { format!("> **{SIMULATED}**\n") } else { String::new() };
     let mut out = if comparison.simulated { format!("{simulated}\n") } else { String::new() };
-    let (before, after) = (escape(&comparison.before), escape(&comparison.after));
+    let before = escape(&comparison.before);
+    let after = escape(&comparison.after);
     out += &format!("## recoup: {after} compared with {before}\n\n{}\n\n", summarize(comparison));
     let warnings = comparison.warnings.iter().map(|warning| format!("- **Warning:** {}\n", escape(warning)));
     out += &section("", warnings, "\n");
@@ -34,11 +35,13 @@ pub fn comparison_markdown(comparison: &Comparison) -> String {
         Finding::NotShown | Finding::TooFew => escape(text),
     };
     for pair in &comparison.experiments {
-        let (before, after) = (pair.verdicts.before, pair.verdicts.after);
+        let before = pair.verdicts.before;
+        let after = pair.verdicts.after;
         let difference = emphasise(&describe_verdicts(pair), pair.verdicts.finding);
         out += &format!("| {} | verdicts | {before} | {after} | {difference} |\n", escape(&pair.id));
         for change in &pair.milestones {
-            let (before, after) = (median(&change.before), median(&change.after));
+            let before = median(&change.before);
+            let after = median(&change.after);
             let difference = emphasise(&describe_change(change), change.finding);
             out += &format!("| | {} | {before} | {after} | {difference} |\n", escape(&change.name));
         }
@@ -147,7 +150,8 @@ fn summarize(comparison: &Comparison) -> String {
         let changes = pairs.iter().flat_map(|pair| &pair.milestones);
         changes.filter(|one| one.finding == finding && one.slower_is_worse == slower_is_worse).count()
     };
-    let (slower, faster) = (count(Finding::Slower, true), count(Finding::Quicker, true));
+    let slower = count(Finding::Slower, true);
+    let faster = count(Finding::Quicker, true);
     let onset = count(Finding::Slower, false) + count(Finding::Quicker, false);
     let few = count(Finding::TooFew, true) + count(Finding::TooFew, false);
     let all: usize = pairs.iter().map(|pair| pair.milestones.len()).sum();
@@ -158,7 +162,8 @@ fn summarize(comparison: &Comparison) -> String {
         }
     }
     let verdicts = |finding| pairs.iter().filter(|pair| pair.verdicts.finding == finding).count();
-    let (more, less) = (verdicts(Finding::Slower), verdicts(Finding::Quicker));
+    let more = verdicts(Finding::Slower);
+    let less = verdicts(Finding::Quicker);
     out + &format!(". Experiments: {more} of {} failed more often, {less} less often.", pairs.len())
 }
 

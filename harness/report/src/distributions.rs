@@ -61,7 +61,8 @@ pub(crate) fn slowdown(experiment: &ExperimentResult) -> Option<String> {
         n => format!("; {n} other probes were slower, too"),
     };
     let [was, is] = [Window::Before, Window::During].map(|window| p90(worst, window));
-    let (name, ratio) = (&worst.name, during / before);
+    let name = &worst.name;
+    let ratio = during / before;
     Some(format!(
         "Slower during the fault: probe {name} with a p90 of {} ({} before, {ratio:.1}x){others}.",
         is?, was?

@@ -57,7 +57,8 @@ pub(crate) fn bounded_time(measure: &Measure) -> String {
 
 /// The budget of a milestone, if it has one: `budget 10 s` or `predicted 8 s to 10 s`.
 pub(crate) fn budget(milestone: &MilestoneResult) -> Option<String> {
-    let (least, budget) = (milestone.milestone.at_least, milestone.budget());
+    let least = milestone.milestone.at_least;
+    let budget = milestone.budget();
     if let (Some(Within::Predicted), Some(prediction)) = (milestone.milestone.within, &milestone.prediction) {
         let least = least.map(|least| format!(", not before {least}")).unwrap_or_default();
         return Some(format!("predicted {prediction}{least}"));
@@ -156,7 +157,8 @@ fn outages_since(stream: &StreamResult, fault: Offset) -> impl Iterator<Item = &
 /// True if this outage was that of a connection which the load balancer keeps with an API server that fails, while others
 /// still answered the same requests.
 fn stays_with_one_server(experiment: &ExperimentResult, stream: &StreamResult, worst: &Outage) -> bool {
-    let (fault, ended) = (fault_time(experiment), experiment.ended);
+    let fault = fault_time(experiment);
+    let ended = experiment.ended;
     let Some(kind) = stream.name.strip_suffix("lb/reused") else { return false };
     let is_short = |outage: &Outage| outage.length(ended) * 2 < worst.length(ended);
     let mut others =
@@ -238,7 +240,8 @@ fn describe_outage(
 
 /// The outages of the API and of the workload, as clauses. If there were none, the second one says so.
 fn user_outages(experiment: &ExperimentResult) -> [Option<String>; 2] {
-    let (api, pods) = (user_outage(experiment, &API), user_outage(experiment, &PODS));
+    let api = user_outage(experiment, &API);
+    let pods = user_outage(experiment, &PODS);
     // A replaced pod no longer answers at its old address.
     let replaced = pods.is_some()
         && experiment.milestones.iter().any(|one| {
@@ -282,7 +285,8 @@ fn has_declared_outage(experiment: &ExperimentResult) -> bool {
 pub(crate) fn declared_outages(experiment: &ExperimentResult) -> Vec<String> {
     let name = |stream: &StreamResult| stream.name.split('/').next().unwrap_or_default().to_owned();
     let declared: Vec<&StreamResult> = declared(experiment).collect();
-    let (mut clauses, mut calm) = (Vec::new(), Vec::new());
+    let mut clauses = Vec::new();
+    let mut calm = Vec::new();
     for senders in declared.chunk_by(|a, b| name(a) == name(b)) {
         let outages = |one| outages_since(one, fault_time(experiment));
         let down = |one| outages(one).map(|outage| outage.length(experiment.ended)).sum::<Duration>();
@@ -574,8 +578,9 @@ pub(crate) fn short_uid(uid: &str) -> &str {
 /// The resources that recoup itself used, in one line.
 pub(crate) fn overhead(run: &RunResult) -> Option<String> {
     let overhead = run.overhead?;
-    let (percent, tenth, mib) =
-        (overhead.cpu_permille / 10, overhead.cpu_permille % 10, overhead.rss_kib.div_ceil(1024));
+    let percent = overhead.cpu_permille / 10;
+    let tenth = overhead.cpu_permille % 10;
+    let mib = overhead.rss_kib.div_ceil(1024);
     Some(format!("the recoup process used {percent}.{tenth} % of a core and {mib} MiB of memory"))
 }
 

@@ -112,7 +112,8 @@ impl Case<'_> {
 /// All cases of an experiment or of one of its trials. Names are unique, because viewers identify cases by them.
 fn cases(experiment: &ExperimentResult, trial: &str, simulated: bool) -> Vec<TestCase> {
     let case = |name, verdict, detail| {
-        let (limits, observed) = (Vec::new(), Vec::new());
+        let limits = Vec::new();
+        let observed = Vec::new();
         Case { experiment, name, verdict, detail, measure: None, limits, observed }
     };
     let reasons = experiment.reasons.join("; ");

@@ -48,7 +48,8 @@ pub(crate) fn summary(experiment: &ExperimentResult) -> Option<String> {
         return (!experiment.metrics.is_empty()).then(|| "No metric of a component increased.".to_owned());
     }
     let describe = |one: &MetricMove| {
-        let (before, during) = (value(one, one.before), value(one, one.during));
+        let before = value(one, one.before);
+        let during = value(one, one.during);
         format!("{} of {} from {before} to {during}", name(one), instance(one))
     };
     let listed: Vec<String> = increased(experiment).take(LISTED).map(describe).collect();

@@ -211,7 +211,8 @@ mod tests {
 
     #[test]
     fn context_driver_and_servers_are_replaced() {
-        let (driver, file) = ("/opt/shop/fail-over", "fail-over");
+        let driver = "/opt/shop/fail-over";
+        let file = "fail-over";
         let account = "arn:aws:eks:eu-west-1:123456789012:cluster/shop";
         let line = |cluster: &str, driver: &str, host: &str| {
             format!(

@@ -25,7 +25,8 @@ const ROWS: usize = 12;
 /// A Markdown summary for GitHub: a table of the experiments, then details of those that did not pass. Anything beyond
 /// one screen is folded.
 pub fn summary(run: &RunResult) -> String {
-    let (body, foot) = (body(run), foot(run));
+    let body = body(run);
+    let foot = foot(run);
     let room = LIMIT - foot.len();
     (if body.len() <= room { body } else { shorten(&body, room, run) }) + &foot
 }
@@ -66,7 +67,8 @@ fn body(run: &RunResult) -> String {
     }
     let simulated = figures::simulated(run);
     let warning = if simulated { format!("> **{SIMULATED}**\n\n") } else { String::new() };
-    let (mark, verdict) = (if simulated { "SIMULATED " } else { "" }, run.verdict());
+    let mark = if simulated { "SIMULATED " } else { "" };
+    let verdict = run.verdict();
     let incomplete = if run.incomplete { format!(" **{INCOMPLETE}**") } else { String::new() };
     let mut out = format!(
         "{warning}## recoup: {} {mark}{verdict}\n\n{}.{incomplete}\n\n",
@@ -181,7 +183,8 @@ fn table(run: &RunResult, groups: &[Group]) -> String {
 /// The row of an experiment that has an application under it.
 fn row_of_parties(group: &Group) -> String {
     let verdicts = parties::verdicts(group).map(|verdict| format!("{} {verdict}", figures::sign(verdict)));
-    let (id, mark) = (escape(&group.worst.id), figures::mark(group.worst.simulated));
+    let id = escape(&group.worst.id);
+    let mark = figures::mark(group.worst.simulated);
     format!("| {id}{mark} | {} | {} |\n", verdicts.join(" | "), escape(&parties::reason(group)))
 }
 
@@ -223,7 +226,8 @@ fn repetitions(run: &RunResult) -> String {
             let drift = repetition::drift(milestone.drift.as_ref(), milestone.n);
             let flagged = milestone.drift.is_some_and(|drift| drift.flagged);
             let drift = if flagged { format!("**{drift}**") } else { drift };
-            let (name, n) = (escape(&milestone.name), repetition::counted(milestone));
+            let name = escape(&milestone.name);
+            let n = repetition::counted(milestone);
             out += &format!("| {id} | {name} | {n} | {percentiles} | {drift} |\n");
         }
     }
@@ -247,7 +251,8 @@ fn loads(experiment: &ExperimentResult, name: &str) -> Vec<String> {
             let state = format!("{}{because}{}", load::state(stage), escape(&stage.because));
             format!("| {} | {state} |\n", load::row(stage).join(" | "))
         });
-        let (head, rows) = (head(&columns), rows.collect::<String>());
+        let head = head(&columns);
+        let rows = rows.collect::<String>();
         format!("\n### Request load: {name}\n\n{capacity}\n\n{head}{rows}\n{}\n", load::NOTE)
     };
     load::measured(experiment).map(table).collect()
@@ -279,7 +284,8 @@ fn details(experiment: &ExperimentResult, name: &str) -> String {
 fn compared(run: &RunResult) -> String {
     let mut out = String::new();
     for one in &tradeoffs(run) {
-        let (experiment, milestone) = (escape(one.experiment), escape(one.milestone));
+        let experiment = escape(one.experiment);
+        let milestone = escape(one.milestone);
         let p50 = format!("{milestone}, p50");
         out += &format!(
             "\n### {experiment}{}: {milestone} and Lease writes by flags\n\n{}",

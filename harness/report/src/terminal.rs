@@ -90,7 +90,8 @@ fn request_load(one: &LoadResult) -> String {
 /// All trials of an experiment: a line per milestone and outage, then the trials that did not pass.
 fn repeated(run: &RunResult, group: &Group, found: &Repetition) -> String {
     let verdict = group.worst.verdict.to_string();
-    let (id, mark) = (clean(&found.id), mark(found.simulated));
+    let id = clean(&found.id);
+    let mark = mark(found.simulated);
     let mut out = format!("{verdict:<12}  {id}{mark}, {}\n", repetition::trials(found));
     out.extend(figures_of_trials(found).iter().map(|text| wrap(text, INDENT)));
     let open = group.reported().filter(|(_, trial)| trial.verdict != Verdict::Pass);
@@ -104,7 +105,8 @@ pub(crate) fn figures_of_trials(found: &Repetition) -> Vec<String> {
     for milestone in found.times() {
         let percentiles = [50, 90, 99].map(|p| format!("p{p} {}", repetition::percentile(milestone, p)));
         let drift = repetition::drift(milestone.drift.as_ref(), milestone.n);
-        let (name, n) = (&milestone.name, repetition::counted(milestone));
+        let name = &milestone.name;
+        let n = repetition::counted(milestone);
         texts.push(format!("{name}, trials: {n}; {}; drift: {drift}", percentiles.join("; ")));
     }
     texts.extend([repetition::elsewhere(found), repetition::left_out(found)].into_iter().flatten());
@@ -115,12 +117,14 @@ pub(crate) fn figures_of_trials(found: &Repetition) -> Vec<String> {
 pub(crate) fn compared(run: &RunResult, marked: bool) -> String {
     let mut out = String::new();
     for one in &tradeoffs(run) {
-        let (id, milestone, mark) =
-            (clean(one.experiment), clean(one.milestone), mark(marked && one.simulated));
+        let id = clean(one.experiment);
+        let milestone = clean(one.milestone);
+        let mark = mark(marked && one.simulated);
         out += &format!("{id}{mark}: {milestone} and Lease writes by flags\n");
         for point in &one.points {
             let p50 = repetition::percentile(&point.recovery, 50);
-            let (flags, rate) = (tradeoff::flags(point), tradeoff::rate(point.renewals));
+            let flags = tradeoff::flags(point);
+            let rate = tradeoff::rate(point.renewals);
             out += &wrap(&format!("{} ({flags}): p50 {p50}; Lease writes {rate}", point.variant), INDENT);
         }
         out.push('\n');
@@ -140,7 +144,8 @@ pub(crate) fn wrap(text: &str, indent: &str) -> String {
 
 /// Breaks a text into lines of at most `width` columns, with an indent.
 pub(crate) fn wrap_at(text: &str, indent: &str, width: usize) -> String {
-    let (mut out, mut line) = (String::new(), String::new());
+    let mut out = String::new();
+    let mut line = String::new();
     for word in clean(text).split_whitespace() {
         let columns = indent.len() + line.chars().count() + 1 + word.chars().count();
         if !line.is_empty() && columns > width {

@@ -110,7 +110,8 @@ fn renewals(trials: &[&ExperimentResult]) -> Option<(f64, f64, f64)> {
         rates.reduce(|sum, rate| sum + rate)
     };
     let rates: Vec<f64> = trials.iter().filter_map(of_trial).collect();
-    let (least, most) = (rates.iter().copied().reduce(f64::min)?, rates.iter().copied().reduce(f64::max)?);
+    let least = rates.iter().copied().reduce(f64::min)?;
+    let most = rates.iter().copied().reduce(f64::max)?;
     Some((rates.iter().sum::<f64>() / rates.len() as f64, least, most))
 }
 

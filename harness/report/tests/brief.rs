@@ -39,7 +39,8 @@ fn a_failed_set_up_names_its_cause_once_and_no_arithmetic() {
     const CAUSE: &str = "pod web-1 cannot start: the plugin ptp is missing";
     let mut first = runs::judged(&runs::files()["etcd-leader-loss-kill"]);
     first.milestones.iter_mut().for_each(|one| one.verdict = Verdict::Inconclusive);
-    (first.verdict, first.reasons) = (Verdict::Inconclusive, vec![format!("recoup stopped it: {CAUSE}")]);
+    first.verdict = Verdict::Inconclusive;
+    first.reasons = vec![format!("recoup stopped it: {CAUSE}")];
     let has_arithmetic = |text: &str| text.contains("predicted at most");
     assert!(has_arithmetic(&terminal(&fixtures::run(vec![first.clone()]))), "after a fault, it is a detail");
     first.faults.clear();
@@ -136,8 +137,8 @@ fn many_short_outages_are_given_with_their_share_and_duration() {
 
 #[test]
 fn a_failure_says_its_cause_once() {
-    let (mut one, detail) =
-        (shop(Verdict::Fail, 10..11), "stream shop/w1: requests failed (404 page not found)");
+    let mut one = shop(Verdict::Fail, 10..11);
+    let detail = "stream shop/w1: requests failed (404 page not found)";
     let name = "gap shop/*".to_owned();
     one.reasons = vec![format!("{name}: {detail}"), "another reason".into()];
     one.assertions = vec![AssertionResult {

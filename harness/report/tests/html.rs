@@ -241,8 +241,10 @@ fn services_are_drawn_as_a_curve_for_every_node() {
 
 #[test]
 fn variants_with_services_are_compared_by_their_slowest_workers() {
-    let (mut first, mut second) = (with_services(), with_services());
-    (first.id, second.id) = ("mine/services/first".into(), "mine/services/second".into());
+    let mut first = with_services();
+    let mut second = with_services();
+    first.id = "mine/services/first".into();
+    second.id = "mine/services/second".into();
     first.services[0].stages[1].new = median(3000);
     first.services[1].stages[1].new = median(9000);
     second.services[1].stages[1].old = vec![median(2)];

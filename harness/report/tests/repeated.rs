@@ -113,7 +113,8 @@ fn the_page_has_details_of_the_first_trial_and_those_that_did_not_pass() {
     );
     assert!(page.contains("class=\"dot fail\" d=\"M"), "a milestone that was not reached is an arrow");
     for place in 0..run.experiments.len() {
-        let (link, target) = (format!("href=\"#e{}\"", place + 1), format!("id=\"e{}\"", place + 1));
+        let link = format!("href=\"#e{}\"", place + 1);
+        let target = format!("id=\"e{}\"", place + 1);
         assert_eq!(page.contains(&link), page.contains(&target), "{link} leads nowhere");
     }
 }

@@ -100,10 +100,12 @@ fn a_summary_is_right_about_failed_requests() {
         let out = |from: f64, failed: u64| fixtures::outage(from, Some(from + 2.0), failed, &[]);
         let outages = || vec![out(10.0, 4), out(20.0, 3), out(30.0, 3)];
         one.streams = fixtures::streams(|name| if name == broken { outages() } else { Vec::new() });
-        (one.decisive, one.milestones) = (vec![decisive.to_owned()], milestones);
+        one.decisive = vec![decisive.to_owned()];
+        one.milestones = milestones;
         summarize(&one)
     };
-    let (api, service) = ("api/write/lb/reused", "workload/service/recoup-ha-worker");
+    let api = "api/write/lb/reused";
+    let service = "workload/service/recoup-ha-worker";
     assert_eq!(of("", api, Vec::new()), "No API or workload request failed.");
     let single = "Requests to single API servers failed for 2 s (10 failed in all).";
     assert_eq!(of("lease/kube-scheduler", api, Vec::new()), single);

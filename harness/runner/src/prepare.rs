@@ -154,7 +154,8 @@ impl Options {
         }
         for apply in copies.iter_mut().flat_map(Plan::applies_mut) {
             check_paths(apply).map_err(ManifestError::from)?;
-            (apply.helm, apply.kustomize) = (None, None);
+            apply.helm = None;
+            apply.kustomize = None;
             apply.loaded = apply.files.is_empty().then(Vec::new);
         }
         read_manifests(&mut copies, false).map(|()| plans)

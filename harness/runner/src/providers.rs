@@ -56,7 +56,8 @@ pub fn reap(
     allowed: &[PathBuf],
     ready: impl Write,
 ) -> Result<bool, RunnerError> {
-    let (existing, drivers) = (Existing { kubeconfig, ..Existing::default() }, Drivers::default());
+    let existing = Existing { kubeconfig, ..Existing::default() };
+    let drivers = Drivers::default();
     for path in allowed {
         // The other undos do not depend on a driver that is gone.
         if let Err(error) = drivers.allow(path) {

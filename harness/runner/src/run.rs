@@ -90,7 +90,8 @@ impl Run {
 
     /// Completes the record and writes the reports, whatever has happened.
     pub async fn finish(self) -> Finished {
-        let (dir, simulated) = (self.dir().to_owned(), self.provider.kind().simulated());
+        let dir = self.dir().to_owned();
+        let simulated = self.provider.kind().simulated();
         let (results, teardown) = self.session.finish().await;
         let recorded = results.as_ref().ok().cloned().or_else(|| Some(read_run(&dir, false).ok()?.recorded));
         let written = match (&recorded, &self.options.settings.job) {

@@ -102,7 +102,9 @@ impl Runner {
         listener: Listener,
         signals: Option<&Signals>,
     ) -> Result<Run, EngineError> {
-        let (options, provider, plans) = (self.options.clone(), self.provider(), Prepared::plans(expected));
+        let options = self.options.clone();
+        let provider = self.provider();
+        let plans = Prepared::plans(expected);
         let session = Session::start(options.settings.clone(), Arc::clone(&provider), &plans, listener)?;
         signals.iter().for_each(|signals| signals.watch_undos(session.undoing()));
         Ok(Run { session, options, provider, signals: signals.cloned() })

@@ -127,7 +127,8 @@ impl Reader {
 
 /// Adds a line to a metric. `suffix` is what follows the family's name.
 fn add(source: &Source, suffix: &str, rest: &str, sum: &mut Sum) {
-    let (mut bound, mut fitting) = (None, 0);
+    let mut bound = None;
+    let mut fitting = 0;
     let mut rest = rest;
     if let Some(mut labels) = rest.strip_prefix('{') {
         while let Some((label, value)) = next_label(&mut labels) {

@@ -96,7 +96,8 @@ impl Call {
         head = self.headers.iter().fold(head, |head, (name, value)| head.header(*name, *value));
         let mut body = Bytes::new();
         if let Some((content, bytes)) = self.body {
-            (head, body) = (head.header(CONTENT_TYPE, content), bytes);
+            head = head.header(CONTENT_TYPE, content);
+            body = bytes;
         }
         head.body(Full::new(body)).map_err(observer)
     }

@@ -71,7 +71,8 @@ fn measure_all(args: &args::Accuracy, report: &mut Report) -> Result<()> {
 fn measure_local(args: &args::Accuracy, period: Duration, busy: bool, rows: &mut Rows) -> Result<()> {
     let groups = groups(period, args.outages, args.rate, args.seed);
     for (n, group) in (1..).zip(&groups) {
-        let (period, of) = (Span(period), groups.len());
+        let period = Span(period);
+        let of = groups.len();
         eprintln!("period {period}, {}, part {n} of {of}: {} targets", cpu_state(busy), group.len());
         let _burners = busy.then(|| burners(1.0));
         for one in measure(group, period.0)? {
@@ -84,8 +85,10 @@ fn measure_local(args: &args::Accuracy, period: Duration, busy: bool, rows: &mut
 /// The share of total CPU time that all processes used between two readings.
 fn share(before: Option<Processors>, after: Option<Processors>) -> Option<f64> {
     let used = |all: &Processors| all.busy_ms + all.stolen_ms;
-    let (before, after) = (before?, after?);
-    let (busy, idle) = (used(&after) - used(&before), after.idle_ms - before.idle_ms);
+    let before = before?;
+    let after = after?;
+    let busy = used(&after) - used(&before);
+    let idle = after.idle_ms - before.idle_ms;
     #[expect(clippy::cast_precision_loss, reason = "milliseconds since boot fit 52 bits")]
     let share = busy as f64 / (busy + idle).max(1) as f64;
     Some(share)

@@ -62,13 +62,15 @@ pub fn run(args: &Args) -> Result<()> {
     let machine = Machine::read();
     let mut text = format!("# Cost of a baseline\n\n{}. In cores:\n\n", machine.describe());
     text += "| program | at rest | in the baseline | added | by recoup's process |\n| --- | ---: | ---: | ---: | ---: |\n";
-    let (mut before, mut rows) = (at_rest()?, Vec::new());
+    let mut before = at_rest()?;
+    let mut rows = Vec::new();
     for recoup in &args.recoup {
         let [probed, own] = measure(recoup, args).with_context(|| recoup.display().to_string())?;
         thread::sleep(SETTLE);
         let after = at_rest()?;
         let at_rest = after.midpoint(std::mem::replace(&mut before, after));
-        let (name, added) = (recoup.display(), probed - at_rest);
+        let name = recoup.display();
+        let added = probed - at_rest;
         writeln!(text, "| {name} | {at_rest:.2} | {probed:.2} | {added:.2} | {own:.3} |")?;
         rows.push(Row { recoup, at_rest, probed, own });
     }
@@ -92,7 +94,8 @@ fn measure(recoup: &Path, args: &Args) -> Result<[f64; 2]> {
     // It is kept, because `recoup heal` needs the undo log of a run that ends badly.
     fs::create_dir_all(&args.out).with_context(|| args.out.display().to_string())?;
     let dir = tempfile::Builder::new().prefix("baseline-").tempdir_in(&args.out)?.keep();
-    let (cordon, runs) = (dir.join("cordon.yaml"), dir.join("runs"));
+    let cordon = dir.join("cordon.yaml");
+    let runs = dir.join("runs");
     fs::write(&cordon, include_str!("baseline.yaml"))?;
     let experiment = args.experiment.as_ref().unwrap_or(&cordon);
     let options = ["run", "--cluster", "kind", "--retries", "0", "--runs"];
@@ -109,7 +112,8 @@ fn measure(recoup: &Path, args: &Args) -> Result<[f64; 2]> {
 
 /// The readings of the machine from the start of the probes to the first fault.
 fn readings(run: &Path) -> Result<Vec<(Offset, Processors)>> {
-    let (mut all, mut end) = (Vec::new(), Offset(u64::MAX));
+    let mut all = Vec::new();
+    let mut end = Offset(u64::MAX);
     for record in Records::open(run)? {
         let record = record?;
         match record.event {

@@ -76,7 +76,8 @@ fn measure(pair: &Pair, delay: Option<Duration>, rate: u32, duration: Duration) 
     let count = (duration.as_secs_f64() * f64::from(rate)) as usize;
     let to = SocketAddrV4::new(pair.there, 9000);
     let began = Instant::now();
-    let (near, far) = (pair.near()?, pair.far()?);
+    let near = pair.near()?;
+    let far = pair.far()?;
     let (bound, ready) = std::sync::mpsc::channel();
     let delayed = delay.unwrap_or_default();
     let receiver = thread::spawn(move || -> Result<Vec<Duration>> {

@@ -30,7 +30,8 @@ pub fn explain(
     };
     let pair = |(from, to): (Offset, Offset)| format!("{} to {}", ms(from), ms(to));
     let mut lines = vec![format!("true: began {}, ended {}", pair(truth.start), pair(truth.end))];
-    let (mut from, mut to) = (truth.start.0, truth.end.1);
+    let mut from = truth.start.0;
+    let mut to = truth.end.1;
     if let Some(outage) = outage {
         let end = outage.to.map_or("never".into(), |to| pair((outage.end_low, to)));
         lines.push(format!("measured: began {}, ended {end}", pair((outage.start_low, outage.start_high))));
@@ -39,7 +40,8 @@ pub fn explain(
     } else {
         lines.push("measured: nothing".into());
     }
-    let (from, to) = (from.minus(period * AROUND), to.plus(period * AROUND));
+    let from = from.minus(period * AROUND);
+    let to = to.plus(period * AROUND);
     let near = attempts.iter().filter(|attempt| attempt.done >= from && attempt.sent <= to);
     lines.extend(near.map(|attempt| {
         let what = match &attempt.outcome {

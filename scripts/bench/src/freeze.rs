@@ -127,7 +127,8 @@ async fn freezes(
     period: Duration,
     clock: Clock,
 ) -> Result<(Vec<Freeze>, Vec<Stall>)> {
-    let (mut frozen, mut unsure) = (Vec::new(), Vec::new());
+    let mut frozen = Vec::new();
+    let mut unsure = Vec::new();
     let mut planned = Instant::now();
     for cycle in script(Mode::Freeze, period, args.freezes, args.seed) {
         planned = end(planned + cycle.up, Instant::now() + BETWEEN, period);

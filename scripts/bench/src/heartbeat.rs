@@ -40,7 +40,8 @@ impl Heartbeat {
             stay_on(core);
             let noted = Arc::clone(&noted);
             move || {
-                let (due, from) = (Instant::now() + BEAT, clock.now().plus(BEAT));
+                let due = Instant::now() + BEAT;
+                let from = clock.now().plus(BEAT);
                 thread::sleep(BEAT);
                 if due.elapsed() > USUAL {
                     let stall = Stall { from, to: clock.now() };

@@ -156,7 +156,8 @@ fn measure(args: &args::Http) -> Result<(Vec<Cost>, Vec<Compared>)> {
     let mut command = Command::new(&program);
     command.arg("prober").env("HOST_IP", PROBER.to_string()).env(TOKEN_HASH, NodeProber::new()?.token_hash());
     let prober = Running(command.stdin(Stdio::null()).spawn()?);
-    let (harness, servers) = (real_time()?, real_time()?);
+    let harness = real_time()?;
+    let servers = real_time()?;
     let measured = harness.block_on(async {
         let costs = costs(args, prober.0.id()).await?;
         Ok((costs, compare(args.outages, &servers).await?))
@@ -186,7 +187,9 @@ impl Observer for Requests {
 
 /// Begins to send these requests.
 fn start(all: &[Http], rate: Rate, clock: Clock) -> Result<Probing> {
-    let (mut streams, mut planned, probers) = (BTreeMap::new(), Vec::new(), NodeProber::new()?);
+    let mut streams = BTreeMap::new();
+    let mut planned = Vec::new();
+    let probers = NodeProber::new()?;
     for (number, settings) in all.iter().enumerate() {
         let from = settings.is_from_workers().then(|| "worker".to_owned());
         let stream =
@@ -205,7 +208,8 @@ fn settings(url: &str, (from, connection): (Origin, Connection)) -> Http {
 async fn costs(args: &args::Http, prober: u32) -> Result<Vec<Cost>> {
     // Per second: answers, CPU time of this process and of the prober. And the memory at the end.
     let used = async |all: &[Http]| {
-        let (clock, seconds) = (Clock::start(), args.duration.0.as_secs_f64());
+        let clock = Clock::start();
+        let seconds = args.duration.0.as_secs_f64();
         let probing = start(all, Http::default().rate(), clock)?;
         let read = || anyhow::Ok((clock.now(), usage()?, used_by(prober).context("the prober has ended")?));
         sleep(SETTLE).await;
@@ -215,8 +219,8 @@ async fn costs(args: &args::Http, prober: u32) -> Result<Vec<Cost>> {
         let attempts = probing.stop().await.into_iter().flatten();
         let answers = attempts.filter(|one| one.good() && (before.0..after.0).contains(&one.due)).count();
         let percent = |from: u64, to: u64| (to - from) as f64 / 10.0 / seconds;
-        let (own, other) =
-            (percent(before.1.cpu_ms, after.1.cpu_ms), percent(before.2.cpu_ms, after.2.cpu_ms));
+        let own = percent(before.1.cpu_ms, after.1.cpu_ms);
+        let other = percent(before.2.cpu_ms, after.2.cpu_ms);
         anyhow::Ok((answers as f64 / seconds, own, other, after.1.rss_kib as f64 / 1024.0))
     };
     let (_, idle_cpu, _, idle_memory) = used(&[]).await?;
@@ -227,7 +231,8 @@ async fn costs(args: &args::Http, prober: u32) -> Result<Vec<Cost>> {
             let streams = vec![settings(&server.addresses[0].url, (from, connection)); args.streams];
             let (answered_per_second, cpu, prober_cpu, memory) = used(&streams).await?;
             ensure!(answered_per_second > 0.0, "no request from {from:?} was answered");
-            let (cpu, memory_mib) = (cpu - idle_cpu, memory - idle_memory);
+            let cpu = cpu - idle_cpu;
+            let memory_mib = memory - idle_memory;
             all.push(Cost { from, connection, tls, answered_per_second, cpu, prober_cpu, memory_mib });
         }
     }
@@ -236,8 +241,10 @@ async fn costs(args: &args::Http, prober: u32) -> Result<Vec<Cost>> {
 
 /// Lets servers play outages of known length, each requested in every way.
 async fn compare(count: usize, servers: &Runtime) -> Result<Vec<Compared>> {
-    let (clock, modes) = (Clock::start(), [Mode::Refuse, Mode::Reset, Mode::Hang]);
-    let (mut all, mut playing) = (Vec::new(), Vec::new());
+    let clock = Clock::start();
+    let modes = [Mode::Refuse, Mode::Reset, Mode::Hang];
+    let mut all = Vec::new();
+    let mut playing = Vec::new();
     for (number, mode) in (0x4000..).zip(modes) {
         let mut target = servers.spawn(Target::open(number, mode, false, Duration::ZERO)).await??;
         all.extend(WAYS.map(|way| settings(&target.url(), way)));
@@ -266,7 +273,8 @@ fn score(
 ) -> Compared {
     let overlaps =
         |outage: &Outage, truth: &Truth| outage.from <= truth.end.1 && outage.lasts_until(truth.start.0);
-    let (mut within_bounds, mut errors) = (0, Vec::new());
+    let mut within_bounds = 0;
+    let mut errors = Vec::new();
     for truth in truths {
         let found: Vec<&Outage> = seen.iter().filter(|outage| overlaps(outage, truth)).collect();
         let [outage] = found[..] else { continue };

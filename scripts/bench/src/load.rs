@@ -20,7 +20,8 @@ pub fn burners(share: f64) -> PerCore {
         let mut rng = StdRng::seed_from_u64(u64::from(core));
         move || {
             let turn = TURN.mul_f64(rng.random_range(0.5..1.5));
-            let (begun, burnt) = (Instant::now(), turn.mul_f64(share));
+            let begun = Instant::now();
+            let burnt = turn.mul_f64(share);
             while begun.elapsed() < burnt {
                 burn();
             }

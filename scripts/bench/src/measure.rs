@@ -95,7 +95,8 @@ impl Probing {
 /// # Errors
 /// If a target cannot be opened, or reopened after an outage.
 pub fn measure(group: &[Cell], period: Duration) -> Result<Vec<Measured>> {
-    let (servers, harness) = (real_time()?, real_time()?);
+    let servers = real_time()?;
+    let harness = real_time()?;
     let measured = harness.block_on(play_and_probe(group, period, &servers));
     servers.shutdown_background();
     measured
@@ -103,9 +104,11 @@ pub fn measure(group: &[Cell], period: Duration) -> Result<Vec<Measured>> {
 
 async fn play_and_probe(group: &[Cell], period: Duration, servers: &Runtime) -> Result<Vec<Measured>> {
     let clock = Clock::start();
-    let (mut targets, mut addresses) = (Vec::new(), Vec::new());
+    let mut targets = Vec::new();
+    let mut addresses = Vec::new();
     for (number, cell) in (0_u16..).zip(group) {
-        let (mode, tls) = (cell.mode, cell.tls);
+        let mode = cell.mode;
+        let tls = cell.tls;
         let target =
             servers.spawn(async move { Target::open(number, mode, tls, late(period)).await }).await??;
         let authority = target.authority().map(<[u8]>::to_vec);
@@ -121,7 +124,8 @@ async fn play_and_probe(group: &[Cell], period: Duration, servers: &Runtime) -> 
     let (sender, mut receiver) = mpsc::unbounded_channel();
     let mut tasks = Vec::new();
     for (number, (mut target, cell)) in targets.into_iter().zip(group).enumerate() {
-        let (script, sender) = (script(cell.mode, period, cell.outages, cell.seed), sender.clone());
+        let script = script(cell.mode, period, cell.outages, cell.seed);
+        let sender = sender.clone();
         tasks.push(servers.spawn(async move {
             let played = target.play(SETTLE, &script, period, clock).await;
             let over = played.is_err();

@@ -80,9 +80,11 @@ fn measure(count: u8, period: Span, length: Duration) -> Result<f64> {
         let probing = Probing::start(streams, Arc::new(observer), clock)?;
         let cpu = || anyhow::Ok([used(&probers)?.0, used(&pods)?.0, usage()?.cpu_ms]);
         sleep(SETTLE).await;
-        let (from, before) = (clock.now(), cpu()?);
+        let from = clock.now();
+        let before = cpu()?;
         sleep(length).await;
-        let (to, after) = (clock.now(), cpu()?);
+        let to = clock.now();
+        let after = cpu()?;
         let memory = used(&probers)?.1;
         let attempts = probing.stop().await.into_iter().flatten();
         let inside: Vec<_> = attempts.filter(|attempt| attempt.due >= from && attempt.due < to).collect();
@@ -90,7 +92,8 @@ fn measure(count: u8, period: Span, length: Duration) -> Result<f64> {
         let mut times: Vec<f64> = good.map(|one| one.done.since(one.sent).as_secs_f64() * 1e3).collect();
         times.sort_by(f64::total_cmp);
         let time = |percent: usize| times.get(times.len() * percent / 100).copied().unwrap_or(f64::NAN);
-        let (seconds, each) = (to.since(from).as_secs_f64(), f64::from(count));
+        let seconds = to.since(from).as_secs_f64();
+        let each = f64::from(count);
         let percent = |of: usize| (after[of] - before[of]) as f64 / 10.0 / seconds;
         let answered = times.len() as f64 * 100.0 / inside.len() as f64;
         println!(

@@ -61,7 +61,8 @@ impl Pair {
             Pair { names: ["a", "b"].map(|end| format!("recoup-bench-{id}-{end}")), dir, there: THERE };
         install(&pair.program())?;
         let [a, b] = &pair.names;
-        let (here, there) = (format!("{HERE}/24"), format!("{THERE}/24"));
+        let here = format!("{HERE}/24");
+        let there = format!("{THERE}/24");
         for line in [
             &["netns", "add", a][..],
             &["netns", "add", b],

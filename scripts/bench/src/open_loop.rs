@@ -78,8 +78,10 @@ pub fn run(args: &args::Load) -> Result<()> {
     let machine = Machine::read();
     let servers = Servers::start(1)?;
     let address = servers.addresses.first().context("no server")?;
-    let (connections, length) = (args.connections, args.duration.0);
-    let (mut costs, mut stalls) = (Vec::new(), Vec::new());
+    let connections = args.connections;
+    let length = args.duration.0;
+    let mut costs = Vec::new();
+    let mut stalls = Vec::new();
     for tool in Tool::ALL.into_iter().filter(|tool| tool.is_there()) {
         eprintln!("{}", tool.name());
         let began = Instant::now();
@@ -174,14 +176,19 @@ fn cost(what: String, answered: u64, length: Duration, cpu: Duration, on_time: O
 #[expect(clippy::cast_precision_loss, reason = "counts of requests fit 52 bits")]
 fn stall(what: String, times: &Histogram, slow: u64) -> Stall {
     let millis = |permille| times.permille(permille).map_or(f64::NAN, |span| span.0.as_secs_f64() * 1e3);
-    let (requests, slow) = (times.count(), slow as f64 / times.count().max(1) as f64);
-    let (p50, p99, p999, longest) = (millis(500), millis(990), millis(999), millis(1000));
+    let requests = times.count();
+    let slow = slow as f64 / times.count().max(1) as f64;
+    let p50 = millis(500);
+    let p99 = millis(990);
+    let p999 = millis(999);
+    let longest = millis(1000);
     Stall { what, requests, slow, p50, p99, p999, longest }
 }
 
 fn markdown(machine: &Machine, costs: &[Cost], stalls: &[Stall], args: &args::Load) -> Result<String> {
     let mut text = String::new();
-    let (connections, length) = (args.connections, args.duration);
+    let connections = args.connections;
+    let length = args.duration;
     writeln!(text, "# Cost and accuracy of the request load\n\n{}.\n", machine.describe())?;
     writeln!(
         text,

@@ -95,9 +95,11 @@ fn measure(
         let clock = Clock::start();
         let probing = Probing::start(streams, Arc::new(Targets::new(addresses)?), clock)?;
         sleep(SETTLE).await;
-        let (from, before) = (clock.now(), usage()?);
+        let from = clock.now();
+        let before = usage()?;
         sleep(length).await;
-        let (to, after) = (clock.now(), usage()?);
+        let to = clock.now();
+        let after = usage()?;
         let attempts = probing.stop().await.into_iter().flatten();
         let inside: Vec<_> = attempts.filter(|attempt| attempt.due >= from && attempt.due < to).collect();
         let seconds = to.since(from).as_secs_f64();
@@ -134,7 +136,8 @@ fn markdown(machine: &Machine, all: &[Used]) -> Result<String> {
     writeln!(text, "| --- |{}", " ---: |".repeat(8))?;
     for used in all {
         let Used { connection, rate, made, failed, cpu, memory, growth, .. } = used;
-        let (median, worst) = (used.median_lateness, used.worst_lateness);
+        let median = used.median_lateness;
+        let worst = used.worst_lateness;
         writeln!(
             text,
             "| {connection} | {rate} | {made:.0} | {failed} | {cpu:.0} | {memory:.0} MiB | {growth:+.1} MiB | {median:.1} ms | {worst:.1} ms |"

@@ -21,7 +21,8 @@ impl PerCore {
     pub fn start<W: FnMut()>(begin: impl Fn(u32) -> W + Clone + Send + 'static) -> PerCore {
         let stop = Arc::new(AtomicBool::new(false));
         let threads = (0..cores()).map(|core| {
-            let (stop, begin) = (Arc::clone(&stop), begin.clone());
+            let stop = Arc::clone(&stop);
+            let begin = begin.clone();
             thread::spawn(move || {
                 let mut work = begin(core);
                 while !stop.load(Ordering::Relaxed) {

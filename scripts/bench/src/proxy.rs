@@ -87,7 +87,8 @@ impl Server {
     }
 
     async fn median(&self) -> Result<f64> {
-        let (get, mut times) = (self.client()?, Vec::new());
+        let get = self.client()?;
+        let mut times = Vec::new();
         for _ in 0..2000 {
             let began = Instant::now();
             get(GET).await?.bytes().await?;
@@ -98,7 +99,8 @@ impl Server {
     }
 
     async fn rate(&self) -> Result<f64> {
-        let (get, began) = (self.client()?, Instant::now());
+        let get = self.client()?;
+        let began = Instant::now();
         let counts = (0..CLIENTS).map(async |_| {
             let mut count = 0.0;
             while began.elapsed() < LOAD {
@@ -132,7 +134,9 @@ pub fn run() -> Result<()> {
         );
 
         let proxy = Server::start(Some(&api))?;
-        let (get, idle, mut bytes) = (proxy.client()?, proxy.peak()?, 0);
+        let get = proxy.client()?;
+        let idle = proxy.peak()?;
+        let mut bytes = 0;
         let mut list = get(LIST).await?;
         while let Some(chunk) = list.chunk().await? {
             bytes += chunk.len();
@@ -141,7 +145,8 @@ pub fn run() -> Result<()> {
         println!("| peak memory: idle, and after a list of 200 MB | | {idle:.0}, {:.0} MiB |", proxy.peak()?);
 
         let proxy = Server::start(Some(&api))?;
-        let (get, mut open) = (proxy.client()?, Vec::new());
+        let get = proxy.client()?;
+        let mut open = Vec::new();
         for _ in 0..WATCHES {
             let mut watch = get(WATCH).await?;
             watch.chunk().await?.context("a watch has ended")?;
@@ -175,7 +180,8 @@ pub fn serve(api: Option<String>) -> Result<()> {
         });
         return wait(Listening { url, ..Listening::default() });
     };
-    let (proxy, clock) = (Proxy::default(), Clock::start());
+    let proxy = Proxy::default();
+    let clock = Clock::start();
     let _observing = proxy.observe(move |at| clock.offset(at), drop);
     let client: Client<HttpConnector, Full<Bytes>> = Client::builder(TokioExecutor::new()).build_http();
     let local = LocalProxy::start(&proxy, "a", move |mut request| {

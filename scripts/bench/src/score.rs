@@ -207,7 +207,8 @@ fn measured(score: &mut Score, truth: Truth, outage: &Outage) {
         score.odd.push((truth, Some(outage.clone())));
         return;
     };
-    let (start, end) = (beyond(outage.start(), truth.start), beyond(end, truth.end));
+    let start = beyond(outage.start(), truth.start);
+    let end = beyond(end, truth.end);
     score.start.push(start);
     score.end.push(end);
     score.length.push(end - start);
@@ -218,7 +219,8 @@ fn measured(score: &mut Score, truth: Truth, outage: &Outage) {
         score.outside += 1;
         score.odd.push((truth, Some(outage.clone())));
     }
-    let (longest, shortest) = (to.since(outage.start_low), outage.end_low.since(outage.start_high));
+    let longest = to.since(outage.start_low);
+    let shortest = outage.end_low.since(outage.start_high);
     score.width.push(longest.saturating_sub(shortest).as_secs_f64() * 1e3);
 }
 

@@ -137,7 +137,8 @@ mod tests {
 
     #[test]
     fn a_late_start_postpones_the_end_by_whole_periods() {
-        let (period, began) = (Duration::from_millis(10), Instant::now());
+        let period = Duration::from_millis(10);
+        let began = Instant::now();
         let planned = began + Duration::from_millis(22);
         assert_eq!(end(planned, began, period), planned);
         assert_eq!(end(planned, began + Duration::from_millis(1), period), planned);

@@ -101,7 +101,8 @@ impl Report {
             )?;
         }
         let worst = |of: fn(&Figures) -> f64| self.rows.values().map(of).fold(0.0, f64::max);
-        let (latest, stalled) = (worst(|f| f.latest), worst(|f| f.stalled));
+        let latest = worst(|f| f.latest);
+        let stalled = worst(|f| f.stalled);
         writeln!(
             text,
             "Probes were sent up to {latest:.0} ms late. The longest stall (of the machine or of a \
@@ -172,7 +173,8 @@ fn table(text: &mut String, columns: &[&str], rows: &[Row]) -> Result<()> {
     writeln!(text, "|{}{}", " --- |".repeat(columns.len()), " ---: |".repeat(11) + " --- |")?;
     for Row { name, period, figures } in rows {
         let score = &figures.score;
-        let (length, start) = (Errors::new(&score.length), Errors::new(&score.start));
+        let length = Errors::new(&score.length);
+        let start = Errors::new(&score.start);
         let bias = |e: Errors| format!("{:+.2} ± {:.2}", e.bias, 1.96 * e.uncertainty);
         let goals = if score.missed_goals(period.0).is_empty() { "reached" } else { "missed" };
         writeln!(

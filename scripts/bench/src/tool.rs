@@ -58,7 +58,8 @@ impl Tool {
     /// # Errors
     /// If the tool fails, or its output cannot be parsed.
     pub fn run(self, url: &str, connections: u32, length: Duration, times: bool) -> Result<ToolResult> {
-        let (count, seconds) = (connections.to_string(), length.as_secs().max(1).to_string());
+        let count = connections.to_string();
+        let seconds = length.as_secs().max(1).to_string();
         let lasts = format!("{seconds}s");
         let mut command = Command::new(self.program());
         match self {

@@ -122,14 +122,16 @@ impl Witness {
         };
         let clients = (0..connections).map(|_| client()).collect::<Result<Vec<_>>>()?;
         let url = format!("https://{}{OBJECT}", SocketAddr::new(address, PORT));
-        let (runtime, asked) = (real_time()?, Arc::<Mutex<Vec<WitnessRequest>>>::default());
+        let runtime = real_time()?;
+        let asked = Arc::<Mutex<Vec<WitnessRequest>>>::default();
         let noted = Arc::clone(&asked);
         runtime.spawn(async move {
             let mut ticks = interval(period);
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             for client in clients.iter().cycle() {
                 ticks.tick().await;
-                let (request, noted) = (client.get(&url).send(), Arc::clone(&noted));
+                let request = client.get(&url).send();
+                let noted = Arc::clone(&noted);
                 tokio::spawn(async move {
                     let sent = clock.now();
                     let answer = timeout(TIMEOUT, request).await;

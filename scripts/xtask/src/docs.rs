@@ -185,7 +185,8 @@ mod tests {
     #[test]
     fn every_builtin_experiment_is_in_each_table_once() {
         let plans = builtin().unwrap();
-        let (areas, suites) = (areas(&plans), suites(&plans));
+        let areas = areas(&plans);
+        let suites = suites(&plans);
         for (name, _) in recoup_model::plan::builtin::SUITES {
             let (area, own) = name.split_once('/').unwrap();
             let row = areas.lines().find(|row| row.starts_with(&format!("| [{area}]("))).unwrap();

@@ -11,7 +11,8 @@ const ABOVE: [&str; 3] = ["lib.rs", "select.rs", "tests"];
 
 /// All imports that break the rule.
 pub fn check(root: &Path) -> Result<Vec<String>> {
-    let (clusters, mut found) = (root.join("clusters"), Vec::new());
+    let clusters = root.join("clusters");
+    let mut found = Vec::new();
     let mut open = vec![clusters.clone()];
     while let Some(path) = open.pop() {
         let context = || path.display().to_string();
@@ -51,7 +52,8 @@ fn first_segments(tree: &str) -> Vec<&str> {
     fn name(path: &str) -> &str {
         path.trim_start().split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap_or_default()
     }
-    let (mut depth, mut names) = (0, vec![name(tree)]);
+    let mut depth = 0;
+    let mut names = vec![name(tree)];
     for (at, c) in tree.char_indices() {
         depth += i32::from(c == '{') - i32::from(c == '}');
         match (depth, c) {

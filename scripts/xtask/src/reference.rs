@@ -124,7 +124,8 @@ fn metrics() -> Vec<Row> {
             Kind::Rate => "per second",
             Kind::Histogram => "mean and p99",
         };
-        let (name, description) = (metric.name, metric.description);
+        let name = metric.name;
+        let description = metric.description;
         let sources = sources.collect::<Vec<_>>().join(", else ");
         (format!("`{}: {name}`", metric.component.process()), format!("{description} ({kind}); {sources}"))
     };

@@ -25,7 +25,8 @@ fn escape(cell: &str) -> String {
 /// # Errors
 /// If a marker is missing. Otherwise the part would silently never be updated.
 pub fn replace(file: &str, name: &str, part: &str) -> Result<String> {
-    let (begin, end) = (format!("<!-- generated: {name} -->"), "<!-- end of generated -->");
+    let begin = format!("<!-- generated: {name} -->");
+    let end = "<!-- end of generated -->";
     let start = file.find(&begin).with_context(|| format!("no {begin}"))? + begin.len();
     let length = file[start..].find(end).with_context(|| format!("no {end} after {begin}"))?;
     Ok(format!("{}\n{}\n{}", &file[..start], part.trim_end(), &file[start + length..]))

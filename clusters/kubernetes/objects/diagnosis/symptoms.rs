@@ -83,7 +83,8 @@ impl Objects {
         let foreign = nodes.iter().filter_map(|node| {
             Some((name(&node.metadata).to_owned(), architecture::foreign(node)?.to_owned()))
         });
-        let (foreign, listed_nodes) = (foreign.collect(), nodes.len());
+        let foreign = foreign.collect();
+        let listed_nodes = nodes.len();
         nodes.retain(|node| node_state(node).ready != "True" && is_used(name(&node.metadata)));
         Objects {
             deployments: deployments.unwrap_or_default(),
@@ -143,7 +144,8 @@ impl Objects {
     }
 
     fn of_pod(&self, pod: &Pod) -> Option<Symptom> {
-        let (pod_name, uid) = (name(&pod.metadata), pod.metadata.uid.as_ref());
+        let pod_name = name(&pod.metadata);
+        let uid = pod.metadata.uid.as_ref();
         let symptom = |kind: &str, what: &str, why: String, patience, failures| Symptom {
             key: format!("{kind} {pod_name}"),
             app: label(&pod.metadata, "app").unwrap_or_default().to_owned(),
@@ -257,6 +259,7 @@ fn one_line(message: &str) -> String {
     if line.len() <= LONGEST {
         return line.into_iter().collect();
     }
-    let (begin, end) = (&line[..LONGEST / 4], &line[line.len() - LONGEST * 3 / 4..]);
+    let begin = &line[..LONGEST / 4];
+    let end = &line[line.len() - LONGEST * 3 / 4..];
     format!("{} … {}", String::from_iter(begin), String::from_iter(end))
 }

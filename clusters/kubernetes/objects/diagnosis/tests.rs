@@ -13,7 +13,8 @@ use crate::{ClusterError, agent, kubernetes::example::server};
 
 /// The first final cause and its second, if the objects are read once a second for a minute.
 fn diagnose(objects: impl Fn(u64) -> Objects) -> Option<(u64, Cause)> {
-    let (began, mut history) = (Instant::now(), History::default());
+    let began = Instant::now();
+    let mut history = History::default();
     (0..60).find_map(|second| {
         Some((second, history.update(&objects(second), began + Duration::from_secs(second))?))
     })

@@ -48,7 +48,8 @@ fn one_value(value: &str) -> String {
     if value.starts_with('{') && value.ends_with('}') {
         return value.to_owned();
     }
-    let (mut escaped, mut is_escaped) = (String::new(), false);
+    let mut escaped = String::new();
+    let mut is_escaped = false;
     for c in value.chars() {
         escaped.extend((c == ',' && !is_escaped).then_some('\\').into_iter().chain([c]));
         is_escaped = c == '\\' && !is_escaped;

@@ -140,9 +140,10 @@ impl ObjectApi {
         hooks: &[ObjectRef],
         within: Duration,
     ) -> Result<bool, Failure> {
-        let (label, timeout) =
-            (format!("--labels={MARK}={mark}"), format!("--timeout={}ms", within.as_millis()));
-        let (words, last) = (["install", "--skip-crds", &label, &timeout], chart_arguments(helm));
+        let label = format!("--labels={MARK}={mark}");
+        let timeout = format!("--timeout={}ms", within.as_millis());
+        let words = ["install", "--skip-crds", &label, &timeout];
+        let last = chart_arguments(helm);
         tokio::select! {
             installed = self.helm(release, &words, &last, within + RENDER_LIMIT) => installed.map(|_| true),
             why = self.stuck_hook(hooks) => Err(failed(format!("{why}; `hooks: false` leaves hooks out"))),

@@ -49,7 +49,8 @@ impl ObjectApi {
         // Names may be random, so the record knows better than the note. If Helm fails, that is said below.
         let (manifests, hooks) =
             tokio::join!(self.recorded(release, "manifest"), self.recorded(release, "hooks"));
-        let (manifests, hooks) = (manifests.unwrap_or_default(), hooks.unwrap_or_default());
+        let manifests = manifests.unwrap_or_default();
+        let hooks = hooks.unwrap_or_default();
         let mut objects = self.objects_of(release, &manifests).await?;
         objects.extend(noted.iter().cloned());
         let before = self.remaining(release, &objects, since).await?;
@@ -95,8 +96,8 @@ impl ObjectApi {
             |hook: &&Value| with_hooks && hook_events(hook).iter().any(|event| event.ends_with("-delete"));
         let hooks = Vec::from_iter(hooks.iter().filter(is_run).cloned());
         let hooks = Vec::from_iter(self.objects_of(release, &hooks).await?);
-        let (timeout, no_hooks) =
-            (format!("--timeout={}s", HOOK_LIMIT.as_secs()), format!("--no-hooks={}", !with_hooks));
+        let timeout = format!("--timeout={}s", HOOK_LIMIT.as_secs());
+        let no_hooks = format!("--no-hooks={}", !with_hooks);
         // In the foreground, so that a workload is gone only when its pods are.
         let words = ["uninstall", "--keep-history", "--cascade=foreground", &timeout, &no_hooks];
         let last = ["--".to_owned(), release.name.clone()];

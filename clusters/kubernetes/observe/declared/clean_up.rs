@@ -74,8 +74,8 @@ impl Deletions {
             Call::patch(format!("{}?fieldManager=recoup&force=true", path(name)), APPLY, object.to_string())
         };
         let owner = wait.change::<Value>(apply("owner", &manifest("ConfigMap", "owner")), None).await?;
-        let (uid, mut dependent) =
-            (&owner.unwrap_or_default()["metadata"]["uid"], manifest("ConfigMap", "dependent"));
+        let uid = &owner.unwrap_or_default()["metadata"]["uid"];
+        let mut dependent = manifest("ConfigMap", "dependent");
         dependent["metadata"]["ownerReferences"] =
             json!([{ "apiVersion": "v1", "kind": "ConfigMap", "name": "owner", "uid": uid }]);
         wait.repeat(|limit| self.api.lb.call(Conn::Reused, apply("dependent", &dependent), limit)).await?;

@@ -79,7 +79,8 @@ pub(super) struct Commands {
 }
 
 fn place(pod: &Pod, wanted: Option<&String>) -> Option<Result<Place, Failure>> {
-    let (spec, status) = (pod.spec.as_ref()?, pod.status.as_ref()?);
+    let spec = pod.spec.as_ref()?;
+    let status = pod.status.as_ref()?;
     let names: Vec<&str> =
         spec.containers.iter().chain(spec.init_containers.iter().flatten()).map(|one| &*one.name).collect();
     let usual = || {
@@ -95,7 +96,8 @@ fn place(pod: &Pod, wanted: Option<&String>) -> Option<Result<Place, Failure>> {
     }
     let mut all = status.container_statuses.iter().chain(&status.init_container_statuses).flatten();
     let found = all.find(|one| one.name == container);
-    let (runs, pod) = (found.and_then(|one| one.state.as_ref()?.running.as_ref()), pod_state(pod));
+    let runs = found.and_then(|one| one.state.as_ref()?.running.as_ref());
+    let pod = pod_state(pod);
     let state = runs.map_or(State::Stopped, |_| if pod.serves() { State::Ready } else { State::Running });
     let id = found.and_then(|one| one.container_id.clone()).unwrap_or_default();
     Some(Ok(Place { state, node: pod.node?, pod: pod.name, container, id }))
@@ -221,7 +223,8 @@ impl Commands {
 
     /// Judges a command after an attempt that `took` so long. A wrong answer counts however late it is.
     fn judge(&self, ended: &Ended, took: Duration) -> Result<Observed, Failure> {
-        let (way, checked) = (took.saturating_sub(ended.took), check(ended, &self.settings.expect));
+        let way = took.saturating_sub(ended.took);
+        let checked = check(ended, &self.settings.expect);
         let mut shortest = self.shortest_way.lock().unwrap_or_else(PoisonError::into_inner);
         *shortest = way.min(*shortest);
         if (checked.is_ok() || ended.status.is_none()) && way > ended.took.max(*shortest + DETOUR) {
@@ -308,8 +311,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_command_needs_consent_on_a_cluster_that_recoup_did_not_create() {
-        let (api, mut exec) =
-            (MockServer::start().await, json!({ "in": { "namespace": "db" }, "command": ["true"] }));
+        let api = MockServer::start().await;
+        let mut exec = json!({ "in": { "namespace": "db" }, "command": ["true"] });
         let declared = from_value(json!({ "a": { "exec": exec } })).unwrap();
         let error = cluster(&api.uri(), false).open_streams(&declared, &[]).await.unwrap_err().to_string();
         assert!(error.contains("--allow-programs"), "{error}");

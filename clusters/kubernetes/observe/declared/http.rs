@@ -167,8 +167,8 @@ impl HttpStream {
     pub fn of_url(settings: &Http, probers: NodeProber) -> Result<HttpStream, Failure> {
         let url = Url::parse(settings.url.as_deref().unwrap_or_default());
         let url = url.map_err(|error| unfit(format!("this is no URL: {error}")))?;
-        let (name, port) =
-            (url.host_str().unwrap_or_default(), url.port_or_known_default().unwrap_or_default());
+        let name = url.host_str().unwrap_or_default();
+        let port = url.port_or_known_default().unwrap_or_default();
         let host = url.port().map_or_else(|| name.to_owned(), |port| format!("{name}:{port}"));
         let path =
             url.query().map_or_else(|| url.path().to_owned(), |query| format!("{}?{query}", url.path()));
@@ -268,7 +268,8 @@ impl HttpStream {
         {
             return Err(unfit("it only redirects to HTTPS: give the URL with https://"));
         }
-        let (status, expect) = (head.status.as_u16(), &self.settings.expect);
+        let status = head.status.as_u16();
+        let expect = &self.settings.expect;
         // A server may repeat a secret, in any encoding.
         let has_secret = self.headers.values().any(HeaderValue::is_sensitive);
         if self.health_check.is_some() && status < 400 {
@@ -301,7 +302,8 @@ impl HttpStream {
 impl DeclaredStream for HttpStream {
     async fn attempt(&self, prober: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {
         let deadline = Instant::now() + attempt.timeout;
-        let (address, is_http2) = (self.route.pick(attempt.number)?, self.health_check.is_some());
+        let address = self.route.pick(attempt.number)?;
+        let is_http2 = self.health_check.is_some();
         let (request, name) = self.request(&address)?;
         let name = |tls| {
             Ok::<_, Failure>((

@@ -64,7 +64,8 @@ impl NewObjects {
         number: u64,
         limit: Duration,
     ) -> Result<(), Failure> {
-        let (path, mark) = (format!("{collection}/{name}"), json!(number.to_string()));
+        let path = format!("{collection}/{name}");
+        let mark = json!(number.to_string());
         let found = match self.api.lb.read::<Value>(path.clone(), limit).await {
             Err(failure) if failure.status == Some(404) => {
                 let mut object = self.template.clone();
@@ -102,8 +103,8 @@ impl DeclaredStream for NewObjects {
         let (index, node) = found.ok_or_else(|| observer("only workers act on new objects"))?;
         let collection = core(if self.what == OnWorkers::Pod { "pods" } else { "services" });
         let name = format!("new-{index}-{}", attempt.number % 8);
-        let (wait, path) =
-            (Wait::new(&self.api, attempt), format!("{collection}/{name}?gracePeriodSeconds=0"));
+        let wait = Wait::new(&self.api, attempt);
+        let path = format!("{collection}/{name}?gracePeriodSeconds=0");
         wait.repeat(|limit| self.api.lb.delete(&path, limit)).await?;
         wait.repeat(|limit| self.has_acted(node, &collection, &name, attempt.number, limit)).await?;
         self.api.lb.delete(&path, REQUEST_LIMIT).await.ok();

@@ -30,7 +30,8 @@ const REJECTED: Duration = Duration::from_secs(5);
 
 /// Finds what a stream names in the cluster.
 async fn open(spec: &StreamSpec, cluster: &KubernetesCluster) -> Result<Arc<dyn DeclaredStream>, Failure> {
-    let (api, may_be_missing) = (&cluster.api, spec.fails_at_first);
+    let api = &cluster.api;
+    let may_be_missing = spec.fails_at_first;
     let network = Network { api, nodes: &cluster.fingerprint.nodes, probers: &cluster.prober };
     Ok(match spec.settings().ok_or_else(|| unfit("it has no kind"))? {
         Settings::Http(settings) => Arc::new(HttpStream::open(settings, may_be_missing, network).await?),
@@ -88,7 +89,8 @@ async fn patiently<T, F: Future<Output = Result<T, Failure>>>(
     doing: &str,
     once: impl Fn(u64) -> F,
 ) -> Result<T, ClusterError> {
-    let (poll, mut numbers) = (Poll::new(Duration::from_millis(250), FIRST_ANSWER), 0..);
+    let poll = Poll::new(Duration::from_millis(250), FIRST_ANSWER);
+    let mut numbers = 0..;
     let is_final = |failure: &Failure| failure.class == FailureClass::Rejected && poll.elapsed() >= REJECTED;
     let found = poll.retry(|| once(numbers.next().unwrap_or_default()), is_final).await;
     found.map_err(|failure| ClusterError::Stream {

@@ -135,8 +135,8 @@ mod tests {
 
     fn stream(until: &str) -> RoundTrip {
         let settings = json!({ "object": "shop/widget/a", "change": ".spec.size", "until": until });
-        let (api, settings) =
-            (cluster("http://127.0.0.1:1", true).api, serde_json::from_value(settings).unwrap());
+        let api = cluster("http://127.0.0.1:1", true).api;
+        let settings = serde_json::from_value(settings).unwrap();
         RoundTrip {
             api,
             settings,

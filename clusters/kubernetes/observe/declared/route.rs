@@ -53,7 +53,9 @@ impl Route {
         may_be_missing: bool,
         network: Network<'_>,
     ) -> Result<Route, Failure> {
-        let (api, port, probers) = (network.api, to.port.clone(), network.probers.clone());
+        let api = network.api;
+        let port = to.port.clone();
+        let probers = network.probers.clone();
         let addresses = match (&to.service, &to.pods) {
             (Some(service), _) => {
                 let outside = (!to.is_from_workers()).then(|| network.nodes.to_vec());

@@ -86,9 +86,11 @@ fn quoting(failure: Failure, answer: &[u8]) -> Failure {
 #[async_trait]
 impl DeclaredStream for Exchanges {
     async fn attempt(&self, prober: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {
-        let (deadline, late) = (Instant::now() + attempt.timeout, |_| timed_out(attempt.timeout));
+        let deadline = Instant::now() + attempt.timeout;
+        let late = |_| timed_out(attempt.timeout);
         let kept = self.kept().remove(&prober);
-        let (is_new, mut answer) = (kept.is_none(), Vec::new());
+        let is_new = kept.is_none();
+        let mut answer = Vec::new();
         let mut stream = match (kept, prober) {
             (Some(kept), _) => kept,
             (_, Some(prober)) => {

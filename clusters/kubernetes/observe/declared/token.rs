@@ -63,7 +63,8 @@ impl Reviews {
 
     /// The status in the answer of the first API server that gives one, from the one with that number on.
     async fn post(&self, first: u64, path: &str, body: &Value, limit: &Limit) -> Result<Value, Failure> {
-        let (mut last, mut all_refuse) = (observer("there is no API server"), true);
+        let mut last = observer("there is no API server");
+        let mut all_refuse = true;
         for turn in (first..).take(self.api.servers.len().max(1)) {
             match self.api.in_turn(turn).call(Conn::Reused, Call::post(path, body), limit.next()).await {
                 Ok(answer) => return Ok(parse::<Value>(&answer)?["status"].take()),

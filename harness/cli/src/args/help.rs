@@ -21,7 +21,8 @@ pub(super) fn template() -> String {
     // clap adds `help` only when it parses.
     let help = clap::Command::new("help").about("Print this message, or the help of a command");
     let all = Command::augment_subcommands(clap::Command::new("recoup")).subcommand(help);
-    let (header, literal) = (all.get_styles().get_header(), all.get_styles().get_literal());
+    let header = all.get_styles().get_header();
+    let literal = all.get_styles().get_literal();
     let width = all.get_subcommands().map(|command| command.get_name().len()).max().unwrap_or_default();
     let mut text = String::from("{before-help}{about-with-newline}\n{usage-heading} {usage}\n\n");
     for (heading, names) in GROUPS {

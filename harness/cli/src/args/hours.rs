@@ -20,8 +20,8 @@ impl FromStr for Hours {
     fn from_str(text: &str) -> Result<Hours, String> {
         let minute = |time: &str| {
             let (hour, minute) = time.trim().split_once(':').unwrap_or((time.trim(), "0"));
-            let (hour, minute) =
-                (u32::from(hour.parse::<u8>().ok()?), minute.parse::<u32>().ok().filter(|n| *n < 60)?);
+            let hour = u32::from(hour.parse::<u8>().ok()?);
+            let minute = minute.parse::<u32>().ok().filter(|n| *n < 60)?;
             Some(hour * 60 + minute).filter(|minute| *minute <= DAY)
         };
         let found = text.split_once('-').and_then(|(from, to)| Some(Hours(minute(from)? % DAY, minute(to)?)));
@@ -53,7 +53,8 @@ impl FromStr for Days {
         let mut days = [false; 7];
         for part in text.split(',') {
             let (first, last) = part.split_once('-').unwrap_or((part, part));
-            let (first, last) = (number(first)?, number(last)?);
+            let first = number(first)?;
+            let last = number(last)?;
             (0..=(last + 7 - first) % 7).for_each(|n| days[(first + n) % 7] = true);
         }
         Ok(Days(days))

@@ -185,7 +185,8 @@ fn documents() -> Vec<(PathBuf, String)> {
 
 /// Command lines in a Markdown text: lines of code blocks, fenced or indented, and code within sentences.
 fn code(text: &str) -> Vec<String> {
-    let (mut found, mut fenced) = (Vec::new(), false);
+    let mut found = Vec::new();
+    let mut fenced = false;
     for line in text.lines() {
         if line.trim_start().starts_with("```") {
             fenced = !fenced;

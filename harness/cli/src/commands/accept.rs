@@ -87,7 +87,8 @@ pub fn accept(args: &args::Accept) -> Result<Exit> {
     fs::create_dir_all(&args.out).with_context(|| args.out.display().to_string())?;
     let (runner, plans) = launch::prepare(&args.options, options, plans)?;
     let (run, _) = run_plans(&runner, &plans, None)?;
-    let (drivers, home) = (runner.options().consent.drivers.allowed(), std::env::var("HOME").ok());
+    let drivers = runner.options().consent.drivers.allowed();
+    let home = std::env::var("HOME").ok();
     let redactor =
         (!args.keep_names).then(|| Redactor::new(args.options.disrupt.as_deref(), &drivers, home.as_deref()));
     copy_record(&run.join(EVENTS), &args.out.join(EVENTS), redactor, args.keep_logs)?;
@@ -283,7 +284,8 @@ mod tests {
             result::Diagnostics,
             time::Offset,
         };
-        let (at, moment) = (Offset(0), "private".to_owned());
+        let at = Offset(0);
+        let moment = "private".to_owned();
         let diagnostics = Box::new(Diagnostics {
             folder: String::new(),
             around: at,
@@ -317,7 +319,8 @@ mod tests {
         let (text, _) = read_file("self-managed").unwrap();
         let mut file = acceptance::load("x", &text).unwrap();
         file.spec.include = vec!["kill.yaml".to_owned()];
-        let (known, before) = (known_plans(&file, Some(folder.path())).unwrap(), builtin().unwrap());
+        let known = known_plans(&file, Some(folder.path())).unwrap();
+        let before = builtin().unwrap();
         assert_eq!(known.len(), before.len());
         let new = known.iter().filter(|plan| !before.contains(plan)).map(|plan| plan.id.as_str());
         assert_eq!(new.collect::<Vec<_>>(), ["workload/kill/one", "workload/kill/half"]);

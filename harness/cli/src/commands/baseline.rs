@@ -36,7 +36,8 @@ pub fn baseline(args: &args::Baseline) -> Result<Exit> {
         None => print(&baseline.text())?,
     }
     let limits = baseline.experiments.values().flat_map(|limits| limits.milestones.values());
-    let (all, tight) = (limits.clone().count(), limits.filter(|limit| shows_doubling(limit)).count());
+    let all = limits.clone().count();
+    let tight = limits.filter(|limit| shows_doubling(limit)).count();
     let mark = if runs.iter().any(simulated) { "SIMULATED: " } else { "" };
     let experiments = count(baseline.experiments.len(), "experiment");
     tell(&format!(

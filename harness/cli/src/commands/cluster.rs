@@ -39,7 +39,8 @@ async fn up(provider: &dyn Provider, wanted: &ClusterRequest) -> Result<String> 
     let _lock = lock(provider, name).await?;
     let (cluster, created) = provider.obtain(wanted, &|message| tell(&message)).await?;
     let how = if created { "was created" } else { "exists already" };
-    let (version, down) = (&cluster.fingerprint().kubernetes, Remedy::cluster_down(name));
+    let version = &cluster.fingerprint().kubernetes;
+    let down = Remedy::cluster_down(name);
     let state = match wanted.profile.has_own_pod_network() {
         true => "has joined all nodes, which are Ready only with your pod network",
         false => "is healthy",

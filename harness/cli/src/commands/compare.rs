@@ -24,7 +24,8 @@ use crate::{
 pub fn compare(args: &args::Compare) -> Result<Exit> {
     let results =
         |run: &Path| -> Result<RunResult> { Ok(read(&find_run(&args.runs.dir, run)?, false)?.recorded) };
-    let (before, after) = (results(&args.before)?, results(&args.after)?);
+    let before = results(&args.before)?;
+    let after = results(&args.after)?;
     let comparison = compare::compare(&before, &after);
     print(&match args.output {
         ComparisonFormat::Json => comparison_json(&comparison)?,

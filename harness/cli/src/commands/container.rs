@@ -36,7 +36,8 @@ pub fn replace_process(image: &str, runs: &Path) -> Result<Infallible> {
     }
     // Otherwise Docker would create the directory as root.
     fs::create_dir_all(runs).with_context(|| runs.display().to_string())?;
-    let (given, runs) = (path::absolute(runs)?, runs.canonicalize()?);
+    let given = path::absolute(runs)?;
+    let runs = runs.canonicalize()?;
     // Symbolic links and `..` also work in the container if they are in this directory. Other links do not exist there.
     let target = if given.starts_with(&here) { &runs } else { &given };
     // Rootless Docker has its own socket. Docker Desktop's socket is at the usual path inside its virtual machine.

@@ -27,10 +27,13 @@ pub fn heal(args: &args::Heal) -> Result<Exit> {
     }
     let runs = &args.runs.dir;
     let runtime = runtime::real_time()?;
-    let (mut text, mut left) = (String::new(), 0);
-    let (mut found_nothing, mut all_checked) = (true, true);
+    let mut text = String::new();
+    let mut left = 0;
+    let mut found_nothing = true;
+    let mut all_checked = true;
     let mut unreadable = Vec::new();
-    let (image, node_agent) = (args.workload_image.clone(), args.workload_image.is_some());
+    let image = args.workload_image.clone();
+    let node_agent = args.workload_image.is_some();
     let existing = Existing { kubeconfig: args.reached.options(), image, node_agent };
     for kind in [ProviderKind::Kind, ProviderKind::Sim, ProviderKind::Existing] {
         let healing = async { heal_clusters(runs, &*provider(kind, &existing, &drivers)).await };

@@ -12,7 +12,8 @@ use crate::{
 };
 
 pub fn import(args: &args::Import) -> Result<Exit> {
-    let (file, text) = (args.file.display().to_string(), user_file::read(&args.file)?);
+    let file = args.file.display().to_string();
+    let text = user_file::read(&args.file)?;
     let suite_file = args.out.as_ref().map_or("SUITE".into(), |out| out.display().to_string());
     let translation =
         translate(&file, &text, &Options { values: args.set.iter().cloned().collect(), suite_file });

@@ -30,7 +30,8 @@ pub fn list(args: &args::List) -> Result<()> {
         let rows: Vec<_> = rows.collect::<Result<_>>()?;
         return print(&format!("{:#}\n", serde_json::Value::from(rows)));
     }
-    let (mut text, known) = (String::new(), with_unsafe()?);
+    let mut text = String::new();
+    let known = with_unsafe()?;
     // The variants of an experiment have the same hypothesis.
     for variants in plans.chunk_by(|one, next| one.hypothesis == next.hypothesis) {
         for plan in variants {

@@ -22,7 +22,8 @@ pub fn merge(args: &args::Merge) -> Result<Exit> {
     let mut written = write_all(&args.out, &merged)?;
     written.extend(write_versions(&args.out, &table)?);
     if table.versions.len() > 1 {
-        let (verdict, counts) = (merged.verdict(), Verdicts::of(&merged.experiments));
+        let verdict = merged.verdict();
+        let counts = Verdicts::of(&merged.experiments);
         print(&format!("{}{verdict}: {counts}\n", versions_terminal(&table)))?;
     } else {
         table.missing.iter().try_for_each(|what| print(&format!("MISSING: {what}.\n")))?;

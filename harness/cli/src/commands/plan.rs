@@ -91,7 +91,8 @@ pub fn plan(args::Plan { run, output }: &args::Plan) -> Result<()> {
         let plans: Vec<_> = predicted.map(|(plan, ..)| plan).collect();
         return print(&format!("{:#}\n", serde_json::to_value(plans)?));
     }
-    let (mut described, mut blocks) = (Vec::new(), Vec::new());
+    let mut described = Vec::new();
+    let mut blocks = Vec::new();
     for (plan, settings, cluster) in predicted {
         blocks.push(describe_plan(&plan, of_run.load_profile(&plan.profile)?, &settings, cluster)?);
         described.push(plan);
@@ -100,7 +101,8 @@ pub fn plan(args::Plan { run, output }: &args::Plan) -> Result<()> {
         !is_verbose() && one.experiment() == next.experiment() && one.rows.first() == next.rows.first()
     };
     text.extend(blocks.chunk_by(is_variant).map(lay_out));
-    let (experiments, durations) = (count(plans.len(), "experiment"), describe::durations(&described));
+    let experiments = count(plans.len(), "experiment");
+    let durations = describe::durations(&described);
     let end = if is_named { "Settings were read, nothing was changed" } else { "No cluster was used" };
     if args.disrupt.is_some() {
         text += "With --node-agent, a run can also carry out experiments that need access to the nodes.\n";
@@ -190,7 +192,8 @@ pub async fn read_cluster(
 }
 
 fn no_such_cluster(wanted: &ClusterRequest) -> CliError {
-    let (name, profile) = (&wanted.name, &wanted.profile.name);
+    let name = &wanted.name;
+    let profile = &wanted.profile.name;
     let named = (*name != format!("recoup-{profile}")).then(|| name.clone());
     let up = Remedy::ClusterUp { profile: profile.clone(), name: named };
     let message = format!("there is no kind cluster {name:?} to read settings of");
@@ -245,7 +248,8 @@ fn describe_plan(
     settings: &Configuration,
     cluster: Option<&dyn Cluster>,
 ) -> Result<Block> {
-    let (verbose, mut rows) = (is_verbose(), Vec::new());
+    let verbose = is_verbose();
+    let mut rows = Vec::new();
     let mut line = |head: &str, body: String| rows.push((head.to_owned(), body));
     line("hypothesis", join_lines(&plan.hypothesis));
     let count_nodes = |role, name| {

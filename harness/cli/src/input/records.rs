@@ -38,7 +38,8 @@ pub fn find_run_or_latest(runs: &Path, run: Option<&Path>) -> Result<PathBuf> {
         entries => entries.and_then(Iterator::collect),
     };
     let found = entries.with_context(|| runs.display().to_string())?.into_iter().filter_map(|entry| {
-        let (dir, name) = (entry.path(), entry.file_name().into_string().ok()?);
+        let dir = entry.path();
+        let name = entry.file_name().into_string().ok()?;
         // A run's name begins with its start, as in 20260131T120000Z. Unlike the times of files, that survives copying.
         let began = name.get(..16).filter(|began| began.get(8..9) == Some("T") && began.ends_with('Z'));
         let record = [EVENTS, "events.jsonl"].iter().find_map(|name| dir.join(name).metadata().ok());
@@ -69,7 +70,8 @@ pub fn read(run: &Path, judge_again: bool) -> Result<Reading> {
 
 /// Reads recorded runs by their directories or names. A run that is named twice counts once.
 pub fn read_distinct(dir: &Path, named: &[PathBuf]) -> Result<Vec<RunResult>> {
-    let (mut runs, mut paths) = (Vec::new(), Vec::new());
+    let mut runs = Vec::new();
+    let mut paths = Vec::new();
     for path in named {
         let run = read(&find_run(dir, path)?, false)?.recorded;
         // By content: a copy has another path, and shards that start together with one seed have the same name.

@@ -77,7 +77,8 @@ pub fn select(suites: &[String], smoke: bool) -> Result<Vec<Plan>> {
             }
         }
         if !replaced.is_empty() {
-            let (file, ids) = (file.display(), replaced.join(", "));
+            let file = file.display();
+            let ids = replaced.join(", ");
             terminal().say(&format!("note: {file} takes the place of the built-in {ids}"));
         }
     }
@@ -210,7 +211,9 @@ pub fn load_files(files: &[PathBuf]) -> Result<Vec<Plan>> {
 }
 
 fn load_by_file(files: &[PathBuf]) -> Result<Vec<(&Path, Vec<Plan>)>> {
-    let (mut all, mut problems, mut read) = (Vec::new(), Vec::new(), BTreeSet::new());
+    let mut all = Vec::new();
+    let mut problems = Vec::new();
+    let mut read = BTreeSet::new();
     let mut origins: BTreeMap<String, &Path> = BTreeMap::new();
     for path in files.iter().filter(|path| read.insert(identity(path))) {
         let name = path.display().to_string();
@@ -223,7 +226,8 @@ fn load_by_file(files: &[PathBuf]) -> Result<Vec<(&Path, Vec<Plan>)>> {
         };
         for plan in &plans {
             let lacks = profile_lacks(plan, &with_needed_nodes(&Profile::load(&plan.profile)?, [plan]));
-            let (id, profile) = (&plan.id, &plan.profile);
+            let id = &plan.id;
+            let profile = &plan.profile;
             // This is an error in the file, not a reason to skip the experiment.
             if !lacks.is_empty() {
                 let message = format!("{name}: {id} cannot run on profile {profile:?}: {}", lacks.join("; "));

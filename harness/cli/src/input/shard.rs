@@ -49,7 +49,8 @@ fn expected_duration(plan: &ResolvedPlan) -> Duration {
     let shortest = duration(plan).0 * if plan.steps.iter().any(is_procedure) { 2 } else { 1 };
     let latest =
         |bound: fn(&Prediction) -> Duration| plan.predictions.values().map(bound).max().unwrap_or_default();
-    let (low, high) = (latest(|one| one.low.0), latest(|one| one.high.0));
+    let low = latest(|one| one.low.0);
+    let high = latest(|one| one.high.0);
     let recovery = plan.baseline.0 + low * 4 / 3 + plan.stable.0;
     let flags = plan.flags.keys().map(|pod| if *pod == StaticPod::Etcd { ETCD_FLAGS } else { FLAGS });
     PREPARATION + shortest.max(recovery) + high / 6 + flags.sum::<Duration>()

@@ -61,7 +61,8 @@ fn has_marks(lines: &[&str]) -> bool {
     };
     let value =
         |wanted: &str| top.iter().find(|(key, _)| key.eq_ignore_ascii_case(wanted)).map_or("", |one| one.1);
-    let (group, kind) = (value("apiVersion").split('/').next().unwrap_or_default(), value("kind"));
+    let group = value("apiVersion").split('/').next().unwrap_or_default();
+    let kind = value("kind");
     // The groups of custom resources are domains, and some have a kind `Experiment` too.
     let is_foreign = group.contains('.');
     let is_like =

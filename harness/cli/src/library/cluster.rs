@@ -67,7 +67,8 @@ impl Cluster {
         let ((tell_ready, ready), (jobs, queue)) = (oneshot::channel(), mpsc::channel());
         let (tell_ended, ended) = oneshot::channel::<()>();
         let undone = UndoneSteps::default();
-        let (wanted, noted) = (profile.to_owned(), Arc::clone(&undone));
+        let wanted = profile.to_owned();
+        let noted = Arc::clone(&undone);
         let thread = thread::Builder::new().name("recoup".into()).spawn(move || {
             let _running = tell_ended;
             work(&options, &wanted, noted, tell_ready, &queue)

@@ -81,7 +81,8 @@ pub fn options(
     let names = ["RECOUP_DISRUPT", "RECOUP_ADOPT"];
     let [disrupt, adopt] = names.map(read);
     ensure!(disrupt.is_none() || adopt.is_none(), "{} name two clusters: set only one", names.join(" and "));
-    let (image, node_agent) = (read("RECOUP_WORKLOAD_IMAGE"), switch("RECOUP_NODE_AGENT")? == Some(true));
+    let image = read("RECOUP_WORKLOAD_IMAGE");
+    let node_agent = switch("RECOUP_NODE_AGENT")? == Some(true);
     ensure!(
         image.is_some() || !node_agent,
         "RECOUP_NODE_AGENT needs the image of the agents: set RECOUP_WORKLOAD_IMAGE"

@@ -68,7 +68,8 @@ impl Experiment {
 
     /// Its plan, with that id.
     pub(super) fn plan(&self, id: &str, hypothesis: &str, profile: &str) -> Result<Plan, Error> {
-        let (hypothesis, profile) = (json!(hypothesis), json!(profile));
+        let hypothesis = json!(hypothesis);
+        let profile = json!(profile);
         let mut text = format!(
             "apiVersion: {API_VERSION}\nkind: Experiment\nmetadata: {{name: {id}}}\nspec:\n  \
              hypothesis: {hypothesis}\n  profile: {profile}\n"

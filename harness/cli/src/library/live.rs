@@ -46,12 +46,13 @@ impl Live {
     /// # Errors
     /// If a variable has an invalid value, or an experiment names a program that is not allowed.
     pub fn from_env(plans: &[Plan], defaults: &Defaults) -> Result<Live> {
-        let (options, ignore_busy) =
-            (environment::options(defaults, this_program)?, environment::ignores_busy()?);
+        let options = environment::options(defaults, this_program)?;
+        let ignore_busy = environment::ignores_busy()?;
         let plans = options.prepare(plans.to_vec()).map_err(environment::reworded)?;
         anyhow::ensure!(!plans.is_empty(), "there is no experiment");
         let chosen = choose(&options, &plans)?;
-        let (settings, built_in) = (options.settings, defaults.built_in);
+        let settings = options.settings;
+        let built_in = defaults.built_in;
         Ok(Live { settings, ignore_busy, built_in, chosen, plans, active_run: None, tested: false })
     }
 
@@ -92,7 +93,8 @@ impl Live {
             None => ActiveRun::start(runner, &self.plans, Arc::new(|_| ()), true)?,
         };
         let ActiveRun { run, runtime, .. } = self.active_run.insert(active_run);
-        let (ran, dir) = (runtime.block_on(run.experiment(plan, None)), run.dir());
+        let ran = runtime.block_on(run.experiment(plan, None));
+        let dir = run.dir();
         let result = match ran? {
             Ok(result) => result,
             Err(reason) if self.built_in => return Ok(Ended::Skipped(reason)),

@@ -24,7 +24,8 @@ impl Proxied {
     ) -> anyhow::Result<Proxied> {
         let _inside = runtime.enter();
         // The proxy passes on what happens, and the client behind it decides what to do.
-        (config.default_retry, config.read_timeout) = (false, None);
+        config.default_retry = false;
+        config.read_timeout = None;
         let namespace = config.default_namespace.clone();
         let api = kube::Client::try_from(config)?;
         let server = LocalProxy::start(proxy, &namespace, move |request| {

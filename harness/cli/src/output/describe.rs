@@ -153,7 +153,8 @@ pub fn assertion(assertion: &Assertion) -> String {
 /// include the setup, the health checks, the wait for a steady state, and retries.
 pub fn duration(plan: &ResolvedPlan) -> (Duration, Duration) {
     let mut begins = Duration::ZERO;
-    let (mut soonest, mut over) = (Duration::ZERO, Duration::ZERO);
+    let mut soonest = Duration::ZERO;
+    let mut over = Duration::ZERO;
     for step in &plan.steps {
         begins += step.fault().delays_next().0;
         soonest = soonest.max(begins + step.fault().shortest_duration().0);

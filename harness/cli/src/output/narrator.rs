@@ -80,7 +80,8 @@ impl Narrator {
             Event::ClusterReady { fingerprint, created, .. } => {
                 let simulated = if fingerprint.provider.simulated() { "simulated " } else { "" };
                 let how = if *created { "new" } else { "existing" };
-                let (name, kubernetes) = (&fingerprint.cluster, &fingerprint.kubernetes);
+                let name = &fingerprint.cluster;
+                let kubernetes = &fingerprint.kubernetes;
                 let nodes = count(fingerprint.nodes.len(), "node");
                 format!("{simulated}cluster {name} ({how}) is ready: Kubernetes {kubernetes}, {nodes}")
             }
@@ -185,7 +186,8 @@ impl Narrator {
             }
             earlier => format!("{title}: try {}, after an inconclusive one", earlier + 1),
         };
-        let (total, number) = (self.total, self.number);
+        let total = self.total;
+        let number = self.number;
         let trials = std::mem::take(&mut self.trials);
         *self = Narrator {
             total,

@@ -34,7 +34,8 @@ impl Overview {
     pub fn select(&mut self, event: &Event, narrator: &Narrator, all: Vec<String>) -> Vec<String> {
         match event {
             Event::ExperimentStarted { plan } => {
-                (self.running, self.observing) = (true, plan.steps.is_empty());
+                self.running = true;
+                self.observing = plan.steps.is_empty();
                 if plan.earlier.is_empty() {
                     self.verdict = None;
                 }
@@ -50,7 +51,8 @@ impl Overview {
                 all
             }
             Event::ExperimentFinished { result } => {
-                (self.running, self.stopped) = (false, result.never_began());
+                self.running = false;
+                self.stopped = result.never_began();
                 let is_implied = result.verdict == Verdict::Pass && !self.has_bars && self.verdict.is_none();
                 let is_said = self.verdict.replace(result.verdict) == Some(result.verdict);
                 let line = format!("{}: {}", narrator.title(&result.id, result.trial), result.verdict);

@@ -127,7 +127,8 @@ fn suggested_commands_use_cargo_if_cargo_started_recoup() {
 
 #[test]
 fn in_container_builds_the_image_in_a_checkout_and_runs_the_same_command_in_it() {
-    let (dir, bin) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    let bin = tempfile::tempdir().unwrap();
     // A fake `docker` that logs its calls. It lists an image once the file `docker-image` exists.
     let docker = r#"echo "$*" >>"$0-calls"
         case "$1 $2" in
@@ -148,7 +149,8 @@ fn in_container_builds_the_image_in_a_checkout_and_runs_the_same_command_in_it()
     fs::create_dir_all(dir.path().join("scripts/container")).unwrap();
     fs::write(dir.path().join("scripts/container/Dockerfile"), "").unwrap();
     let here = dir.path().canonicalize().unwrap().display().to_string();
-    let (elsewhere, link) = (tempfile::tempdir().unwrap(), dir.path().join("link"));
+    let elsewhere = tempfile::tempdir().unwrap();
+    let link = dir.path().join("link");
     symlink(elsewhere.path(), link).unwrap();
     let elsewhere = elsewhere.path().canonicalize().unwrap().display().to_string();
     let up = format!("../{}", elsewhere.rsplit('/').next().unwrap());

@@ -146,7 +146,8 @@ fn a_full_disk_during_a_fault_rolls_back_keeps_the_record_and_exits_with_7() {
             lines(&whole[..blocks * 512]).iter().filter(|line| line.contains(event)).count() < times
         })
     };
-    let (broken, undone) = (until("\"evidence\"", 2), until("\"undone\"", 1));
+    let broken = until("\"evidence\"", 2);
+    let undone = until("\"undone\"", 1);
     assert!(undone > broken + 4, "the limit must be met in mid-fault: {broken}, {undone}");
     let blocks = usize::midpoint(broken, undone);
 
@@ -159,7 +160,8 @@ fn a_full_disk_during_a_fault_rolls_back_keeps_the_record_and_exits_with_7() {
     let cut = fs::read(record.join(EVENTS)).unwrap();
     assert_eq!(cut.len(), blocks * 512, "every byte that the disk took");
     // The first line names the run.
-    let (whole, cut) = (lines(&whole), lines(&cut));
+    let whole = lines(&whole);
+    let cut = lines(&cut);
     assert!(cut.iter().filter(|line| line.contains("\"evidence\"")).count() >= 2);
     assert_eq!(whole[1..cut.len()], cut[1..]);
     let undo_log = fs::read_to_string(record.join("ledger.jsonl")).unwrap();

@@ -85,7 +85,8 @@ fn a_plan_shows_added_nodes_and_the_application() {
         )
         .1
     };
-    let (small, large) = (plan(&[]), plan(&["--add-nodes", "--app", app]));
+    let small = plan(&[]);
+    let large = plan(&["--add-nodes", "--app", app]);
     assert!(small.contains("SKIPPED") && small.contains("--add-nodes"), "{small}");
     assert!(large.contains("3 control planes, 1 worker") && !large.contains("SKIPPED"), "{large}");
     assert!(large.contains("no outage of shop is longer than 1 s"), "{large}");

@@ -107,7 +107,8 @@ fn api_server(answer: impl Fn(&str) -> (&'static str, &'static str) + Send + Syn
 fn serve(mut stream: &TcpStream, answer: impl Fn(&str) -> (&'static str, &'static str)) -> io::Result<()> {
     let mut reader = BufReader::new(stream);
     loop {
-        let (mut request, mut length) = (String::new(), 0);
+        let mut request = String::new();
+        let mut length = 0;
         if reader.read_line(&mut request)? == 0 {
             return Ok(());
         }

@@ -53,7 +53,8 @@ impl Api {
 
 /// Reads up to a line with these words.
 pub fn read_until(stderr: &mut impl BufRead, words: &str) {
-    let (mut line, mut before) = (String::new(), String::new());
+    let mut line = String::new();
+    let mut before = String::new();
     while !line.contains(words) {
         before += &line;
         line.clear();

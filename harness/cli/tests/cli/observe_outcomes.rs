@@ -38,7 +38,8 @@ fn judged(dir: &Path) -> i32 {
 
 #[test]
 fn a_bare_budget_covers_the_urls() {
-    let (down, up) = (application("503 Service Unavailable"), application("200 OK"));
+    let down = application("503 Service Unavailable");
+    let up = application("200 OK");
     let (code, said) = observe(lab().path(), &["--for", "2s", "--url", &down, "--max-outage", "300ms"]);
     assert!(code == 1 && said.contains("\nFAIL gap url/*: "), "{code}: {said}");
     let (code, said) = observe(lab().path(), &["--for", "1s", "--url", &up, "--max-outage", "5s"]);
@@ -47,7 +48,9 @@ fn a_bare_budget_covers_the_urls() {
 
 #[test]
 fn a_url_that_cannot_be_measured_is_refused() {
-    let (dir, missing, up) = (lab(), application("404 Not Found"), application("200 OK"));
+    let dir = lab();
+    let missing = application("404 Not Found");
+    let up = application("200 OK");
     let args = ["--for", "1s", "--url", &up, "--url", &missing, "--max-outage", "5s"];
     let (code, said) = observe(dir.path(), &args);
     assert!(code == 2 && said.contains("404") && said.contains("cannot be measured"), "{code}: {said}");
@@ -177,7 +180,8 @@ fn a_bare_budget_covers_declared_streams_and_their_secrets_reach_no_file() {
         0..3 => ("200 OK", "{}"),
         _ => ("500 Internal Server Error", r#"{"message": "bad token s3cret"}"#),
     });
-    let (dir, url) = (lab(), kubeconfig.split('\'').nth(1).unwrap());
+    let dir = lab();
+    let url = kubeconfig.split('\'').nth(1).unwrap();
     let stream = format!("shop: {{http: {{url: '{url}', headers: {{Authorization: {{env: SHOP_TOKEN}}}}}}}}");
     fs::write(dir.path().join("streams.yaml"), stream).unwrap();
     let args = ["--for", "3s", "--streams", "streams.yaml", "--max-outage", "1s", "--log", "observe.log"];

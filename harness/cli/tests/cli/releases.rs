@@ -193,7 +193,8 @@ fn watch_state(file: &Path, dir: &Path) {
         dir,
         &["watch", "scheduler/lease-expiry/kill", "--cluster=sim", "--seed=1", "--rounds=1", "--runs=."],
     );
-    let (old, new) = (parse(&text), parse(&fs::read_to_string(dir.join("watch.json")).unwrap()));
+    let old = parse(&text);
+    let new = parse(&fs::read_to_string(dir.join("watch.json")).unwrap());
     assert_eq!(new["turn"], old["turn"].as_u64().unwrap() + 1);
     for key in ["experiments", "windows"] {
         contains(&new[key], &old[key], key);

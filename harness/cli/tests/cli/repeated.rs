@@ -105,7 +105,8 @@ fn compare_detects_slower_failover_and_fails_only_on_request() {
         fs::write(dir.path().join("lease.yaml"), suite).unwrap();
         run(dir.path(), &["lease.yaml", "--repeat", "5", "--seed", "3"]).0
     };
-    let (short, long) = (of("ha-short-lease"), of("ha"));
+    let short = of("ha-short-lease");
+    let long = of("ha");
     let (code, stdout, _) = run_recoup(dir.path(), &["compare", &short, &long]);
     assert_eq!(code, 0, "{stdout}");
     assert!(stdout.contains("slower by ") && stdout.contains("; significant, "), "{stdout}");

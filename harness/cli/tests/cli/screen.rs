@@ -15,8 +15,8 @@ fn a_passed_experiment_takes_three_lines_and_an_inconclusive_one_six() {
     };
     let one = output(&[]);
     assert_eq!(one.matches("SIMULATED").count(), 2, "{one}");
-    let (passed, open) =
-        (output(&["kubelet/down", "scheduler/under-load"]), output(&["spoiled.yaml", "--retries", "3"]));
+    let passed = output(&["kubelet/down", "scheduler/under-load"]);
+    let open = output(&["spoiled.yaml", "--retries", "3"]);
     let more = |text: &str| text.lines().count() - one.lines().count();
     assert!(passed.contains("PASS: 3 passed") && more(&passed) <= 2 * 3, "{passed}");
     assert!(open.contains("1 inconclusive") && more(&open) <= 6, "{open}");

@@ -38,7 +38,8 @@ fn rounds(dir: &Path) -> Vec<String> {
 
 #[test]
 fn the_window_outlasts_a_restart_and_the_webhook_hears_only_of_changes() {
-    let (dir, posts) = (tempfile::tempdir().unwrap(), Arc::new(Mutex::new(Vec::new())));
+    let dir = tempfile::tempdir().unwrap();
+    let posts = Arc::new(Mutex::new(Vec::new()));
     let heard = Arc::clone(&posts);
     let url = server(move |request| {
         heard.lock().unwrap().push(request.to_owned());
@@ -64,7 +65,8 @@ fn the_window_outlasts_a_restart_and_the_webhook_hears_only_of_changes() {
 fn a_query_that_fires_or_fails_keeps_a_round_from_beginning_until_it_is_quiet() {
     const FIRES: &str = r#"{"data":{"resultType":"vector","result":[{}]}}"#;
     const QUIET: &str = r#"{"data":{"resultType":"vector","result":[]}}"#;
-    let (dir, asked) = (tempfile::tempdir().unwrap(), AtomicUsize::new(0));
+    let dir = tempfile::tempdir().unwrap();
+    let asked = AtomicUsize::new(0);
     write_suite(dir.path(), "1m");
     let url = server(move |_| match asked.fetch_add(1, Relaxed) {
         0 => ("503 Unavailable", ""),

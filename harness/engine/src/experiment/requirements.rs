@@ -100,12 +100,14 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("kind.yaml");
         std::fs::write(&file, "kind: Cluster\napiVersion: kind.x-k8s.io/v1alpha4").unwrap();
-        let (small, mut plans) = (Profile::load(file.to_str().unwrap()).unwrap(), builtin().unwrap());
+        let small = Profile::load(file.to_str().unwrap()).unwrap();
+        let mut plans = builtin().unwrap();
         let names_it =
             |plan: &Plan, profile: &Profile| profile_lacks(plan, profile).concat().contains("--add-nodes");
         plans.retain(|plan| names_it(plan, &small));
         assert!(plans.iter().any(|plan| plan.id == "etcd/leader-loss/kill"));
-        let (large, built_in) = (with_needed_nodes(&small, &plans), Profile::load("single").unwrap());
+        let large = with_needed_nodes(&small, &plans);
+        let built_in = Profile::load("single").unwrap();
         assert_eq!(large.nodes.len(), 5);
         assert!(
             plans.iter().all(|plan| profile_lacks(plan, &large).is_empty() && !names_it(plan, &built_in))

@@ -140,7 +140,8 @@ async fn api_service(context: &Context) -> Result<SocketAddr, ExperimentError> {
 
 async fn identities(context: &Context) -> Result<Identities, ExperimentError> {
     let planes = context.cluster.fingerprint().with_role(NodeRole::ControlPlane);
-    let (addresses, signing) = (planes.map(|node| node.address).collect(), context.clone());
+    let addresses = planes.map(|node| node.address).collect();
+    let signing = context.clone();
     let identities =
         Identities::new(Box::new(move |wanted| Box::pin(sign(signing.clone(), wanted))), addresses);
     identities.await.map_err(|error| ExperimentError::Setup(error.to_string()))
@@ -148,7 +149,8 @@ async fn identities(context: &Context) -> Result<Identities, ExperimentError> {
 
 /// Asks one control plane after the other: a fault may have taken some.
 async fn sign(context: Context, wanted: Reissue) -> Result<Reissued, ProxyError> {
-    let (action, mut why) = (NodeAction::CertificateReissue(wanted), "there is no control plane".to_owned());
+    let action = NodeAction::CertificateReissue(wanted);
+    let mut why = "there is no control plane".to_owned();
     for node in context.nodes(NodeRole::ControlPlane) {
         match context.cluster.act(&node, &action).await {
             Ok(report) => {

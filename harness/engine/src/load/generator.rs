@@ -251,7 +251,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_cancelled_load_ends_at_once() {
         let generator = generator(100, 60, Duration::from_secs(5), NEVER);
-        let (begin, cancel) = (Instant::now(), generator.cancel.clone());
+        let begin = Instant::now();
+        let cancel = generator.cancel.clone();
         tokio::spawn(async move {
             tokio::time::sleep(Duration::from_secs(2)).await;
             cancel.cancel();

@@ -70,7 +70,8 @@ impl Tracker {
         if keeps_logs {
             application.hold_logs().await;
         }
-        let (recorder, last) = (context.recorder.clone(), ApplicationState::default());
+        let recorder = context.recorder.clone();
+        let last = ApplicationState::default();
         let mut readings =
             Readings { application: Arc::clone(&application), recorder, last, is_unseen: false };
         readings.next().await;

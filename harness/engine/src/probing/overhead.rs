@@ -41,7 +41,8 @@ pub(crate) fn watch(recorder: &Recorder) -> JoinSet<()> {
 /// Records the CPU use of the nodes' machine until the returned task is dropped. Does nothing if it is unavailable.
 pub(crate) fn watch_machine(cluster: &Arc<dyn Cluster>, recorder: &Recorder, is_check: bool) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
-    let (cluster, recorder) = (Arc::clone(cluster), recorder.clone());
+    let cluster = Arc::clone(cluster);
+    let recorder = recorder.clone();
     // The simulation runs on virtual time, so this process' CPU time is meaningless there.
     let simulated = cluster.fingerprint().provider.simulated();
     tasks.spawn(async move {
@@ -81,7 +82,8 @@ pub fn used_by(process: impl Display) -> Option<Used> {
     let ticks: Vec<u64> = fields.map_while(|field| field.parse().ok()).collect();
     let [user, system, children_user, children_system] = ticks.try_into().ok()?;
     // Linux reports hundredths of a second on every architecture (USER_HZ).
-    let (cpu_ms, children_ms) = ((user + system) * 10, (children_user + children_system) * 10);
+    let cpu_ms = (user + system) * 10;
+    let children_ms = (children_user + children_system) * 10;
     Some(Used { cpu_ms, children_ms, rss_kib })
 }
 

@@ -39,7 +39,8 @@ pub(crate) fn start_record(
 fn create_dir(runs: &Path, seed: u64, started: jiff::Timestamp) -> Result<(String, PathBuf), EngineError> {
     std::fs::create_dir_all(runs).map_err(|source| EngineError::Record(runs.to_owned(), source))?;
     let stem = format!("{}-{seed}", started.strftime("%Y%m%dT%H%M%SZ"));
-    let (mut run, mut number) = (stem.clone(), 1);
+    let mut run = stem.clone();
+    let mut number = 1;
     loop {
         let dir = runs.join(&run);
         match std::fs::create_dir(&dir) {

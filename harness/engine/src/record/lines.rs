@@ -82,7 +82,8 @@ impl Lines {
         *last = due;
         let sent = add(due, late);
         let done = add(sent, took);
-        let (observed, failure) = (answer.observed.map(Cow::into_owned), answer.failure.map(Cow::into_owned));
+        let observed = answer.observed.map(Cow::into_owned);
+        let failure = answer.failure.map(Cow::into_owned);
         let sample = Sample { stream, due, sent, done, observed, failure };
         Ok(Record { at: add(done, noted), event: Event::Sample(sample) })
     }
@@ -130,7 +131,8 @@ mod tests {
             sample(2_100_000, 2_104_000, None, None),
             Record { at: Offset(5), event: Event::Note { message: "[1,2]".into() } },
         ];
-        let (mut writing, mut reading) = (Lines::default(), Lines::default());
+        let mut writing = Lines::default();
+        let mut reading = Lines::default();
         let lines = records.each_ref().map(|record| writing.write(record).unwrap());
         assert_eq!(lines[2], b"[7,200000,900,3100,3]\n");
         for (line, record) in lines.iter().zip(&records) {

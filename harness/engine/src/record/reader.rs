@@ -271,8 +271,11 @@ fn with_jobs(
 fn read(mut records: Records, again: bool) -> Result<Reading, ReadError> {
     let path = records.path.clone();
     let senseless = |error| ReadError::Inconsistent(path.clone(), error);
-    let (mut recorded, mut judged) = (ResultCollector::new(false), again.then(|| ResultCollector::new(true)));
-    let (mut open, mut unjudged, mut finished) = (None, Vec::new(), false);
+    let mut recorded = ResultCollector::new(false);
+    let mut judged = again.then(|| ResultCollector::new(true));
+    let mut open = None;
+    let mut unjudged = Vec::new();
+    let mut finished = false;
     for record in records.by_ref() {
         let record = record?;
         match &record.event {

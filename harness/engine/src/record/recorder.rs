@@ -117,7 +117,8 @@ impl Recorder {
     ) -> Result<Recorder, EngineError> {
         let writer =
             file.and_then(Writer::start).map_err(|error| EngineError::Record(path.to_owned(), error))?;
-        let (path, writer) = (Arc::new(path.to_owned()), Arc::new(writer));
+        let path = Arc::new(path.to_owned());
+        let writer = Arc::new(writer);
         Ok(Recorder { clock, listener, path, inner: Arc::default(), writer })
     }
 

@@ -171,7 +171,9 @@ impl Shared {
         let mut frame = None;
         loop {
             let mut queue = self.wait_for_lines(!packed.is_empty());
-            let (lines, handed, closed) = (std::mem::take(&mut queue.waiting), queue.handed, queue.closed);
+            let lines = std::mem::take(&mut queue.waiting);
+            let handed = queue.handed;
+            let closed = queue.closed;
             let sync = (queue.requested > queue.synced).then_some(queue.requested);
             queue.urgent = false;
             drop(queue);
@@ -234,7 +236,8 @@ mod tests {
     #[test]
     fn a_check_waits_for_earlier_lines_only() {
         let writer = Arc::new(Writer::start(tempfile::tempfile().unwrap()).unwrap());
-        let (sampling, ends) = (Arc::clone(&writer), Arc::new(AtomicBool::new(false)));
+        let sampling = Arc::clone(&writer);
+        let ends = Arc::new(AtomicBool::new(false));
         let ended = Arc::clone(&ends);
         let sampler = thread::spawn(move || {
             while !ended.load(Ordering::Relaxed) {

@@ -55,7 +55,8 @@ impl Session {
             let left = unless_cancelled(&self.settings.cancel, checking).await?;
             if !left.is_empty() {
                 let remedy = self.describe_remedy(cluster.fingerprint());
-                let (cluster, what) = (cluster.fingerprint().cluster.clone(), left.join("; "));
+                let cluster = cluster.fingerprint().cluster.clone();
+                let what = left.join("; ");
                 return Err(ClusterError::LeftBehind { cluster, what, remedy }.into());
             }
         }
@@ -154,11 +155,14 @@ impl Session {
     async fn obtain(&mut self, profile: &str) -> Result<(Arc<dyn Cluster>, bool), EngineError> {
         let profile = self.profile(profile)?;
         let mut wanted = self.settings.request(profile);
-        let (undo_log, kind, delete) = (self.undo_log.clone(), self.provider.kind(), self.settings.delete);
+        let undo_log = self.undo_log.clone();
+        let kind = self.provider.kind();
+        let delete = self.settings.delete;
         let token = ClusterCreation::unique_token(&self.undo_log.run());
         let noted = token.clone();
         wanted.creation = ClusterCreation::new(token, move |cluster| {
-            let (undo_log, token) = (undo_log.clone(), noted.clone());
+            let undo_log = undo_log.clone();
+            let token = noted.clone();
             async move {
                 let path = format!("{cluster} is not created, because it could not be recorded");
                 let creation =

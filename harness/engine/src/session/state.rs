@@ -98,7 +98,8 @@ impl Session {
         };
         let (dir, recorder) = start_record(&parent, settings.seed, experiments, listener)?;
         let undo_log = UndoLog::open(&dir)?;
-        let (mut overhead, mut reaper) = (JoinSet::new(), None);
+        let mut overhead = JoinSet::new();
+        let mut reaper = None;
         // Under virtual time, this process' CPU time means nothing.
         if !provider.kind().simulated() {
             overhead = overhead::watch(&recorder);

@@ -125,7 +125,9 @@ impl Session {
         let mut earlier = Vec::new();
         loop {
             let result = self.try_experiment(&plan, &earlier).await?;
-            let (started, reasons, seen) = (result.started, result.reasons.clone(), result.seen());
+            let started = result.started;
+            let reasons = result.reasons.clone();
+            let seen = result.seen();
             earlier.push(EarlierTry { started, reasons, seen });
             let healthy = self.recorder.experiment().iter().any(
                 |record| matches!(&record.event, Event::Health { stage: Stage::After, problems } if problems.is_empty()),
@@ -206,7 +208,9 @@ impl Session {
 
     /// Records that an experiment is skipped.
     pub fn skip(&mut self, plan: &Plan, reason: &str) {
-        let (id, hypothesis, reason) = (plan.id.clone(), plan.hypothesis.clone(), reason.to_owned());
+        let id = plan.id.clone();
+        let hypothesis = plan.hypothesis.clone();
+        let reason = reason.to_owned();
         self.recorder.record(Event::ExperimentSkipped { id, hypothesis, reason });
     }
 

@@ -148,7 +148,8 @@ async fn set_on_node(
         // The new process still has the old flags. Wait for the next one.
         known.extend(restarted.report.processes.into_iter().map(|process| process.id));
     }
-    let (flags, limit) = (describe_flags(pod, args), Span(RESTART_LIMIT));
+    let flags = describe_flags(pod, args);
+    let limit = Span(RESTART_LIMIT);
     Err(ExperimentError::Flags(format!(
         "{flags} did not start on {node} within {limit}: does it accept these flags?"
     )))
@@ -232,7 +233,8 @@ async fn recover(
         () = cancelled => false,
     };
     if !restarted {
-        let (name, waited) = (pod.process(), Span(began.elapsed()));
+        let name = pod.process();
+        let waited = Span(began.elapsed());
         return Err(ExperimentError::Flags(format!(
             "{name} did not start on {node} with its own flags within {waited}"
         )));
@@ -264,7 +266,8 @@ async fn require_health(context: &Context) -> Result<(), ExperimentError> {
     if problems.is_empty() {
         return Ok(());
     }
-    let (problems, waited) = (problems.join("; "), Span(began.elapsed()));
+    let problems = problems.join("; ");
+    let waited = Span(began.elapsed());
     Err(ExperimentError::Flags(format!("the cluster was not healthy within {waited}: {problems}")))
 }
 

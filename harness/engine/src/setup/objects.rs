@@ -66,7 +66,8 @@ pub(crate) async fn with_progress<T>(
     activity: impl Fn() -> Option<String>,
     work: impl Future<Output = T>,
 ) -> T {
-    let (mut work, mut said) = (pin!(work), None);
+    let mut work = pin!(work);
+    let mut said = None;
     loop {
         if let Ok(done) = timeout(PROGRESS_PERIOD, &mut work).await {
             return done;

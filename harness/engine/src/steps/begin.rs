@@ -59,7 +59,8 @@ pub async fn begin(
 }
 
 async fn begin_fault(context: &Context, number: u32, step: &Step) -> Result<Next, ExperimentError> {
-    let (fault, mut nodes) = (step.fault(), Vec::new());
+    let fault = step.fault();
+    let mut nodes = Vec::new();
     if let Some(target) = fault.on() {
         nodes = context.targets(target, fault.count()).await?;
         context.begin_step(
@@ -107,7 +108,8 @@ async fn record_restart(step: &StepContext, component: Process, hit: &Hit) -> Re
     let found = awaited.report.processes.into_iter().find(|process| !hit.processes.contains(&process.id));
     if let (Some(seen), Some(process)) = (awaited.seen, found) {
         let missing = awaited.missed.unwrap_or_default().max(hit.since);
-        let (step, node) = (step.step, hit.node.clone());
+        let step = step.step;
+        let node = hit.node.clone();
         context.recorder.record(Event::ProcessBack { step, node, missing, seen, process });
     }
     Ok(())

@@ -32,7 +32,8 @@ async fn repeat(
 ) -> Result<(), ExperimentError> {
     let deadline = Instant::now() + deletion.within.0;
     loop {
-        let (next, sent) = (Instant::now() + REQUEST_PERIOD, context.recorder.clock().now());
+        let next = Instant::now() + REQUEST_PERIOD;
+        let sent = context.recorder.clock().now();
         let refused = context.cluster.request(&deletion.request).await.err();
         let is_granted = refused.is_none();
         context.recorder.record(Event::DeletionAnswered { step, pods: deletion.pods.clone(), sent, refused });
@@ -77,7 +78,9 @@ fn record_when(step: &StepContext, check: EvidenceCheck, since: Offset, outcome:
     let running = step.clone();
     step.context.spawn(async move {
         let StepContext { context, step } = &running;
-        let (deadline, mut missing, mut times) = (Instant::now() + check.within, since, None);
+        let deadline = Instant::now() + check.within;
+        let mut missing = since;
+        let mut times = None;
         while Instant::now() < deadline && !context.cancel.is_cancelled() {
             let asked = context.recorder.clock().now();
             match running.read(&check, Duration::ZERO).await {

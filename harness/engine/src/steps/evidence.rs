@@ -73,7 +73,8 @@ impl StepContext {
         how: Option<&str>,
     ) -> Result<bool, ClusterError> {
         let sign = &expected.sign;
-        let (deadline, mut period) = (Instant::now() + within, FIRST_PERIOD);
+        let deadline = Instant::now() + within;
+        let mut period = FIRST_PERIOD;
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             let reading = match self.read(sign, left).await {
@@ -130,7 +131,9 @@ impl StepContext {
     }
 
     pub(super) fn record_evidence(&self, node: &str, check: &str, effective: bool, seen: String) {
-        let (step, node, check) = (self.step, node.to_owned(), check.to_owned());
+        let step = self.step;
+        let node = node.to_owned();
+        let check = check.to_owned();
         self.context.recorder.record(Event::Evidence { step, node, check, effective, seen });
     }
 }

@@ -63,8 +63,11 @@ pub(super) async fn inject(
     let duration = fault.duration().unwrap_or_default().0;
     let mark = step.context.undo_log.mark(step.step);
     let sites = if nodes.is_empty() { &[String::new()] } else { nodes };
-    let (mut announce, mut pending, mut hits) = (Some(announce), Vec::new(), Vec::new());
-    let (mut last, mut over) = (Vec::new(), Vec::new());
+    let mut announce = Some(announce);
+    let mut pending = Vec::new();
+    let mut hits = Vec::new();
+    let mut last = Vec::new();
+    let mut over = Vec::new();
     for phase in 0..fault.phases() {
         let prepared =
             try_join_all(sites.iter().map(|node| prepare(step, fault, node, nodes, phase, &mark))).await?;
@@ -79,7 +82,9 @@ pub(super) async fn inject(
         last.extend(prepared.iter().flat_map(|on| on.final_checks.clone()));
         over.extend(prepared.iter().flat_map(|on| on.injection.undo_checks.clone()));
         if phase + 1 == fault.phases() && fault.duration().is_some() && !pending.is_empty() {
-            let (pending, last, over) = (pending.split_off(0), last.split_off(0), over.split_off(0));
+            let pending = pending.split_off(0);
+            let last = last.split_off(0);
+            let over = over.split_off(0);
             step.undo_after(duration, pending, last, over);
         }
         // Check for errors only now, so that undos are scheduled even if one node failed.
@@ -117,7 +122,8 @@ async fn act(
     on: &Prepared,
     since: Offset,
 ) -> Result<(Hit, Option<String>), ExperimentError> {
-    let (mut processes, mut how) = (on.processes.clone(), None);
+    let mut processes = on.processes.clone();
+    let mut how = None;
     for action in &on.injection.actions {
         let report = match action {
             // Nothing has to wait for its answer, so Ctrl-C ends it.

@@ -44,7 +44,8 @@ pub(super) async fn prepare(
     let number = *number;
     let node = String::new();
     let pending = step.register_undo(&node, ApiAction::RemoveLoad, Duration::ZERO).await?;
-    let (preparing, on) = (context.clone(), node.clone());
+    let preparing = context.clone();
+    let on = node.clone();
     // If the caller stops waiting, the objects are still created, and then removed.
     let preparing = context.in_flight.change(&node, number, LOAD_SETUP_TIMEOUT, async move {
         let Context { cluster, cancel, in_flight, .. } = preparing;
@@ -114,7 +115,8 @@ pub(super) async fn run(context: &Context, number: u32, load: &LoadStep) -> Resu
 /// Ends a load after the current second once the cluster fails to sustain a step of the ramp.
 async fn end_at_limit(context: Context, step: u32, schedule: Schedule, began: Offset, end: Arc<AtomicUsize>) {
     let recorder = &context.recorder;
-    let (mut live, mut read) = (None, 0);
+    let mut live = None;
+    let mut read = 0;
     loop {
         sleep(JUDGE_PERIOD).await;
         let records = recorder.experiment_from(read);

@@ -58,7 +58,9 @@ pub(super) async fn undo(context: &Context, entry: &Entry) -> Result<bool, Clust
     if is_covered(entry, &undo_log.pending()) {
         let began = recorder.clock().now();
         insist(&**cluster, action, PATIENTLY).await?;
-        let (step, node, action) = (entry.step, entry.node.clone(), entry.undo.redacted());
+        let step = entry.step;
+        let node = entry.node.clone();
+        let action = entry.undo.redacted();
         recorder.record(Event::Undone { step, node, action, began, ended: recorder.clock().now() });
         context.overdue.lock().await.insert(entry.id);
     } else {

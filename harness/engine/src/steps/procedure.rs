@@ -21,7 +21,8 @@ pub(super) async fn run(
     fault: &dyn Fault,
     phases: Vec<ProcedurePhase>,
 ) -> Result<Next, ExperimentError> {
-    let (recorder, mut pending) = (&step.context.recorder, Vec::new());
+    let recorder = &step.context.recorder;
+    let mut pending = Vec::new();
     for ProcedurePhase { what, injections, pause } in
         phases.into_iter().filter(|one| !one.injections.is_empty())
     {

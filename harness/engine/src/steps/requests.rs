@@ -27,7 +27,8 @@ pub(super) async fn run(
     number: u32,
     settings: &RequestsStep,
 ) -> Result<(), ExperimentError> {
-    let (mut nodes, mut on) = (Vec::new(), String::new());
+    let mut nodes = Vec::new();
+    let mut on = String::new();
     if let Some(target) = &settings.on {
         nodes = context.targets(target, 1).await?;
         on = format!("{} ({target})", nodes.join(", "));
@@ -46,7 +47,8 @@ pub(super) async fn run(
     let armed = context.proxy.arm(rule.clone());
     context.spawn(async move {
         let hits = armed.finish(&step.context.reached).await;
-        let (recorder, settings) = (&step.context.recorder, &rule.settings);
+        let recorder = &step.context.recorder;
+        let settings = &rule.settings;
         let records = recorder.experiment();
         let seen = match hits {
             0 => describe_miss(&rule, &records, began, recorder.clock().now()),

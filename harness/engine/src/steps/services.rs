@@ -29,7 +29,8 @@ const LOST_AFTER: Duration = Duration::from_secs(10);
 pub(super) async fn run(context: &Context, number: u32, wanted: ServicesStep) -> Result<(), ExperimentError> {
     let step = context.begin_step(number, "services", &[], wanted.describe(""));
     let (pending, target) = load::prepare(&step, LoadSettings::small()).await?;
-    let (clock, begin) = (context.recorder.clock(), Instant::now());
+    let clock = context.recorder.clock();
+    let begin = Instant::now();
     let began = clock.offset(begin);
     context.recorder.record(Event::LoadStarted { step: number, began, ended: began });
     context.spawn(async move {
@@ -46,7 +47,8 @@ pub(super) async fn run(context: &Context, number: u32, wanted: ServicesStep) ->
         if let Some(services) = target.services() {
             // Deleting the namespace would also remove them, but only one at a time.
             let all = wanted.count + MEASUREMENTS * (wanted.parts + 1);
-            let (recorder, deleting) = (&step.context.recorder, Instant::now());
+            let recorder = &step.context.recorder;
+            let deleting = Instant::now();
             recorder.progress("deleting the Services".to_owned());
             recorder.progress(match timeout_at(limit, services.remove(0..all)).await {
                 Ok(Ok(())) => format!("deleting the Services took {}", Span(deleting.elapsed())),
@@ -85,8 +87,11 @@ async fn create(
 ) -> Result<String, ExperimentError> {
     let no_pod = || ExperimentError::NoTarget("there is no pod of the workload for new Services".to_owned());
     let target = target.services().ok_or_else(no_pod)?;
-    let (mut count, mut took, mut silent) = (0, Span::default(), BTreeSet::new());
-    let (recorder, mut measured) = (&step.context.recorder, Vec::new());
+    let mut count = 0;
+    let mut took = Span::default();
+    let mut silent = BTreeSet::new();
+    let recorder = &step.context.recorder;
+    let mut measured = Vec::new();
     read_proxies(step, 0).await;
     for part in 0..=wanted.parts {
         let services = wanted.count / wanted.parts * part;
@@ -95,7 +100,8 @@ async fn create(
         target.create(count..services, wanted.endpoints).await?;
         took.0 += creating.elapsed();
         if services > count {
-            let (created, took) = (services - count, Span(creating.elapsed()));
+            let created = services - count;
+            let took = Span(creating.elapsed());
             recorder.progress(format!(
                 "{services} of {} Services exist: creating {created} took {took}",
                 wanted.count

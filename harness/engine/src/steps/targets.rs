@@ -57,7 +57,8 @@ impl Context {
         };
         let wanted = if target.is_all() { found.len() } else { count as usize };
         if found.len() < wanted || found.is_empty() {
-            let (wanted, found) = (wanted.max(1), found.len());
+            let wanted = wanted.max(1);
+            let found = found.len();
             return Err(ExperimentError::NoTarget(format!("{wanted} of '{target}' wanted, {found} found")));
         }
         found.truncate(wanted);

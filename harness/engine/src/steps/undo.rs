@@ -91,7 +91,8 @@ impl StepContext {
         let (counters, states): (Vec<Expected>, Vec<Expected>) =
             last.into_iter().partition(|expected| expected.sign.compare == Compare::Since);
         for expected in &counters {
-            let (step, expected) = (self.clone(), expected.clone());
+            let step = self.clone();
+            let expected = expected.clone();
             self.context.spawn(async move {
                 step.context.reached.run_until_cancelled(sleep(duration / 2)).await;
                 expected.compare_with(step.read(&expected.sign, Duration::ZERO).await?);

@@ -18,8 +18,10 @@ const PERIOD: Duration = Duration::from_millis(250);
 pub(super) async fn wait(context: &Context, plan: &ResolvedPlan, step: u32, wanted: &WaitFor) -> Next {
     let recorder = &context.recorder;
     context.begin_step(step, "waitFor", &[], wanted.describe(""));
-    let (began, deadline) = (recorder.clock().now(), Instant::now() + wanted.within.0 + plan.stable.0);
-    let (mut live, mut read) = (LiveJudge::new(plan, context.cluster.fingerprint()), 0);
+    let began = recorder.clock().now();
+    let deadline = Instant::now() + wanted.within.0 + plan.stable.0;
+    let mut live = LiveJudge::new(plan, context.cluster.fingerprint());
+    let mut read = 0;
     loop {
         let records = recorder.experiment_from(read);
         read += records.len();

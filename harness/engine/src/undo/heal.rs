@@ -98,7 +98,9 @@ pub async fn lock(
 pub async fn heal(runs: &Path, provider: &dyn Provider) -> Result<Report, EngineError> {
     let found = undo_log::find(runs)?;
     let holder = Holder::this_process(Role::Heal, runs);
-    let (mut clusters, mut healed, mut in_use) = (BTreeSet::new(), Vec::new(), Vec::new());
+    let mut clusters = BTreeSet::new();
+    let mut healed = Vec::new();
+    let mut in_use = Vec::new();
     for listed in provider.list().await? {
         match provider.has_traces(&listed.name).await {
             Ok(true) => drop(clusters.insert(listed.name)),
@@ -137,7 +139,8 @@ pub async fn heal(runs: &Path, provider: &dyn Provider) -> Result<Report, Engine
         healed.extend(done);
         if !needs_objects {
             for (object, error) in restored::unready(provider, &cluster, restored).await {
-                let (run, what) = ("a killed run".to_owned(), format!("the fault on {object}"));
+                let run = "a killed run".to_owned();
+                let what = format!("the fault on {object}");
                 healed.push(Healed { run, what, outcome: Err(error) });
             }
             healed.extend(remove_objects(provider, &cluster).await);
@@ -292,7 +295,8 @@ fn discarded(run: String, what: String, outcome: Result<Discarded, ClusterError>
 
 /// The entry for a cluster that may have faults that no undo log lists.
 fn unknown_run(cluster: &str, error: ClusterError) -> Healed {
-    let (run, what) = ("an unknown run".to_owned(), format!("faults on cluster {cluster}"));
+    let run = "an unknown run".to_owned();
+    let what = format!("faults on cluster {cluster}");
     Healed { run, what, outcome: Err(error) }
 }
 
@@ -344,7 +348,8 @@ async fn undo_noted(provider: &dyn Provider, cluster: &str, mut notes: Vec<Noted
         (run.to_owned(), number.parse::<u64>().ok())
     };
     notes.sort_by_key(|note| std::cmp::Reverse(split(&note.id)));
-    let (mut healed, mut entries) = (Vec::new(), Vec::new());
+    let mut healed = Vec::new();
+    let mut entries = Vec::new();
     for (id, Noted { id: name, node, undo }) in (1..).zip(notes) {
         let Some((step, undo)) = undo else {
             let place = if node.is_empty() { "in".to_owned() } else { format!("on {node} of") };
@@ -359,7 +364,8 @@ async fn undo_noted(provider: &dyn Provider, cluster: &str, mut notes: Vec<Noted
             });
             continue;
         };
-        let (provider, cluster) = (provider.kind(), cluster.to_owned());
+        let provider = provider.kind();
+        let cluster = cluster.to_owned();
         entries.push(Entry { id, provider, cluster, node, step, undo, deadline: Some(name) });
     }
     // It is unknown when these runs died, so commands may still be in flight.

@@ -103,7 +103,9 @@ impl InFlight {
         action: impl Into<Action>,
     ) -> Result<Outcome, ClusterError> {
         let action = action.into();
-        let (this, cluster, to) = (self.clone(), Arc::clone(cluster), node.to_owned());
+        let this = self.clone();
+        let cluster = Arc::clone(cluster);
+        let to = node.to_owned();
         self.change(node, step, answer_limit(&action), async move {
             let answer = perform(&cluster, &to, &action).await;
             this.note_answer(&to, step, &answer);
@@ -238,11 +240,13 @@ struct Undo {
 impl Undo {
     async fn carry_out(self) -> Result<bool, ClusterError> {
         let Undo { in_flight, undo_log, entry, .. } = &self;
-        let (node, step) = (entry.node.as_str(), entry.step);
+        let node = entry.node.as_str();
+        let step = entry.step;
         in_flight.settle_matching(|sent| sent.is_change(node, step)).await;
         let mut changed = self.undo_once(true).await?;
         let lost = lock(&in_flight.state).lost.contains(&(node.to_owned(), step));
-        let (mut passes, mut may_return) = (1, lost || in_flight.is_changing(node, step));
+        let mut passes = 1;
+        let mut may_return = lost || in_flight.is_changing(node, step);
         // Repeat until nothing is left to undo, and no delayed change can bring the fault back.
         while may_return {
             if passes == PASSES {
@@ -280,7 +284,9 @@ impl Undo {
             && (first || changed)
         {
             let ended = recorder.clock().now();
-            let (step, node, action) = (*step, node.clone(), undo.redacted());
+            let step = *step;
+            let node = node.clone();
+            let action = undo.redacted();
             recorder.record_in(*experiment, Event::Undone { step, node, action, began, ended });
         }
         Ok(changed)
@@ -346,7 +352,8 @@ mod tests {
         let undo_log = UndoLog::open(dir.path()).unwrap();
         let register_undo =
             |node| undo_log.register_undo(ProviderKind::Kind, "c", node, 1, NodeAction::Unpause).unwrap().id;
-        let (_, started) = (register_undo("a"), register_undo("b"));
+        let _ = register_undo("a");
+        let started = register_undo("b");
         let in_flight = InFlight::default();
         let undoing = in_flight.clone();
         let undo = tokio::spawn(async move {

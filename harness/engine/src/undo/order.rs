@@ -48,7 +48,8 @@ pub(crate) async fn undo_all(
         let mut outcomes = undo_once(provider, &entries, |_| !in_flight).await;
         // Entries that still changed something in the last pass.
         let mut still_changing: BTreeSet<u64> = BTreeSet::new();
-        let (mut passes, mut limit) = (1, PASSES);
+        let mut passes = 1;
+        let mut limit = PASSES;
         while in_flight && !entries.is_empty() && passes < limit {
             sleep(IN_FLIGHT.saturating_sub(began.elapsed()).max(IN_FLIGHT / 3)).await;
             let open = entries.iter().filter(|entry| !is_left_to_finalizer(entry, outcomes.get(&entry.id)));
@@ -130,7 +131,8 @@ async fn undo_once(
     for Entry { cluster, .. } in entries {
         clusters.insert(cluster, Access { provider, cluster, nodes: OnceCell::new(), api: OnceCell::new() });
     }
-    let (clusters, is_final) = (&clusters, &is_final);
+    let clusters = &clusters;
+    let is_final = &is_final;
     let undo = |entry: Entry, is_api_away| async move {
         let patience = if is_api_away { Duration::ZERO } else { PATIENTLY };
         match clusters[&entry.cluster].undo(&entry, patience, is_final).await {
@@ -155,7 +157,8 @@ pub(crate) async fn in_order<F: Future<Output = Result<bool, ClusterError>>>(
     let undo = &undo;
     let lanes = lanes.into_values().map(|mut entries| async move {
         keep_rbac_for_last(&mut entries);
-        let (mut outcomes, mut is_api_away) = (Vec::new(), false);
+        let mut outcomes = Vec::new();
+        let mut is_api_away = false;
         for entry in entries {
             let outcome = undo(entry.clone(), is_api_away).await;
             is_api_away |= outcome.as_ref().is_err_and(is_unanswered);

@@ -85,7 +85,8 @@ impl Entry {
     /// The action that notes this undo on the cluster. A node carries it out by itself after the delay; nothing in the API
     /// can. A driver's undo is noted nowhere: a cluster must not name a program on this machine.
     pub(crate) fn note(&self, after: Duration) -> Option<Action> {
-        let (id, step) = (self.deadline.clone()?, self.step);
+        let id = self.deadline.clone()?;
+        let step = self.step;
         match self.undo.clone() {
             Action::Node(undo) => {
                 Some(NodeAction::DeadlineSet { id, after: Span(after), undo: Box::new(undo), step }.into())
@@ -302,7 +303,8 @@ impl UndoLog {
         let mut text = String::new();
         file.file.read_to_string(&mut text).map_err(failed)?;
         let (state, cut) = State::read(&path, &text)?;
-        (file.new, file.cut) = (text.is_empty(), cut);
+        file.new = text.is_empty();
+        file.cut = cut;
         Ok(UndoLog {
             path: Arc::new(path),
             file: Arc::new(Mutex::new(file)),
@@ -386,7 +388,8 @@ impl UndoLog {
         token: &str,
         delete: bool,
     ) -> Result<(), UndoLogError> {
-        let (cluster, token) = (cluster.into(), token.into());
+        let cluster = cluster.into();
+        let token = token.into();
         let creation = CreatedCluster { provider, cluster, delete, token, whole: false };
         self.append(&mut lock(&self.file), Line::CreationBegun(creation))
     }
@@ -483,7 +486,8 @@ impl UndoLog {
         // If the disk is full, part of the line may have been written.
         to.cut = true;
         to.file.write_all(&text).and_then(|()| to.file.sync_data()).map_err(failed)?;
-        (to.cut, to.new) = (false, false);
+        to.cut = false;
+        to.new = false;
         Ok(())
     }
 }
@@ -492,7 +496,9 @@ impl UndoLog {
 fn erase(path: &Path, entry: Entry) -> io::Result<()> {
     let redacted = Entry { undo: entry.undo.redacted(), ..entry.clone() };
     let [old, new] = [entry, redacted].map(|entry| serde_json::to_vec(&Line::UndoPending(Box::new(entry))));
-    let (old, mut new, text) = (old?, new?, std::fs::read(path)?);
+    let old = old?;
+    let mut new = new?;
+    let text = std::fs::read(path)?;
     // A line that is shorter than its redaction has no room for a secret.
     let Some(at) = text.windows(old.len()).position(|line| line == old).filter(|_| new.len() <= old.len())
     else {
@@ -532,7 +538,8 @@ impl Unreadable {
         {
             return Ok(());
         }
-        let (path, why) = (self.path.clone(), self.why.clone());
+        let path = self.path.clone();
+        let why = self.why.clone();
         Err(UndoLogError::PendingUndos { path, cluster: cluster.into(), why })
     }
 }

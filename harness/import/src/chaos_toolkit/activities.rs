@@ -66,7 +66,8 @@ pub fn action(activity: &Field<'_>, values: &Values<'_>) -> Read<Item> {
 
 /// The node of an action. Without `count`, a selector stands for all nodes that it matches.
 fn node(arguments: &Field<'_>, values: &Values<'_>) -> Read<String> {
-    let (name, labels) = (arguments.at("name"), arguments.at("label_selector"));
+    let name = arguments.at("name");
+    let labels = arguments.at("label_selector");
     let is_one = values.count(&arguments.at("count"))? == Some(1);
     match values.text(&labels)? {
         None => Ok(node_named(&values.required(&name)?)),
@@ -98,10 +99,8 @@ fn drain(arguments: &Field<'_>, values: &Values<'_>) -> Read<Item> {
 }
 
 fn terminate(arguments: &Field<'_>, values: &Values<'_>) -> Read<Item> {
-    let (number, is_share) = (
-        values.count(&arguments.at("qty"))?.unwrap_or(1),
-        arguments.at("mode").text()?.as_deref() == Some("percentage"),
-    );
+    let number = values.count(&arguments.at("qty"))?.unwrap_or(1);
+    let is_share = arguments.at("mode").text()?.as_deref() == Some("percentage");
     let is_all = arguments.at("all").flag()? == Some(true);
     let amount = match (is_all, is_share) {
         (true, _) => ("share", "100%".to_owned()),
@@ -120,7 +119,8 @@ fn terminate(arguments: &Field<'_>, values: &Values<'_>) -> Read<Item> {
 }
 
 pub fn probe(activity: &Field<'_>, values: &Values<'_>) -> Read<Item> {
-    let (provider, tolerance) = (activity.at("provider"), activity.at("tolerance"));
+    let provider = activity.at("provider");
+    let tolerance = activity.at("tolerance");
     let name = activity.at("name").text()?.unwrap_or_default();
     if provider.value["type"] == "http" {
         return http(name, &provider, &tolerance, values);

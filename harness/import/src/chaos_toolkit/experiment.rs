@@ -14,7 +14,8 @@ pub fn recognizes(root: &Field<'_>) -> bool {
 
 pub fn translate(root: &Field<'_>, given: &BTreeMap<String, String>) -> Draft {
     let mut draft = Draft::new(root.at("title").text().ok().flatten(), root);
-    let (values, hypothesis) = (Values { root: root.clone(), given }, root.at("steady-state-hypothesis"));
+    let values = Values { root: root.clone(), given };
+    let hypothesis = root.at("steady-state-hypothesis");
     root.skip(&["version", "description", "tags", "contributions", "configuration", "secrets"]);
     hypothesis.skip(&["title"]);
     for activity in root.at("method").items() {

@@ -102,8 +102,8 @@ fn only_match<'a>(action: &Field<'a>) -> Read<(&'a str, Field<'a>)> {
 
 /// For how long a step is tried again.
 fn retries(action: &Field<'_>) -> Read<Duration> {
-    let (by_count, by_time) =
-        (action.at("retries").at("retriesCount"), action.at("retries").at("retriesTimeout"));
+    let by_count = action.at("retries").at("retriesCount");
+    let by_time = action.at("retries").at("retriesTimeout");
     let by_time = Some(action.at("retriesTimeout")).filter(Field::is_given).unwrap_or(by_time);
     by_time.skip(&["sleep"]);
     let pause = by_count.at("sleep").seconds()?.unwrap_or(Duration::from_secs(30));
@@ -141,7 +141,8 @@ pub fn on_pods(action: &Field<'_>, repeats: &mut Repeats) -> Read<Vec<Item>> {
         (_, field) => return Err(field.refuse("recoup cannot match by that")),
     };
     let mut differences = vec![NOTHING_FOUND.to_owned()];
-    let (sample, retries) = (sample(action, repeats, &mut differences)?, retries(action)?);
+    let sample = sample(action, repeats, &mut differences)?;
+    let retries = retries(action)?;
     let actions = action.at("actions").items();
     let is_counted = actions.iter().any(|one| one.at("checkPodCount").is_given());
     let mut items = Vec::new();
@@ -197,7 +198,8 @@ pub fn on_pods(action: &Field<'_>, repeats: &mut Repeats) -> Read<Vec<Item>> {
 
 pub fn on_nodes(action: &Field<'_>, repeats: &mut Repeats) -> Read<Vec<Item>> {
     let (_, property) = only_match(action)?;
-    let (pattern, mut differences) = (property.at("value").required()?, vec![NOTHING_FOUND.to_owned()]);
+    let pattern = property.at("value").required()?;
+    let mut differences = vec![NOTHING_FOUND.to_owned()];
     let sample = sample(action, repeats, &mut differences)?;
     // PowerfulSeal matches the beginning of a value, in any case.
     let text = literal(pattern.trim_end_matches(".*"))

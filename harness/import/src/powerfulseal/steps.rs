@@ -34,11 +34,14 @@ pub fn add(draft: &mut Draft, step: &Field<'_>, repeats: &mut Repeats) {
 
 fn probe(probe: &Field<'_>) -> Read<Item> {
     let path = format!("/{}", probe.at("endpoint").text()?.unwrap_or_default().trim_start_matches('/'));
-    let (service, address) = (probe.at("target").at("service"), probe.at("target").at("url"));
+    let service = probe.at("target").at("service");
+    let address = probe.at("target").at("url");
     let mut check = Check { name: "probe".to_owned(), kind: "http", ..Check::default() };
-    let (mut differences, mut is_https) = (Vec::new(), false);
+    let mut differences = Vec::new();
+    let mut is_https = false;
     if service.is_given() {
-        let (namespace, name) = (service.at("namespace").required()?, service.at("name").required()?);
+        let namespace = service.at("namespace").required()?;
+        let name = service.at("name").required()?;
         let port = service.at("port").count()?.unwrap_or(80);
         check.settings = vec![
             ("service", scalar(&format!("{namespace}/{name}"))),
@@ -47,7 +50,8 @@ fn probe(probe: &Field<'_>) -> Read<Item> {
         ];
         is_https = service.at("protocol").text()?.as_deref() == Some("https");
         differences.push("Every worker sends its own requests.".to_owned());
-        (check.name, check.asks_for) = (name.clone(), (namespace, Some(name)));
+        check.name = name.clone();
+        check.asks_for = (namespace, Some(name));
     } else {
         check
             .settings
@@ -132,13 +136,13 @@ fn kubectl(settings: &Field<'_>) -> Read<Vec<Item>> {
 
 fn clone(settings: &Field<'_>) -> Read<Item> {
     let source = settings.at("source").at("deployment");
-    let (namespace, name) = (source.at("namespace").required()?, source.at("name").required()?);
+    let namespace = source.at("namespace").required()?;
+    let name = source.at("name").required()?;
     let only = |list: Field<'_>| {
         list.refuse("recoup's copy has exactly one change: a `latency` of toxiproxy on one port")
     };
-    let (mutations, toxics) = (settings.at("mutations"), |mutation: &Field<'_>| {
-        mutation.at("toxiproxy").at("toxics").items().len()
-    });
+    let mutations = settings.at("mutations");
+    let toxics = |mutation: &Field<'_>| mutation.at("toxiproxy").at("toxics").items().len();
     let [mutation] = &mutations.items()[..] else { return Err(only(mutations)) };
     let Some(toxic) = mutation.at("toxiproxy").at("toxics").items().pop().filter(|_| toxics(mutation) == 1)
     else {

@@ -107,7 +107,8 @@ fn differences(before: &Value, after: &Value) -> (Value, Value) {
     if !(before.is_object() && after.is_object()) {
         return (before.clone(), after.clone());
     }
-    let (mut old, mut new) = (Map::new(), Map::new());
+    let mut old = Map::new();
+    let mut new = Map::new();
     for key in keys([before, after]).into_iter().filter(|key| before[key] != after[key]) {
         let (was, is) = differences(&before[key], &after[key]);
         old.insert(key.to_owned(), was);
@@ -188,7 +189,8 @@ mod tests {
 
     #[test]
     fn added_fields_and_items_are_removed_and_removed_ones_return() {
-        let (ours, theirs) = (json!({ "key": "chaos" }), json!({ "key": "unreachable" }));
+        let ours = json!({ "key": "chaos" });
+        let theirs = json!({ "key": "unreachable" });
         let before = json!({ "spec": { "cidr": "a" }, "data": { "x": "1" } });
         let after = json!({ "spec": { "unschedulable": true, "taints": [ours] }, "more": { "y": "2" } });
         let change = Change::between(&before, &after);

@@ -97,10 +97,12 @@ fn compare(node: &str, before: &[String], after: &[String], healthy: bool) -> Ve
     let new: Vec<&String> = surplus(after, before).into_iter().filter(counts).collect();
     let gone = surplus(before, after).into_iter().filter(counts);
     let gone: Vec<&String> = gone.filter(|line| !is_namespace(line)).collect();
-    let (now, earlier) = (addresses(&new), addresses(&gone));
+    let now = addresses(&new);
+    let earlier = addresses(&gone);
     if !now.is_empty() || !earlier.is_empty() {
         let list = |found: &[&str]| if found.is_empty() { "none".to_owned() } else { found.join(", ") };
-        let (now, earlier) = (list(&now), list(&earlier));
+        let now = list(&now);
+        let earlier = list(&earlier);
         sentences.push(format!("{node} has another address than before: {now}, it was {earlier}"));
     }
     if new.iter().any(|line| line.starts_with(STARTED)) {
@@ -187,8 +189,8 @@ mod tests {
     /// Docker was restarted during a run, and its cluster was not healthy afterwards.
     #[test]
     fn a_restart_is_reported_unless_the_experiment_did_it() {
-        let (before, after) =
-            (with("started at tick 100 of its machine"), with("started at tick 900 of its machine"));
+        let before = with("started at tick 100 of its machine");
+        let after = with("started at tick 900 of its machine");
         assert_eq!(left(&before, &after, false), ["cp1 was restarted during the experiment, but not by it"]);
         assert_eq!(left(&before, &before, true), [""; 0]);
         let restarted = Event::Injected {

@@ -45,7 +45,8 @@ pub(crate) fn longest_since(attempts: &[Attempt], moment: Offset, end: Offset) -
 fn outages_until(attempts: &[Attempt], ends: fn(&Attempt) -> bool) -> Vec<Outage> {
     let counted: Vec<&Attempt> = attempts.iter().filter(|attempt| attempt.outcome != Outcome::Lost).collect();
     let usual = LazyCell::new(|| median(&counted));
-    let (mut all, mut start) = (Vec::new(), 0);
+    let mut all = Vec::new();
+    let mut start = 0;
     for run in counted.chunk_by(|a, b| a.bad() == b.bad() && !ends(a)) {
         let end = start + run.len();
         if run[0].bad() {
@@ -228,7 +229,8 @@ pub fn resolution(attempts: &[Attempt], from: Offset, to: Offset) -> Duration {
 /// The longest time between two moments in which no valid attempt was under way.
 pub(crate) fn unseen(attempts: &[Attempt], from: Offset, to: Offset) -> Duration {
     let counted = attempts.iter().filter(|attempt| attempt.outcome != Outcome::Lost);
-    let (mut longest, mut known) = (Duration::ZERO, from);
+    let mut longest = Duration::ZERO;
+    let mut known = from;
     for attempt in counted.skip_while(|attempt| attempt.done < from).take_while(|attempt| attempt.sent < to) {
         longest = longest.max(attempt.sent.since(known));
         known = known.max(attempt.sent.plus(attempt.response_time()));

@@ -82,11 +82,13 @@ mod tests {
     #[test]
     fn a_brief_recovery_ends_no_outage_and_an_overtaken_or_lost_attempt_begins_none() {
         let mut detector = OutageDetector::new(Duration::from_micros(20));
-        let (bad, lost) = (Some(FailureClass::Timeout), Some(FailureClass::Observer));
+        let bad = Some(FailureClass::Timeout);
+        let lost = Some(FailureClass::Observer);
         let samples =
             [(10, bad), (20, None), (30, bad), (40, None), (35, bad), (60, None), (55, bad), (70, lost)];
         let edges = samples.into_iter().filter_map(|(at, class)| {
-            let (at, failure) = (Offset(at), class.map(|class| Failure::new(class, "no")));
+            let at = Offset(at);
+            let failure = class.map(|class| Failure::new(class, "no"));
             detector.push(&Sample { stream: 0, due: at, sent: at, done: at, observed: None, failure })
         });
         let outage = OpenOutage { from: Offset(10), back: Some(Offset(40)), failed: 3 };

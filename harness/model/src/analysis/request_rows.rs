@@ -12,13 +12,14 @@ const CLOSE: u32 = 400;
 
 /// For each instance, the kinds of requests that were hit, failed or are frequent, and then the others.
 pub(crate) fn request_rows(timeline: &Timeline) -> Vec<RequestRow> {
-    let (start, end) = (timeline.started(), timeline.ended());
+    let start = timeline.started();
+    let end = timeline.ended();
     let requests = &timeline.requests;
     let mut instances: BTreeMap<String, BTreeMap<String, Vec<RequestSpan>>> = BTreeMap::new();
     for (answered, one) in &requests.exchanges {
         let ended = || requests.ends.get(&one.id).map_or(end, |(at, _)| *at);
-        let (from, to) =
-            (one.sent.max(start), if one.is_open_watch() { ended() } else { *answered }.min(end));
+        let from = one.sent.max(start);
+        let to = if one.is_open_watch() { ended() } else { *answered }.min(end);
         if from > to {
             continue;
         }

@@ -77,7 +77,9 @@ pub(crate) fn state_rows(timeline: &Timeline) -> Vec<StateRow> {
 
 /// A row for each pod of the application, with gaps where the API did not answer.
 fn application_pods(timeline: &Timeline) -> Vec<StateRow> {
-    let (history, started, ended) = (&timeline.application, timeline.started(), timeline.ended());
+    let history = &timeline.application;
+    let started = timeline.started();
+    let ended = timeline.ended();
     let titles: BTreeSet<String> = history.pods().map(|(_, pod)| pod.title()).collect();
     let row = |title: String| {
         let observed = history.states.iter().filter(|(at, _)| *at <= ended);

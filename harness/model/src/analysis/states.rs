@@ -122,7 +122,8 @@ pub(crate) struct MemberStatus<'t> {
 
 /// The status of all members in the order of arrival, and the number of members.
 pub(crate) fn member_statuses(timeline: &Timeline) -> (usize, Vec<MemberStatus<'_>>) {
-    let (mut all, mut count) = (Vec::new(), 0);
+    let mut all = Vec::new();
+    let mut count = 0;
     for (member, (_, series)) in members(timeline).enumerate() {
         count += 1;
         all.extend(series.attempts.iter().filter(|a| a.good() || a.bad()).map(|a| MemberStatus {
@@ -188,7 +189,8 @@ pub(crate) fn no_leader(timeline: &Timeline, fault: BoundedTime) -> Result<Miles
         return Err("no etcd member is observed".into());
     }
     let mut knows: Vec<Option<bool>> = vec![None; count];
-    let (mut low, mut period) = (fault.low, Duration::ZERO);
+    let mut low = fault.low;
+    let mut period = Duration::ZERO;
     let mut last = vec![fault.low; count];
     for status in &statuses {
         knows[status.member] = status.answer.map(|(leader, _)| leader.is_some());

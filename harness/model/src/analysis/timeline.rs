@@ -341,7 +341,8 @@ impl Timeline {
                 self.trace(*step).undone.push((node.clone(), *began, *ended));
             }
             Event::LoadStarted { step, began, ended } => {
-                let (node, processes) = (String::new(), Vec::new());
+                let node = String::new();
+                let processes = Vec::new();
                 let injection = Injection { node, began: *began, ended: *ended, done: *ended, processes };
                 self.trace(*step).injected.push(injection);
             }
@@ -359,7 +360,8 @@ impl Timeline {
                     DeletionAnswer { time: BoundedTime { low: *sent, at }, refused: refused.clone() };
                 trace.deletions.entry(pods.clone()).or_default().push(answer);
                 if refused.is_none() {
-                    let (node, processes) = (String::new(), Vec::new());
+                    let node = String::new();
+                    let processes = Vec::new();
                     trace.injected.push(Injection { node, began: *sent, ended: at, done: at, processes });
                 }
             }
@@ -467,7 +469,9 @@ impl Timeline {
 
     /// The series that match if `@target` is a node that this step or a later one hits. `@others` are hit by no step.
     pub(crate) fn matching_from(&self, pattern: &Pattern, step: u32) -> Vec<&Series> {
-        let (hit, targets, mut others) = (self.targets(), self.targets_from(step), self.nodes.clone());
+        let hit = self.targets();
+        let targets = self.targets_from(step);
+        let mut others = self.nodes.clone();
         others.retain(|node| !hit.contains(node));
         let fitting =
             self.series.iter().filter(|series| pattern.fits(&series.stream.name, &targets, &others));

@@ -23,7 +23,8 @@ use crate::{
 /// last outage is over, and at least for the window of stability. `after` starts one window of stability after the last
 /// undo, not before the end of `during`, and lasts until the end of observation.
 pub(crate) fn windows(timeline: &Timeline) -> Vec<WindowSpan> {
-    let (from, to) = (timeline.started(), timeline.baseline_end());
+    let from = timeline.started();
+    let to = timeline.baseline_end();
     let mut windows = vec![WindowSpan { part: Window::Before, from, to }];
     if let Some((from, to)) = during(timeline) {
         windows.push(WindowSpan { part: Window::During, from, to });
@@ -67,7 +68,9 @@ pub(crate) fn response_times(series: &Series, span: &WindowSpan) -> WindowResult
             && attempt.due < span.to
             && (span.part != Window::Before || attempt.done <= span.to)
     };
-    let (mut times, mut connects, mut failed) = (Vec::new(), Vec::new(), 0_usize);
+    let mut times = Vec::new();
+    let mut connects = Vec::new();
+    let mut failed = 0_usize;
     for attempt in series.attempts.iter().filter(inside) {
         if let Some(answer) = attempt.answer() {
             times.push(attempt.done.since(attempt.due));

@@ -85,7 +85,8 @@ impl Setting {
 
     /// Combines the settings of two instances.
     pub fn and(&self, other: &Setting) -> Setting {
-        let (least, most) = (self.value.min(other.value), self.most().max(other.most()));
+        let least = self.value.min(other.value);
+        let most = self.most().max(other.most());
         let source = if self.source == other.source {
             self.source.clone()
         } else {

@@ -474,7 +474,8 @@ impl From<StoredFailure> for Failure {
         if status.is_none()
             && let Some((code, _)) = message.split_once(" a PodDisruptionBudget blocks")
         {
-            (status, cause) = (code.parse().ok(), Some(FailureCause::DisruptionBudget));
+            status = code.parse().ok();
+            cause = Some(FailureCause::DisruptionBudget);
         }
         Failure { class, message, status, cause }
     }

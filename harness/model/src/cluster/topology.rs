@@ -72,7 +72,8 @@ pub struct Node {
 impl Node {
     /// True if its zone has that name in any case. A `*` at the end of the name stands for any text.
     pub fn has_zone_like(&self, name: &str) -> bool {
-        let (name, zone) = (name.to_lowercase(), self.zone.as_deref().map(str::to_lowercase));
+        let name = name.to_lowercase();
+        let zone = self.zone.as_deref().map(str::to_lowercase);
         zone.is_some_and(|zone| name.strip_suffix('*').map_or(zone == name, |begin| zone.starts_with(begin)))
     }
 

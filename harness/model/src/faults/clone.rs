@@ -77,7 +77,8 @@ impl CloneStep {
     }
 
     fn slow_down(&self, site: &Site<'_>, number: usize, pod: &Pod) -> Option<(String, Injection)> {
-        let (node, container) = (pod.state.node.clone()?, pod.containers.first()?);
+        let node = pod.state.node.clone()?;
+        let container = pod.containers.first()?;
         let inside =
             |action| NodeAction::InContainer { container: container.clone(), action: Box::new(action) };
         let tag = format!("{}-{number}", site.tag);
@@ -167,8 +168,8 @@ impl Fault for CloneStep {
         if site.phase == 0 {
             return vec![ApiAction::Get { object, part: Part::Whole }];
         }
-        let (namespace, selector) =
-            (object.namespace.unwrap_or_default(), Some(format!("{MARK}={}", site.mark)));
+        let namespace = object.namespace.unwrap_or_default();
+        let selector = Some(format!("{MARK}={}", site.mark));
         vec![ApiAction::Pods { of: Some(PodSelector { namespace, selector, ..PodSelector::default() }) }]
     }
 

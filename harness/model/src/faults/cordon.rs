@@ -21,8 +21,8 @@ pub struct Cordon {
 }
 
 pub(super) fn cordoning(site: &Site<'_>) -> Patching {
-    let (object, patch) =
-        (ObjectRef::global("Node", site.node), json!({ "spec": { "unschedulable": true } }));
+    let object = ObjectRef::global("Node", site.node);
+    let patch = json!({ "spec": { "unschedulable": true } });
     Patching { object, part: Part::Whole, patch, kind: PatchKind::Merge }
 }
 

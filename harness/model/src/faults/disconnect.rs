@@ -52,7 +52,8 @@ impl Fault for Disconnect {
     }
 
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
-        let (process, tag) = (self.process, site.tag.to_owned());
+        let process = self.process;
+        let tag = site.tag.to_owned();
         let dropped = EvidenceCheck::new(
             site.node,
             format!("packets between {process} and the API server were dropped"),

@@ -118,7 +118,8 @@ impl Fault for Drain {
             return Ok(Injection { hazard, ..cordoning(site).injection(site, tried, "cordoned")? });
         }
         let gone = Some(EvidenceCheck::of_ending(&pods, None, self.list(site)));
-        let (names, request) = (Pod::names(&pods), ApiAction::Evict { pods });
+        let names = Pod::names(&pods);
+        let request = ApiAction::Evict { pods };
         let deletion = Some(Deletion { pods: names, request, within: self.limit(), then: None, gone });
         Ok(Injection { hazard, deletion, ..Injection::default() })
     }

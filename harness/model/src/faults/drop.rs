@@ -99,7 +99,8 @@ impl Fault for DropFault {
 
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
         let tag = site.tag.to_owned();
-        let (mut peers, mut only) = (site.addresses_of(self.peers)?, None);
+        let mut peers = site.addresses_of(self.peers)?;
+        let mut only = None;
         if let Some(zones) = zones(&self.between) {
             let own =
                 site.nodes.iter().find(|node| node.name == site.node).and_then(|node| node.zone.as_ref());

@@ -64,7 +64,8 @@ impl Fault for ExpireCertificate {
         let process = self.of;
         let undo = vec![NodeAction::CertificateRestore { process }];
         let mut actions = vec![NodeAction::CertificateExpire { process }];
-        let (mut checks, mut final_checks) = (Vec::new(), Vec::new());
+        let mut checks = Vec::new();
+        let mut final_checks = Vec::new();
         if process != Process::KubeApiserver {
             actions.push(NodeAction::Signal { process, signal: Signal::Kill, only: None });
             checks.push(site.gone(

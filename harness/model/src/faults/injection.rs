@@ -251,7 +251,8 @@ impl EvidenceCheck {
     pub(super) fn of_ending(pods: &[Pod], grace: Option<Span>, list: ApiAction) -> EvidenceCheck {
         let grace = grace.or_else(|| pods.iter().map(|pod| pod.grace).max()).unwrap_or_default();
         // Another fault may keep their kubelet from the API meanwhile.
-        let (pods, within) = (pods.to_vec(), LONGEST_GRACE.min(grace.0 + Duration::from_secs(120)));
+        let pods = pods.to_vec();
+        let within = LONGEST_GRACE.min(grace.0 + Duration::from_secs(120));
         EvidenceCheck::of_api("", "the pods have ended", list, within, move |seen| {
             shown(!seen.pods.iter().any(|pod| pods.iter().any(|old| old.is(pod))))
         })

@@ -46,7 +46,8 @@ impl Fault for KillContainer {
             is_outcome: false,
             compare: Compare::Before,
             shows: Arc::new(move |before, now| {
-                let (before, now) = (before.map(ids).unwrap_or_default(), ids(now));
+                let before = before.map(ids).unwrap_or_default();
+                let now = ids(now);
                 shown(!before.is_empty() && before.iter().all(|id| !now.contains(id)))
             }),
         };

@@ -98,7 +98,8 @@ impl KillPods {
     }
 
     fn delete(&self, pods: Vec<Pod>, before: usize) -> Injection {
-        let (hit, has_grace) = (pods.clone(), self.has_grace());
+        let hit = pods.clone();
+        let has_grace = self.has_grace();
         let check = if has_grace { "the killed pods are being deleted" } else { "the killed pods are gone" };
         let gone = EvidenceCheck::of_api("", check, self.list(), AT_ONCE, move |seen| {
             let stays = |pod: &&Pod| hit.iter().any(|old| old.is(pod)) && !(has_grace && pod.state.deleting);
@@ -107,8 +108,8 @@ impl KillPods {
             if left == 0 { Ok(seen) } else { Err(seen) }
         });
         let ended = has_grace.then(|| EvidenceCheck::of_ending(&pods, self.grace, self.list()));
-        let (chosen, request) =
-            (Pod::names(&pods), ApiAction::DeletePods { pods, grace: self.grace, own_grace: self.own_grace });
+        let chosen = Pod::names(&pods);
+        let request = ApiAction::DeletePods { pods, grace: self.grace, own_grace: self.own_grace };
         let deletion = Some(Deletion {
             pods: chosen.clone(),
             request,
@@ -122,14 +123,15 @@ impl KillPods {
 
 /// The signal to a pod's containers, on its node.
 fn send(signal: Signal, pod: &Pod) -> (String, Injection) {
-    let (node, name) = (pod.state.node.clone().unwrap_or_default(), &pod.state.name);
+    let node = pod.state.node.clone().unwrap_or_default();
+    let name = &pod.state.name;
     let containers = pod.containers.clone();
     let action =
         |signal| NodeAction::SignalContainers { pod: name.clone(), containers: containers.clone(), signal };
     let is_stop = signal == Signal::Stop;
     let shows = move |before: Option<&Reading>, now: &Reading| {
-        let (had_some, now) =
-            (before.is_some_and(|one| !one.report.processes.is_empty()), &now.report.processes);
+        let had_some = before.is_some_and(|one| !one.report.processes.is_empty());
+        let now = &now.report.processes;
         let is_frozen = !now.is_empty() && now.iter().all(|process| process.state == 'T');
         shown(had_some && if is_stop { is_frozen } else { now.is_empty() })
     };

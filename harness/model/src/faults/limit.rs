@@ -85,7 +85,8 @@ impl Fault for LimitFault {
     }
 
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
-        let (process, limit) = (self.process, self.to);
+        let process = self.process;
+        let limit = self.to;
         let bites = EvidenceCheck {
             node: site.node.to_owned(),
             check: format!("the limit slows {process}"),
@@ -119,8 +120,8 @@ impl Fault for LimitFault {
 /// Whether the limit slowed the component between the two readings, with the figures.
 fn slowed(limit: &Limit, earlier: &Reading, now: &Reading) -> Result<String, String> {
     let over = now.at.since(earlier.at);
-    let (first, now) =
-        (earlier.report.limited.clone().unwrap_or_default(), now.report.limited.clone().unwrap_or_default());
+    let first = earlier.report.limited.clone().unwrap_or_default();
+    let now = now.report.limited.clone().unwrap_or_default();
     if !now.in_force {
         return Err("the limit is not in force on every process of the component".into());
     }

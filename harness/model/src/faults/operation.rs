@@ -56,7 +56,9 @@ impl Fault for Operation {
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
         let driver = self.driver.clone().ok_or("no driver of the vendor is given (--driver)")?;
         let ask = |command| {
-            let (driver, name, within) = (driver.clone(), self.name.clone(), self.within);
+            let driver = driver.clone();
+            let name = self.name.clone();
+            let within = self.within;
             DriverAction { driver, name, command, within }
         };
         let shows = |check: &str, within| {

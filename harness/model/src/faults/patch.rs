@@ -53,7 +53,8 @@ impl Patching {
 
     /// The injection, given the answer to the dry run. `state` is what the object is then, as in `cordoned`.
     pub fn injection(&self, site: &Site<'_>, tried: &ApiReport, state: &str) -> Result<Injection, String> {
-        let (object, part) = (self.object.clone(), self.part);
+        let object = self.object.clone();
+        let part = self.part;
         let Found { now: Some(before), after: Some(after), .. } = &tried.found else {
             return Err(format!("there is no {object}"));
         };
@@ -61,7 +62,8 @@ impl Patching {
         if change.is_empty() {
             return Err(format!("{object} is {state} already, so the step would change nothing"));
         }
-        let (read, made) = (ApiAction::Get { object: object.clone(), part }, change.clone());
+        let read = ApiAction::Get { object: object.clone(), part };
+        let made = change.clone();
         let check =
             EvidenceCheck::of_api(site.node, format!("{object} is {state}"), read, AT_ONCE, move |seen| {
                 shown(seen.found.now.as_ref().is_some_and(|now| made.is_in(now)))

@@ -88,7 +88,8 @@ impl Fault for RestoreEtcd {
     }
 
     fn procedure(&self, site: &Site<'_>) -> Vec<ProcedurePhase> {
-        let (nodes, first) = (site.hit, || site.hit.iter().take(1));
+        let nodes = site.hit;
+        let first = || site.hit.iter().take(1);
         let restore =
             Task::RestoreSnapshot { token: site.mark.to_owned(), bump: self.bump_revision.then_some(BUMP) };
         let start = |node: &String| {

@@ -54,7 +54,8 @@ fn as_for_kill<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Signal, D::
 
 impl SignalFault {
     fn freeze(&self, site: &Site<'_>) -> Injection {
-        let (process, hit) = (self.process, site.processes.to_vec());
+        let process = self.process;
+        let hit = site.processes.to_vec();
         // In a container, short-lived scripts and health checks get the signal too, but only the oldest process has to
         // stay.
         let is_container = !process.containers().is_empty();
@@ -64,7 +65,8 @@ impl SignalFault {
                 .map(|only| NodeAction::Signal { process, signal, only: only.clone() }.into())
                 .collect()
         };
-        let (undo, actions) = (each(Signal::Cont), each(Signal::Stop));
+        let undo = each(Signal::Cont);
+        let actions = each(Signal::Stop);
         let oldest = hit.iter().map(|id| id.started).min();
         let stopped = move |seen: &ActionReport, id: &ProcessId| {
             let may_end = is_container && Some(id.started) != oldest;
@@ -97,7 +99,9 @@ impl Fault for SignalFault {
     }
 
     fn effects(&self) -> Vec<Effect> {
-        let (process, times, every) = (self.process, self.times, self.every.unwrap_or_default());
+        let process = self.process;
+        let times = self.times;
+        let every = self.every.unwrap_or_default();
         match self.signal {
             Signal::Kill => vec![Effect::Ends { process, graceful: false, times, every }],
             Signal::Term => vec![Effect::Ends { process, graceful: true, times, every }],
@@ -148,7 +152,8 @@ impl Fault for SignalFault {
     }
 
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
-        let (process, signal) = (self.process, self.signal);
+        let process = self.process;
+        let signal = self.signal;
         if site.processes.is_empty() {
             return Err(format!("no {process} runs on {}", site.node));
         }

@@ -125,7 +125,8 @@ impl Fault for SlowFault {
         };
         let path = path(site.nodes, site.node, site.hit, &rule)
             .filter(|path| !rule.delay.0.is_zero() && path.delay(rule.delay.0) <= LONGEST_HANDSHAKE);
-        let (mut checks, mut final_checks) = (Vec::new(), Vec::new());
+        let mut checks = Vec::new();
+        let mut final_checks = Vec::new();
         if let Some(path) = &path {
             checks.push(handshakes_late(path, &rule, HANDSHAKE_LIMIT.min(self.duration.0 / 2)));
             final_checks.push(handshakes_still_late(path, &rule));
@@ -148,7 +149,8 @@ impl Fault for SlowFault {
 
 /// Evidence that handshakes take longer by at least the rule's delay, and not by much more.
 fn handshakes_late(path: &Path, rule: &SlowRule, within: Duration) -> EvidenceCheck {
-    let (expected, tolerance) = (path.delay(rule.delay.0), path.tolerance(rule));
+    let expected = path.delay(rule.delay.0);
+    let tolerance = path.tolerance(rule);
     EvidenceCheck {
         node: path.from.clone(),
         check: format!("handshakes of {} with {} are late", path.from, path.to),

@@ -78,7 +78,8 @@ impl StaticPodFault {
     }
 
     fn inject_by(&self, site: &Site<'_>, by: HoldMethod) -> Injection {
-        let (pod, process) = (self.pod, self.pod.process());
+        let pod = self.pod;
+        let process = self.pod.process();
         let [first, last] = down_signs(site, process, self.duration);
         Injection {
             undo: all([NodeAction::StaticPodRestore { pod }]),
@@ -106,7 +107,9 @@ impl Fault for StaticPodFault {
     }
 
     fn describe(&self, nodes: &str) -> String {
-        let (pod, duration, how) = (self.pod.process(), self.duration, self.how());
+        let pod = self.pod.process();
+        let duration = self.duration;
+        let how = self.how();
         format!("static pod {pod} on {nodes} {how} and kept down for {duration}")
     }
 
@@ -137,7 +140,9 @@ impl Fault for ManifestFault {
     }
 
     fn describe(&self, nodes: &str) -> String {
-        let (pod, duration, how) = (self.0.pod.process(), self.0.duration, self.0.how());
+        let pod = self.0.pod.process();
+        let duration = self.0.duration;
+        let how = self.0.how();
         format!("manifest of {pod} on {nodes} moved aside for {duration}, process {how}")
     }
 

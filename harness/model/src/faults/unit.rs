@@ -41,8 +41,10 @@ impl Fault for UnitFault {
     }
 
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
-        let (unit, process) = (self.unit, self.unit.process());
-        let (check, read) = (format!("no {process} runs on the node"), NodeAction::Inspect { process });
+        let unit = self.unit;
+        let process = self.unit.process();
+        let check = format!("no {process} runs on the node");
+        let read = NodeAction::Inspect { process };
         let stopped =
             EvidenceCheck::new(site.node, check, read, GONE_LIMIT, |seen| seen.processes.is_empty());
         Ok(Injection {

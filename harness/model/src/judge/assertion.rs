@@ -118,7 +118,8 @@ fn gap(timeline: &Timeline, settings: &Gap, fault: BoundedTime) -> Judged {
     let matching = timeline.require(&settings.of)?;
     let merged = settings.together.then(|| Series::merged(&matching)).flatten();
     let matching = merged.as_ref().map_or(matching, |merged| vec![merged]);
-    let (max, end) = (settings.max, timeline.ended());
+    let max = settings.max;
+    let end = timeline.ended();
     let mut worst: Option<(AssertionOutcome, Span)> = None;
     for series in &matching {
         // With `0s` late answers do not count.
@@ -162,7 +163,8 @@ fn gap(timeline: &Timeline, settings: &Gap, fault: BoundedTime) -> Judged {
     };
     if let Some(unknown) = unknown.filter(|_| outcome.verdict == Verdict::Pass) {
         outcome.detail += &format!("; {unknown}");
-        (outcome.verdict, outcome.cause) = (Verdict::Inconclusive, Cause::Spoiled);
+        outcome.verdict = Verdict::Inconclusive;
+        outcome.cause = Cause::Spoiled;
     }
     Ok(outcome)
 }
@@ -219,7 +221,8 @@ fn check_outage(
     let limit = if timeline.application.has_restart(outage.from, to) { settings.restart } else { None };
     let max = limit.unwrap_or(settings.max);
     let low = outage.to.map_or(end, |_| outage.end_low).since(outage.start_high);
-    let (value, high) = (Span(outage.length(end)), Span(to.since(outage.start_low)));
+    let value = Span(outage.length(end));
+    let high = Span(to.since(outage.start_low));
     let low = Span(low).min(value);
     let measure = match outage.to {
         Some(_) => Measure::Measured { value, low, high },
@@ -308,7 +311,8 @@ fn share(timeline: &Timeline, settings: &Share, counts: impl Fn(&Attempt) -> boo
     for series in matching {
         let counted: Vec<&Attempt> =
             during(&series.attempts, from, undo).filter(|attempt| attempt.good() || attempt.bad()).collect();
-        let (name, all) = (series.stream.name.as_str(), counted.len());
+        let name = series.stream.name.as_str();
+        let all = counted.len();
         if all < MIN_ATTEMPTS {
             return Err(format!("{name}: only {all} attempts {when}"));
         }

@@ -55,7 +55,8 @@ pub(crate) fn bystanders(timeline: &Timeline, contention: Option<&Contention>) -
 
 impl Seen {
     fn new(change: Change, who: &str, node: &str, from: Offset, description: String) -> Seen {
-        let (who, node) = (who.to_owned(), node.to_owned());
+        let who = who.to_owned();
+        let node = node.to_owned();
         Seen { change, who, node, container: None, from, to: None, description, excuse: None }
     }
 
@@ -180,7 +181,8 @@ fn lease_moves(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
             let before = last.replace(holder).filter(|before| *before != holder && done > fault.low);
             let Some(before) = before.map(holder_node) else { continue };
             if !affected(timeline, before, |effect| effect.hits(name)) {
-                let (now, after) = (holder_node(holder), after(timeline, done, fault));
+                let now = holder_node(holder);
+                let after = after(timeline, done, fault);
                 let description = if now == before {
                     format!("another instance on {now} took the lease {name} {after}")
                 } else {
@@ -216,7 +218,8 @@ fn elections(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
             continue;
         };
         if !affected(timeline, before, |effect| effect.hits(Process::Etcd.program())) {
-            let (now, after) = (member_node(&nodes, leader), after(timeline, at, fault));
+            let now = member_node(&nodes, leader);
+            let after = after(timeline, at, fault);
             let description =
                 format!("etcd elected {now} (term {term}) after {before} (term {last}), {after}");
             let excuse = by_design::election(timeline, at);

@@ -28,7 +28,8 @@ fn usage(
 /// there are too few readings.
 pub(crate) fn machine_use(timeline: &Timeline) -> (Option<MachineUse>, Option<Contention>) {
     let mut sum = Processors::default();
-    let (mut under_contention, mut contended) = (Processors::default(), Span::default());
+    let mut under_contention = Processors::default();
+    let mut contended = Span::default();
     let too_small = too_small(timeline);
     let from = timeline.fault().map_or(timeline.started(), |fault| fault.low);
     for (between, began, ended) in usage(timeline, from, timeline.ended()) {
@@ -89,7 +90,8 @@ fn contention(
 ) -> Option<Contention> {
     let used = used.filter(|used| used.was_contended())?;
     let since = if timeline.fault().is_some() { "since the fault" } else { "of observation" };
-    let (fault, ended) = (timeline.origin()?.low, timeline.ended());
+    let fault = timeline.origin()?.low;
+    let ended = timeline.ended();
     let observed = ended.since(fault);
     // The first and last readings extend beyond the observed time.
     let contended = used.contended.min(Span(observed));
@@ -117,11 +119,13 @@ fn contention(
 /// Who took how much of the CPU time. Steal time is named if it is the larger part, because no list of processes shows it.
 fn contenders(used: &Processors) -> String {
     let percent = |ms| MachineUse::percent(used.permille(ms));
-    let (stolen, processes) = (used.stolen_ms, used.others_ms().saturating_sub(used.stolen_ms));
+    let stolen = used.stolen_ms;
+    let processes = used.others_ms().saturating_sub(used.stolen_ms);
     if stolen <= processes {
         return format!("other processes used {} %", percent(used.others_ms()));
     }
-    let (stolen, processes) = (percent(stolen), percent(processes));
+    let stolen = percent(stolen);
+    let processes = percent(processes);
     format!("other virtual machines (steal time) used {stolen} % and other processes {processes} %")
 }
 

@@ -164,7 +164,8 @@ fn besides(mut finding: Reason) -> Reason {
 fn unrecovered(timeline: &Timeline) -> Option<Reason> {
     let app = timeline.plan.app.as_ref()?;
     timeline.series.iter().filter(|series| app.declares(&series.stream.name)).find_map(|series| {
-        let (name, last) = (&series.stream.name, outages(&series.attempts).pop().filter(|one| one.to.is_none())?);
+        let name = &series.stream.name;
+        let last = outages(&series.attempts).pop().filter(|one| one.to.is_none())?;
         let length = Span(last.length(timeline.ended()));
         let text = format!(
             "the stream {name} had failed for {length} when observation ended; a `gap` assertion says how long it may"

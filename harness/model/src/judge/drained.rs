@@ -15,9 +15,11 @@ use crate::{
 };
 
 pub(crate) fn drained(timeline: &Timeline, settings: &Drained) -> Judged {
-    let (matching, lists) = (timeline.require(&settings.of)?, pod_lists(timeline));
+    let matching = timeline.require(&settings.of)?;
+    let lists = pod_lists(timeline);
     let names: BTreeSet<&str> = lists.iter().flat_map(|(.., pods)| *pods).map(|pod| &*pod.name).collect();
-    let (mut left, mut unclear) = (BTreeSet::new(), None);
+    let mut left = BTreeSet::new();
+    let mut unclear = None;
     for name in names {
         let serves = |pod: &PodState| pod.name == name && pod.serves();
         let leaves = |pod: &PodState| pod.name == name && !pod.serves();
@@ -26,11 +28,13 @@ pub(crate) fn drained(timeline: &Timeline, settings: &Drained) -> Judged {
         let states: Vec<(Offset, Offset, bool)> =
             known.map(|(sent, done, pods)| (*sent, *done, pods.iter().any(leaves))).collect();
         for span in states.chunk_by(|(.., one), (.., other)| one == other).filter(|span| span[0].2) {
-            let (since, until) = (span[0].1, span[span.len() - 1].0);
+            let since = span[0].1;
+            let until = span[span.len() - 1].0;
             let from = since.plus(settings.within.0);
             let mut answered = 0;
             for series in &matching {
-                let (stream, mut failed) = (&series.stream.name, 0);
+                let stream = &series.stream.name;
+                let mut failed = 0;
                 for attempt in series.attempts.iter().filter(|one| one.sent >= from && one.sent <= until) {
                     match attempt.answer() {
                         Some(Observed::Served { pod }) if pod == name => {
@@ -61,7 +65,8 @@ pub(crate) fn drained(timeline: &Timeline, settings: &Drained) -> Judged {
     }
     let steps = timeline.plan.steps.iter();
     let steps = steps.filter(|step| matches!(step, Step::Unready(_) | Step::DeletePods(_))).count();
-    let (pods, within) = (left.len(), settings.within);
+    let pods = left.len();
+    let within = settings.within;
     if pods < steps {
         return Err(format!(
             "{pods} pods were not ready or terminating for longer than {within}; each of {steps} steps needs one"

@@ -165,7 +165,8 @@ impl LiveJudge {
     /// True if the faults can be undone early: the plan allows it, and every milestone that counts from them was
     /// reached at least one window of stability ago.
     pub fn reached(&self, now: Offset) -> bool {
-        let (timeline, plan) = (&self.timeline, &self.timeline.plan);
+        let timeline = &self.timeline;
+        let plan = &self.timeline.plan;
         let Some(fault) = timeline.fault().filter(|_| plan.until_reached) else { return false };
         let longest = plan.steps.iter().filter_map(Step::duration).max().unwrap_or_default();
         // Wait until half time, when the reference readings for the final evidence are taken.
@@ -358,7 +359,8 @@ fn fault_windows(timeline: &Timeline, evidence: &[Evidence]) -> Vec<FaultWindow>
 }
 
 fn stream_result(timeline: &Timeline, series: &Series, windows: &[WindowSpan]) -> StreamResult {
-    let (from, to) = (timeline.started(), timeline.baseline_end());
+    let from = timeline.started();
+    let to = timeline.baseline_end();
     // Counted from when the attempt was due: a busy prober must not make the cluster look faster.
     let baseline = series.attempts.iter().filter(|a| a.sent >= from && a.done <= to && a.answer().is_some());
     let mut times: Vec<Span> = baseline.map(|attempt| Span(attempt.done.since(attempt.due))).collect();
@@ -367,7 +369,8 @@ fn stream_result(timeline: &Timeline, series: &Series, windows: &[WindowSpan]) -
         |percent: usize| times.get((times.len() * percent / 100).min(times.len().saturating_sub(1))).copied();
     let count =
         |wanted: fn(&Attempt) -> bool| series.attempts.iter().filter(|one| wanted(one)).count() as u64;
-    let (good, failed) = (count(Attempt::good), count(Attempt::bad));
+    let good = count(Attempt::good);
+    let failed = count(Attempt::bad);
     let mut outages = outages(&series.attempts);
     // Disturbances of an earlier baseline came before the experiment.
     outages.retain(|outage| outage.to.is_none_or(|to| to > from));

@@ -65,7 +65,8 @@ pub(super) fn conclude(result: &mut ExperimentResult, timeline: &Timeline, scena
     let ended = timeline.ended();
     let totals = all.iter().map(|(_, outages)| outages.iter().map(|one| one.length(ended)).sum::<Duration>());
     let undos = timeline.steps.values().flat_map(|trace| &trace.undone).map(|(_, began, _)| *began);
-    let (undone, all_undone) = (undos.clone().min(), undos.max());
+    let undone = undos.clone().min();
+    let all_undone = undos.max();
     let mended = timeline.remarks.iter().find(|(_, kind, _)| *kind == RemarkKind::Mended).map(|(at, ..)| *at);
     // Afterwards, the faults are gone whatever the team has done.
     let mended = mended.filter(|at| all_undone.is_none_or(|undo| *at <= undo));

@@ -49,7 +49,8 @@ fn growth_on(timeline: &Timeline, node: &str) -> ServiceGrowth {
         let (low, high) = slope_interval(&part.copied().collect::<Vec<_>>())?;
         Some((low * 1000.0, high * 1000.0))
     };
-    let (whole, halves) = (interval(0..=u32::MAX), interval(0..=middle).zip(interval(middle..=u32::MAX)));
+    let whole = interval(0..=u32::MAX);
+    let halves = interval(0..=middle).zip(interval(middle..=u32::MAX));
     ServiceGrowth {
         node: node.to_owned(),
         stages: stages.filter_map(|times| stage(timeline, node, times)).collect(),
@@ -69,7 +70,8 @@ fn proxy_use(timeline: &Timeline, node: &str, services: u32) -> Option<ProxyUse>
     let readings = &timeline.proxies;
     let last = readings.iter().rposition(|(_, of, _)| *of == services)?;
     let ((from, _, before), (to, _, now)) = (readings.get(last.checked_sub(1)?)?, &readings[last]);
-    let (before, now) = (before.get(node)?, now.get(node)?);
+    let before = before.get(node)?;
+    let now = now.get(node)?;
     // Its counters begin at zero after a restart.
     let mean = |total: Span, earlier: Span, count: u64, less: u64| {
         let count = u32::try_from(count.checked_sub(less)?).ok()?;
@@ -115,7 +117,8 @@ pub(crate) fn growth(timeline: &Timeline, settings: Growth) -> Judged {
         Step::Services(settings) => Some(settings.count),
         _ => None,
     });
-    let (count, nodes) = (count.ok_or("there is no step `services`")?, service_growth(timeline));
+    let count = count.ok_or("there is no step `services`")?;
+    let nodes = service_growth(timeline);
     if let Some((service, services, on)) = &timeline.lost_service {
         let why = format!(
             "{}: service-{service} no longer answered with {services} Services, although it had before and its pod did",

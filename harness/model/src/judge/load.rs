@@ -65,7 +65,10 @@ fn load_result(timeline: &Timeline, step: u32, slices: &[Slice]) -> LoadResult {
 fn times(verbs: &BTreeMap<LoadVerb, VerbSlice>) -> BTreeMap<LoadVerb, VerbTimes> {
     let times = |slice: &VerbSlice| {
         let at = |permille| slice.times.permille(permille);
-        let (p50, p90, p99, longest) = (at(500)?, at(900)?, at(990)?, at(1000)?);
+        let p50 = at(500)?;
+        let p90 = at(900)?;
+        let p99 = at(990)?;
+        let longest = at(1000)?;
         Some(VerbTimes { answered: slice.answered, p50, p90, p99, longest })
     };
     verbs.iter().filter_map(|(verb, slice)| Some((*verb, times(slice)?))).collect()
@@ -231,7 +234,8 @@ fn judge_stage(stages: &[LoadStage], n: usize, converges: bool, breaches: &[Brea
 
 /// A change of a Deployment that missed its budget.
 fn late(attempt: &Attempt, budget: Span) -> Option<Breach> {
-    let (from, took) = (attempt.due, Span(attempt.done.since(attempt.due)));
+    let from = attempt.due;
+    let took = Span(attempt.done.since(attempt.due));
     let why = match &attempt.outcome {
         Outcome::Lost => return None,
         Outcome::Good(_) | Outcome::Slow(_) if took <= budget => return None,

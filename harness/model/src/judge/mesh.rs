@@ -37,7 +37,9 @@ fn others_are_unchanged(timeline: &Timeline, may_change: &[String]) -> Judged {
     let span = |wanted: Window| windows.iter().find(|span| span.part == wanted);
     let (before, later) =
         span(Window::Before).zip(span(Window::During)).ok_or("nothing was observed during the fault")?;
-    let (mut count, mut changed, mut few) = (0, Vec::new(), Vec::new());
+    let mut count = 0;
+    let mut changed = Vec::new();
+    let mut few = Vec::new();
     for series in &timeline.series {
         let (Observation::Mesh { from, to } | Observation::PodMesh { from, to }) = &series.stream.observation
         else {
@@ -46,7 +48,8 @@ fn others_are_unchanged(timeline: &Timeline, may_change: &[String]) -> Judged {
         if may_change.contains(from) || may_change.contains(to) {
             continue;
         }
-        let (before, later) = (response_times(series, before), response_times(series, later));
+        let before = response_times(series, before);
+        let later = response_times(series, later);
         let name = &series.stream.name;
         let (base, found) = match (before.percent(50), later.percent(50)) {
             (Some(base), Some(found)) => (base, found),
@@ -91,9 +94,12 @@ fn zones_are_cut(timeline: &Timeline) -> Judged {
         _ => None,
     });
     let cut = cut.ok_or("no step cuts two zones off from each other")?;
-    let (from, undo) = (timeline.last_injection().unwrap_or_default(), timeline.first_undo()?);
+    let from = timeline.last_injection().unwrap_or_default();
+    let undo = timeline.first_undo()?;
     let node = |name: &str| timeline.topology.iter().find(|node| node.name == name);
-    let (mut apart, mut joined, mut lost) = (0, 0, Vec::new());
+    let mut apart = 0;
+    let mut joined = 0;
+    let mut lost = Vec::new();
     for series in timeline.require(&Pattern("mesh/*/*".into()))? {
         let Observation::Mesh { from: one, to: other } = &series.stream.observation else { continue };
         let asked = during(&series.attempts, from, undo).filter(|attempt| attempt.outcome != Outcome::Lost);

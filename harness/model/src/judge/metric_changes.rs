@@ -17,7 +17,8 @@ use crate::{
 };
 
 pub(crate) fn moves(timeline: &Timeline, settings: &MetricMoves) -> Judged {
-    let (process, wanted) = (settings.component.process(), settings.metric.as_str());
+    let process = settings.component.process();
+    let wanted = settings.metric.as_str();
     let metric =
         find(settings.component, wanted).ok_or_else(|| format!("{process} has no metric {wanted:?}"))?;
     let targets = timeline.targets();

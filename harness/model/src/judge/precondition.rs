@@ -106,7 +106,8 @@ fn too_many_lost(timeline: &Timeline) -> impl Iterator<Item = Reason> {
             attempt.sent >= timeline.started() && !is_absent
         });
         let counted: Vec<&Attempt> = counted.collect();
-        let (all, lost) = (counted.len(), counted.iter().filter(|one| one.outcome == Outcome::Lost).count());
+        let all = counted.len();
+        let lost = counted.iter().filter(|one| one.outcome == Outcome::Lost).count();
         let name = &series.stream.name;
         (lost * 10 > all).then(|| {
             Kind::LostAttempts.of(name).spoiled(format!("{name}: recoup lost {lost} of {all} attempts"))
@@ -117,7 +118,8 @@ fn too_many_lost(timeline: &Timeline) -> impl Iterator<Item = Reason> {
 /// True for an `object` stream that is read again, and of which only the recovery is timed. It cannot be read while the
 /// API is down, and the bounds of its milestones allow for that.
 fn is_only_awaited(timeline: &Timeline, series: &Series) -> bool {
-    let (plan, name) = (&timeline.plan, &series.stream.name);
+    let plan = &timeline.plan;
+    let name = &series.stream.name;
     let others = plan.milestones.iter().filter(|one| !matches!(one.when, When::Succeeds(_)));
     let mut others =
         others.filter_map(|one| one.pattern()).chain(plan.assertions.iter().flat_map(Assertion::patterns));
@@ -187,7 +189,8 @@ pub(crate) fn unsteady(timeline: &Timeline) -> Vec<Reason> {
 /// Changes of leadership that happen or begin in the baseline: later ones could not be attributed to the fault.
 fn leadership(timeline: &Timeline, reasons: &mut Vec<Reason>) {
     reasons.extend(super::requests::late_leaders(timeline));
-    let (from, to) = (timeline.started(), timeline.baseline_end());
+    let from = timeline.started();
+    let to = timeline.baseline_end();
     let inside = |sent: Offset, done: Offset| sent >= from && done < to;
     let decisive = decisive(timeline);
     let declared =
@@ -204,7 +207,8 @@ fn leadership(timeline: &Timeline, reasons: &mut Vec<Reason>) {
             );
         }
     }
-    let (mut leaders, mut without) = (BTreeSet::new(), BTreeSet::new());
+    let mut leaders = BTreeSet::new();
+    let mut without = BTreeSet::new();
     for (member, series) in members(timeline) {
         for (.., answer) in answers(series).filter(|(sent, done, _)| inside(*sent, *done)) {
             match answer {
@@ -321,7 +325,8 @@ fn may_lose_nothing(timeline: &Timeline, series: &Series) -> bool {
 const FEWEST: u128 = 10;
 
 fn baseline(timeline: &Timeline, series: &Series, reasons: &mut Vec<Reason>) {
-    let (from, to) = (timeline.started(), timeline.baseline_end());
+    let from = timeline.started();
+    let to = timeline.baseline_end();
     let inside: Vec<_> =
         series.attempts.iter().filter(|a| a.sent >= from && a.sent < to && a.known_at() < to).collect();
     let bad = inside.iter().filter(|attempt| attempt.bad()).count();

@@ -30,7 +30,8 @@ pub(super) fn compare(
         return add(result, Kind::Baseline.of(""), AssertionOutcome::new(Verdict::Inconclusive, why), party);
     }
     let write = result.write_time();
-    let (mut outcomes, mut suspects) = (Vec::new(), BTreeMap::new());
+    let mut outcomes = Vec::new();
+    let mut suspects = BTreeMap::new();
     for one in &result.milestones {
         let name = &one.milestone.name;
         let Some(limit) = check.limits.milestones.get(name) else { continue };
@@ -122,7 +123,8 @@ impl Comparison<'_> {
     /// Says so if the machine is slower than the baseline's by enough to explain these times.
     fn slower_machine(&self, times: Vec<Span>) -> Option<String> {
         let writes = self.check.suspects.iter().filter_map(|one| one.write).chain(self.write);
-        let (now, then) = (median(writes)?, self.check.limits.write?);
+        let now = median(writes)?;
+        let then = self.check.limits.write?;
         let factor = now.0.div_duration_f64(then.0);
         let explains = median(times)?.0.div_duration_f64(self.limit.limit.0) <= factor;
         (factor >= SLOWER_MACHINE && explains).then(|| {

@@ -36,7 +36,8 @@ pub(crate) fn slowdown(timeline: &Timeline, settings: &Slowdown) -> Judged {
     };
     let mut worst: Option<(AssertionOutcome, f64)> = None;
     for series in matching {
-        let (before, later) = (response_times(series, before), response_times(series, later));
+        let before = response_times(series, before);
+        let later = response_times(series, later);
         for (percent, most) in [(50, settings.p50), (90, settings.p90), (99, settings.p99)] {
             let Some(most) = most else { continue };
             let (outcome, ratio) = check_percentile(series, percent, most, &before, &later);
@@ -118,8 +119,10 @@ pub(super) fn compare(factor: Factor, base: &Percentile, found: &Percentile) -> 
         Some(Length::MoreThan { .. }) | None => None,
     };
     let lower = |length: Option<Length>| length.map(seconds);
-    let (before, now) = (seconds(base.estimate).max(1e-6), seconds(found.estimate).max(1e-6));
-    let (ratio, most) = (now / before, allowed(factor, base));
+    let before = seconds(base.estimate).max(1e-6);
+    let now = seconds(found.estimate).max(1e-6);
+    let ratio = now / before;
+    let most = allowed(factor, base);
     let error = |one: f64, other: f64| one.max(1e-6).ln().hypot(other.max(1e-6).ln()).exp();
     let least =
         lower(found.low).zip(upper(base.high)).map(|(low, high)| ratio / error(now / low, high / before));

@@ -50,7 +50,8 @@ pub(super) fn conditions(timeline: &Timeline, contention: Option<&Contention>) -
 
 fn drained(drain: &Drain, trace: &Trace) -> AssertionOutcome {
     let refusals = trace.deletions.values().filter_map(|answers| answers.last()?.refused.as_ref());
-    let (mut blocked, mut others) = (Vec::new(), Vec::new());
+    let mut blocked = Vec::new();
+    let mut others = Vec::new();
     for refusal in refusals {
         match refusal.is(FailureCause::DisruptionBudget) {
             true => blocked.push(refusal.text()),

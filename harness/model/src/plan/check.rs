@@ -42,7 +42,8 @@ pub(crate) fn probes(spec: &ExperimentSpec, found: &mut Findings<'_>) {
     let Some(fastest) = periods.chain(spec.streams.values().map(|stream| stream.rate().period)).min() else {
         return found.add("spec.probes", "all probes are off, so nothing can be measured");
     };
-    let (baseline, needed) = (spec.baseline, Span(fastest.0 * 30));
+    let baseline = spec.baseline;
+    let needed = Span(fastest.0 * 30);
     let message = format!("{baseline} is too short: 30 samples of the fastest probe take {needed}");
     found.refuse(baseline < needed, "spec.baseline", message);
 }
@@ -89,7 +90,8 @@ fn awaited(
     at: &str,
     found: &mut Findings<'_>,
 ) {
-    let (all, name) = (variant.milestones.iter().chain(&spec.milestones), &wait.milestone);
+    let all = variant.milestones.iter().chain(&spec.milestones);
+    let name = &wait.milestone;
     let field = format!("{at}.milestone");
     let Some(milestone) = all.clone().find(|one| one.name == *name) else {
         let names: Vec<&str> = all.map(|one| one.name.as_str()).collect();
@@ -271,7 +273,8 @@ pub(super) fn assertion(
         }
         Assertion::MetricMoves(settings) => {
             let names: Vec<&str> = metrics::of(settings.component).map(|metric| metric.name).collect();
-            let (process, metric) = (settings.component.process(), settings.metric.as_str());
+            let process = settings.component.process();
+            let metric = settings.metric.as_str();
             let message = format!("{process} has no metric {metric:?}; {}", choices(metric, &names));
             found.refuse(!names.contains(&metric), format!("{at}.metric"), message);
             found.refuse(settings.at_least.0 <= 100, format!("{at}.atLeast"), "must be more than 1x");

@@ -38,7 +38,8 @@ impl ApplicationFile {
         SuiteError::check(found.into_problems())?;
         let parts =
             resolved(Plan { setup: read.spec.setup, declared: read.spec.streams, ..Plan::default() }, file);
-        (read.spec.setup, read.spec.streams) = (parts.setup, parts.declared);
+        read.spec.setup = parts.setup;
+        read.spec.streams = parts.declared;
         Ok(read)
     }
 

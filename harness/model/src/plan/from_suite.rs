@@ -18,7 +18,8 @@ use crate::{
 
 /// Reads a suite file, which may have several experiments as documents, or finds all of its problems.
 pub fn load(file: &str, text: &str) -> Result<Vec<Plan>, SuiteError> {
-    let (mut plans, mut problems) = (Vec::<Plan>::new(), Vec::new());
+    let mut plans = Vec::<Plan>::new();
+    let mut problems = Vec::new();
     let mut room = limits::EXPERIMENTS;
     for mut document in yaml::documents(file, text)? {
         let Some(left) = room.checked_sub(document.items("spec.variants")) else {

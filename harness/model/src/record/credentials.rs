@@ -82,7 +82,8 @@ pub fn hide_in_urls(text: &str) -> Cow<'_, str> {
     if !text.contains("://") {
         return Cow::Borrowed(text);
     }
-    let (mut hidden, mut rest) = (String::with_capacity(text.len()), text);
+    let mut hidden = String::with_capacity(text.len());
+    let mut rest = text;
     while let Some((before, after)) = rest.split_once("://") {
         let end = after.find(|c: char| c.is_whitespace() || "\"\\".contains(c)).unwrap_or(after.len());
         // The sentence may go on after the URL.

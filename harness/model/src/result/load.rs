@@ -139,7 +139,8 @@ impl LoadResult {
         let over = |stage: &&LoadStage| {
             let mut planned = schedule.stages().iter();
             planned.any(|p| {
-                let (from, to) = (self.from.plus(p.from), self.from.plus(p.to));
+                let from = self.from.plus(p.from);
+                let to = self.from.plus(p.to);
                 from <= stage.from && stage.from < to && to <= now
             })
         };

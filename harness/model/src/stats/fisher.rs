@@ -4,7 +4,8 @@ use super::special::ln_choose;
 
 /// The two-sided p-value. `first` and `second` each count two outcomes, such as passes and fails. 1 if a total is zero.
 pub fn fisher(first: (u64, u64), second: (u64, u64)) -> f64 {
-    let (a, b) = (first.0 + first.1, second.0 + second.1);
+    let a = first.0 + first.1;
+    let b = second.0 + second.1;
     let ones = first.0 + second.0;
     let chance = |x: u64| ln_choose(a, x) + ln_choose(b, ones - x) - ln_choose(a + b, ones);
     let observed = chance(first.0);

@@ -40,7 +40,8 @@ pub fn percentile(values: &[Value], p: f64, alpha: f64) -> Option<Percentile> {
 }
 
 fn by_rank(values: &[Value], p: f64, alpha: f64) -> Option<Percentile> {
-    let (mut up, mut down) = (values.to_vec(), values.to_vec());
+    let mut up = values.to_vec();
+    let mut down = values.to_vec();
     up.sort_by(Value::by_most);
     down.sort_by(Value::by_least);
     let n = values.len();
@@ -60,8 +61,11 @@ pub fn ranks(n: usize, p: f64, alpha: f64) -> (Option<usize>, Option<usize>) {
     // The value of rank l lies above the quantile if fewer than l values lie below it, and the one of rank u below it if
     // at least u do. Their number is binomial: summed up in one pass, by logarithms because its tails are tiny.
     let draws = n as f64;
-    let (odds, mut chance) = ((p / (1.0 - p)).ln(), draws * (1.0 - p).ln());
-    let (mut below, mut low, mut high) = (0.0, None, None);
+    let odds = (p / (1.0 - p)).ln();
+    let mut chance = draws * (1.0 - p).ln();
+    let mut below = 0.0;
+    let mut low = None;
+    let mut high = None;
     for rank in 1..=n {
         // Fewer than `rank` values.
         below += chance.exp();
@@ -91,7 +95,8 @@ fn by_survival(values: &[Value], p: f64, alpha: f64) -> Percentile {
         };
         kaplan_meier(&values.iter().map(length).collect::<Vec<_>>())
     };
-    let (late, early) = (lengths(|resolution| resolution), lengths(|_| 0.0));
+    let late = lengths(|resolution| resolution);
+    let early = lengths(|_| 0.0);
     let longest = values.iter().map(|value| value.known()).fold(0.0, f64::max);
     let censor = |found: Option<f64>| {
         let Some(x) = found else { return Value::MoreThan(longest) };

@@ -125,7 +125,8 @@ fn permuted(scores: &[i64], size: usize, observed: i64) -> f64 {
 /// The p-value from the normal distribution, with the variance over all permutations (Mantel 1967), which accounts for
 /// ties and censoring, and a continuity correction: scores are two apart without ties.
 fn approximated(scores: &[i64], first: usize, second: usize, score: i64) -> f64 {
-    let (a, b) = (first as f64, second as f64);
+    let a = first as f64;
+    let b = second as f64;
     let squares: f64 = scores.iter().map(|score| (*score as f64).powi(2)).sum();
     let variance = squares * a * b / ((a + b) * (a + b - 1.0));
     if variance <= 0.0 {

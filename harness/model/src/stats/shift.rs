@@ -43,7 +43,8 @@ pub fn shift(first: &[Value], second: &[Value], alpha: f64) -> Option<Shift> {
 /// `alpha` outside. None if even the outermost leaves more.
 fn rank(first: usize, second: usize, alpha: f64) -> Option<usize> {
     if first.max(second) > COUNTED {
-        let (a, b) = (first as f64, second as f64);
+        let a = first as f64;
+        let b = second as f64;
         let spread = (a * b * (a + b + 1.0) / 12.0).sqrt();
         let rank = (a * b / 2.0 - normal_quantile(alpha / 2.0) * spread).floor();
         return (rank >= 1.0).then_some(rank as usize);
@@ -106,7 +107,8 @@ mod tests {
 
     #[test]
     fn three_values_per_sample_cannot_show_a_difference() {
-        let (a, b) = (exact(&[1.0, 1.1, 1.2]), exact(&[9.0, 9.1, 9.2]));
+        let a = exact(&[1.0, 1.1, 1.2]);
+        let b = exact(&[9.0, 9.1, 9.2]);
         assert_eq!(shift(&a, &b, 0.05).unwrap().interval, None);
         near(least_probability(3, 3), 0.1);
         assert_eq!(enough(0.05), 4);

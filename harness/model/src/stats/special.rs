@@ -12,7 +12,9 @@ pub fn normal_tail(z: f64) -> f64 {
     }
     let density = (-z * z / 2.0).exp() / (2.0 * PI).sqrt();
     if z < 3.0 {
-        let (mut term, mut sum, mut odd) = (z, z, 1.0);
+        let mut term = z;
+        let mut sum = z;
+        let mut odd = 1.0;
         while term > sum * 1e-17 {
             odd += 2.0;
             term *= z * z / odd;
@@ -27,7 +29,8 @@ pub fn normal_tail(z: f64) -> f64 {
 
 /// The z for which P(Z > z) is `tail`, for tails between 0 and 1.
 pub fn normal_quantile(tail: f64) -> f64 {
-    let (mut low, mut high) = (-40.0, 40.0);
+    let mut low = -40.0;
+    let mut high = 40.0;
     for _ in 0..200 {
         let middle = (low + high) / 2.0;
         if normal_tail(middle) > tail {

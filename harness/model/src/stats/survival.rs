@@ -18,7 +18,9 @@ pub struct Step {
 pub fn kaplan_meier(lengths: &[(f64, bool)]) -> Vec<Step> {
     let mut sorted = lengths.to_vec();
     sorted.sort_by(|a, b| a.0.total_cmp(&b.0));
-    let (mut steps, mut beyond, mut greenwood) = (Vec::new(), 1.0, 0.0);
+    let mut steps = Vec::new();
+    let mut beyond = 1.0;
+    let mut greenwood = 0.0;
     let mut from = 0;
     while let Some((at, _)) = sorted.get(from) {
         let same = sorted[from..].iter().take_while(|(other, _)| other == at);

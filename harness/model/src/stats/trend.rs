@@ -78,7 +78,8 @@ fn counted(n: usize, score: i64) -> f64 {
 
 /// The p-value from all orders of the values.
 fn enumerated(scores: &[Vec<i32>], observed: i64) -> f64 {
-    let (mut all, mut far) = (0_u32, 0_u32);
+    let mut all = 0_u32;
+    let mut far = 0_u32;
     permute(&mut (0..scores.len()).collect::<Vec<_>>(), 0, &mut |order| {
         all += 1;
         far += u32::from(score(scores, order).abs() >= observed.abs());

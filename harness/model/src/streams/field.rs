@@ -44,7 +44,8 @@ impl TryFrom<String> for Field {
     type Error = String;
 
     fn try_from(written: String) -> Result<Field, String> {
-        let (mut pointer, mut rest) = (String::new(), written.as_str());
+        let mut pointer = String::new();
+        let mut rest = written.as_str();
         while pointer.is_empty() || !rest.is_empty() {
             let Some((key, after)) = first_key(rest).filter(|(key, _)| !key.is_empty()) else {
                 return Err(format!(

@@ -22,7 +22,8 @@ struct Spec {
 /// # Errors
 /// All problems of the file; one is that it has no stream, another that a name is taken by a different stream.
 pub fn load(file: &str, text: &str, all: &mut Streams) -> Result<(), SuiteError> {
-    let (mut problems, mut count) = (Vec::new(), 0);
+    let mut problems = Vec::new();
+    let mut count = 0;
     for mut document in yaml::documents(file, text)? {
         document.allow_bare_words(&["steps", "assertions", "expects"])?;
         let (at, mut streams) = if document.has("apiVersion") {

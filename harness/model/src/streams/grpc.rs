@@ -57,7 +57,8 @@ impl Grpc {
         headers.extend(own.map(|(name, value)| (name.to_owned(), HeaderValue::Text(value.to_owned()))));
         let scheme = if tls.is_some() { "https" } else { "http" };
         let url = address.map(|address| format!("{scheme}://{address}{CHECK}"));
-        let (path, method) = (url.is_none().then(|| CHECK.to_owned()), Some("POST".to_owned()));
+        let path = url.is_none().then(|| CHECK.to_owned());
+        let method = Some("POST".to_owned());
         Http { service, pods, url, port, path, from, connection, method, headers, tls, ..Http::default() }
     }
 }

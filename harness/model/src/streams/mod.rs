@@ -134,7 +134,8 @@ impl StreamSpec {
     /// Its rate, with the defaults of its kind.
     pub fn rate(&self) -> Rate {
         let usual = self.kind().map(Kind::rate).unwrap_or_default();
-        let (period, timeout) = (self.period.unwrap_or(usual.period), self.timeout.unwrap_or(usual.timeout));
+        let period = self.period.unwrap_or(usual.period);
+        let timeout = self.timeout.unwrap_or(usual.timeout);
         Rate { period, timeout, slow: self.slow.or(usual.slow) }
     }
 

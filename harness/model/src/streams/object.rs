@@ -93,7 +93,9 @@ impl ObjectState {
 
     /// What is wrong with the object, if anything. `first` is the value before the baseline. No value of a Secret is quoted.
     pub fn violation(&self, object: &Value, first: Option<&Value>) -> Option<String> {
-        let (subject, value, entry) = (self.subject(), self.value(object), self.entry(object));
+        let subject = self.subject();
+        let value = self.value(object);
+        let entry = self.entry(object);
         let seen = entry.and_then(|entry| entry["observedGeneration"].as_i64());
         if seen.is_some() && seen < object["metadata"]["generation"].as_i64() {
             return Some(format!("{subject} is about an earlier generation"));

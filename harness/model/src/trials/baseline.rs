@@ -114,8 +114,8 @@ pub fn derive(runs: &[RunResult]) -> Result<Derived, Mixed> {
                 }
             }
             few @ ([] | [_]) => {
-                let (valid, all) =
-                    (few.first().map_or(0, |(_, valid)| valid.len()), count(trials.len(), "trial"));
+                let valid = few.first().map_or(0, |(_, valid)| valid.len());
+                let all = count(trials.len(), "trial");
                 let why =
                     format!("{valid} of {all} passed on a quiet machine, and a limit needs {LEAST_TRIALS}");
                 derived.left_out.push(format!("{id}: {why}"));
@@ -181,7 +181,9 @@ impl Baseline {
             text.extend(write.map(|time| format!("    write: {}\n", time.written())));
             text += "    milestones:\n";
             for (name, one) in milestones {
-                let (limit, median, trials) = (one.limit.written(), one.median.written(), one.trials);
+                let limit = one.limit.written();
+                let median = one.median.written();
+                let trials = one.trials;
                 let remark = if shows_doubling(one) { "" } else { " # twice the median passes" };
                 text += &format!(
                     "      {}: {{limit: {limit}, median: {median}, trials: {trials}}}{remark}\n",
@@ -197,7 +199,8 @@ impl Baseline {
     /// # Errors
     /// If the file names a milestone that its experiment does not have: what it is meant to check would pass unchecked.
     pub fn apply(&self, file: &str, plans: &mut [Plan]) -> Result<Vec<String>, SuiteError> {
-        let (mut problems, mut unlimited) = (Vec::new(), Vec::new());
+        let mut problems = Vec::new();
+        let mut unlimited = Vec::new();
         for plan in plans.iter_mut() {
             let Some(limits) = self.experiments.get(&plan.id).filter(|limits| !limits.milestones.is_empty())
             else {

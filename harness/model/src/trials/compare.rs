@@ -127,7 +127,8 @@ impl Comparison {
 
 /// Compares `after` with `before`: every experiment, and every milestone of it, that both have.
 pub fn compare(before: &RunResult, after: &RunResult) -> Comparison {
-    let (old, new) = (by_id(&before.experiments), by_id(&after.experiments));
+    let old = by_id(&before.experiments);
+    let new = by_id(&after.experiments);
     let both: Vec<(&str, &[&ExperimentResult], &[&ExperimentResult])> = (old.iter())
         .filter_map(|(id, a)| new.iter().find(|(other, _)| other == id).map(|(_, b)| (*id, &**a, &**b)))
         .collect();
@@ -150,9 +151,11 @@ pub fn compare(before: &RunResult, after: &RunResult) -> Comparison {
 
     let of_milestones = pairs.iter().flatten().map(|pair| pair.difference.p);
     let raw: Vec<f64> = of_milestones.chain(verdicts.iter().filter_map(|(.., p)| *p)).collect();
-    let (tests, corrected) = (raw.len(), holm(&raw));
+    let tests = raw.len();
+    let corrected = holm(&raw);
     let (of_milestones, of_verdicts) = corrected.split_at(pairs.iter().map(Vec::len).sum());
-    let (mut of_milestones, mut of_verdicts) = (of_milestones.iter(), of_verdicts.iter());
+    let mut of_milestones = of_milestones.iter();
+    let mut of_verdicts = of_verdicts.iter();
     let experiments = both.iter().zip(&pairs).zip(verdicts);
     let experiments = experiments.map(|(((id, ..), pairs), (before, after, raw))| {
         let milestones = pairs.iter().zip(&mut of_milestones).map(|(pair, p)| pair.change(*p, tests));
@@ -223,7 +226,8 @@ fn pair_milestones<'a>(
 impl MilestonePair<'_> {
     /// The comparison, given the corrected p-value and the number of tests.
     fn change(&self, p: f64, tests: usize) -> Change {
-        let (a, b) = (values(&self.before), values(&self.after));
+        let a = values(&self.before);
+        let b = values(&self.after);
         // Holm's first level: the smallest of this number of p-values must be below it.
         let level = ALPHA / tests.max(1) as f64;
         let moved = shift::shift(&a, &b, ALPHA);
@@ -258,7 +262,8 @@ fn values(trials: &MilestoneTrials<'_>) -> Vec<Value> {
 }
 
 fn compare_verdicts(a: &[&ExperimentResult], b: &[&ExperimentResult]) -> (Verdicts, Verdicts, Option<f64>) {
-    let (before, after) = (Verdicts::of(of_one_cluster(a)), Verdicts::of(of_one_cluster(b)));
+    let before = Verdicts::of(of_one_cluster(a));
+    let after = Verdicts::of(of_one_cluster(b));
     let decided = |v: Verdicts| v.pass + v.fail > 0;
     let counts = |v: Verdicts| (u64::from(v.pass), u64::from(v.fail));
     let p = (decided(before) && decided(after)).then(|| fisher(counts(before), counts(after)));
@@ -308,7 +313,8 @@ fn differences(before: &RunResult, after: &RunResult) -> Vec<String> {
         }
         let contended =
             run.experiments.iter().filter(|e| e.machine.as_ref().is_some_and(MachineUse::was_contended));
-        let (contended, all) = (contended.count(), run.experiments.len());
+        let contended = contended.count();
+        let all = run.experiments.len();
         if contended > 0 {
             found.push(format!(
                 "other processes kept the machine busy in {contended} of {all} trials of {}",

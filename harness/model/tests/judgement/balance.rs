@@ -153,7 +153,8 @@ fn a_pod_that_starts_does_not_show_that_others_are_drained() {
         "  workload: {replicas: 2}\n  assertions:\n    - drained: {of: workload/service/*, within: 5s}";
     let scenario = Scenario::new("unready: {on: workloadNode, for: 20s}", lines, "w2");
     let scenario = Scenario { undo: Some(FAULT + 20.0), ..scenario }.answering("pods", |_, _, t| {
-        let (old, mut new) = (pod("p1", "w1"), pod("p2", "w2"));
+        let old = pod("p1", "w1");
+        let mut new = pod("p2", "w2");
         new.ready = t > FAULT + 15.0;
         Ok(Observed::Pods(if t < FAULT { vec![old] } else { vec![old, new] }))
     });

@@ -186,12 +186,15 @@ impl Scenario {
                 continue;
             }
             let targets = self.targets();
-            let (key, description) = (step.key().to_owned(), "a fault".to_owned());
+            let key = step.key().to_owned();
+            let description = "a fault".to_owned();
             all.push((FAULT, Event::StepStarted { step: n, key, targets, description }));
             let report = ActionReport { processes: vec![process(7)], ..ActionReport::default() };
             for node in self.targets() {
-                let (began, ended) = (at(FAULT), at(FAULT + 0.1));
-                let (report, action) = (report.clone(), action.clone());
+                let began = at(FAULT);
+                let ended = at(FAULT + 0.1);
+                let report = report.clone();
+                let action = action.clone();
                 let injected = Event::Injected {
                     step: n,
                     node: node.clone(),
@@ -202,7 +205,8 @@ impl Scenario {
                 };
                 all.push((FAULT + 0.1, injected));
                 if self.evidence {
-                    let (check, seen) = ("process 7 is gone".to_owned(), String::new());
+                    let check = "process 7 is gone".to_owned();
+                    let seen = String::new();
                     let evidence = Event::Evidence {
                         step: n,
                         node: node.clone(),
@@ -213,7 +217,8 @@ impl Scenario {
                     all.push((FAULT + 0.2, evidence));
                 }
                 if let (Some(undo), true) = (self.undo, step.duration().is_some()) {
-                    let (began, ended) = (at(undo - 0.1), at(undo));
+                    let began = at(undo - 0.1);
+                    let ended = at(undo);
                     all.push((undo, Event::Undone { step: n, node, action: action.into(), began, ended }));
                 }
             }
@@ -252,14 +257,18 @@ impl Scenario {
         let alone = self.plan.steps.iter().filter(|step| step.is_fault()).count() == 1;
         let from = if alone { FAULT } else { FAULT - BEFORE };
         let to = from + load.duration().unwrap_or_default().0.as_secs_f64();
-        let (key, description, targets) = (load.key().to_owned(), "a load".to_owned(), Vec::new());
+        let key = load.key().to_owned();
+        let description = "a load".to_owned();
+        let targets = Vec::new();
         let mut all = vec![
             (from, Event::StepStarted { step, key, targets, description }),
             (from, Event::LoadStarted { step, began: at(from), ended: at(from) }),
             (to + 0.2, Event::LoadEnded { step, began: at(to), ended: at(to + 0.2), seconds: None }),
         ];
         if self.evidence {
-            let (check, seen, node) = ("it was answered".into(), String::new(), "the API servers".into());
+            let check = "it was answered".into();
+            let seen = String::new();
+            let node = "the API servers".into();
             all.push((to, Event::Evidence { step, node, check, effective: self.effective, seen }));
         }
         all
@@ -317,7 +326,8 @@ impl Scenario {
 
     /// Its records without some samples of a stream.
     pub fn records_without(&self, stream: &str, missing: impl Fn(&Sample) -> bool) -> Vec<Record> {
-        let (index, mut records) = (self.stream(stream), self.records());
+        let index = self.stream(stream);
+        let mut records = self.records();
         records.retain(|r| !matches!(&r.event, Event::Sample(s) if s.stream as usize == index && missing(s)));
         records
     }

@@ -27,7 +27,8 @@ fn scenario(step: &str, lines: &str) -> Scenario {
     let mut scenario = Scenario::new(step, &format!("{STREAMS}{lines}"), "w1");
     let declared = streams::streams(&scenario.plan.declared, &cluster().nodes, &[]);
     scenario.plan.streams.extend(declared);
-    (scenario.plan.expects, scenario.undo) = (Some(Vec::new()), Some(30.0));
+    scenario.plan.expects = Some(Vec::new());
+    scenario.undo = Some(30.0);
     scenario.answering("operator", |_, n, t| {
         Ok(Observed::Lease { holder: if t < 25.0 { "a_1" } else { "b_2" }.into(), renewed: n.to_string() })
     })
@@ -121,7 +122,8 @@ fn wrong_streams_are_refused_with_their_place() {
 
 #[test]
 fn observe_reads_a_map_or_a_suite() {
-    let (mut all, map) = (Streams::new(), "other: {http: {url: 'https://a', tls: {ca: ca.pem}}}");
+    let mut all = Streams::new();
+    let map = "other: {http: {url: 'https://a', tls: {ca: ca.pem}}}";
     streams::load(
         "suite.yaml",
         &format!("apiVersion: recoup/v1\nspec:\n{STREAMS}  assertions: [noLostWrites]"),

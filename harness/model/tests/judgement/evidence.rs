@@ -270,7 +270,9 @@ fn an_unrouted_node_is_left_out_unless_it_is_needed() {
 fn an_upgrade_that_breaks_fails_and_one_that_cannot_begin_is_inconclusive() {
     let missing = |check: &str, is_outcome: bool| {
         let missed = Event::OutcomeMissed { step: 1, check: check.into() };
-        let (node, check, seen) = ("cp1".into(), check.into(), "exit status 1".into());
+        let node = "cp1".into();
+        let check = check.into();
+        let seen = "exit status 1".into();
         let upgrade = Scenario::new(
             "upgrade: {graceful: false}",
             "  assertions: [gap: {of: api/write/lb/reused, max: 5s}]",

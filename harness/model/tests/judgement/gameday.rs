@@ -16,7 +16,8 @@ const USERS: &str = "workload/service/";
 fn game() -> Scenario {
     let milestones = "  milestones: [{name: users, when: {stable: workload/service/*}, within: none}]";
     let mut game = Scenario::new("unit: {unit: kubelet, on: worker, for: 40s}", milestones, "w1");
-    (game.plan.gameday, game.undo) = (scenarios().expect("they load").remove(0).gameday, Some(50.0));
+    game.plan.gameday = scenarios().expect("they load").remove(0).gameday;
+    game.undo = Some(50.0);
     game
 }
 

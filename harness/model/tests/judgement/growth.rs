@@ -95,7 +95,8 @@ fn a_service_that_no_longer_answers_is_named_with_its_node() {
 #[test]
 fn kube_proxys_metrics_tell_why_new_services_do_not_answer() {
     let detail = |synced: Option<u64>, queued: Option<u64>| {
-        let (synced, queued) = (synced.map(Span::seconds), queued.map(Span::seconds));
+        let synced = synced.map(Span::seconds);
+        let queued = queued.map(Span::seconds);
         let work = ProxyWork { synced, queued, ..ProxyWork::default() };
         let result = scenario(|n| (n < 28).then_some(100)).and(FAULT + 30.0, read(2000, work)).judged();
         result.assertions[0].detail.clone()

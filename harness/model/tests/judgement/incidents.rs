@@ -100,7 +100,8 @@ fn a_cure_needs_a_long_outage_of_its_kind_and_a_cluster_that_lacks_it() {
 
 #[test]
 fn an_upgrade_replaces_kubelets_last_and_lets_each_control_plane_settle() {
-    let (plan, nodes) = (plan("upgrade: {graceful: true}", SERVES), cluster().nodes);
+    let plan = plan("upgrade: {graceful: true}", SERVES);
+    let nodes = cluster().nodes;
     let hit = ["cp2", "cp3", "cp1"].map(String::from);
     let phases = plan.steps[0].fault().procedure(&Site { hit: &hit, nodes: &nodes, ..Site::default() });
     let does = |phase: &ProcedurePhase, task: Task| phase.injections[0].1.actions.contains(&task.into());

@@ -272,7 +272,8 @@ fn a_watcher_that_stops_receiving_events_is_inconclusive() {
 /// Errors of the watcher itself do not count against the cluster.
 #[test]
 fn a_record_that_contradicts_itself_is_inconclusive() {
-    let (start, inconclusive) = (|| changed(991, 1200), Verdict::Inconclusive);
+    let start = || changed(991, 1200);
+    let inconclusive = Verdict::Inconclusive;
     watch(
         [start(), closed(), opened(1300), changed(1301, 1600)],
         inconclusive,

@@ -308,7 +308,9 @@ fn nodes_that_leave_and_join_have_rows_of_their_own() {
 fn a_container_of_the_control_plane_is_followed_through_a_restart() {
     let mut scenario = kill(&asserted("sameLeader: {}")).answering("control-plane", |_, _, t| {
         let id = if t < 20.0 { "containerd://0011223344556677" } else { "containerd://8899aabbccddeeff" };
-        let (node, pod, name) = ("cp1".into(), "etcd-cp1".into(), "etcd".into());
+        let node = "cp1".into();
+        let pod = "etcd-cp1".into();
+        let name = "etcd".into();
         let container = ContainerState { node, pod, name, id: id.into() };
         Ok(Observed::Containers(if (20.0..25.0).contains(&t) { Vec::new() } else { vec![container] }))
     });
@@ -377,7 +379,8 @@ fn processes_must_be_replaced_and_back_in_time() {
     let back = |seen: Option<f64>| {
         let mut scenario = kill(&asserted("comesBack: {within: 5s}"));
         if let Some(after) = seen {
-            let (missing, seen) = (at(FAULT + after - 0.2), at(FAULT + after));
+            let missing = at(FAULT + after - 0.2);
+            let seen = at(FAULT + after);
             let event =
                 Event::ProcessBack { step: 1, node: "cp1".into(), missing, seen, process: process(8) };
             scenario = scenario.and(FAULT + after, event);
@@ -496,12 +499,15 @@ fn an_explicit_budget_overrides_a_prediction() {
 
 /// Judges a story whose operation of the vendor is carried out for this long.
 fn carried_out(scenario: &Scenario, seconds: f64) -> ExperimentResult {
-    let (driver, name, within) = ("/driver".to_owned(), "roll".to_owned(), Span::seconds(120));
+    let driver = "/driver".to_owned();
+    let name = "roll".to_owned();
+    let within = Span::seconds(120);
     let operation = DriverAction { driver, name, command: DriverCommand::Inject, within };
     let mut records = scenario.records();
     for record in &mut records {
         if let Event::Injected { action, ended, .. } = &mut record.event {
-            (*action, *ended) = (Action::Driver(operation.clone()), at(FAULT + seconds));
+            *action = Action::Driver(operation.clone());
+            *ended = at(FAULT + seconds);
         }
     }
     judge(&scenario.plan, &cluster(), &records)

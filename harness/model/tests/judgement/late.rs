@@ -26,7 +26,8 @@ fn frozen(scenario: Scenario, from: f64, to: f64) -> Scenario {
 
 /// Requests hang during one time, and are refused during another.
 fn met(scenario: Scenario, hangs: Range<f64>, refuses: Range<f64>) -> Scenario {
-    let (ends, waits) = (scenario.ends, hangs.clone());
+    let ends = scenario.ends;
+    let waits = hangs.clone();
     let scenario = scenario.answering(OF, move |stream, n, t| {
         if hangs.contains(&t) {
             Err(FailureClass::Timeout)
@@ -87,7 +88,8 @@ fn a_short_freeze_is_measured_at_its_true_length() {
 
 #[test]
 fn requests_hanging_when_the_fault_ends_count() {
-    let (back, share) = (FAULT + 20.0, asserted(&format!("succeeds: {{of: {OF}, share: 0.95}}")));
+    let back = FAULT + 20.0;
+    let share = asserted(&format!("succeeds: {{of: {OF}, share: 0.95}}"));
     let judged = |hangs: f64| {
         let scenario = Scenario { undo: Some(back), ..Scenario::new(STOP, &share, "cp1") };
         frozen(scenario, back - hangs, back + 5.0).judged()

@@ -47,7 +47,8 @@ fn slice(from: f64, stage: u32, rate: u32) -> Slice {
 fn ramp(wanted: &str, change: impl Fn(u32, &mut Slice)) -> Scenario {
     let scenario = Scenario::new(RAMP, &spec(wanted), "cp1");
     (0..40_u32).fold(scenario, |scenario, second| {
-        let (stage, from) = (second / 10 + 1, FAULT + f64::from(second));
+        let stage = second / 10 + 1;
+        let from = FAULT + f64::from(second);
         let mut slice = slice(from, stage, stage * 100);
         change(stage, &mut slice);
         scenario.and(from + 1.0, Event::LoadSlice(slice))
@@ -56,12 +57,14 @@ fn ramp(wanted: &str, change: impl Fn(u32, &mut Slice)) -> Scenario {
 
 fn refused(slice: &mut Slice, count: u64) {
     let verb = slice.verbs.get_mut(&LoadVerb::Get).expect("gets");
-    (verb.answered, verb.throttled) = (verb.answered - count, count);
+    verb.answered = verb.answered - count;
+    verb.throttled = count;
 }
 
 /// Judges a story in which the Deployment change that starts at `from` takes `seconds` and delays the next ones.
 fn converged(scenario: &Scenario, from: f64, seconds: f64) -> ExperimentResult {
-    let (index, mut records) = (scenario.stream("converge"), scenario.records());
+    let index = scenario.stream("converge");
+    let mut records = scenario.records();
     for record in &mut records {
         if let Event::Sample(sample) = &mut record.event
             && sample.stream as usize == index

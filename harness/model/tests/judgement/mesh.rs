@@ -104,7 +104,8 @@ fn a_connection_between_nodes_that_was_not_measured_during_the_fault_may_have_ch
 fn requests_from_pods_that_the_experiment_killed_are_not_lost_by_recoup() {
     let lines = "  probes: {mesh: {enabled: true}}\n  assertions:\n    - mesh: {expect: unchanged}";
     let is_lost = |stream: &str, replaced: f64| {
-        let (missing, seen) = (at(FAULT + replaced - 0.2), at(FAULT + replaced));
+        let missing = at(FAULT + replaced - 0.2);
+        let seen = at(FAULT + replaced);
         let scenario = Scenario::new("killPods: {count: 1}", lines, "w1")
             .fails(stream, FailureClass::Observer, |_, t| (FAULT..FAULT + 15.0).contains(&t))
             .and(FAULT + replaced, Event::PodsReplaced { step: 1, missing, seen });

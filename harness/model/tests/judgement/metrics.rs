@@ -35,8 +35,8 @@ fn reading(name: &str, count: f64, started: f64) -> Result<Observed, FailureClas
 /// A hundred log syncs per second, with the given durations before and during the fault.
 fn syncs(t: f64, before: f64, during: f64) -> Result<Observed, FailureClass> {
     let bounds: Vec<f64> = (0..14).map(|n| 0.001 * 2_f64.powi(n)).collect();
-    let (normal, slow) =
-        ((t.min(FAULT) + (t - UNDO).max(0.0)) * 100.0, (t.min(UNDO) - FAULT).max(0.0) * 100.0);
+    let normal = (t.min(FAULT) + (t - UNDO).max(0.0)) * 100.0;
+    let slow = (t.min(UNDO) - FAULT).max(0.0) * 100.0;
     let below = |bound: f64| {
         let share = |time: f64| if bound >= time { 1.0 } else { 0.0 };
         normal * share(before) + slow * share(during)

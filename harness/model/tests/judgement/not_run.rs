@@ -8,7 +8,9 @@ use recoup_model::{
 };
 
 fn run(format: u32, planned: &[&str], events: impl IntoIterator<Item = Event>) -> RunResult {
-    let (run, recoup, started) = ("r".into(), "0.1.0".into(), "2026-01-01T00:00:00Z".into());
+    let run = "r".into();
+    let recoup = "0.1.0".into();
+    let started = "2026-01-01T00:00:00Z".into();
     let experiments = planned.iter().map(|id| (*id).to_owned()).collect();
     let start = Event::RunStarted { format, run, recoup, started, seed: 7, experiments };
     let records: Vec<_> = std::iter::once(start).chain(events).map(|event| record(1.0, event)).collect();

@@ -48,7 +48,9 @@ fn each_party_fails_by_its_own_conditions() {
 fn nobody_passes_an_experiment_that_is_in_doubt() {
     assert_eq!(verdicts(Scenario { effective: false, ..shop() }), [Inconclusive; 3]);
     assert_eq!(verdicts(shop().down(WRITES, 2.0, 6.0)), [Inconclusive; 3]);
-    let (node, check, seen) = ("cp1".into(), "upgraded".to_owned(), String::new());
+    let node = "cp1".into();
+    let check = "upgraded".to_owned();
+    let seen = String::new();
     let upgrade = under("upgrade: {graceful: false}", "cp1")
         .and(20.0, Event::Evidence { step: 1, node, check: check.clone(), effective: false, seen })
         .and(20.0, Event::OutcomeMissed { step: 1, check });

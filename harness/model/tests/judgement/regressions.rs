@@ -220,7 +220,8 @@ fn brief_contention_does_not_excuse_a_cluster_that_stays_unhealthy() {
 /// no loss.
 #[test]
 fn a_node_stall_is_not_attributed_to_the_fault() {
-    let (from, to) = (FAULT + 3.0, FAULT + 4.0);
+    let from = FAULT + 3.0;
+    let to = FAULT + 4.0;
     let judged = |target: &str, prober: f64| {
         let gap = asserted("gap: {of: workload/service/w1, max: 0s}");
         let scenario = Scenario::new("signal: {process: kube-proxy, on: worker, signal: KILL}", &gap, target);

@@ -66,9 +66,11 @@ impl Requests {
     fn judged(mut self, step: &str, assertion: &str) -> ExperimentResult {
         let plan = plan(step, &format!("  assertions:\n    - {assertion}")).into();
         let effective = self.0.iter().any(|one| matches!(one.event, Event::RuleHit(_)));
-        let (key, description) = ("requests".to_owned(), String::new());
-        let (node, check, seen) =
-            (String::new(), "the rule hit".to_owned(), "the requests were get nodes".to_owned());
+        let key = "requests".to_owned();
+        let description = String::new();
+        let node = String::new();
+        let check = "the rule hit".to_owned();
+        let seen = "the requests were get nodes".to_owned();
         self.0.extend([
             record(0.0, Event::Health { stage: Stage::Before, problems: Vec::new() }),
             record(0.0, Event::PhaseStarted { phase: Phase::Baseline }),

@@ -16,7 +16,9 @@ use recoup_model::{
 };
 
 fn start(format: u32) -> Record {
-    let (run, recoup, started) = ("r".into(), "0.1.0".into(), "2026-01-01T00:00:00Z".into());
+    let run = "r".into();
+    let recoup = "0.1.0".into();
+    let started = "2026-01-01T00:00:00Z".into();
     record(0.0, Event::RunStarted { format, run, recoup, started, seed: 7, experiments: Vec::new() })
 }
 
@@ -27,7 +29,9 @@ fn ready(fingerprint: Fingerprint) -> Record {
 
 /// The end of a run after an experiment that was skipped.
 fn end(id: &str, reason: &str) -> [Record; 2] {
-    let (id, hypothesis, reason) = (id.into(), "h".into(), reason.into());
+    let id = id.into();
+    let hypothesis = "h".into();
+    let reason = reason.into();
     [
         record(70.0, Event::ExperimentSkipped { id, hypothesis, reason }),
         record(71.0, Event::RunFinished { interrupted: false }),
@@ -48,7 +52,9 @@ fn run(provider: ProviderKind) -> Vec<Record> {
 fn the_latest_reading_of_certificates_is_reported() {
     let mut all = run(ProviderKind::Kind);
     for (node, days_left) in [("cp1", 20), ("cp2", 20), ("cp1", 365)] {
-        let (node, file, expires) = (node.to_owned(), "apiserver.crt".to_owned(), "2027-01-01".to_owned());
+        let node = node.to_owned();
+        let file = "apiserver.crt".to_owned();
+        let expires = "2027-01-01".to_owned();
         let certificates = vec![Certificate { node, file, expires, days_left }];
         let configuration =
             Some(Box::new(Configuration { certificates, ..Configuration::documented(33, 3) }));

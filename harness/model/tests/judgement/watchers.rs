@@ -57,7 +57,9 @@ static STORY: LazyLock<(Vec<Record>, recoup_model::plan::ResolvedPlan)> = LazyLo
 fn follow(course: &[Happens]) -> (Vec<WatchEvent>, Vec<u64>, Vec<u64>) {
     let mut news = vec![WatchEvent::Listed { revision: 99 }, WatchEvent::Opened { after: 99 }];
     let (mut pending, mut unseen, mut announced): (Vec<u64>, Vec<u64>, Vec<u64>) = Default::default();
-    let (mut known, mut away, mut expired) = (99, None, false);
+    let mut known = 99;
+    let mut away = None;
+    let mut expired = false;
     let mut covered = Vec::new();
     let flush = |pending: &mut Vec<u64>, news: &mut Vec<WatchEvent>| {
         if !pending.is_empty() {
@@ -108,7 +110,8 @@ fn follow(course: &[Happens]) -> (Vec<WatchEvent>, Vec<u64>, Vec<u64>) {
         };
         flush(&mut pending, &mut news);
         news.push(WatchEvent::Closed { failure: None });
-        (away, expired) = (Some(leaves), gone);
+        away = Some(leaves);
+        expired = gone;
         if gone {
             covered.push(revision);
         }

@@ -78,7 +78,8 @@ fn samples(rows: &Rows, period: i64) -> Vec<Record> {
             last += apart;
             let due = u64::try_from(last).unwrap();
             let (took, mut rest) = number(rest);
-            let (mut late, mut failure) = (0, None);
+            let mut late = 0;
+            let mut failure = None;
             while let Some(letter) = rest.chars().next() {
                 let (value, after) = number(&rest[1..]);
                 match letter {

@@ -103,7 +103,9 @@ pub fn decode(mut bytes: &[u8]) -> Vec<Message> {
 }
 
 fn decode_packet(mut attributes: &[u8]) -> Option<Message> {
-    let (mut id, mut copied, mut whole) = (None, 0, None);
+    let mut id = None;
+    let mut copied = 0;
+    let mut whole = None;
     while let (Some(length), Some(kind)) = (read_u16(attributes, 0), read_u16(attributes, 2)) {
         let length = usize::from(length);
         let value = attributes.get(ALIGN..length)?;

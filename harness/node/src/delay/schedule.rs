@@ -43,7 +43,8 @@ impl Schedule {
         if waiting >= MAX_WAITING {
             return Decision::PassNow;
         }
-        let (delay, jitter) = (self.rule.delay.0, self.rule.jitter.0);
+        let delay = self.rule.delay.0;
+        let jitter = self.rule.jitter.0;
         let width = u64::try_from(jitter.as_micros()).unwrap_or(u64::MAX / 4) * 2;
         let shift = Duration::from_micros(self.random.draw() % (width + 1));
         let mut due = (now + delay + shift).saturating_sub(jitter).max(self.free_at);
@@ -89,7 +90,8 @@ mod tests {
     fn jitter_covers_its_range_and_is_determined_by_the_seed() {
         // At this interval no packet waits for its predecessor.
         let times = delayed_times(schedule("10ms", "0%", None), ms(100), 2000);
-        let (min, max) = (*times.iter().min().unwrap(), *times.iter().max().unwrap());
+        let min = *times.iter().min().unwrap();
+        let max = *times.iter().max().unwrap();
         assert!(min >= ms(40) && min < ms(41) && max > ms(59) && max <= ms(60), "{min:?} {max:?}");
         assert_eq!(times, delayed_times(schedule("10ms", "0%", None), ms(100), 2000));
         let close = delayed_times(schedule("50ms", "0%", None), ms(1), 2000);

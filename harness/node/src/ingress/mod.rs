@@ -152,7 +152,8 @@ fn backends(ingress: &Value) -> Backends {
     let is_ours = ingress["spec"]["ingressClassName"] == INGRESS_CLASS;
     let found = rules.filter(|_| is_ours).filter_map(|rule| {
         let service = &rule["http"]["paths"][0]["backend"]["service"];
-        let (namespace, name) = (ingress["metadata"]["namespace"].as_str()?, service["name"].as_str()?);
+        let namespace = ingress["metadata"]["namespace"].as_str()?;
+        let name = service["name"].as_str()?;
         let port = u16::try_from(service["port"]["number"].as_u64()?).ok()?;
         Some((rule["host"].as_str()?.to_owned(), (format!("{namespace}/{name}"), port)))
     });

@@ -46,7 +46,9 @@ fn wait_while_open(node: &Node, wait: &ProcessWait, closed: &Receiver<()>) -> Re
     };
     let mut scans = HashMap::new();
     // The start times of the last scan and of the last full scan that did not show the change.
-    let (mut missed, mut missed_by_full_scan, mut seen) = (None, None, None);
+    let mut missed = None;
+    let mut missed_by_full_scan = None;
+    let mut seen = None;
     let mut report = ActionReport::default();
     for round in 0.. {
         let scan_began = began.elapsed();

@@ -108,7 +108,8 @@ pub fn check(node: &Node, process: Process) -> ActionReport {
 /// Writes a copy of a PEM file in which the first certificate has expired. All else is as before.
 fn write_expired(node: &Node, authority: [&str; 2], path: &Path, new: &Path) -> Result<()> {
     let openssl = |arguments: &[&str]| node.run("openssl", arguments);
-    let (from, to) = (path.display().to_string(), new.display().to_string());
+    let from = path.display().to_string();
+    let to = new.display().to_string();
     let [authority, key] = authority.map(|file| node.path(file).display().to_string());
     let unreadable = || format!("{from} does not contain a certificate as expected");
 
@@ -155,7 +156,8 @@ fn with_dates<'a>(der: &'a [u8], dates: &[String; 2]) -> Option<(Vec<u8>, &'a [u
         // Until 2049, years have two digits.
         let date = date.as_bytes().get(date.len().checked_sub(old.len())?..)?;
         changed.get_mut(at + 2..)?.get_mut(..old.len())?.copy_from_slice(date);
-        (times, at) = (next, at + 2 + old.len());
+        times = next;
+        at = at + 2 + old.len();
     }
     Some((changed, algorithm))
 }
@@ -226,7 +228,8 @@ mod tests {
         const SERVER: Process = Process::KubeApiserver;
         let lab = lab(RSA, SERVER, &["/etc/kubernetes/pki/apiserver.crt"]);
         let [path, original, _] = files(&lab.node, SERVER).unwrap().remove(0);
-        let (before, inode) = (read(&lab, SERVER, &path), fs::metadata(&path).unwrap().ino());
+        let before = read(&lab, SERVER, &path);
+        let inode = fs::metadata(&path).unwrap().ino();
         assert!(before.0.contains("DNS:kubernetes.default, IP Address:10.96.0.1") && before.1.is_ok());
         let names = || list(path.parent().unwrap()).len();
         let count = names();

@@ -40,8 +40,10 @@ pub fn set(node: &Node, id: &str, after: Span, undo: &NodeAction, step: u32) -> 
 
 /// Schedules this program with systemd or, failing that, with a detached process; returns which was used.
 fn schedule(node: &Node, id: &str, after: Span, token: &str) -> Result<String> {
-    let (program, millis) = (this_program()?, after.0.as_millis().to_string());
-    let (unit, after) = (format!("recoup-{id}"), format!("{millis}ms"));
+    let program = this_program()?;
+    let millis = after.0.as_millis().to_string();
+    let unit = format!("recoup-{id}");
+    let after = format!("{millis}ms");
     let _ = node.run("systemctl", &["stop", &format!("{unit}.timer")]);
     let timer = ["--quiet", "--collect", "--unit", &unit, "--on-active", &after];
     let command = ["--timer-property", "AccuracySec=100ms", &program, "undo", id, token, "0"];
@@ -87,7 +89,8 @@ pub fn carry_out(node: &Node, id: &str, token: &str, millis: &str) -> Result<()>
 /// Cancels a deadline. The note is removed first, so a timer that fires afterwards finds nothing to do.
 pub fn clear(node: &Node, id: &str) -> Result<ActionReport> {
     let changed = remove_file(&note(node, id))?;
-    let (timer, service) = (format!("recoup-{id}.timer"), format!("recoup-{id}.service"));
+    let timer = format!("recoup-{id}.timer");
+    let service = format!("recoup-{id}.service");
     // An undo that has begun may finish: a partial undo is worse than a repeated one.
     let is_over = || node.run("systemctl", &["is-active", "--quiet", &service]).is_err();
     node.wait_until(is_over, 100, Duration::from_millis(100));

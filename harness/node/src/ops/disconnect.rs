@@ -25,7 +25,9 @@ pub fn cut(node: &Node, process: Process, tag: &str) -> Result<ActionReport> {
     let filter = RuleSet::new(node, "filter", tag)?;
     filter.remove()?;
     filter.add_drops(connections.iter().flat_map(|(own, server)| {
-        let (own, ip, port) = (own.port(), server.ip(), server.port());
+        let own = own.port();
+        let ip = server.ip();
+        let port = server.port();
         let matches = [
             format!("INPUT 1 -s {ip} -p tcp --sport {port} --dport {own}"),
             format!("OUTPUT 1 -d {ip} -p tcp --sport {own} --dport {port}"),
@@ -60,7 +62,9 @@ mod tests {
         let process = lab.start("kube-proxy");
         let folder = format!("/proc/{}", process.0.id());
         assert!(cut(&lab.node, Process::KubeProxy, "run-1").unwrap_err().contains("has no connection"));
-        let (node, server, loopback) = ([172, 18, 0, 3], [172, 18, 0, 2], [127, 0, 0, 1]);
+        let node = [172, 18, 0, 3];
+        let server = [172, 18, 0, 2];
+        let loopback = [127, 0, 0, 1];
         let sockets = [
             "sl local_address rem_address st tx_queue rx_queue".to_owned(),
             line((node, 40_001), (server, 6443), ESTABLISHED, 11),

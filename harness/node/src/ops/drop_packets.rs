@@ -35,7 +35,8 @@ pub fn add(node: &Node, rule: &DropRule) -> Result<ActionReport> {
     filter.replace(chains, &peers, &rule.ports, "DROP")?;
     // Only these addresses, as other servers use port 443 too. Pods keep their connections: recoup may run in one.
     filter.add_drops(servers.iter().flat_map(|server| {
-        let (ip, port) = (server.ip(), server.port());
+        let ip = server.ip();
+        let port = server.port();
         let matches = [
             format!("INPUT 1 ! -i lo -s {ip} -p tcp --sport {port}"),
             format!("OUTPUT 1 ! -o lo -d {ip} -p tcp --dport {port}"),

@@ -70,7 +70,8 @@ pub fn write_ballast(node: &Node, values: u64) -> Result<ActionReport> {
             "only {free} bytes of etcd's quota are free: use less ballast than {values} MiB"
         ));
     }
-    let (own_note, value) = (to_json(&this_process())?, random_value(node)?);
+    let own_note = to_json(&this_process())?;
+    let value = random_value(node)?;
     write(&node.path(NOTE), &own_note)?;
     for number in (0..values).take_while(|_| node.text(NOTE).as_ref() == Some(&own_note)) {
         let put = json!({ "key": encode(node, &format!("{FIRST_KEY}{number}"))?, "value": value });
@@ -98,7 +99,8 @@ pub fn fill(node: &Node) -> Result<ActionReport> {
     let value = random_value(node)?;
     // Free pages within the file are used before it grows, and each value has its overhead.
     let max_writes = free / MIB + 64;
-    let (mut written, mut failed) = (0, 0);
+    let mut written = 0;
+    let mut failed = 0;
     while written < max_writes {
         // The undo changes the note before it frees the space.
         if node.text(NOTE).as_ref() != Some(&own_note) {

@@ -186,7 +186,8 @@ fn read_counters(node: &Node, changes: &[Change]) -> Limited {
     let mut limited = Limited::default();
     let mut bearers = Vec::new();
     // By path, so that the pod's group comes before those below it.
-    let (mut groups, mut disks) = (BTreeSet::new(), BTreeSet::new());
+    let mut groups = BTreeSet::new();
+    let mut disks = BTreeSet::new();
     for Change { group, setting, .. } in changes {
         match setting {
             Setting::Quota => {
@@ -265,7 +266,8 @@ mod tests {
     fn lab_with_pod(version: u8) -> (Lab, TestProcess, [String; 2]) {
         let lab = Lab::new();
         let etcd = lab.start("etcd");
-        let (pid, pod) = (etcd.0.id(), "k/pod1");
+        let pid = etcd.0.id();
+        let pod = "k/pod1";
         let (cgroup, mounts, dirs) = match version {
             1 => (
                 format!("4:cpu:/{pod}/c\n5:blkio:/{pod}/c\n"),

@@ -68,8 +68,8 @@ mod tests {
         };
         create(&["-subj", "/CN=kubernetes", "-keyout", &ca_key, "-out", &ca]);
         let subject = ["-subj", "/O=a/O=b/CN=user", "-keyout", &key];
-        let (signed, foreign) =
-            (create(&[&subject[..], &["-CA", &ca, "-CAkey", &ca_key]].concat()), create(&subject));
+        let signed = create(&[&subject[..], &["-CA", &ca, "-CAkey", &ca_key]].concat());
+        let foreign = create(&subject);
         let public_key = lab.node.run("openssl", &["pkey", "-in", &key, "-pubout"]).unwrap();
         let copy =
             |of| sign(&lab.node, &Reissue { public_key: public_key.clone(), of: Original::Client(of) });

@@ -162,7 +162,8 @@ impl RuleSet<'_> {
         }
         write(&self.file("device"), &device)?;
         create_netem(self.node, &device, &netem_options(rule))?;
-        let (chain, target) = (format!("POSTROUTING 1 -o {device}"), format!("CLASSIFY --set-class {CLASS}"));
+        let chain = format!("POSTROUTING 1 -o {device}");
+        let target = format!("CLASSIFY --set-class {CLASS}");
         self.replace(&[(&chain, "-d")], &parse_peers(&rule.peers)?, &rule.ports, &target)?;
         Ok(DelayMethod::Netem)
     }
@@ -200,7 +201,8 @@ pub(super) fn default_device(node: &Node) -> String {
 }
 
 fn netem_options(rule: &SlowRule) -> String {
-    let (delay, jitter) = (rule.delay.0.as_micros(), rule.jitter.0.as_micros());
+    let delay = rule.delay.0.as_micros();
+    let jitter = rule.jitter.0.as_micros();
     let mut options = format!("limit 20000 delay {delay}us {jitter}us");
     if rule.loss.0 > 0 {
         options += &format!(" loss random {}.{:04}%", rule.loss.0 / 10_000, rule.loss.0 % 10_000);

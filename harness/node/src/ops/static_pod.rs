@@ -54,7 +54,8 @@ pub fn refuse_copies(node: &Node, process: Process) -> Result<()> {
 
 /// Keeps a static pod from being restarted by moving its manifest aside, and kills the process if asked to.
 pub fn hold_manifest(node: &Node, process: Process, kill: bool) -> Result<ActionReport> {
-    let (manifest, held) = (node.path(&manifest(process)), node.path(&held_manifest(process)));
+    let manifest = node.path(&manifest(process));
+    let held = node.path(&held_manifest(process));
     let mut processes = node.find_component(process);
     let mut report = ActionReport::default();
     if manifest.exists() {
@@ -128,7 +129,8 @@ pub fn thaw_runtime(node: &Node, process: Process) -> Result<ActionReport> {
 /// Lets a static pod be restarted, however it was held down.
 pub fn restore(node: &Node, process: Process) -> Result<ActionReport> {
     let mut changed = thaw_runtime(node, process)?.changed;
-    let (manifest, held) = (node.path(&manifest(process)), node.path(&held_manifest(process)));
+    let manifest = node.path(&manifest(process));
+    let held = node.path(&held_manifest(process));
     if held.exists() {
         // A manifest that somebody else has put in place meanwhile takes precedence. If the rename fails because a deadline
         // did the same at this moment, it is done.
@@ -142,7 +144,8 @@ pub fn restore(node: &Node, process: Process) -> Result<ActionReport> {
         changed = true;
     } else if !manifest.exists() && node.path(&self::manifest(Process::KubeApiserver)).exists() {
         // Only a control plane must have the manifest.
-        let (manifest, held) = (manifest.display(), held.display());
+        let manifest = manifest.display();
+        let held = held.display();
         return Err(format!("the manifest {manifest} is missing, and {held} does not exist either"));
     }
     Ok(ActionReport { changed, ..ActionReport::default() })
@@ -241,7 +244,8 @@ mod tests {
 
     #[test]
     fn a_copy_that_the_kubelet_reads_is_named() {
-        let (lab, pod) = (Lab::new(), "kind: Pod\nmetadata:\n  name: kube-scheduler\nspec: {}\n");
+        let lab = Lab::new();
+        let pod = "kind: Pod\nmetadata:\n  name: kube-scheduler\nspec: {}\n";
         lab.write(&manifest(SCHEDULER), pod);
         lab.write(&format!("{MANIFESTS}/.hidden"), pod);
         lab.write(&format!("{MANIFESTS}/second.yaml"), &pod.replace("scheduler", "scheduler-2"));

@@ -20,7 +20,8 @@ fn original(process: Process) -> String {
 /// Changes flags of a static pod's command, and keeps the original manifest. The flags must need no quotes, which
 /// is checked when a suite is read.
 pub fn change(node: &Node, process: Process, flags: &BTreeMap<String, String>) -> Result<ActionReport> {
-    let (manifest, original) = (node.path(&manifest(process)), node.path(&original(process)));
+    let manifest = node.path(&manifest(process));
+    let original = node.path(&original(process));
     if !manifest.exists() {
         return Err(format!("there is no manifest of static pod {process} on this node"));
     }
@@ -88,7 +89,8 @@ pub fn with_flag(manifest: &str, flag: &str, value: &str) -> Option<String> {
 
 /// Restores the original manifest. If the pod is held down, it stays so.
 pub fn restore(node: &Node, process: Process) -> Result<ActionReport> {
-    let (mut target, held) = (node.path(&manifest(process)), node.path(&held_manifest(process)));
+    let mut target = node.path(&manifest(process));
+    let held = node.path(&held_manifest(process));
     let original = node.path(&original(process));
     if !target.exists() && held.exists() {
         target = held;
@@ -155,7 +157,8 @@ mod tests {
     #[test]
     fn flags_are_changed_twice_and_restored_once() {
         let lab = Lab::new();
-        let (node, path) = (&lab.node, lab.node.path(&manifest(SCHEDULER)));
+        let node = &lab.node;
+        let path = lab.node.path(&manifest(SCHEDULER));
         let change = |name, value| change(node, SCHEDULER, &flags(name, value));
         assert!(change("port", "1").is_err(), "there is no such pod");
         lab.write(&manifest(SCHEDULER), MANIFEST);

@@ -184,7 +184,8 @@ impl Connections {
 /// Copies in both directions until both have ended. Once `is_dead` is set, the client gets nothing more.
 fn join(client: Arc<TcpStream>, server: TcpStream, is_dead: Arc<AtomicBool>) {
     let server = Arc::new(server);
-    let (from, to) = (Arc::clone(&server), Arc::clone(&client));
+    let from = Arc::clone(&server);
+    let to = Arc::clone(&client);
     spawn(move || copy(&from, &to, &is_dead));
     copy(&client, &server, &AtomicBool::new(false));
 }

@@ -141,7 +141,8 @@ fn sort(
 /// Reads byte by byte, because what follows the line belongs to the connection.
 fn read_hello(mut stream: &TcpStream) -> io::Result<Hello> {
     stream.set_read_timeout(Some(HELLO_LIMIT))?;
-    let (mut line, mut byte) = (Vec::new(), [0]);
+    let mut line = Vec::new();
+    let mut byte = [0];
     while byte != *b"\n" && line.len() < LONGEST_HELLO {
         stream.read_exact(&mut byte)?;
         line.extend(byte);

@@ -136,7 +136,9 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let server = listener.local_addr().unwrap();
         let [first, second] = [(); 2].map(|()| TcpStream::connect(server).unwrap());
-        let (node, owners, pid) = (Node::this(), Owners::default(), std::process::id());
+        let node = Node::this();
+        let owners = Owners::default();
+        let pid = std::process::id();
         // So that no other process of this machine is looked at.
         lock(&owners.0).insert(server.ip(), Found { pid, ..Found::default() });
         let found = owners.find(&node, first.local_addr().unwrap(), server);

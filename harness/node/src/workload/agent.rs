@@ -69,7 +69,9 @@ impl Agent {
 
     fn run(&self, query: &str) -> Result<Answer> {
         let find = |name: &str| parameter(query, name).unwrap_or_default();
-        let (nonce, command, mac) = (find("nonce"), find("command"), find("mac"));
+        let nonce = find("nonce");
+        let command = find("command");
+        let mac = find("mac");
         let mut nonces = self.nonces.lock().unwrap_or_else(PoisonError::into_inner);
         let known = nonces.iter().position(|known| known == nonce).and_then(|at| nonces.remove(at));
         drop(nonces);

@@ -44,7 +44,8 @@ pub fn serve_workload() -> Result<()> {
     let identity = json!({
         "pod": variable("POD_NAME"), "node": variable("NODE_NAME"), "app": variable("APP"),
     });
-    let (identity, hash) = (identity.to_string(), variable(TOKEN_HASH));
+    let identity = identity.to_string();
+    let hash = variable(TOKEN_HASH);
     listen(&all_addresses(WORKLOAD_PORT), move |target| answer_as_workload(&identity, &hash, target))
 }
 
@@ -185,7 +186,8 @@ mod tests {
             });
             address
         };
-        let (one, other) = (serve(), serve());
+        let one = serve();
+        let other = serve();
         let ask = |path: &str| {
             answer_as_prober(
                 &hash_token("t"),
@@ -209,7 +211,8 @@ mod tests {
     fn nothing_is_relayed_without_the_token_of_the_run() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         listener.set_nonblocking(true).unwrap();
-        let (target, hash) = (listener.local_addr().unwrap(), hash_token("t"));
+        let target = listener.local_addr().unwrap();
+        let hash = hash_token("t");
         for token in
             [String::new(), "&token=".to_owned(), "&token=other".to_owned(), format!("&token={hash}")]
         {

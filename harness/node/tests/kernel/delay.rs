@@ -157,7 +157,8 @@ fn the_note_of_a_release_undoes_its_marks_and_its_filter() {
     let _network = Network::new();
     let state =
         || run(&format!("iptables -t mangle -S; tc filter show dev {DEVICE}; tc qdisc show dev {DEVICE}"));
-    let (before, undo) = (state(), Undo::prepare(NodeAction::SlowRemove { tag: TAG.into() }));
+    let before = state();
+    let undo = Undo::prepare(NodeAction::SlowRemove { tag: TAG.into() });
     let note = r#"{"recoup":"0.1.0","step":1,"undo":{"do":"slowRemove","tag":"run-1/2"},"token":"1"}"#;
     run(&format!(
         "mkdir -p /run/recoup/recoup:run-1:2 /kind/recoup/owed

@@ -34,7 +34,8 @@ fn main() -> io::Result<()> {
 }
 
 fn answer(address: &str) -> io::Result<()> {
-    let (udp, tcp) = (UdpSocket::bind(address)?, TcpListener::bind(address)?);
+    let udp = UdpSocket::bind(address)?;
+    let tcp = TcpListener::bind(address)?;
     thread::spawn(move || tcp.incoming().for_each(drop));
     thread::spawn(move || {
         let mut datagram = [0; 1500];

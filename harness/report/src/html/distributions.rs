@@ -102,7 +102,8 @@ fn drawing(experiment: &ExperimentResult, streams: &[&StreamResult], names: &Nam
 
 /// A box from p50 to p99 with a tick at p90, and lines to the ends of their confidence intervals.
 fn boxed(part: &WindowResult, axis: &Axis, top: f64) -> Markup {
-    let (middle, height) = (top + ROW / 2.0, 10.0);
+    let middle = top + ROW / 2.0;
+    let height = 10.0;
     let class = match part.part {
         Window::Before => "part before",
         Window::During => "part during",

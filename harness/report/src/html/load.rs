@@ -121,7 +121,8 @@ fn over_time(load: &LoadResult) -> Markup {
     let x = |at: Offset| LEFT + at.since(load.from).as_secs_f64() / length * (RIGHT - LEFT);
     let offered = |second: &LoadSecond| f64::from(second.rate.0) / 1e3;
     let most = load.seconds.iter().map(offered).fold(1.0, f64::max);
-    let (zero, bottom) = (124.0, 330.0);
+    let zero = 124.0;
+    let bottom = 330.0;
     let rates = Axis::new((0.0, most * 1.08), (zero, 24.0));
     let up = times_axis(load.seconds.iter().flat_map(|second| second.verbs.values()), (bottom, 158.0));
     let step: Vec<(f64, f64)> = load
@@ -170,7 +171,8 @@ fn by_rate(load: &LoadResult) -> Markup {
     let of = |stage: &LoadStage| f64::from(stage.rate.0) / 1e3;
     let across = Axis::new((0.0, load.stages.iter().map(of).fold(1.0, f64::max) * 1.04), (LEFT, RIGHT));
     let x = |rate: f64| across.at(rate);
-    let (top, bottom) = (24.0, 220.0);
+    let top = 24.0;
+    let bottom = 220.0;
     let up = times_axis(load.stages.iter().flat_map(|stage| stage.verbs.values()), (bottom, top));
     let points = |verb| load.stages.iter().filter_map(|s| Some((x(of(s)), *s.verbs.get(&verb)?))).collect();
     let capacity = load.capacity.as_ref();

@@ -59,7 +59,8 @@ impl Scale {
         let reach = (first + (last - first) * BUDGET_REACH).max(1.0);
         let drawn = budgets.filter(|end| *end <= reach).fold(last, f64::max);
         let width = (drawn - first).max(1.0);
-        let (started, ended) = (relative(experiment.started), relative(experiment.ended));
+        let started = relative(experiment.started);
+        let ended = relative(experiment.ended);
         let from = (first - width * 0.06).max(started.min(0.0));
         Scale { zero, started, ended, from, to: drawn.max(from + 1.0) + width * 0.08 }
     }
@@ -115,7 +116,8 @@ impl Scale {
             [0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 10.0, 15.0, 30.0, 60.0, 120.0, 300.0, 600.0, 1200.0, 3600.0];
         let rough = (self.to - self.from) / 9.0;
         let step = STEPS.into_iter().find(|step| *step >= rough).unwrap_or(7200.0);
-        let (first, last) = ((self.from / step).ceil() as i64, (self.to / step).floor() as i64);
+        let first = (self.from / step).ceil() as i64;
+        let last = (self.to / step).floor() as i64;
         (first..=last)
             .map(|n| {
                 let seconds = n as f64 * step;
@@ -131,7 +133,8 @@ impl Scale {
 
     /// A sentence about the time outside the axis.
     pub(super) fn left_out(&self) -> Option<String> {
-        let (before, after) = ((self.from - self.started).max(0.0), (self.ended - self.to).max(0.0));
+        let before = (self.from - self.started).max(0.0);
+        let after = (self.ended - self.to).max(0.0);
         let parts: Vec<String> = [(before, "before"), (after, "after")]
             .into_iter()
             .filter(|(seconds, _)| *seconds >= 0.5)

@@ -157,8 +157,10 @@ fn outage(
     top: f64,
     next: f64,
 ) -> Markup {
-    let (first, last) = (&found[0], &found[found.len() - 1]);
-    let (x, end) = (scale.x(first.from), scale.x(last.to.unwrap_or(experiment.ended)));
+    let first = &found[0];
+    let last = &found[found.len() - 1];
+    let x = scale.x(first.from);
+    let end = scale.x(last.to.unwrap_or(experiment.ended));
     let several = if found.len() > 1 { format!("{} outages, ", found.len()) } else { String::new() };
     let length: Duration = found.iter().map(|one| one.length(experiment.ended)).sum();
     let whole = last.to.unwrap_or(experiment.ended).since(first.from);
@@ -171,7 +173,8 @@ fn outage(
         .collect();
     let open = if last.to.is_none() { ", not over" } else { "" };
     // A single failed attempt has no measurable length.
-    let (attempts, lasted) = (if failed == 1 { "attempt" } else { "attempts" }, !length.is_zero());
+    let attempts = if failed == 1 { "attempt" } else { "attempts" };
+    let lasted = !length.is_zero();
     let size = if lasted { duration(length) } else { format!("{failed} failed") };
     let label = format!("{several}{size}{open}");
     let (class, inside) = match last.to {

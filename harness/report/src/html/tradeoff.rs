@@ -56,9 +56,10 @@ fn plot(of: &Tradeoff<'_>) -> Markup {
     let rates = &mut of.points.iter().filter_map(|point| Some(point.renewals?.2));
     let times =
         &mut of.points.iter().filter_map(median).map(|(middle, _, high)| high.unwrap_or(middle).max(middle));
-    let (most_rate, longest) = (most(rates), most(times));
-    let (x, y) =
-        (Axis::new((0.0, most_rate * 1.12), (LEFT, RIGHT)), Axis::new((0.0, longest * 1.12), (BOTTOM, TOP)));
+    let most_rate = most(rates);
+    let longest = most(times);
+    let x = Axis::new((0.0, most_rate * 1.12), (LEFT, RIGHT));
+    let y = Axis::new((0.0, longest * 1.12), (BOTTOM, TOP));
     let label = format!("{} and Lease writes per second: the table below has the figures", of.milestone);
     html! {
         svg viewBox=(format!("0 0 {WIDTH} {HEIGHT}")) role="img" aria-label=(label) {

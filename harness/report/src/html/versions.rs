@@ -79,7 +79,8 @@ fn chart(all: &Versions) -> Markup {
     let cells = drawn.iter().flat_map(|one| &one.milestones).flat_map(|row| row.cells.iter().flatten());
     let axis = Axis::decades(cells.flat_map(|cell| &cell.times).copied().map(seconds), (LEFT, RIGHT));
     let height = LANE * all.versions.len() as f64 + GAP;
-    let (mut top, mut parts) = (TOP, Vec::new());
+    let mut top = TOP;
+    let mut parts = Vec::new();
     for experiment in drawn {
         parts.push(line("frame", (0.0, top), (WIDTH, top)));
         parts.push(text("heading", 4.0, top + 17.0, &fit(&experiment.id, LEFT)));

@@ -34,7 +34,9 @@ pub(super) fn waterfall(experiment: &ExperimentResult, scale: &Scale) -> Markup 
 }
 
 fn milestone(one: &MilestoneResult, scale: &Scale, top: f64) -> Markup {
-    let (bar_top, height, middle) = (top + 7.0, 16.0, top + 15.0);
+    let bar_top = top + 7.0;
+    let height = 16.0;
+    let middle = top + 15.0;
     let start = scale.x(one.from);
     let since = match one.milestone.since {
         Since::Fault => String::new(),
@@ -45,7 +47,8 @@ fn milestone(one: &MilestoneResult, scale: &Scale, top: f64) -> Markup {
     let limit = figures::budget(one);
     let verdict = if limit.is_some() { figures::sign(one.verdict) } else { "" };
     let tone = tone(one);
-    let (time, bounded_time) = (figures::time(&one.measure), figures::bounded_time(&one.measure));
+    let time = figures::time(&one.measure);
+    let bounded_time = figures::bounded_time(&one.measure);
     let (title, figure) = match limit {
         Some(limit) => (format!("{name}: {bounded_time}; {limit}"), format!("{time} · {limit}")),
         None => (format!("{name}: {bounded_time}"), time),
@@ -126,6 +129,7 @@ fn limits(one: &MilestoneResult, scale: &Scale, top: f64, height: f64) -> Markup
 }
 
 fn arrow(end: f64, top: f64, height: f64) -> String {
-    let (base, middle) = (end - 10.0, top + height / 2.0);
+    let base = end - 10.0;
+    let middle = top + height / 2.0;
     format!("M{} {}L{} {}L{} {}Z", n(base), n(top - 3.0), n(end), n(middle), n(base), n(top + height + 3.0))
 }

@@ -90,7 +90,9 @@ struct Bench<'a> {
 /// # Errors
 /// If a tool cannot be run, or a verdict is wrong; the tables are written first.
 pub fn run(args: &Args) -> Result<()> {
-    let (machine, runtime, secret) = (Machine::read(), real_time()?, tempfile::tempdir()?);
+    let machine = Machine::read();
+    let runtime = real_time()?;
+    let secret = tempfile::tempdir()?;
     fs::create_dir_all(&args.out).with_context(|| args.out.display().to_string())?;
     let dir = tempfile::Builder::new().prefix("peers-").tempdir_in(path::absolute(&args.out)?)?.keep();
     let shop = Shop::deploy(&args.cluster, secret.path())?;
@@ -126,7 +128,8 @@ impl Bench<'_> {
             for state in [State::Healthy, experiment.broken] {
                 for tool in [Tool::Recoup, Tool::ChaosToolkit(None)].into_iter().chain(seal) {
                     self.shop.prepare(state)?;
-                    let (outcome, is_broken) = (self.run(tool, experiment, state)?, state != State::Healthy);
+                    let outcome = self.run(tool, experiment, state)?;
+                    let is_broken = state != State::Healthy;
                     all.push(Verdict { experiment: experiment.name, is_broken, tool: tool.name(), outcome });
                 }
             }

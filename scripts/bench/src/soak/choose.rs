@@ -100,7 +100,9 @@ pub fn carried(mut candidates: Vec<Candidate>, cluster: &dyn Cluster) -> Vec<Can
 fn alone(whole: &str, id: &str, baseline: &str) -> String {
     // A single variant called `default` adds nothing to the id.
     let variant = id.split('/').nth(2).unwrap_or("default");
-    let (mut text, mut listed, mut kept) = (String::new(), false, true);
+    let mut text = String::new();
+    let mut listed = false;
+    let mut kept = true;
     for line in whole.lines() {
         let indented = line.len() - line.trim_start().len();
         let empty = line.trim().is_empty() || line.trim_start().starts_with('#');

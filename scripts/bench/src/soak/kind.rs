@@ -167,7 +167,8 @@ impl Place<'_> {
         }
         // SIGKILL, to that process alone.
         child.kill().or_else(|error| if over { Ok(()) } else { Err(error) })?;
-        let (killed, killed_at) = (Instant::now(), SystemTime::now());
+        let killed = Instant::now();
+        let killed_at = SystemTime::now();
         child.wait()?;
         kill.at_ms = millis(killed.duration_since(began));
         if let Some(run) = &run {
@@ -176,7 +177,8 @@ impl Place<'_> {
             kill.faults =
                 armed.iter().map(|entry| format!("{} on {}", entry.undo.name(), entry.node)).collect();
             let read = read(run, killed_at);
-            (kill.phase, kill.lost_ms) = (read.phase, read.lost_ms);
+            kill.phase = read.phase;
+            kill.lost_ms = read.lost_ms;
             if let Some(baseline) = read.baseline {
                 // Average with the previous estimate to dampen one slow start.
                 *setup = f64::midpoint(*setup, baseline);

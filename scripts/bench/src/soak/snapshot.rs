@@ -27,7 +27,8 @@ pub fn differences(before: &Snapshot, after: &Snapshot) -> Vec<String> {
     let mut found = Vec::new();
     let empty = Vec::new();
     for node in before.keys().chain(after.keys()).collect::<BTreeSet<_>>() {
-        let (old, new) = (before.get(node).unwrap_or(&empty), after.get(node).unwrap_or(&empty));
+        let old = before.get(node).unwrap_or(&empty);
+        let new = after.get(node).unwrap_or(&empty);
         found.extend(new.iter().filter(|line| !old.contains(line)).map(|line| format!("{node}: + {line}")));
         let gone = old.iter().filter(|line| !new.contains(line) && !line.starts_with(NAMESPACE));
         found.extend(gone.map(|line| format!("{node}: - {line}")));

@@ -287,8 +287,9 @@ mod tests {
             fs::write(dir.join(file), "").unwrap();
             dir.display().to_string()
         };
-        let (plain, chart, overlay) =
-            (folder("deploy", "a.yaml"), folder("chart", "Chart.yaml"), folder("test", "kustomization.yaml"));
+        let plain = folder("deploy", "a.yaml");
+        let chart = folder("chart", "Chart.yaml");
+        let overlay = folder("test", "kustomization.yaml");
         let Input { file, names_programs: runs_programs, .. } =
             of(&[&plain, "--load-image", "shop:dev"]).unwrap();
         assert_eq!((&*file.metadata.name, runs_programs), ("my-shop", false));

@@ -104,7 +104,8 @@ async fn play(runner: &Runner, plans: &[Prepared], signals: &Signals, seed: u64)
     let settings = &runner.options().settings;
     let server = Server::open(&settings.runs)?;
     let remote = RemoteControl { abort: settings.cancel.child_token(), ..RemoteControl::default() };
-    let (progress, kubeconfig) = (Arc::new(Progress::default()), settings.runs.join(KUBECONFIG));
+    let progress = Arc::new(Progress::default());
+    let kubeconfig = settings.runs.join(KUBECONFIG);
     let mut run = runner.start(&[], listener(Arc::clone(&progress)), Some(signals))?;
     let dir = run.dir().to_owned();
     let mut referee = Referee { recorder: run.recorder(), remote: remote.clone(), progress, hints: 0 };

@@ -12,7 +12,8 @@ const SCHEMA: &str = include_str!("../../../../../suites/schema.json");
 
 pub fn init(dir: &Path) -> Result<()> {
     fs::create_dir_all(dir).with_context(|| dir.display().to_string())?;
-    let (suite, schema) = (dir.join("frozen.yaml"), dir.join("schema.json"));
+    let suite = dir.join("frozen.yaml");
+    let schema = dir.join("schema.json");
     let create = |path: &Path, text: &str| user_file::create(path, text, "name another directory");
     let starter = format!("# yaml-language-server: $schema=schema.json\n{STARTER}");
     create(&suite, &starter)?;

@@ -43,7 +43,8 @@ const ON_REQUEST: [&str; 2] = ["url/*", "workload/service/*"];
 /// Observes until the duration has elapsed, the command has exited, or a signal (such as Ctrl-C) arrives.
 pub fn observe(args: &args::Observe) -> Result<Exit> {
     if args.period < SHORTEST_PERIOD || args.timeout.0.is_zero() {
-        let (period, timeout) = (args.period.written(), args.timeout.written());
+        let period = args.period.written();
+        let timeout = args.timeout.written();
         let message = format!("--period {period} or --timeout {timeout} is too short");
         let help = format!("the period must be at least {SHORTEST_PERIOD}, and the timeout longer than 0 s");
         return Err(CliError::new(Exit::Usage, message, help).into());
@@ -97,7 +98,8 @@ async fn observe_until_over(args: &args::Observe, declared: Streams, budgets: &[
     };
     let signals = Signals::receive().context("signals cannot be received")?;
     let interrupted = CancellationToken::new();
-    let (first, heard) = (signals.next(), interrupted.clone());
+    let first = signals.next();
+    let heard = interrupted.clone();
     tokio::spawn(async move {
         first.await;
         heard.cancel();
@@ -124,7 +126,8 @@ async fn observe_until_over(args: &args::Observe, declared: Streams, budgets: &[
     };
     let mut listener = progress::listener();
     if let Some(requests) = requests {
-        let (metrics, next) = (Arc::new(StreamMetrics::new(Metrics::default())?), listener);
+        let metrics = Arc::new(StreamMetrics::new(Metrics::default())?);
+        let next = listener;
         metrics.begin(&plan.streams);
         tokio::spawn(Arc::clone(&metrics).serve(requests));
         listener = Arc::new(move |record| {
@@ -182,7 +185,8 @@ fn plan(streams: Vec<Stream>, declared: Streams, budgets: &[Budget]) -> Resolved
         }
     });
     let assertions = gaps.map(Assertion::Gap).collect();
-    let (id, hypothesis) = (ID.into(), hypothesis.into());
+    let id = ID.into();
+    let hypothesis = hypothesis.into();
     ResolvedPlan {
         streams,
         ..Plan { id, hypothesis, trial: 1, assertions, declared, ..Plan::default() }.into()

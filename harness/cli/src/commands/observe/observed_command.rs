@@ -58,7 +58,8 @@ impl Shortfall {
 
 /// Refuses a program that cannot be started, before anything is done to the cluster.
 pub fn check_exists(program: &OsStr) -> Result<(), CliError> {
-    let (text, path) = (program.to_string_lossy(), Path::new(program));
+    let text = program.to_string_lossy();
+    let path = Path::new(program);
     let is_path = text.contains('/');
     // Without a PATH, the system has a default of its own.
     let is_found =
@@ -93,7 +94,9 @@ pub async fn run(
         return Err(Shortfall::interrupted("before the command began"));
     }
     recorder.progress(format!("begins: {line}"));
-    let (began, mut last, secrets) = (Instant::now(), String::new(), secrets_in(arguments));
+    let began = Instant::now();
+    let mut last = String::new();
+    let secrets = secrets_in(arguments);
     let stop = async {
         interrupted.cancelled().await;
         recorder.progress(format!("interrupted: the command has {} to end", Span(GRACE)));

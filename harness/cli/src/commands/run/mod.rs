@@ -89,7 +89,8 @@ pub fn run_plans(runner: &Runner, plans: &[Prepared], shard: Option<Shard>) -> R
     let ended = runner.block_on(say, async |signals| {
         // The preview is only useful at a terminal, not in a log.
         if runner.selected().kind == ProviderKind::Kind && io::stderr().is_terminal() {
-            let (provider, plan) = (runner.provider(), plans[0].clone());
+            let provider = runner.provider();
+            let plan = plans[0].clone();
             let name = runner.options().settings.wanted(&plan.profile)?.name;
             tokio::spawn(
                 async move { preview(&*provider, &name, plan).await.iter().for_each(|text| say(text)) },

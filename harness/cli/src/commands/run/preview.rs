@@ -32,7 +32,9 @@ fn simulate(plan: &Prepared) -> Result<String> {
         run.experiment(plan, None).await?.map_err(anyhow::Error::msg)
     };
     let result = runtime::virtual_time()?.block_on(running)?;
-    let (id, verdict, summary) = (&result.id, result.verdict, summarize(&result));
+    let id = &result.id;
+    let verdict = result.verdict;
+    let summary = summarize(&result);
     ensure!(verdict != Verdict::Inconclusive, summary);
     Ok(format!(
         "while kind creates the cluster, the first experiment on a simulated one (this proves nothing about \

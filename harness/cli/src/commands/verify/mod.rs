@@ -76,7 +76,8 @@ pub fn verify(dir: &Path) -> Result<Exit> {
     let intact = found.changed.is_empty();
     // By its name: in a directory, the reader would prefer an uncompressed record.
     let reading = read_run(&dir.join(EVENTS), true)?;
-    let (maker, file) = (&reading.judged.recoup, read_questions(dir, &reading.judged)?);
+    let maker = &reading.judged.recoup;
+    let file = read_questions(dir, &reading.judged)?;
     compare_files(dir, &file, &reading, &mut found)?;
     if reading.judged.incomplete {
         found.open.push("the record is incomplete".to_owned());
@@ -147,7 +148,8 @@ fn compare_checksums(dir: &Path, found: &mut Findings) -> Result<()> {
         }
         text => text.with_context(|| path.display().to_string())?,
     };
-    let (text, mut written) = (String::from_utf8_lossy(&text), BTreeMap::new());
+    let text = String::from_utf8_lossy(&text);
+    let mut written = BTreeMap::new();
     for (number, line) in (1..).zip(text.lines()) {
         let is_new = line.split_once("  ").is_some_and(|(sum, name)| written.insert(name, sum).is_none());
         if !is_new || number > MOST_FILES {
@@ -239,7 +241,8 @@ fn compare_verdicts(claimed: &RunResult, judged: &RunResult) -> Vec<String> {
             claimed.id, claimed.verdict, judged.id, judged.verdict
         )
     };
-    let (has, gives) = (claimed.experiments.len(), judged.experiments.len());
+    let has = claimed.experiments.len();
+    let gives = judged.experiments.len();
     let number = (has != gives).then(|| format!("{RESULTS} has {has} results, and the record gives {gives}"));
     differ.map(describe).chain(number).collect()
 }

@@ -49,8 +49,9 @@ pub fn watch(args: &Args) -> Result<Exit> {
     check(args, &mut plans, &guards)?;
     check_objectives(args, &options.dry_run(plans.clone())?)?;
     let (runner, prepared) = launch::prepare(&args.options, options, plans)?;
-    let (plans, settings, kind) =
-        (Prepared::plans(&prepared), &runner.options().settings, runner.selected().kind);
+    let plans = Prepared::plans(&prepared);
+    let settings = &runner.options().settings;
+    let kind = runner.selected().kind;
     if let Some(image) = &args.manifests {
         print(&side.block_on(deployment::manifests(args, &runner, image, &plans))?)?;
         return Ok(Exit::Passed);
@@ -67,7 +68,8 @@ pub fn watch(args: &Args) -> Result<Exit> {
     let lost = metrics.lost_messages.clone();
     let webhook = webhook.map(|url| Webhook::start(url, side.handle(), move || lost.inc())).transpose()?;
     let (ended, webhook) = runner.block_on(say, async |signals| {
-        let (status, started) = (Status::new(metrics.clone()), (Timestamp::now(), Instant::now()));
+        let status = Status::new(metrics.clone());
+        let started = (Timestamp::now(), Instant::now());
         let (used, tally) = Default::default();
         let mut watch = Watch {
             args,
@@ -163,7 +165,8 @@ impl Watch<'_> {
     }
 
     async fn run(&mut self) -> Result<Exit> {
-        let (order, count) = (if self.args.random { "at random" } else { "in order" }, self.plans.len());
+        let order = if self.args.random { "at random" } else { "in order" };
+        let count = self.plans.len();
         let experiments = recoup_model::figure::count(count, "experiment");
         say(&format!(
             "watching {experiments} {order}, every {}, seed {}",

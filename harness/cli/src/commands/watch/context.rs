@@ -84,7 +84,8 @@ impl Watch<'_> {
         dir: &Path,
         cluster: &dyn Cluster,
     ) -> Result<()> {
-        let (now, interval) = (self.seconds(), self.args.interval);
+        let now = self.seconds();
+        let interval = self.args.interval;
         self.state.next = now + self.draws().between(interval.min.0, interval.max.0).as_secs();
         // Also if it did not begin: one experiment that never can must not keep the others from running.
         self.state.turn += 1;

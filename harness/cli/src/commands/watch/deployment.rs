@@ -27,7 +27,8 @@ pub async fn manifests(args: &Args, runner: &Runner, image: &str, plans: &[Plan]
     };
     let api = runner.provider().objects(options.disrupt.as_deref().unwrap_or_default()).await?;
     let rights = Rights::of(plans, pods, &*api).await?;
-    let (mut files, mut words) = (BTreeMap::new(), vec!["watch".to_owned()]);
+    let mut files = BTreeMap::new();
+    let mut words = vec!["watch".to_owned()];
     let mut mount = |file: &Path| {
         let name = file
             .file_stem()

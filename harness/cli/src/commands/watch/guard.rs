@@ -107,7 +107,8 @@ impl Guards {
     /// Objects if one of the guard's streams has been out for too long, at once or in parts.
     pub fn outage(&self, running: &StreamMetrics) -> Option<Suspension> {
         let is_guard = |stream: &str| self.streams.contains_key(stream.split('/').next().unwrap_or_default());
-        let (most, window) = (self.outage, Span(self.outage.0.saturating_mul(WINDOW)));
+        let most = self.outage;
+        let window = Span(self.outage.0.saturating_mul(WINDOW));
         let at_once = running.outages().into_iter().find(|(name, out)| is_guard(name) && *out >= most.0);
         if let Some((name, _)) = at_once {
             return Some(Reason::Stream.because(format!("the stream {name} has been out for {most}")));
@@ -179,7 +180,8 @@ mod tests {
         streams::load("f", "shop: {http: {url: 'http://shop.example'}}", &mut streams).unwrap();
         let running = StreamMetrics::new(Metrics::default()).unwrap();
         running.begin(&streams::streams(&streams, &[], &[]));
-        let (allowed, runtime) = (Allowed::new(None, None, None).unwrap(), Handle::current());
+        let allowed = Allowed::new(None, None, None).unwrap();
+        let runtime = Handle::current();
         let guards = Guards { allowed, streams, outage: Span::seconds(5), queries: Vec::new(), runtime };
         (1..600).find(|number| {
             let at = Offset::default().plus(Span::millis(number * 100).0);

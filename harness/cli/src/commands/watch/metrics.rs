@@ -34,7 +34,8 @@ impl WatchMetrics {
     /// Every series begins at zero, so that `increase` sees the first failure.
     pub fn new(plans: &[Plan]) -> Result<WatchMetrics> {
         let all = Metrics::default();
-        let (experiment, objective) = (&["experiment"], &["objective"]);
+        let experiment = &["experiment"];
+        let objective = &["objective"];
         let lost =
             all.counter("recoup_webhook_failures_total", "Messages to the webhook that were given up.", &[])?;
         let metrics = WatchMetrics {
@@ -119,7 +120,8 @@ impl WatchMetrics {
             self.passed.with_label_values(&[id]).set(latest.passed as f64);
         }
         for objective in objectives {
-            let (name, standing) = (objective.to_string(), state.standing(objective, now));
+            let name = objective.to_string();
+            let standing = state.standing(objective, now);
             self.target.with_label_values(&[&name]).set(objective.target());
             self.budget.with_label_values(&[&name]).set(standing.budget_left());
             for (outcome, rounds) in [("good", standing.good), ("bad", standing.bad)] {

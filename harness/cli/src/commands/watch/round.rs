@@ -60,12 +60,15 @@ impl Watch<'_> {
         let plan = self.next_plan();
         let began = Arc::new(AtomicBool::new(false));
         let seed = self.settings.seed.wrapping_add(self.state.turn);
-        let (runner, plans) = (self.runner.with_seed(seed), std::slice::from_ref(&plan));
+        let runner = self.runner.with_seed(seed);
+        let plans = std::slice::from_ref(&plan);
         let mut run = runner.start(plans, self.listener(&began), Some(&self.signals))?;
         let dir = run.dir().to_owned();
         rotation::mark(&dir, None)?;
         let admitted = self.admit(&mut run, &plan).await;
-        let (mut cluster, mut stopped, mut error) = (None, None, None);
+        let mut cluster = None;
+        let mut stopped = None;
+        let mut error = None;
         match admitted {
             Ok(Ok(found)) => {
                 let ran;
@@ -121,9 +124,11 @@ impl Watch<'_> {
     }
 
     fn listener(&self, began: &Arc<AtomicBool>) -> Listener {
-        let (began, streams, status) =
-            (Arc::clone(began), Arc::clone(&self.metrics.streams), self.status.clone());
-        let (details, is_connected) = (progress::listener(), AtomicBool::new(false));
+        let began = Arc::clone(began);
+        let streams = Arc::clone(&self.metrics.streams);
+        let status = self.status.clone();
+        let details = progress::listener();
+        let is_connected = AtomicBool::new(false);
         Arc::new(move |record| {
             streams.count(record);
             match &record.event {
@@ -155,7 +160,8 @@ impl Watch<'_> {
         run: &mut Run,
         plan: &Prepared,
     ) -> Result<Result<Arc<dyn Cluster>, Option<Suspension>>, EngineError> {
-        let (cluster, turn) = (run.cluster(plan).await?, self.state.turn);
+        let cluster = run.cluster(plan).await?;
+        let turn = self.state.turn;
         self.used.insert(cluster.fingerprint().cluster.clone());
         if let Err(error) = self.store.refresh(&mut self.state, &*cluster).await {
             return Ok(Err(Some(

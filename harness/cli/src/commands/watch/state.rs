@@ -180,7 +180,8 @@ impl Store {
     /// Writes the ConfigMap. Call this with the cluster's lock, so that no other replica does.
     pub async fn share(&self, state: &State, api: &dyn Objects) -> Result<()> {
         let Some(object) = self.config_map.clone() else { return Ok(()) };
-        let (patch, name) = (json!({ "data": { FILE: state.text() } }), object.to_string());
+        let patch = json!({ "data": { FILE: state.text() } });
+        let name = object.to_string();
         let patch =
             ApiAction::Patch { object, part: Part::Whole, patch, kind: PatchKind::Merge, dry_run: false };
         api.request(&patch).await.map(drop).map_err(|failure| anyhow!("{name}: {failure}"))

@@ -115,7 +115,8 @@ impl Tally {
         objectives: &[(&Objective, Standing)],
         now: u64,
     ) -> (String, Verdict) {
-        let (mut text, mut worst) = (String::new(), Verdict::Pass);
+        let mut text = String::new();
+        let mut worst = Verdict::Pass;
         for Plan { id, .. } in plans {
             let counts = Ending::COUNTED.iter().map(|ending| (self.of(id, *ending), ending.label()));
             let tripped = self.of(id, Ending::Tripped);
@@ -166,7 +167,9 @@ mod tests {
 
     #[test]
     fn an_objective_that_is_met_forgives_a_failure_but_no_broken_invariant() {
-        let (plans, mut tally, mut window) = (&builtin().unwrap()[..1], Tally::default(), Window::default());
+        let plans = &builtin().unwrap()[..1];
+        let mut tally = Tally::default();
+        let mut window = Window::default();
         let (objective, verdict): (Objective, _) = ("50% over 1h".parse().unwrap(), Verdict::Fail);
         window.add(&objective, 0, true);
         let met = [(&objective, window.standing(&objective, 0))];

@@ -57,13 +57,16 @@ impl Schedule {
     /// The schedules from now on. Multiples of the golden ratio, modulo 1, spread any number of streams evenly over their
     /// periods.
     pub fn of_all(streams: &[Stream]) -> Vec<Schedule> {
-        let (now, mut alarms) = (Instant::now(), HashMap::<String, Alarm>::new());
+        let now = Instant::now();
+        let mut alarms = HashMap::<String, Alarm>::new();
         let each = (0_u32..).zip(streams).map(|(index, stream)| {
-            let (period, shortest) = (stream.rate.period.0, stream.shortest_period().0);
+            let period = stream.rate.period.0;
+            let shortest = stream.shortest_period().0;
             let phase = (f64::from(index) * 0.618_033_988_75).fract();
             // The period of metrics may be longer than the baseline, which needs a reading.
             let first = if stream.reads_metrics() { shortest } else { period };
-            let (due, earliest) = (now + first.mul_f64(phase), now + shortest.mul_f64(phase));
+            let due = now + first.mul_f64(phase);
+            let earliest = now + shortest.mul_f64(phase);
             Schedule {
                 alarm: alarms.entry(stream.subject()).or_default().clone(),
                 period,
@@ -77,7 +80,8 @@ impl Schedule {
 
     /// Waits until the next attempt is due, and returns that moment.
     pub async fn next(&mut self) -> Instant {
-        let (mut due, earliest) = (self.due, self.earliest);
+        let mut due = self.due;
+        let earliest = self.earliest;
         if earliest < due
             && let Ok(failed) = timeout_at(due, self.alarm.recent_at(earliest)).await
         {
@@ -107,7 +111,8 @@ mod tests {
         let status = |member: &str| Observation::EtcdStatus { member: member.into() };
         let streams = [Observation::EtcdPut { member: "a".into() }, status("a"), status("b")]
             .map(|one| Stream { period_in_outage: Some(Span::seconds(2)), ..Stream::new(one, rate) });
-        let (began, mut all) = (Instant::now(), Schedule::of_all(&streams));
+        let began = Instant::now();
+        let mut all = Schedule::of_all(&streams);
         for (index, second) in [(2, 1), (1, 8)] {
             let alarm = all[index].alarm.clone();
             tokio::spawn(async move {

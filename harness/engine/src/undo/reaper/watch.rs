@@ -91,7 +91,8 @@ pub async fn reap(
         let clusters = undo_log.open_clusters();
         let reaping = clusters.iter().map(|(kind, cluster)| {
             let provider = provider(*kind);
-            let (undo_log, holder) = (&undo_log, &holder);
+            let undo_log = &undo_log;
+            let holder = &holder;
             async move { reap_cluster(undo_log, &*provider, cluster, holder, tell).await }
         });
         let left: usize = join_all(reaping).await.into_iter().sum();

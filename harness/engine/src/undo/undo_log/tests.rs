@@ -12,8 +12,9 @@ fn pending_undos_are_found_by_the_next_process_latest_first() {
     let dir = runs.path().join("run");
     std::fs::create_dir(&dir).unwrap();
     let undo_log = UndoLog::open(&dir).unwrap();
-    let (a, _b, _c) =
-        (register_undo(&undo_log, "a"), register_undo(&undo_log, "b"), register_undo(&undo_log, "c"));
+    let a = register_undo(&undo_log, "a");
+    let _b = register_undo(&undo_log, "b");
+    let _c = register_undo(&undo_log, "c");
     undo_log.done(a).unwrap();
     assert!(
         matches!(UndoLog::open(&dir), Err(UndoLogError::Busy { .. })),

@@ -65,12 +65,14 @@ impl Histogram {
         if self.count < 1.0 {
             return None;
         }
-        let (mut from, mut below) = (0.0, 0.0);
+        let mut from = 0.0;
+        let mut below = 0.0;
         for (bound, upto) in &self.buckets {
             if *upto >= rank && *upto > below {
                 return Some(from + (bound - from) * ((rank - below) / (upto - below)).clamp(0.0, 1.0));
             }
-            (from, below) = (*bound, *upto);
+            from = *bound;
+            below = *upto;
         }
         Some(from)
     }

@@ -128,7 +128,8 @@ impl Chart<'_> {
         let object = |one: &Wanted<'_>| apply.object(*one, &wanted).ok();
         let objects = wanted.iter().filter(|one| one.1.now.is_none()).filter_map(object).collect();
         let hooks = wanted.iter().filter(|one| is_hook(one)).filter_map(object).collect();
-        let (helm, mark) = (Box::new(Helm::clone(helm)), site.mark.to_owned());
+        let helm = Box::new(Helm::clone(helm));
+        let mark = site.mark.to_owned();
         Ok(Injection {
             undo: all([ApiAction::Uninstall {
                 release: release.clone(),

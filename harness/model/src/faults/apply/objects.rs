@@ -117,7 +117,8 @@ impl Apply {
     ) -> Result<ObjectRef, String> {
         let defined = || is_namespaced_by(manifest, &all.iter().map(|one| one.0).collect::<Vec<_>>());
         let Some(namespaced) = found.namespaced.or_else(defined) else {
-            let (object, version) = (ObjectRef::of_manifest(manifest, None), &manifest["apiVersion"]);
+            let object = ObjectRef::of_manifest(manifest, None);
+            let version = &manifest["apiVersion"];
             return Err(format!(
                 "{object}: the cluster does not have this kind in {version}; apply its CustomResourceDefinition, too"
             ));
@@ -127,7 +128,8 @@ impl Apply {
 
     /// Creates those objects that do not exist.
     pub(super) fn creation(&self, site: &Site<'_>, wanted: &[Wanted<'_>]) -> Result<Injection, String> {
-        let (mut injection, mut seen) = (Injection::default(), BTreeMap::new());
+        let mut injection = Injection::default();
+        let mut seen = BTreeMap::new();
         let mut ordered = wanted.to_vec();
         ordered.sort_by_key(|(manifest, _)| rank(manifest));
         for (manifest, found) in ordered {
@@ -179,7 +181,8 @@ fn amend(object: &ObjectRef, now: &Value, after: &Value) -> Result<(Action, Acti
              manifest out, or change it with a `patch` step"
         ));
     }
-    let (change, part) = (Change::between(now, after), Part::Whole);
+    let change = Change::between(now, after);
+    let part = Part::Whole;
     let patch = merge_patch(&change.before, &change.after);
     let patch =
         ApiAction::Patch { object: object.clone(), part, patch, kind: PatchKind::Merge, dry_run: false };

@@ -63,7 +63,8 @@ pub(crate) fn stopped(timeline: &Timeline, losses: &[Loss]) -> Vec<Evidence> {
     for hit in hits(timeline) {
         let control_plane = timeline.control_planes.contains(hit.node);
         let long = hit.step.duration().is_some_and(|duration| duration.0 >= RENEWAL * 2);
-        let (from, to) = (hit.since.plus(SETTLES), hit.until.unwrap_or(timeline.ended()));
+        let from = hit.since.plus(SETTLES);
+        let to = hit.until.unwrap_or(timeline.ended());
         let quorum_lost = losses.iter().any(|loss| loss.from < to && loss.to > from);
         if long
             && hit.step.has(|effect| stops_renewal(effect, control_plane))
@@ -115,6 +116,7 @@ fn check(timeline: &Timeline, hit: &Hit<'_>, from: Offset, to: Offset) -> Option
     if !renewed_before && (!renewed_after || watched > RENEWAL.mul_f64(2.1)) {
         return Some((false, format!("it was not renewed before, in {}", Span(watched))));
     }
-    let (lasted, answers) = (Span(to.since(from)), during.len());
+    let lasted = Span(to.since(from));
+    let answers = during.len();
     Some((true, format!("the lease stayed at revision {first} for {lasted} ({answers} answers)")))
 }

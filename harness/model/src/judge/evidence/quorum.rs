@@ -102,13 +102,15 @@ pub(crate) fn lost(timeline: &Timeline, loss: &Loss) -> Evidence {
     if series.is_empty() {
         series = probes(|o| matches!(o, Observation::ApiWrite { via: Endpoint::Node(_), .. }));
     }
-    let (mut all, mut taken) = (0, Vec::new());
+    let mut all = 0;
+    let mut taken = Vec::new();
     let mut few = series.is_empty().then(|| "no probe wrote to the members".to_owned());
     for series in &series {
         let from = loss.from.plus(SETTLES);
         let during = series.attempts.iter().filter(|attempt| attempt.sent >= from && attempt.done <= loss.to);
         let counted: Vec<_> = during.filter(|attempt| attempt.outcome != Outcome::Lost).collect();
-        let (name, count) = (&series.stream.name, counted.len());
+        let name = &series.stream.name;
+        let count = counted.len();
         if count < ENOUGH {
             few.get_or_insert(format!("only {count} attempts of {name} while it lasted"));
         }

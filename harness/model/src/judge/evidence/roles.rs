@@ -74,13 +74,15 @@ fn check_raft(timeline: &Timeline, hit: &Hit<'_>, injected: Offset, leads: bool)
     if count == 0 {
         return Ok(None);
     }
-    let (node, nodes) = (hit.node.as_str(), member_nodes(timeline));
+    let node = hit.node.as_str();
+    let nodes = member_nodes(timeline);
     let own = members(timeline).position(|(name, _)| name == node);
     let own = own.filter(|_| nodes.values().any(|name| *name == node));
     let own = own.ok_or_else(|| format!("{node} never reported its member id"))?;
     let votes_then = votes(&statuses, injected);
     let (led_by, followers) = leader(&votes_then).ok_or_else(|| {
-        let (answers, span) = (votes_then.len(), Span(RECENT));
+        let answers = votes_then.len();
+        let span = Span(RECENT);
         format!("{answers} of {count} members reported a leader within {span} before")
     })?;
     let leader_node = member_node(&nodes, led_by);

@@ -69,7 +69,8 @@ fn check_lease(timeline: &Timeline, lease: &str, writes: &[ComponentWrite]) -> J
     let until = answers.iter().map(|(sent, ..)| *sent).max();
     let until = until.ok_or_else(|| format!("the holder of {lease} was never read"))?;
     // The holder is known only during observation.
-    let (from, to) = (timeline.started(), until.minus(CLOCKS));
+    let from = timeline.started();
+    let to = until.minus(CLOCKS);
     let writes = writes.iter().filter(|one| one.lease == lease && from <= one.at && one.at <= to);
     let mut writes: Vec<&ComponentWrite> = writes.collect();
     writes.sort_by_key(|write| write.at);
@@ -193,7 +194,8 @@ fn intrusion(
     write: &ComponentWrite,
     answers: &[Answer<&str>],
 ) -> Option<String> {
-    let (low, high) = (write.at.minus(CLOCKS), write.at.plus(CLOCKS));
+    let low = write.at.minus(CLOCKS);
+    let high = write.at.plus(CLOCKS);
     let others = earlier.iter().filter(|other| other.node != write.node && other.at <= low);
     let other = others.max_by_key(|other| other.at);
     // Ignore answers from before another instance acted.

@@ -23,7 +23,8 @@ pub(crate) fn invariant(timeline: &Timeline) -> Option<(Topic, Judged)> {
 
 /// The acknowledged writes that must not be lost, by endpoint and slot: when, and their numbers.
 fn acknowledged(timeline: &Timeline) -> BTreeMap<(&Endpoint, u64), Vec<(Offset, u64)>> {
-    let (may_be_lost, mut all) = (declared_losses(timeline), BTreeMap::<_, Vec<_>>::new());
+    let may_be_lost = declared_losses(timeline);
+    let mut all = BTreeMap::<_, Vec<_>>::new();
     for series in &timeline.series {
         let Observation::ApiWrite { via, .. } = &series.stream.observation else { continue };
         for (sent, done, answer) in answers(series) {
@@ -38,7 +39,9 @@ fn acknowledged(timeline: &Timeline) -> BTreeMap<(&Endpoint, u64), Vec<(Offset, 
 }
 
 fn check(timeline: &Timeline) -> Judged {
-    let (written, mut checked, mut stale) = (acknowledged(timeline), 0, Vec::new());
+    let written = acknowledged(timeline);
+    let mut checked = 0;
+    let mut stale = Vec::new();
     for series in &timeline.series {
         for (sent, _, answer) in answers(series) {
             let Observed::Slot { writer, slot, number } = answer else { continue };

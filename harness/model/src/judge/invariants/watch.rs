@@ -85,7 +85,8 @@ impl<'t> Watcher<'t> {
             WatchEvent::Opened { after } => {
                 if self.first.is_none() {
                     self.warnings.push(format!("it was opened at revision {after} without a list before"));
-                    (self.first, self.known) = (Some(*after), *after);
+                    self.first = Some(*after);
+                    self.known = *after;
                 } else if *after != self.known {
                     let known = self.known;
                     self.warnings.push(format!(
@@ -184,7 +185,8 @@ impl<'t> Watcher<'t> {
         if !wrong.is_empty() {
             return fail(wrong.join("; "));
         }
-        let (count, behind) = (inside().count(), written.range(known + 1..).count());
+        let count = inside().count();
+        let behind = written.range(known + 1..).count();
         if count == 0 && behind == 0 {
             return Err(format!("no write was acknowledged within the revisions that it received{ending}"));
         }

@@ -51,7 +51,8 @@ impl Slot {
     fn add(&mut self, number: u64, during: bool) {
         let write = Count { all: 1, during: usize::from(during) };
         if self.writes.all == 0 || number > self.last {
-            (self.last, self.checkable) = (number, write);
+            self.last = number;
+            self.checkable = write;
         }
         self.writes.add(write);
     }
@@ -97,8 +98,11 @@ pub(crate) fn check(timeline: &Timeline) -> Judged {
             api.through.remove(&read_back_name(&Endpoint::Node(node.clone())));
         }
     }
-    let (mut acknowledged, mut there, mut endpoints) = (Count::default(), Count::default(), 0);
-    let (mut lost, mut unread) = (Vec::new(), Vec::new());
+    let mut acknowledged = Count::default();
+    let mut there = Count::default();
+    let mut endpoints = 0;
+    let mut lost = Vec::new();
+    let mut unread = Vec::new();
     for kind in [api, etcd].into_iter().filter(|kind| kind.slots.values().any(|slots| !slots.is_empty())) {
         let mut replaced = BTreeSet::new();
         for through in &kind.through {
@@ -176,7 +180,8 @@ pub(super) fn declared_losses(timeline: &Timeline) -> Vec<(Offset, Offset)> {
 fn restored_exactly(timeline: &Timeline) -> Option<Result<String, String>> {
     let restores = timeline.steps.values().filter_map(|trace| Some((trace.saved?.at, trace.restored?)));
     let restores: Vec<(Offset, Offset)> = restores.collect();
-    let (mut all, mut survivors) = (0, 0);
+    let mut all = 0;
+    let mut survivors = 0;
     for series in timeline.series.iter().filter(|_| !restores.is_empty()) {
         let slots =
             if matches!(series.stream.observation, Observation::ApiWrite { .. }) { SLOTS } else { u64::MAX };

@@ -44,7 +44,8 @@ pub(in crate::judge) fn no_retry_storm(
         return inconclusive("no request failed, so none had to be retried");
     };
     let allowed = u64::from(settings.max.0) * WINDOW.as_secs() / 1000;
-    let (who, limit) = (by.title(), format!("in {}; {allowed} allowed ({})", Span(WINDOW), settings.max));
+    let who = by.title();
+    let limit = format!("in {}; {allowed} allowed ({})", Span(WINDOW), settings.max);
     let times = crate::figure::count(count, "time");
     if count as u64 > allowed {
         return fail(format!("{who} retried `{request}` {times} {limit}"));

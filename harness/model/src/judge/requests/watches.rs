@@ -98,13 +98,16 @@ pub(in crate::judge) fn watches_return(
     fault: Offset,
 ) -> Judged {
     require_all(timeline)?;
-    let (undo, end) = (timeline.undo().ok_or("the end of the fault is not recorded")?.at, timeline.ended());
+    let undo = timeline.undo().ok_or("the end of the fault is not recorded")?.at;
+    let end = timeline.ended();
     let losses = losses(timeline, settings, fault, undo);
     let back = |loss: &Loss<'_>| loss.back.filter(|back| *back <= end);
     let Some(last) = losses.iter().max_by_key(|loss| back(loss).unwrap_or(Offset(u64::MAX))) else {
         return inconclusive("no fault ended a watch, so none had to return");
     };
-    let (who, what, within) = (last.by.title(), last.request, settings.within);
+    let who = last.by.title();
+    let what = last.request;
+    let within = settings.within;
     let time = Span(back(last).unwrap_or(end).since(undo));
     let missing = losses.iter().filter(|loss| back(loss).is_none()).count();
     let of = |which: String| {

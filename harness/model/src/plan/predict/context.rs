@@ -63,7 +63,8 @@ impl<'a> PredictionContext<'a> {
     pub(super) fn only(&self, process: Process) -> Option<FaultImpact<'a>> {
         let container = |step: &Step| step.has(|effect| *effect == Effect::ContainerEnds);
         let mut faults = self.plan.steps.iter().filter(|step| step.breaks() && !container(step));
-        let (first, other) = (faults.next()?, faults.next());
+        let first = faults.next()?;
+        let other = faults.next();
         impact(first).filter(|(hit, _)| *hit == process && other.is_none()).map(|(_, impact)| impact)
     }
 
@@ -159,7 +160,8 @@ impl Missing {
         match self {
             Missing::Formula => "there is no formula for it".into(),
             Missing::Short { duration, needed } => {
-                let (duration, needed) = (Span(*duration), Span(*needed));
+                let duration = Span(*duration);
+                let needed = Span(*needed);
                 format!("the fault lasts {duration}, but with this cluster's settings it may take {needed}")
             }
         }

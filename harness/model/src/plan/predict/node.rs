@@ -81,8 +81,8 @@ fn hits_zone(context: &PredictionContext<'_>) -> bool {
 /// The node controller reads the node's Lease every monitor period, and counts the grace period from when it first saw the last
 /// renewal. If it was in the zone that is lost, this begins with the next lease holder.
 fn not_ready(context: &PredictionContext<'_>) -> Sum {
-    let (grace, monitor) =
-        (context.config.setting(names::NODE_GRACE), context.config.setting(names::NODE_MONITOR));
+    let grace = context.config.setting(names::NODE_GRACE);
+    let monitor = context.config.setting(names::NODE_MONITOR);
     let renewal = context.config.setting(names::NODE_LEASE_RENEWAL);
     let controller = Process::KubeControllerManager.program();
     let next_holder = || takeover(&context.config.election(controller), controller, false).any_time();

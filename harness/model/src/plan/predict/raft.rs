@@ -22,7 +22,8 @@ const CORRUPT_CHECK: u32 = 24;
 /// From the loss of the leader to the next one. Followers wait for a random time between one and two election timeouts after
 /// the last heartbeat. A split vote needs another round.
 pub(super) fn election(config: &Configuration, impact: &FaultImpact<'_>) -> Sum {
-    let (election, beat) = (config.setting(names::ETCD_ELECTION), config.setting(names::ETCD_HEARTBEAT));
+    let election = config.setting(names::ETCD_ELECTION);
+    let beat = config.setting(names::ETCD_HEARTBEAT);
     let sum = Sum::new()
         .low(election.value.0, TIMEOUT, &election.source)
         .low_less(beat.most().0, "the last heartbeat was up to one interval earlier", &beat.source)
@@ -105,8 +106,8 @@ pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
 
 /// Once per election timeout, a leader checks whether a majority has responded since its last check.
 fn no_leader(context: &PredictionContext<'_>, impact: &FaultImpact<'_>) -> Sum {
-    let (election, beat) =
-        (context.config.setting(names::ETCD_ELECTION), context.config.setting(names::ETCD_HEARTBEAT));
+    let election = context.config.setting(names::ETCD_ELECTION);
+    let beat = context.config.setting(names::ETCD_HEARTBEAT);
     let acts = ACT.value * impact.count.saturating_sub(1);
     Sum::new()
         .low(election.value.0, "no majority responds to the leader for an election timeout", &election.source)

@@ -31,13 +31,15 @@ pub fn parse_manifests(
     text: &str,
     check: impl Fn(&serde_json::Value) -> Result<(), String>,
 ) -> Result<Vec<serde_json::Value>, SuiteError> {
-    let (mut all, mut total) = (Vec::new(), 0);
+    let mut all = Vec::new();
+    let mut total = 0;
     for (lines_before, written) in text::split(text) {
         let mut document =
             Document { file, lines_before, text: written.clone(), written, ..Document::default() };
         let mut weight = Weight::default();
         if document.scan(&mut weight).is_err() {
-            (document.text, weight) = (indent_quoted(&document.written), Weight::default());
+            document.text = indent_quoted(&document.written);
+            weight = Weight::default();
             document.scan(&mut weight).map_err(|problem| document.cause().unwrap_or(problem))?;
         }
         total += weight.bytes;
@@ -81,7 +83,9 @@ pub(crate) fn documents<'a>(file: &'a str, text: &str) -> Result<Vec<Document<'a
             format!("the file has more than the limit of {} documents: split it", limits::EXPERIMENTS);
         return Err(Problem::of_file(file, message).into());
     }
-    let (mut all, mut problems, mut weight) = (Vec::new(), Vec::new(), Weight::default());
+    let mut all = Vec::new();
+    let mut problems = Vec::new();
+    let mut weight = Weight::default();
     for (lines_before, written) in texts {
         let mut document =
             Document { file, lines_before, text: written.clone(), written, ..Document::default() };
@@ -189,7 +193,8 @@ impl Document<'_> {
     pub(crate) fn cause(&self) -> Option<Problem> {
         (1..).zip(self.written.lines()).find_map(|(line, source)| {
             let (column, what) = text::look_alike_in_syntax(source)?;
-            let (line, source) = (line + self.lines_before, source.to_owned());
+            let line = line + self.lines_before;
+            let source = source.to_owned();
             Some(Problem { line, column, source, ..Problem::of_file(self.file, format!("this is {what}")) })
         })
     }
@@ -327,7 +332,8 @@ fn place(error: &Error) -> Place {
 
 /// The text with these parts replaced, which are in its order.
 fn replaced(text: &str, edits: &[(Range<usize>, String)]) -> String {
-    let (mut new, mut done) = (String::new(), 0);
+    let mut new = String::new();
+    let mut done = 0;
     for (part, replacement) in edits {
         new.extend([&text[done..part.start], replacement]);
         done = part.end;

@@ -27,7 +27,8 @@ pub struct Problem {
 impl Problem {
     /// A problem of the whole file.
     pub fn of_file(file: &str, message: impl Into<String>) -> Problem {
-        let (file, message) = (file.to_owned(), message.into());
+        let file = file.to_owned();
+        let message = message.into();
         Problem { file, line: 0, column: 0, field: String::new(), message, source: String::new() }
     }
 }

@@ -49,7 +49,8 @@ struct Open {
 
 /// Scans a document and adds to `weight`, which all documents of a file share.
 pub(super) fn scan(text: &str, weight: &mut Weight) -> Result<Scan, (Place, String)> {
-    let (mut found, mut open) = (Scan::default(), Vec::<Open>::new());
+    let mut found = Scan::default();
+    let mut open = Vec::<Open>::new();
     let mut anchors: BTreeMap<usize, Weight> = BTreeMap::new();
     let mut options = Options::default();
     options.set_emit_comments(false);
@@ -57,15 +58,16 @@ pub(super) fn scan(text: &str, weight: &mut Weight) -> Result<Scan, (Place, Stri
         let (event, span) = event.map_err(|error| {
             ((error.marker().line(), error.marker().col() + 1), wording::syntax(&error.info()))
         })?;
-        let (start, end) = ((span.start.line(), span.start.col() + 1), (span.end.line(), span.end.col() + 1));
+        let start = (span.start.line(), span.start.col() + 1);
+        let end = (span.end.line(), span.end.col() + 1);
         let bytes = span.start.byte_offset().unwrap_or(0)..span.end.byte_offset().unwrap_or(0);
         let one = Weight { values: 1, bytes: 0 };
         let (shape, anchor, own) = match &event {
             Event::SequenceStart(_, anchor, _) => (Shape::List, *anchor, one),
             Event::MappingStart(_, anchor, _) => (Shape::Fields, *anchor, one),
             Event::Scalar(value, style, anchor, tag) => {
-                let (plain, own) =
-                    (*style == ScalarStyle::Plain, Weight { bytes: value.len() as u64, ..one });
+                let plain = *style == ScalarStyle::Plain;
+                let own = Weight { bytes: value.len() as u64, ..one };
                 let straight = text.get(bytes.clone()).filter(|_| plain).and_then(straightened);
                 found.requoted.extend(straight.map(|straight| (bytes.clone(), straight)));
                 anchors.insert(*anchor, own);
@@ -83,7 +85,8 @@ pub(super) fn scan(text: &str, weight: &mut Weight) -> Result<Scan, (Place, Stri
             Event::SequenceEnd | Event::MappingEnd => {
                 if let Some(Open { node, anchor, before, .. }) = open.pop() {
                     (found.nodes[node].end, found.nodes[node].bytes.end) = (end, bytes.end);
-                    let (values, bytes) = (weight.values - before.values, weight.bytes - before.bytes);
+                    let values = weight.values - before.values;
+                    let bytes = weight.bytes - before.bytes;
                     anchors.insert(anchor, Weight { values, bytes });
                 }
                 continue;
@@ -96,7 +99,8 @@ pub(super) fn scan(text: &str, weight: &mut Weight) -> Result<Scan, (Place, Stri
         if let Some(excess) = excess(*weight, open.len() + usize::from(opens)) {
             return Err((start, excess));
         }
-        let (mut path, mut at) = (String::new(), start);
+        let mut path = String::new();
+        let mut at = start;
         if let Some(parent) = open.last_mut() {
             let Node { path: above, shape: holder, .. } = &found.nodes[parent.node];
             if *holder == Shape::List {

@@ -43,8 +43,8 @@ fn utf32(bytes: &[u8], number: fn([u8; 4]) -> u32) -> Option<String> {
 fn not_utf8(file: &str, bytes: &[u8], valid: usize) -> Problem {
     let before = String::from_utf8_lossy(&bytes[..valid]);
     let message = format!("this is not UTF-8 text (byte 0x{:02X}): save the file as UTF-8", bytes[valid]);
-    let (line, column) =
-        (before.split('\n').count(), before.chars().rev().take_while(|c| *c != '\n').count());
+    let line = before.split('\n').count();
+    let column = before.chars().rev().take_while(|c| *c != '\n').count();
     Problem { line, column: column + 1, ..Problem::of_file(file, message) }
 }
 
@@ -61,7 +61,10 @@ pub(super) fn split(text: &str) -> Vec<(usize, String)> {
         let is_odd = line.chars().rev().take_while(|c| is_space(*c)).any(is_odd_space);
         (if is_odd { trimmed.trim_start_matches(BYTE_ORDER_MARK) } else { line }, end)
     });
-    let (mut all, mut current, mut before, mut has_content) = (Vec::new(), String::new(), 0, false);
+    let mut all = Vec::new();
+    let mut current = String::new();
+    let mut before = 0;
+    let mut has_content = false;
     for (number, (line, end)) in lines.enumerate() {
         let after = |marker| {
             line.strip_prefix(marker).filter(|rest| rest.is_empty() || rest.starts_with([' ', '\t']))
@@ -71,7 +74,8 @@ pub(super) fn split(text: &str) -> Vec<(usize, String)> {
         if ends || after("---").is_some() {
             let done = std::mem::take(&mut current);
             all.extend(has_content.then_some((before, done)));
-            (before, has_content) = (number + usize::from(ends), false);
+            before = number + usize::from(ends);
+            has_content = false;
         }
         if !ends {
             has_content |= !line.starts_with("%YAML") && !is_blank(after("---").unwrap_or(line));

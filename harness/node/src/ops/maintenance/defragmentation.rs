@@ -30,10 +30,12 @@ pub fn hand_over(node: &Node) -> Result<ActionReport> {
 /// etcd writes a new database file, and renames it: another inode is the evidence.
 pub fn defragment(node: &Node) -> Result<ActionReport> {
     let path = node.path(&format!("{}/snap/db", Layout::read(node)?.data));
-    let (before, began) = (fs::metadata(&path).map_err(with_path(&path))?, Instant::now());
+    let before = fs::metadata(&path).map_err(with_path(&path))?;
+    let began = Instant::now();
     let (status, answer) =
         send(node, &format!("{LOCAL}/v3/maintenance/defragment"), Some(&json!({})), LIMIT)?;
-    let (after, took) = (fs::metadata(&path).map_err(with_path(&path))?, figure::duration(began.elapsed()));
+    let after = fs::metadata(&path).map_err(with_path(&path))?;
+    let took = figure::duration(began.elapsed());
     let seen = match status {
         200 if after.ino() != before.ino() => {
             Ok(format!("a new file of {} after {took}", figure::bytes(after.len())))

@@ -13,7 +13,8 @@ use crate::{
 
 /// Renames a file or folder of the node.
 pub fn rename(node: &Node, from: &str, to: &str) -> Result<()> {
-    let (from, to) = (node.path(from), node.path(to));
+    let from = node.path(from);
+    let to = node.path(to);
     create_folder_of(&to)?;
     fs::rename(&from, to).map_err(with_path(&from))
 }
@@ -67,7 +68,8 @@ impl Identity {
     pub fn read(node: &Node) -> Result<Identity> {
         let status = ask(node, LOCAL, "maintenance/status", &json!({}))?;
         let number = |value: &Value| parse_number(value).unwrap_or_default();
-        let (header, members) = (&status["header"], list(node, LOCAL)?);
+        let header = &status["header"];
+        let members = list(node, LOCAL)?;
         let own = members.iter().find(|one| one.id == number(&header["member_id"])).cloned();
         Ok(Identity {
             cluster: number(&header["cluster_id"]),

@@ -24,7 +24,8 @@ const CHANGE_LIMIT: Duration = Duration::from_secs(15);
 const PROMOTE_LIMIT: Duration = Duration::from_secs(80);
 
 pub fn lose_data(node: &Node) -> Result<ActionReport> {
-    let (layout, identity) = (Layout::read(node)?, Identity::note(node)?);
+    let layout = Layout::read(node)?;
+    let identity = Identity::note(node)?;
     static_pod::refuse_copies(node, Process::Etcd)?;
     let stopped = static_pod::hold_manifest(node, Process::Etcd, true)?;
     rename(node, &layout.data, &layout.former)?;
@@ -100,7 +101,8 @@ pub fn rejoin(node: &Node) -> Result<ActionReport> {
 }
 
 pub fn check(node: &Node) -> Result<String> {
-    let (before, now) = (Identity::noted(node)?, Identity::read(node)?);
+    let before = Identity::noted(node)?;
+    let now = Identity::read(node)?;
     let voters = now.members.iter().filter(|one| !one.is_learner).count();
     let seen = format!("member {:x} in place of {:x}, {voters} voters", now.own.id, before.own.id);
     let is_replaced = now.own.id != before.own.id && now.cluster == before.cluster;

@@ -67,7 +67,8 @@ pub fn write_revisions(node: &Node, count: u32) -> Result<ActionReport> {
 
 /// Names and addresses come from the member list: a manifest names only the members from before its own.
 pub fn build(node: &Node, token: &str, bump: Option<u64>) -> Result<ActionReport> {
-    let (layout, identity) = (Layout::read(node)?, Identity::note(node)?);
+    let layout = Layout::read(node)?;
+    let identity = Identity::note(node)?;
     let file = snapshot_file(node, &layout)?;
     copy(node, SHARED, &file)?;
     let flags = [
@@ -94,7 +95,8 @@ pub fn swap(node: &Node) -> Result<ActionReport> {
 }
 
 pub fn roll_back(node: &Node) -> Result<ActionReport> {
-    let (layout, pods) = (Layout::read(node)?, [Process::KubeApiserver, Process::Etcd]);
+    let layout = Layout::read(node)?;
+    let pods = [Process::KubeApiserver, Process::Etcd];
     let mut changed = node.path(&layout.former).exists();
     if changed {
         pods.iter().try_for_each(|pod| static_pod::hold_manifest(node, *pod, true).map(drop))?;
@@ -108,7 +110,8 @@ pub fn roll_back(node: &Node) -> Result<ActionReport> {
 }
 
 pub fn check(node: &Node) -> Result<String> {
-    let (before, now) = (Identity::noted(node)?, Identity::read(node)?);
+    let before = Identity::noted(node)?;
+    let now = Identity::read(node)?;
     let seen = format!(
         "etcd cluster {:x} at revision {}; it was {:x} at revision {}",
         now.cluster, now.revision, before.cluster, before.revision

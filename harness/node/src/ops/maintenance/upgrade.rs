@@ -32,7 +32,8 @@ fn parse(version: &str) -> Option<(u32, u32)> {
 }
 
 pub fn check_release(node: &Node) -> Result<String> {
-    let (from, to) = (read_version(node, VERSION)?, target(node)?);
+    let from = read_version(node, VERSION)?;
+    let to = target(node)?;
     match parse(&from).zip(parse(&to)) {
         Some((old, new)) if new <= old => {
             Err(format!("{to} is not newer than {from}: start from an older version"))
@@ -54,7 +55,8 @@ fn install(node: &Node, name: &str, to: &str) -> Result<()> {
 /// kubeadm takes minutes, so it outlives this process and leaves its exit status in a file.
 pub fn start(node: &Node, first: bool) -> Result<ActionReport> {
     install(node, "kubeadm", "/usr/bin/kubeadm")?;
-    let (version, status) = (target(node)?, node.path(&file("kubeadm.status")));
+    let version = target(node)?;
+    let status = node.path(&file("kubeadm.status"));
     remove_file(&status)?;
     let mut shell = node.command("sh");
     shell.args([
@@ -101,7 +103,9 @@ fn running_version(node: &Node, process: Process) -> Result<String> {
 pub fn check_versions(node: &Node, kubelet: bool) -> Result<String> {
     let pods = [Process::KubeApiserver, Process::KubeControllerManager, Process::KubeScheduler];
     let pods = pods.into_iter().filter(|pod| node.path(&manifest(*pod)).exists());
-    let (target, mut seen, mut holds) = (parse(&target(node)?), Vec::new(), true);
+    let target = parse(&target(node)?);
+    let mut seen = Vec::new();
+    let mut holds = true;
     for (process, is_new) in pods.map(|pod| (pod, true)).chain([(Process::Kubelet, kubelet)]) {
         let version = running_version(node, process)?;
         holds &= (parse(&version) == target) == is_new;

@@ -56,7 +56,8 @@ pub fn finally(seen: Result<String>) -> ActionReport {
 }
 
 fn report(seen: Result<String>, is_final: bool) -> ActionReport {
-    let (holds, seen) = (seen.is_ok(), seen.unwrap_or_else(|why| why));
+    let holds = seen.is_ok();
+    let seen = seen.unwrap_or_else(|why| why);
     ActionReport { condition: Some(Condition { holds, is_final, seen }), ..ActionReport::default() }
 }
 
