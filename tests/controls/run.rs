@@ -8,7 +8,7 @@ use std::{
 use anyhow::{Context, Result, bail};
 use recoup::internal::explain;
 use recoup_clusters::{Provider, select::provider, sim::SimProvider};
-use recoup_engine::{EngineError, Session, Settings, reaper::Reaper, runtime, undo_log::UndoLog};
+use recoup_engine::{Conducted, EngineError, Session, Settings, reaper::Reaper, runtime, undo_log::UndoLog};
 use recoup_model::{
     cluster::topology::ProviderKind,
     plan::Plan,
@@ -130,7 +130,10 @@ impl Runner {
         }
         let runtime = runtime::virtual_time()?;
         let ran = runtime.block_on(self.run_session(control, Arc::new(SimProvider::default())))?;
-        let result = ran.0.map_err(anyhow::Error::msg)?;
+        let result = match ran.0 {
+            Conducted::Ran(result) => *result,
+            Conducted::Skipped { why } => anyhow::bail!(why),
+        };
         known().push((control.plan.clone(), result.clone()));
         Ok(result)
     }
@@ -139,8 +142,8 @@ impl Runner {
         let kind = provider.kind();
         let (ran, dir, kubernetes) = self.run_session(control, provider).await?;
         let result = match ran {
-            Ok(result) => result,
-            Err(skip_reason) => return Ok(ControlResult::Skipped(skip_reason)),
+            Conducted::Ran(result) => *result,
+            Conducted::Skipped { why } => return Ok(ControlResult::Skipped(why)),
         };
         let expected = control.spec.expect.with(kind);
         let messages = result.reasons.iter().chain(&result.notes);
@@ -167,7 +170,7 @@ impl Runner {
         &self,
         control: &Control,
         provider: Arc<dyn Provider>,
-    ) -> Result<(Result<ExperimentResult, String>, PathBuf, String)> {
+    ) -> Result<(Conducted, PathBuf, String)> {
         let plan = &control.plan;
         let created_clusters = Arc::clone(&self.created_clusters);
         let listener = Arc::new(move |record: &Record| {

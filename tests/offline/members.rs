@@ -113,7 +113,7 @@ async fn enough_members_are_stopped_to_lose_quorum() {
         plan.milestones.clear();
         plan.assertions.clear();
         let mut session = lab.session(std::slice::from_ref(&plan), 1, |_| {}).unwrap();
-        let result = session.run_or_skip(&plan).await.unwrap().unwrap();
+        let result = session.experiment(&plan).await.unwrap();
         let hit = result.faults.first().unwrap_or_else(|| panic!("{:?}", result.reasons));
         assert_eq!(hit.targets.len(), stopped, "{control_planes} control planes");
         let is_lost =

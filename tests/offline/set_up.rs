@@ -10,7 +10,7 @@ use std::{
 
 use async_trait::async_trait;
 use recoup_clusters::{Cluster, ClusterError, Fixture};
-use recoup_engine::reader::read_run;
+use recoup_engine::{Conducted, reader::read_run};
 use recoup_model::{
     cluster::topology::NodeRole,
     record::event::{Event, Phase},
@@ -73,10 +73,12 @@ async fn an_experiment_whose_replacement_has_no_room_is_skipped_with_the_node() 
     let (lab, _) = lab(Unfit { is_cordoned: true, ..Unfit::default() });
     let plans = ["kubelet/down", "etcd/leader-loss/kill"].map(|id| plan(id).unwrap());
     let mut session = lab.session(&plans, 1, |_| ()).unwrap();
-    let reason = session.run_or_skip(&plans[0]).await.unwrap().unwrap_err();
+    let Conducted::Skipped { why: reason } = session.run_or_skip(&plans[0]).await.unwrap() else {
+        panic!("it ran")
+    };
     assert!(reason.ends_with("recoup-ha-worker has none (it is cordoned)"), "{reason}");
     assert_eq!(count(&lab, |event| matches!(event, Event::StepStarted { .. })), 0);
-    assert_eq!(session.run_or_skip(&plans[1]).await.unwrap().unwrap().verdict, Verdict::Pass);
+    assert_eq!(session.run_or_skip(&plans[1]).await.unwrap().verdict(), Verdict::Pass);
     let dir = session.dir().to_owned();
     session.finish().await.0.unwrap();
     let skipped = &read_run(&dir, true).unwrap().judged.experiments[0];

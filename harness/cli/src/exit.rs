@@ -174,7 +174,7 @@ fn advice_on_refusal(error: &RunnerError) -> Option<String> {
         RunnerError::RealAndSimulated(_) => {
             "leave out --disrupt for the simulation, or use --cluster auto for the real cluster; nothing was run"
         }
-        RunnerError::Driver(_, named) => {
+        RunnerError::Driver { path: named, .. } => {
             &format!("if you trust that program, add {}; nothing was run", driver::option(named))
         }
         RunnerError::HostAccess(_) => "if you trust that file, add --allow-host-access; nothing was run",

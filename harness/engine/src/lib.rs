@@ -32,6 +32,7 @@ pub use session::{
     settings::{Job, Settings, TRIES, profile_of_file},
     state::Session,
     teardown::Teardown,
+    tries::Conducted,
 };
 pub use setup::{
     flags::{FLAGS_LIFE, describe_flags},

@@ -129,7 +129,7 @@ pub fn reworded(error: RunnerError) -> anyhow::Error {
         RunnerError::RealAndSimulated(_) => anyhow!(
             "RECOUP_DISRUPT breaks a real cluster, and RECOUP_CLUSTER=sim asks for the simulation: set only one"
         ),
-        RunnerError::Driver(id, named) => {
+        RunnerError::Driver { id, path: named } => {
             anyhow!("{id} would run the program {named:?}: if you trust it, name it in RECOUP_DRIVER")
         }
         RunnerError::HostAccess(access) => {

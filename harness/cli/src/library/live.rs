@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
 use recoup_clusters::select::SelectedProvider;
-use recoup_engine::Settings;
+use recoup_engine::{Conducted, Settings};
 use recoup_model::{plan::Plan, result::Verdict};
 use recoup_runner::{Prepared, Runner};
 
@@ -96,10 +96,12 @@ impl Live {
         let ran = runtime.block_on(run.experiment(plan, None));
         let dir = run.dir();
         let result = match ran? {
-            Ok(result) => result,
-            Err(reason) if self.built_in => return Ok(Ended::Skipped(reason)),
+            Conducted::Ran(result) => *result,
+            Conducted::Skipped { why: reason } if self.built_in => return Ok(Ended::Skipped(reason)),
             // As with `recoup run DIR`: what the user has written must be measured.
-            Err(reason) => return Ok(Ended::Failed(format!("SKIPPED, so nothing was measured: {reason}"))),
+            Conducted::Skipped { why: reason } => {
+                return Ok(Ended::Failed(format!("SKIPPED, so nothing was measured: {reason}")));
+            }
         };
         let busy = result.spoiled() && result.machine.is_some_and(|machine| machine.was_contended());
         Ok(match result.verdict {

@@ -12,7 +12,7 @@ use std::{
 
 use anyhow::Result;
 use recoup_clusters::cluster::kube;
-use recoup_engine::{Listener, RemoteControl};
+use recoup_engine::{Conducted, Listener, RemoteControl};
 use recoup_model::{plan::Plan, record::event::Event};
 use recoup_runner::{Options, Prepared};
 use tokio::{runtime::Handle, sync::oneshot};
@@ -110,8 +110,10 @@ fn carry_out(options: &Options, active: &mut ActiveRun, job: &Job) -> Result<Out
         }
         run.experiment(&plan, Some(remote.clone())).await
     });
-    let result = ran.map_err(|error| Error::of_run(&error.into()))?.map_err(Error::Skipped)?;
-    Ok(Outcome { result: Box::new(result), dir: run.dir().to_owned() })
+    match ran.map_err(|error| Error::of_run(&error.into()))? {
+        Conducted::Ran(result) => Ok(Outcome { result, dir: run.dir().to_owned() }),
+        Conducted::Skipped { why } => Err(Error::Skipped(why)),
+    }
 }
 
 /// Blocks the simulation's only thread while the test acts: in virtual time, the faults would be over at once.
