@@ -7,7 +7,7 @@ use ring::digest::{SHA256, digest};
 
 use crate::ClusterError;
 
-/// The program as this build compiled it; empty if that was not possible.
+/// The program as this build compiled it.
 static PROGRAM: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/recoup-node"));
 /// Names a static Linux build of harness/node to use instead.
 pub(crate) const OVERRIDE: &str = "RECOUP_NODE_BIN";
@@ -25,7 +25,7 @@ const ARCHITECTURES: [(u16, &str, &str); 5] = [
 /// The node agent: a static program for Linux, which also delays packets (`hold`) and is the workload (`serve`).
 ///
 /// # Errors
-/// [`ClusterError::Missing`] if this build could not compile it, or if `RECOUP_NODE_BIN` names something else.
+/// [`ClusterError::Missing`] if `RECOUP_NODE_BIN` names something else.
 pub fn program() -> Result<Cow<'static, [u8]>, ClusterError> {
     let program = match env::var(OVERRIDE) {
         Ok(path) if !path.is_empty() => {
@@ -33,16 +33,6 @@ pub fn program() -> Result<Cow<'static, [u8]>, ClusterError> {
         }
         _ => Cow::Borrowed(PROGRAM),
     };
-    if program.is_empty() {
-        return Err(ClusterError::Missing {
-            missing: "this build could not compile the node agent for Linux".to_owned(),
-            remedy: format!(
-                "`rustup target add {arch}-unknown-linux-musl` and build again, or let {OVERRIDE} name a static Linux \
-                 build of harness/node",
-                arch = env::consts::ARCH
-            ),
-        });
-    }
     if !program.starts_with(ELF) {
         return Err(ClusterError::Missing {
             missing: format!("{OVERRIDE} names a file that is no program for Linux"),

@@ -1,5 +1,5 @@
-//! Compiles the node agent (harness/node) into a static Linux program, which becomes part of recoup itself. Nothing is
-//! pulled from a registry, and no other build step is needed.
+//! Compiles the node agent (harness/node) into a static Linux program, which becomes part of recoup itself. No image is
+//! pulled, and no other build step is needed.
 
 use std::{
     env, fs, io,
@@ -7,24 +7,25 @@ use std::{
     process::Command,
 };
 
-/// Variables that the nested cargo must not inherit: flags for another target, and the wrappers of clippy and editors,
-/// which compile nothing.
-const REMOVED_VARIABLES: [&str; 6] = [
-    "CARGO_BUILD_TARGET",
-    "CARGO_ENCODED_RUSTFLAGS",
-    "CARGO_TARGET_DIR",
-    "RUSTC_WORKSPACE_WRAPPER",
-    "RUSTC_WRAPPER",
-    "RUSTFLAGS",
-];
+/// Variables that the nested cargo must not inherit: flags for another target, the locked folders of this build, and the
+/// wrappers of clippy and editors, which compile nothing.
+const REMOVED_VARIABLES: [&str; 5] =
+    ["CARGO_BUILD_TARGET", "CARGO_TARGET_DIR", "RUSTC_WORKSPACE_WRAPPER", "RUSTC_WRAPPER", "RUSTFLAGS"];
+const MANIFEST: &str = include_str!("agent.toml");
+const ACTION_MANIFEST: &str = "package = { name = 'recoup-action', edition = '2024' }\nfeatures.schema = []\ndependencies.serde.workspace = true\n";
+/// Names an agent that was compiled elsewhere.
+const PREBUILT: &str = "RECOUP_NODE_BIN";
 
 fn main() -> io::Result<()> {
-    let root = PathBuf::from(variable("CARGO_MANIFEST_DIR")?).join("..");
     let out = PathBuf::from(variable("OUT_DIR")?);
-    println!("cargo:rerun-if-changed=build.rs");
-    for part in ["harness/node", "harness/action", "Cargo.toml", "Cargo.lock"] {
-        println!("cargo:rerun-if-changed={}", root.join(part).display());
+    let embedded = out.join("recoup-node");
+    if env::var_os("DOCS_RS").is_some() {
+        return fs::write(embedded, []);
     }
+    // Beside the folders of all build scripts, so that checks, lints and builds with other features share one agent.
+    let workspace =
+        out.ancestors().find(|folder| folder.ends_with("build")).unwrap_or(&out).join("recoup-agent");
+    write_workspace(&workspace)?;
     // The nodes are containers of this machine, so they have its architecture.
     let arch = variable("CARGO_CFG_TARGET_ARCH")?;
     let host = variable("HOST")?;
@@ -33,59 +34,99 @@ fn main() -> io::Result<()> {
     if host.contains("-linux-") && host.starts_with(&arch) {
         targets.insert(0, (&host, &[]));
     }
-    // Beside the folders of all build scripts, so that checks, lints and builds with other features share one agent.
-    let shared = out.ancestors().find(|folder| folder.ends_with("build")).unwrap_or(&out).join("recoup-node");
     let mut failures = Vec::new();
     for (target, flags) in targets {
-        match compile(&root, &shared, target, flags) {
-            Ok(program) => {
-                fs::copy(program, out.join("recoup-node"))?;
-                return Ok(());
-            }
+        match compile(&workspace, target, flags) {
+            Ok(program) => return fs::copy(program, embedded).map(drop),
             Err(failure) => failures.push(format!("{target}: {failure}")),
         }
     }
-    // A target that is added later is found by the next build. A file that is missing would cause a new build each time.
-    let output = Command::new(variable("RUSTC")?).args(["--print", "sysroot"]).output()?;
-    println!("cargo:rerun-if-changed={}/lib/rustlib", String::from_utf8_lossy(&output.stdout).trim());
-    // recoup still works on simulated clusters.
-    println!(
-        "cargo:warning=the node agent could not be compiled for Linux: `rustup target add {musl}` and build again, or \
-         set RECOUP_NODE_BIN"
-    );
-    for failure in failures {
-        println!("cargo:warning={failure}");
+    println!("cargo::rerun-if-env-changed={PREBUILT}");
+    if let Ok(program) = fs::read(env::var_os(PREBUILT).unwrap_or_default())
+        && program.starts_with(b"\x7fELF")
+    {
+        return fs::write(embedded, program);
     }
-    fs::write(out.join("recoup-node"), [])
+    for failure in failures {
+        println!("cargo::error={failure}");
+    }
+    println!(
+        "cargo::error=the node agent could not be compiled for Linux: run `rustup target add {musl}` and build again, or \
+         set {PREBUILT} to the absolute path of the program recoup-node from a release archive"
+    );
+    Ok(())
 }
 
 fn variable(name: &str) -> io::Result<String> {
     env::var(name).map_err(|error| io::Error::other(format!("{name}: {error}")))
 }
 
-/// Returns the path of the compiled agent, or the first error.
-fn compile(root: &Path, to: &Path, target: &str, flags: &[&str]) -> Result<PathBuf, String> {
+/// Copies the agent's sources, and the nearest lock file, which is that of the checkout or of this package.
+fn write_workspace(workspace: &Path) -> io::Result<()> {
+    for (name, folder) in [("DEP_RECOUP_NODE_SOURCE", "src"), ("DEP_RECOUP_NODE_ACTION_SOURCE", "action/src")]
+    {
+        let source = variable(name)?;
+        println!("cargo::rerun-if-changed={source}");
+        mirror(Path::new(&source), &workspace.join(folder))?;
+    }
+    fs::write(workspace.join("Cargo.toml"), MANIFEST)?;
+    fs::write(workspace.join("action/Cargo.toml"), ACTION_MANIFEST)?;
+    let package = PathBuf::from(variable("CARGO_MANIFEST_DIR")?);
+    if let Some(lock) =
+        package.ancestors().map(|folder| folder.join("Cargo.lock")).find(|lock| lock.is_file())
+    {
+        println!("cargo::rerun-if-changed={}", lock.display());
+        fs::write(workspace.join("Cargo.lock"), fs::read(lock)?)?;
+    }
+    Ok(())
+}
+
+/// Makes `to` a copy of `from`. Unchanged files keep their times, so that cargo does not compile them again.
+fn mirror(from: &Path, to: &Path) -> io::Result<()> {
+    if from.is_file() {
+        let content = fs::read(from)?;
+        return if fs::read(to).is_ok_and(|old| old == content) { Ok(()) } else { fs::write(to, content) };
+    }
+    if !from.exists() {
+        return if to.is_dir() { fs::remove_dir_all(to) } else { fs::remove_file(to) };
+    }
+    fs::create_dir_all(to)?;
+    let entries = fs::read_dir(from)?.chain(fs::read_dir(to)?);
+    let names =
+        entries.map(|entry| Ok(entry?.file_name())).collect::<io::Result<std::collections::BTreeSet<_>>>()?;
+    names.iter().try_for_each(|name| mirror(&from.join(name), &to.join(name)))
+}
+
+/// Returns the path of the compiled agent, or cargo's first error.
+fn compile(workspace: &Path, target: &str, flags: &[&str]) -> io::Result<PathBuf> {
     let mut flags: Vec<String> = flags.iter().map(ToString::to_string).collect();
     flags.push("-Ctarget-feature=+crt-static".into());
-    // The agent's file name on a node contains its hash, which must not depend on the source folder.
-    let homes = [root.canonicalize().ok(), env::var_os("CARGO_HOME").map(PathBuf::from)];
-    flags.extend(homes.iter().flatten().map(|home| format!("--remap-path-prefix={}=", home.display())));
-    let run = |offline: bool| {
-        let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    // The agent's file name on a node contains its hash, which must not depend on a folder.
+    flags.extend(env::var("CARGO_HOME").map(|home| format!("--remap-path-prefix={home}=")));
+    let to = workspace.join("target");
+    let run = |options: &[&str]| {
+        // It runs in this package's folder, where it finds the settings of a project that has vendored its crates.
+        let mut cargo = Command::new(variable("CARGO")?);
         for name in REMOVED_VARIABLES {
             cargo.env_remove(name);
         }
-        cargo.env("CARGO_ENCODED_RUSTFLAGS", flags.join("\x1f"));
-        cargo.args(["build", "--locked", "--package=recoup-node", "--profile=node", "--target", target]);
-        cargo.args(offline.then_some("--offline")).arg("--target-dir").arg(to).current_dir(root);
-        let output = cargo.output().map_err(|error| error.to_string())?;
+        cargo.env("CARGO_ENCODED_RUSTFLAGS", flags.join("\x1f")).env("CARGO_BUILD_BUILD_DIR", &to);
+        cargo.args(["build", "--release", "--color=never", "--target", target]).args(options);
+        let output = cargo
+            .arg("--target-dir")
+            .arg(&to)
+            .arg("--manifest-path")
+            .arg(workspace.join("Cargo.toml"))
+            .output()?;
         if output.status.success() {
-            return Ok(());
+            return Ok(to.join(target).join("release/recoup-node"));
         }
-        let text = String::from_utf8_lossy(&output.stderr).into_owned();
-        Err(text.lines().find(|line| line.starts_with("error")).unwrap_or("cargo failed").to_owned())
+        let text = String::from_utf8_lossy(&output.stderr);
+        Err(io::Error::other(text.lines().find(|line| line.starts_with("error")).unwrap_or("cargo failed")))
     };
-    // Its dependencies have just been fetched for this build, though perhaps not for its target.
-    run(true).or_else(|_| run(false))?;
-    Ok(to.join(target).join("node/recoup-node"))
+    // This build has just fetched the dependencies, though perhaps in other versions, or not for that target.
+    run(&["--offline"]).or_else(|_| {
+        fs::remove_file(workspace.join("Cargo.lock")).ok();
+        run(&["--offline"]).or_else(|_| run(&[]))
+    })
 }

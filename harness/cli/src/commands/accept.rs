@@ -28,16 +28,6 @@ use crate::{
     output::{print, terminal::terminal},
 };
 
-/// The built-in acceptance files, by name, and the suites that they include.
-const OWN: [(&str, &str); 6] = [
-    ("managed", include_str!("../../../../suites/acceptance/managed.yaml")),
-    ("self-managed", include_str!("../../../../suites/acceptance/self-managed.yaml")),
-    ("provider/steady.yaml", include_str!("../../../../suites/acceptance/provider/steady.yaml")),
-    ("provider/operation.yaml", include_str!("../../../../suites/acceptance/provider/operation.yaml")),
-    ("provider/pods.yaml", include_str!("../../../../suites/acceptance/provider/pods.yaml")),
-    ("provider/applications.yaml", include_str!("../../../../suites/acceptance/provider/applications.yaml")),
-];
-
 /// The checksums of all other files of a bundle.
 pub const SUMS: &str = "SHA256SUMS";
 pub const RESULTS: &str = "results.json";
@@ -135,7 +125,9 @@ pub fn derive_files(file: &AcceptanceFile, results: &RunResult) -> Result<Vec<(&
 
 /// The text of an acceptance file, and its folder unless the file is built in.
 fn read_file(name: &str) -> Result<(String, Option<PathBuf>)> {
-    if let Some((_, text)) = OWN.iter().find(|(own, _)| *own == name && !own.ends_with(".yaml")) {
+    if let Some((_, text)) =
+        recoup_suites::ACCEPTANCE.iter().find(|(own, _)| *own == name && !own.ends_with(".yaml"))
+    {
         return Ok(((*text).to_owned(), None));
     }
     let text = user_file::read(Path::new(name)).map_err(|error| {
@@ -155,7 +147,8 @@ fn known_plans(file: &AcceptanceFile, folder: Option<&Path>) -> Result<Vec<Plan>
     let own = if let Some(folder) = folder {
         load_files(&included.iter().map(|name| folder.join(name)).collect::<Vec<PathBuf>>())?
     } else {
-        let suites = OWN.iter().filter(|(name, _)| included.iter().any(|wanted| wanted == name));
+        let suites =
+            recoup_suites::ACCEPTANCE.iter().filter(|(name, _)| included.iter().any(|wanted| wanted == name));
         let plans = suites.map(|(name, text)| from_suite::load(name, text));
         plans.collect::<Result<Vec<_>, _>>()?.concat()
     };

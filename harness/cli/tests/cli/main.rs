@@ -19,6 +19,7 @@ mod needs_real;
 mod observe;
 mod observe_outcomes;
 mod records;
+mod released_steps;
 mod releases;
 mod repeated;
 mod screen;

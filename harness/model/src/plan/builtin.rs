@@ -1,77 +1,9 @@
 //! The built-in suites.
 
+pub use recoup_suites::SUITES;
+
 use super::{Plan, from_suite::load};
 use crate::suite::yaml::{Problem, SuiteError};
-
-/// The list of suite files: a new one needs a line here.
-macro_rules! suites {
-    ($($name:literal),* $(,)?) => {
-        /// The built-in suite files, by name.
-        pub const SUITES: &[(&str, &str)] =
-            &[$(($name, include_str!(concat!("../../../../suites/", $name, ".yaml")))),*];
-    };
-}
-
-suites![
-    // First, because a member that was restarted by another experiment has no round-trip times for a while.
-    "etcd/slow-member",
-    "etcd/member-loss",
-    "etcd/manifest-removed",
-    "etcd/leader-loss",
-    "etcd/quorum-loss",
-    "etcd/cpu-starved",
-    "etcd/slow-disk",
-    "etcd/full-disk",
-    "apiserver/instance-loss",
-    "apiserver/slow-network",
-    "apiserver/load",
-    "controller-manager/lease-expiry",
-    "controller-manager/lease-tuning",
-    "controller-manager/under-load",
-    "scheduler/lease-expiry",
-    "scheduler/under-load",
-    "kubelet/down",
-    "kubelet/crash-patterns",
-    "kubelet/partition",
-    "node/loss",
-    "node/zone-loss",
-    "node/zone-partition",
-    "runtime/containerd-down",
-    "runtime/containerd-crash",
-    "workload/kill",
-    "workload/latency",
-    "slo/pod-start",
-    "slo/pod-heal",
-    "slo/scale",
-    "slo/api-server-down",
-    "kube-proxy/down",
-    "kube-proxy/balance",
-    "kube-proxy/draining",
-    "kube-proxy/many-services",
-    "ingress/reload",
-    "ingress/timeouts",
-    "cni/daemon-down",
-    "cni/node-restart",
-    "admission/webhook-down",
-    "dns/api-outage",
-    "dns/pod-loss",
-    "requests/controller-manager",
-    "requests/scheduler",
-    "requests/kubelet",
-    "requests/kube-proxy",
-    "requests/coredns",
-    "apiserver/aggregated-api-down",
-    "apiserver/noisy-client",
-    "apiserver/list-storm",
-    "apiserver/graceful-restart",
-    "etcd/defragmentation",
-    "certificates/expiry",
-    // Last, because they change the cluster for good.
-    "certificates/key-rotation",
-    "etcd/member-replacement",
-    "etcd/restore",
-    "upgrade/control-plane",
-];
 
 /// The name of the variants that repeat an incident, and are meant to fail.
 const UNSAFE: &str = "/unsafe";
@@ -88,7 +20,7 @@ pub fn is_unsafe(plan: &Plan) -> bool {
 
 /// The built-in scenarios of game days.
 pub fn scenarios() -> Result<Vec<Plan>, SuiteError> {
-    load("suites/gameday/scenarios.yaml", include_str!("../../../../suites/gameday/scenarios.yaml"))
+    load("suites/gameday/scenarios.yaml", recoup_suites::SCENARIOS)
 }
 
 /// The same with the unsafe variants.

@@ -8,7 +8,6 @@ use recoup_model::remedy::Remedy;
 use crate::{input::user_file, output::advise};
 
 const STARTER: &str = include_str!("starter.yaml");
-const SCHEMA: &str = include_str!("../../../../../suites/schema.json");
 
 pub fn init(dir: &Path) -> Result<()> {
     fs::create_dir_all(dir).with_context(|| dir.display().to_string())?;
@@ -17,7 +16,7 @@ pub fn init(dir: &Path) -> Result<()> {
     let create = |path: &Path, text: &str| user_file::create(path, text, "name another directory");
     let starter = format!("# yaml-language-server: $schema=schema.json\n{STARTER}");
     create(&suite, &starter)?;
-    create(&schema, SCHEMA)?;
+    create(&schema, recoup_suites::SCHEMA)?;
     let written = format!("written: {}\nwritten: {}\n", suite.display(), schema.display());
     advise(&format!("{written}to run the experiment: {}\n", Remedy::RunFile(suite)))
 }
