@@ -15,7 +15,7 @@ use recoup_model::{
     limits::MANIFEST_BYTES,
     plan::Plan,
     suite::{
-        LocalProcess, SetupStep,
+        API_VERSION, LocalProcess, SetupStep,
         yaml::{self, Problem, SuiteError},
     },
 };
@@ -101,7 +101,10 @@ pub async fn load(plan: &mut Plan, programs: Programs) -> Result<(), ManifestErr
         let mut manifests = Vec::new();
         for path in &apply.files {
             for file in files(Path::new(path))? {
-                manifests.extend(read(&file)?);
+                let mut found = read(&file)?;
+                // A folder of manifests may also have its Application file, and the suites of findings.
+                found.retain(|manifest| !is_of_recoup(manifest));
+                manifests.extend(found);
             }
         }
         if let Some(folder) = &apply.kustomize {
@@ -229,7 +232,13 @@ fn parse(source: &str, bytes: &[u8]) -> Result<Vec<Value>, SuiteError> {
         ));
     }
     let text = str::from_utf8(bytes).map(str::to_owned).or_else(|_| yaml::decode(source, bytes))?;
-    yaml::parse_manifests(source, &text, validate_manifest)
+    yaml::parse_manifests(source, &text, |manifest| {
+        if is_of_recoup(manifest) { Ok(()) } else { validate_manifest(manifest) }
+    })
+}
+
+fn is_of_recoup(manifest: &Value) -> bool {
+    manifest["apiVersion"] == API_VERSION
 }
 
 /// The manifests of a chart, rendered without a cluster and with these further options.

@@ -156,7 +156,7 @@ async fn an_application_that_is_not_whole_at_the_end_fails() {
     ];
     for script in scripts {
         let (result, _) = run(script, false, SCALE).await;
-        let reason = "application: shop/Deployment.apps/web is not whole at the end: 0 of 1 pods are ready, and web-1 is in \
+        let reason = "application: shop/Deployment.apps/web is not healthy at the end: 0 of 1 pods are ready, and web-1 is in \
                       CrashLoopBackOff; see `kubectl describe -n shop pod/web-1`";
         assert_eq!((result.verdict, result.reasons.concat()), (Verdict::Fail, reason.to_owned()));
     }

@@ -13,6 +13,7 @@ mod files;
 mod image;
 mod import;
 mod incidents;
+mod inputs;
 mod interrupted;
 mod kind_config;
 mod needs_real;

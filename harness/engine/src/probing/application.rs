@@ -102,7 +102,7 @@ impl Tracker {
         Some(Tracker(task))
     }
 
-    /// Waits until the application is whole, or will not be. On a cluster that is not healthy, that is pointless.
+    /// Waits until the application is healthy, or will not be. On a cluster that is not healthy, that is pointless.
     pub(crate) async fn finish(mut self, recorder: &Recorder, is_healthy: bool) {
         let since = recorder.clock().now();
         let mut history = History::default();

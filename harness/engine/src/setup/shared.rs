@@ -155,7 +155,7 @@ impl SharedSetup {
             .find(is_down)
             .map(|stream| format!("its stream {} still failed", stream.name));
         let unwhole = result.application.as_ref().filter(|own| own.whole.verdict == Verdict::Fail);
-        let damage = down.or(unwhole.map(|_| "it was not whole".to_owned()));
+        let damage = down.or(unwhole.map(|_| "it was not healthy".to_owned()));
         // What recoup cannot install again may have recovered by the next baseline.
         let damage = damage.filter(|_| !installed.entries.is_empty());
         installed.damage =

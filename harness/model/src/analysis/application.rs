@@ -175,13 +175,13 @@ impl History {
         now >= self.in_doubt && self.now().is_some_and(|state| self.shortfalls(state).is_empty())
     }
 
-    /// True if nothing that a fault has set in motion goes on: it is whole, and no pod starts or ends.
+    /// True if nothing that a fault has set in motion goes on: it is healthy, and no pod starts or ends.
     pub fn is_at_rest(&self, now: Offset) -> bool {
         let starts = self.now().is_some_and(|state| unready(state) > self.unready_before);
         !self.is_known() || (self.is_whole(now) && !starts && !self.has_terminating_pod())
     }
 
-    /// True if it is whole, or waiting will not change that. The cluster has been healthy and without faults `since` then.
+    /// True if it is healthy, or waiting will not change that. The cluster has been healthy and without faults `since` then.
     pub fn is_decided(&self, since: Offset, now: Offset) -> bool {
         let waited = now.since(since);
         if !self.is_known() || self.is_whole(now) || waited >= BACK_OFF + LAST_CHANCE {

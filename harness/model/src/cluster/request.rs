@@ -169,15 +169,52 @@ impl RequestMatch {
                 &at,
                 "is empty, which would match nothing: leave it out to match all",
             );
-            for word in any.words() {
-                let message = format!("unknown verb {word:?}; {}", choices(word, &VERBS));
-                refuse(field == "verb" && !VERBS.contains(&word.as_str()), &at, &message);
-                let is_kind = word.contains(char::is_uppercase) || word.find('/').is_some_and(|at| at > 0);
-                let message =
-                    "must be a plural in lower case, as in `pods`; a subresource has a field of its own";
-                refuse(field == "resource" && is_kind, &at, message);
+            for message in any.words().iter().filter_map(|word| mistake_in(field, word)) {
+                refuse(true, &at, &message);
             }
         }
+    }
+}
+
+/// Why a word in a field of a `match` can never match.
+fn mistake_in(field: &str, word: &str) -> Option<String> {
+    const METHODS: [(&str, &str); 2] = [("post", "create"), ("put", "update")];
+    const COMMON: [&str; 16] = [
+        "configmaps",
+        "cronjobs",
+        "daemonsets",
+        "deployments",
+        "endpointslices",
+        "events",
+        "ingresses",
+        "jobs",
+        "leases",
+        "nodes",
+        "persistentvolumeclaims",
+        "pods",
+        "replicasets",
+        "secrets",
+        "services",
+        "statefulsets",
+    ];
+    let lower = word.to_lowercase();
+    match field {
+        _ if word == "*" => Some("has no wildcard: leave it out to match all".to_owned()),
+        "verb" if !VERBS.contains(&word) => Some(match METHODS.iter().find(|(method, _)| *method == lower) {
+            Some((_, verb)) => format!("{word} is a method of HTTP, and its verb in Kubernetes is `{verb}`"),
+            None => format!("unknown verb {word:?}; {}", choices(word, &VERBS)),
+        }),
+        "resource" if word != lower || word.find('/').is_some_and(|at| at > 0) => Some(
+            "must be a plural in lower case, as in `pods`; a subresource has a field of its own".to_owned(),
+        ),
+        "resource" => {
+            let singular = word.strip_suffix(".apps").unwrap_or(word);
+            let plural =
+                COMMON.iter().find(|plural| matches!(plural.strip_prefix(singular), Some("s" | "es")))?;
+            Some(format!("must be the plural: write `{plural}`"))
+        }
+        "subresource" if word != lower => Some(format!("must be in lower case: write `{lower}`")),
+        _ => None,
     }
 }
 

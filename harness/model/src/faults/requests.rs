@@ -75,9 +75,15 @@ pub struct RequestsStep {
 #[serde(untagged, expecting = "expected a status, as in 429, or `never`, or `lost`")]
 pub enum Answer {
     /// This status. The request does not reach the API server.
-    Status(u16),
+    Status(#[serde(deserialize_with = "status")] u16),
     /// None.
     Missing(NoAnswer),
+}
+
+/// Reads a number, with or without quotes.
+fn status<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<u16, D::Error> {
+    let value = serde_json::Value::deserialize(deserializer)?;
+    value.to_string().trim_matches('"').parse().map_err(serde::de::Error::custom)
 }
 
 /// The ways in which an answer can be missing.

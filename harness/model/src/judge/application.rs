@@ -28,7 +28,7 @@ pub(super) fn application(timeline: &Timeline, contention: Option<&Contention>) 
                 let ready = state.pods.iter().filter(|pod| pod.status == PodStatus::Ready).count();
                 AssertionOutcome::new(
                     Verdict::Pass,
-                    format!("it is whole at the end, with {}", count(ready, "ready pod")),
+                    format!("it is healthy at the end, with {}", count(ready, "ready pod")),
                 )
             }
             missing => broken(missing, contention),
@@ -76,7 +76,7 @@ fn describe(Shortfall { part, needed, pod }: &Shortfall<'_>) -> String {
         }
         None => format!("; see `{}`", object.kubectl("describe")),
     };
-    format!("{object} is not whole at the end: {state}{advice}")
+    format!("{object} is not healthy at the end: {state}{advice}")
 }
 
 fn pods(history: &History, end: Offset) -> Vec<PodResult> {

@@ -74,6 +74,7 @@ fn read(document: &mut Document<'_>) -> Result<ExperimentFile, SuiteError> {
         let mut problems = document.words_without_value::<When>("when");
         problems.extend(document.words_without_value::<Target>("on"));
         problems.extend(document.words_without_value::<Since>("since"));
+        problems.extend(document.words_without_value::<crate::faults::WatchFault>("watches"));
         if problems.is_empty() {
             problems.push(first);
             check_parts(document, &mut problems);

@@ -60,7 +60,7 @@ pub fn requirements(plan: &Plan) -> Requirements {
         let (control_planes, workers) = match fault.on() {
             Some(Target::RaftFollower) => (count.saturating_add(1), 0),
             Some(Target::ControlPlane) => (count, 0),
-            Some(Target::RaftLeader | Target::ControlPlanes | Target::LeaseHolder(_)) => (1, 0),
+            Some(Target::RaftLeader | Target::ControlPlanes | Target::LeaseHolder(_)) => (count.max(1), 0),
             Some(Target::Worker | Target::WorkloadNode) => (0, count),
             _ => (0, 0),
         };

@@ -73,7 +73,7 @@ impl ExperimentResult {
         let harmed =
             self.application.as_ref().filter(|one| one.whole.cause.is_some()).and_then(|one| one.harmed);
         longest(true)
-            .or_else(|| Some((harmed?, "the API showed that the application was not whole".to_owned())))
+            .or_else(|| Some((harmed?, "the API showed that the application was not healthy".to_owned())))
             .or_else(|| longest(false))
             .or_else(|| Some((self.faults.first()?.from, "the fault began".to_owned())))
             .unwrap_or_else(|| (self.ended, "the experiment ended".to_owned()))

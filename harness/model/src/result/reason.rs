@@ -61,7 +61,7 @@ pub enum Kind {
     MembersAgree,
     /// No read is older than an acknowledged write.
     LinearizableReads,
-    /// The application is whole at the end.
+    /// The application is healthy at the end.
     Application,
     /// The cluster is healthy afterwards.
     Health,

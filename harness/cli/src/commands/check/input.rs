@@ -86,7 +86,12 @@ fn of_file(path: &Path, args: &Args) -> Result<Input> {
     }
     let mut file = user_file::application(path)?;
     file.spec.setup.splice(..0, args.load_image.iter().cloned().map(SetupStep::LoadImage));
-    Ok(Input { file, source: Source::ApplicationFile, names_programs: false, notes: Vec::new() })
+    let unknown = file.spec.accepted.iter().filter(|name| !name.contains("-after-"));
+    let warning = |name| {
+        format!("warning: `{name}` under `accepted` is no name of a finding, such as outage-after-restart")
+    };
+    let notes = unknown.map(warning).collect();
+    Ok(Input { file, source: Source::ApplicationFile, names_programs: false, notes })
 }
 
 fn has_values(args: &Args) -> bool {

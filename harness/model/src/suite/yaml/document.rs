@@ -224,7 +224,8 @@ impl Document<'_> {
         let lacking = named.filter_map(|node| {
             let Shape::Single(word) = &node.shape else { return None };
             let is_word = word.chars().all(|c| c.is_ascii_alphabetic());
-            let takes_one = || deserialize::<T>(&format!("{{{word}: 1}}")).is_ok();
+            let takes_one =
+                || ["1", "1s"].iter().any(|value| deserialize::<T>(&format!("{{{word}: {value}}}")).is_ok());
             let message = || format!("`{word}` needs a value, as in `{key}: {{{word}: …}}`");
             (is_word && takes_one()).then(|| self.placed(node.value_at, node.path.clone(), message()))
         });

@@ -1,0 +1,82 @@
+//! What users type, and what recoup says about it before it touches a cluster.
+
+use std::{fs, process::Command};
+
+use recoup_model::suite::API_VERSION;
+
+const CRD: &str =
+    "{apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition, metadata: {name: a.example.com}}";
+const OPERATOR: &str = "{apiVersion: apps/v1, kind: Deployment, metadata: {name: op}, spec: {template: {spec: {serviceAccountName: op}}}}";
+/// All input was accepted.
+const NEEDS_CLUSTER: &str = "a check needs a real cluster";
+
+fn output(files: &[(&str, &str)], line: &str) -> String {
+    let dir = tempfile::tempdir().unwrap();
+    for (name, text) in files {
+        fs::write(dir.path().join(name), text).unwrap();
+    }
+    let mut command = Command::new(env!("CARGO_BIN_EXE_recoup"));
+    let output =
+        command.args(line.split(' ')).current_dir(&dir).env("RECOUP_CLUSTER", "sim").output().unwrap();
+    String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+}
+
+fn suite(setup: &str, step: &str) -> String {
+    format!(
+        "apiVersion: {API_VERSION}\nkind: Experiment\nmetadata: {{name: a/b}}\nspec:\n  hypothesis: h\n  profile: ha\n  \
+         setup: [{setup}]\n  assertions: [noLostWrites]\n  variants:\n    - name: default\n      steps:\n        - {step}\n"
+    )
+}
+
+#[test]
+fn a_step_that_cannot_work_gets_its_cure() {
+    for (step, words) in [
+        ("requests: {of: kubelet, answer: 429, match: {resource: deployment}}", "write `deployments`"),
+        ("requests: {of: kubelet, answer: 429, match: {resource: '*'}}", "leave it out to match all"),
+        ("requests: {of: kubelet, answer: 429, match: {subresource: Status}}", "write `status`"),
+        ("requests: {of: kubelet, answer: 429, match: {verb: POST}}", "is `create`"),
+        ("requests: {of: kubelet, answer: '429'}", "answered with 429"),
+        ("requests: {of: kubelet, watches: late}", "`late` needs a value"),
+        ("requests: {of: local, kill: afterWrite}", "without a `process`"),
+        (
+            "staticPod: {pod: etcd, on: controlPlanes, count: 99, for: 5s}",
+            "needs 99 control planes and has 3",
+        ),
+    ] {
+        let said = output(&[("s.yaml", &suite("", step))], "plan s.yaml");
+        assert!(said.contains(words), "{step}: {said}");
+    }
+}
+
+#[test]
+fn a_suite_starts_no_process_without_consent() {
+    for (process, words) in
+        [("command: [sh]", "would run `sh`"), ("command: [sh], isAllowed: true", "unknown field")]
+    {
+        let text = suite(&format!("{{process: {{{process}}}}}"), "requests: {of: local, kill: afterWrite}");
+        let said = output(&[("s.yaml", &text)], "run s.yaml");
+        assert!(said.contains(words), "{said}");
+    }
+}
+
+#[test]
+fn the_process_of_a_check_must_exist_and_be_the_only_operator() {
+    for (manifest, command, words) in [
+        (CRD, "sh", NEEDS_CLUSTER),
+        (CRD, "./bin/manager", "build it first"),
+        (OPERATOR, "sh", "would hide its mistakes"),
+    ] {
+        let said = output(&[("a.yaml", manifest)], &format!("check a.yaml -- {command}"));
+        assert!(said.contains(words), "{said}");
+    }
+}
+
+#[test]
+fn files_of_recoup_may_lie_among_the_manifests_and_a_misspelt_finding_gets_a_warning() {
+    let application = format!(
+        "apiVersion: {API_VERSION}\nkind: Application\nmetadata: {{name: a}}\nspec: {{setup: [apply: {{files: [.]}}], accepted: [outtage]}}"
+    );
+    let files = [("a.yaml", &*application), ("op.yaml", OPERATOR), ("s.yaml", &suite("", "wait: 1s"))];
+    let said = output(&files, "check a.yaml");
+    assert!(said.contains(NEEDS_CLUSTER) && said.contains("`outtage` under `accepted` is no name"), "{said}");
+}
