@@ -69,7 +69,7 @@ fn write_workspace(workspace: &Path) -> io::Result<()> {
         println!("cargo::rerun-if-changed={source}");
         mirror(Path::new(&source), &workspace.join(folder))?;
     }
-    fs::write(workspace.join("Cargo.toml"), MANIFEST)?;
+    fs::write(workspace.join("Cargo.toml"), MANIFEST.replace("0.0.0", env!("CARGO_PKG_VERSION")))?;
     fs::write(workspace.join("action/Cargo.toml"), ACTION_MANIFEST)?;
     let package = PathBuf::from(variable("CARGO_MANIFEST_DIR")?);
     if let Some(lock) =

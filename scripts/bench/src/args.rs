@@ -84,37 +84,3 @@ pub struct Mesh {
     #[arg(long = "for", default_value = "20s")]
     pub duration: Span,
 }
-
-/// Arguments of `delay`.
-#[derive(Args, Clone, Debug)]
-pub struct Delay {
-    /// Packet delays to measure.
-    #[arg(long, value_delimiter = ',', default_value = "10ms,50ms,200ms")]
-    pub delays: Vec<Span>,
-    /// Packet rates to measure, per second.
-    #[arg(long, value_delimiter = ',', default_value = "100,1000")]
-    pub rates: Vec<u32>,
-    /// Duration of each measurement.
-    #[arg(long, default_value = "3s")]
-    pub duration: Span,
-    /// Output directory for delay.md and delay.json.
-    #[arg(long, default_value = "target/bench")]
-    pub out: PathBuf,
-}
-
-/// Arguments of `load`.
-#[derive(Args, Clone, Debug)]
-pub struct Load {
-    /// Open-loop request rates to measure, per second.
-    #[arg(long, value_delimiter = ',', default_value = "1000,4000,8000")]
-    pub rates: Vec<u32>,
-    /// Duration of each measurement, including those in which the server stalls for 1 s halfway through.
-    #[arg(long, default_value = "10s")]
-    pub duration: Span,
-    /// Number of connections.
-    #[arg(long, default_value_t = 12)]
-    pub connections: u32,
-    /// Output directory for load.md and load.json.
-    #[arg(long, default_value = "target/bench")]
-    pub out: PathBuf,
-}

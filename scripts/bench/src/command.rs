@@ -5,8 +5,8 @@ use clap::Parser;
 
 use super::{
     accuracy,
-    args::{Accuracy, Delay, Http, Load, Mesh, Overhead},
-    baseline, check, delay, http, mesh, open_loop, overhead, peers, proxy, serve, soak,
+    args::{Accuracy, Http, Mesh, Overhead},
+    baseline, check, http, mesh, overhead, peers, proxy, serve, soak,
 };
 
 /// Measures recoup itself.
@@ -25,10 +25,6 @@ pub enum Bench {
     Http(Http),
     /// Measure the cost per node of the `mesh` probe, with different numbers of simulated nodes.
     Mesh(Mesh),
-    /// Measure the accuracy of the packet delay used on kernels without netem. Needs root and NFQUEUE.
-    Delay(Delay),
-    /// Compare the load generator with common load tools: CPU time, and the latency reported when a server stalls.
-    Load(Load),
     /// Run the same experiments in recoup, Chaos Toolkit and PowerfulSeal: their verdicts, the outages that they notice, and
     /// their cost.
     Peers(peers::Args),
@@ -42,7 +38,7 @@ pub enum Bench {
     },
     /// Kill runs with SIGKILL at random moments, and count what is left behind on the nodes.
     Soak(soak::Soak),
-    /// Servers for `overhead`, `http` and `load`, in a process of their own.
+    /// Servers for `overhead` and `http`, in a process of their own.
     #[command(hide = true)]
     Serve {
         /// Number of servers.
@@ -84,8 +80,6 @@ impl Bench {
             Bench::Check(args) => check::run(args),
             Bench::Http(args) => http::run(args),
             Bench::Mesh(args) => mesh::run(args),
-            Bench::Delay(args) => delay::run(args),
-            Bench::Load(args) => open_loop::run(args),
             Bench::Peers(args) => peers::run(args),
             Bench::Proxy => proxy::run(),
             Bench::ProxyServe { api } => proxy::serve(api.clone()),

@@ -32,11 +32,11 @@ use serde::Serialize;
 use tokio::{runtime::Runtime, time::sleep};
 
 use super::{
+    agent::{Running, install},
     args, cell,
     cluster::fingerprint,
     machine::Machine,
     measure::Probing,
-    netns::{Running, install},
     overhead::{Servers, usage},
     script::{Mode, script},
     table::write,

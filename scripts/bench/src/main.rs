@@ -1,17 +1,17 @@
-//! `cargo recoup-bench` measures recoup itself: the accuracy of its probes, the cost of probes and request load, the
-//! accuracy of packet delays, and the leftovers of killed runs.
+//! `cargo recoup-bench` measures recoup itself: the accuracy of its probes, their cost, and
+//! the leftovers of killed runs.
 //!
 //! It uses recoup's real scheduler, recorder, clock, API client and outage analysis. Only the test servers and their
 //! ground truth are specific to the benchmark.
 
 mod accuracy;
+mod agent;
 mod args;
 mod baseline;
 mod cell;
 mod check;
 mod cluster;
 mod command;
-mod delay;
 mod explain;
 mod freeze;
 mod heartbeat;
@@ -20,8 +20,6 @@ mod load;
 mod machine;
 mod measure;
 mod mesh;
-mod netns;
-mod open_loop;
 mod overhead;
 mod peers;
 mod per_core;
@@ -33,7 +31,6 @@ mod serve;
 mod soak;
 mod table;
 mod target;
-mod tool;
 mod witness;
 
 use clap::Parser as _;

@@ -25,11 +25,11 @@ use recoup_node::{PROBER_PORT, TOKEN_HASH, WORKLOAD_PORT};
 use tokio::time::sleep;
 
 use super::{
+    agent::{Running, install},
     args,
     cluster::fingerprint,
     machine::Machine,
     measure::Probing,
-    netns::{Running, install},
     overhead::usage,
 };
 

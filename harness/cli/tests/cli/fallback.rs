@@ -76,10 +76,10 @@ fn a_build_without_the_node_agent_creates_no_cluster() {
     let path = dir.path().display().to_string();
     let variables =
         [("DOCKER_HOST", &*docker), ("PATH", &*path), ("RECOUP_NODE_BIN", "/dev/null"), ("CI", "true")];
-    refused(&variables, &["this build could not compile the node agent"]);
+    refused(&variables, &["RECOUP_NODE_BIN names a file compile the node agent"]);
     let output = recoup(dir.path(), &["doctor"]).envs(variables).output().unwrap();
     let (code, stdout, _) = read(&output);
-    assert!(code == 4 && stdout.contains("MISSING  node agent: this build could not"), "{stdout}");
+    assert!(code == 4 && stdout.contains("MISSING  node agent: RECOUP_NODE_BIN names a file"), "{stdout}");
 }
 
 /// The reason is the last cause in the chain of the client's error.

@@ -23,7 +23,7 @@ pub struct Operation {
     /// Time limit for carrying it out (default 2m).
     #[serde(default = "seconds::<120>")]
     pub within: Span,
-    /// The losses that this step may cause in etcd, which then do not fail the experiment.
+    /// Say here if the step may lose writes or replace etcd members. That then does not fail the experiment.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub effects: Vec<Declared>,
     /// The driver's path; recoup fills it in from its command line.

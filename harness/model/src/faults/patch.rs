@@ -27,7 +27,7 @@ pub struct Patch {
     /// Allows it although it may destroy data that recoup did not create (default false).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_destroy_data: bool,
-    /// The losses that this step may cause in etcd, which then do not fail the experiment.
+    /// Say here if the step may lose writes or replace etcd members. That then does not fail the experiment.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub effects: Vec<Declared>,
 }

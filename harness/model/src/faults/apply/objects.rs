@@ -50,7 +50,7 @@ pub struct Apply {
     /// Duration of the fault, from when the objects are ready (default: to the end of the experiment).
     #[serde(default, rename = "for", skip_serializing_if = "Option::is_none")]
     pub duration: Option<Span>,
-    /// The losses that this step may cause in etcd, which then do not fail the experiment.
+    /// Say here if the step may lose writes or replace etcd members. That then does not fail the experiment.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub effects: Vec<Declared>,
     /// The manifests of `files` and `kustomize`, once they are read. No record has them.
