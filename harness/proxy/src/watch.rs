@@ -14,7 +14,6 @@ use tokio::{
     sync::mpsc,
     time::{Instant, sleep_until},
 };
-use tokio_util::sync::CancellationToken;
 
 use crate::{Body, BoxError, Proxy, boxed, frames::Frames, rule::Strike, state::Seen};
 

@@ -29,7 +29,9 @@ struct Suspect {
 }
 
 fn evidence_of(harms: &[NamedHarm]) -> String {
-    harms.iter().map(NamedHarm::evidence).collect::<Vec<_>>().join("; ")
+    let mut all: Vec<String> = harms.iter().map(NamedHarm::evidence).collect();
+    all.dedup();
+    all.join("; ")
 }
 
 impl<L: Lab> Job<'_, L> {

@@ -42,12 +42,19 @@ struct Pace {
 
 impl Pace {
     fn of(plan: &ResolvedPlan) -> Pace {
+        // Objects that are to go look like surplus ones for as long as their deletion fails.
+        let failing = plan.steps.iter().filter_map(|step| match step {
+            Step::Requests(rule) if rule.answer.is_some() && rule.matching.from_action.is_some() => {
+                rule.duration
+            }
+            _ => None,
+        });
         match plan.screening {
             Some(screening) => Pace {
                 period: Duration::from_millis(120),
                 quiet: screening.quiet.0,
                 quiet_as_expected: Duration::from_millis(250),
-                quiet_and_wrong: Duration::from_secs(5),
+                quiet_and_wrong: Duration::from_secs(5) + failing.max().unwrap_or_default().0 * 2,
             },
             None => Pace {
                 period: Duration::from_millis(400),
