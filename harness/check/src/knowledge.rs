@@ -237,6 +237,7 @@ impl Knowledge {
         plan.screening = Some(Screening {
             shortcuts: shortcuts && may_replace_pods,
             quiet: Span(REACTION + longest_pause),
+            lingers: false,
         });
         plan.baseline = baseline(&plan.declared, SCREENING_BASELINE);
         plan

@@ -57,3 +57,17 @@ fn nothing_is_varied_on_a_foreign_cluster() {
     let result = lab.check();
     assert!(!result.trials.is_empty() && result.trials.iter().all(|trial| !trial.id.contains("scale")));
 }
+
+#[test]
+fn the_control_of_a_finding_waits_whether_the_expected_objects_last() {
+    let mut lab = lab(&[LOST]);
+    lab.check();
+    let lingering = lab.plans.iter().filter(|plan| plan.screening.is_some_and(|screening| screening.lingers));
+    assert_eq!(Vec::from_iter(lingering.map(|plan| plan.id.clone())), [format!("control/{LOST}-stale-configmaps-1")]);
+}
+
+#[test]
+fn a_misspelt_trial_of_a_variation_is_a_problem() {
+    let result = lab(&[LOST, "widgets-scale-size-lots"]).check();
+    assert!(result.problem.unwrap().contains("widgets-scale-size-lots selects no trial"));
+}

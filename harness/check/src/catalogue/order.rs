@@ -41,7 +41,7 @@ pub(super) fn pairs(singles: &[Trial], seed: u64) -> Vec<Trial> {
 }
 
 /// Every kind of fault is tried once before any is tried twice. After that, each kind is spread evenly, so that crashes
-/// reset the back-off which a client has from the faults between them.
+/// reset the back-off which a client has from the faults between them. The kinds that most often do harm fill the first quarter.
 pub(super) fn in_order(trials: Vec<Trial>) -> Vec<Trial> {
     let mut by_kind: BTreeMap<FaultKind, Vec<Trial>> = BTreeMap::new();
     for trial in trials {
@@ -56,10 +56,20 @@ pub(super) fn in_order(trials: Vec<Trial>) -> Vec<Trial> {
                 _ if trial.is_long() => Round::Long,
                 _ => Round::Quick,
             };
-            let permille = index * 1000 / count;
-            placed.push((round, permille, trial));
+            let is_likely = matches!(
+                trial.kind,
+                FaultKind::LastingErrors
+                    | FaultKind::LostAnswer
+                    | FaultKind::ExpiredWatch
+                    | FaultKind::LateEvents
+            );
+            let permille = index * if is_likely { 250 } else { 1000 } / count;
+            // A restart makes a controller forget where its work stood, which is what a variation differs in.
+            let is_later = trial.variation.is_some()
+                && !matches!(trial.kind, FaultKind::CrashAfterWrite | FaultKind::OldView);
+            placed.push(((round, permille, is_later), trial));
         }
     }
-    placed.sort_by_key(|(round, permille, _)| (*round, *permille));
+    placed.sort_by_key(|(place, _)| *place);
     placed.into_iter().map(|(.., trial)| trial).collect()
 }

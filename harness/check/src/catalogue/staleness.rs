@@ -38,7 +38,7 @@ pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
         let mut trials = expired(subject, resource);
         trials.extend(late(subject, resource));
         trials.extend(missed_while_dead(subject, resource));
-        trials.extend(view_of_deletion(subject, resource));
+        trials.extend(view_of_former_state(subject, resource));
         if known.is_watched_on_demand(resource) {
             for trial in &mut trials {
                 trial.may_miss.get_or_insert(ON_DEMAND);
@@ -260,29 +260,32 @@ fn view_of_creation(subject: Subject<'_>) -> Option<Trial> {
     })
 }
 
-/// An object was deleted and created again, and a new process still sees the former one being deleted.
-fn view_of_deletion(subject: Subject<'_>, resource: &str) -> Option<Trial> {
+/// A new process still sees an object as it was before an action: in its deletion although it was created again, or without
+/// a change that cannot be taken back.
+fn view_of_former_state(subject: Subject<'_>, resource: &str) -> Option<Trial> {
     let known = subject.known;
     let watched = subject.seen.watches.get(resource).filter(|watched| watched.timeout.is_some())?;
-    let comes_back = |action: &usize| {
-        let deleted = &known.exercise[*action].delete;
-        deleted.is_some() && known.exercise.get(action + 1).is_some_and(|next| next.created() == *deleted)
+    let is_final = |action: &usize| {
+        let created = known.exercise[*action].created();
+        let comes_back = created.is_some() && created == known.exercise[action - 1].delete;
+        comes_back || known.variation.as_ref().is_some_and(|variation| variation.is_irreversible)
     };
-    let deletion = actions_on(known, resource).into_iter().find(comes_back)?;
-    let crash = crash_after_last_write(subject, deletion + 1)?;
+    let action = actions_on(known, resource).into_iter().filter(|action| *action > 0).find(is_final)?;
+    let crash = crash_after_last_write(subject, action)?;
     // The first matches are the watches that are open.
     let behind = RequestsStep {
         nth: Some(watched.count + 1),
-        ..from_action(subject, resource, WatchFault::Late(BEHIND), deletion + 1, GAP)
+        ..from_action(subject, resource, WatchFault::Late(BEHIND), action, GAP)
     };
-    let steps = [vec![old_lists(subject, &[resource], deletion)?], crash.steps, vec![Step::Requests(behind)]]
-        .concat();
+    let steps =
+        [vec![old_lists(subject, &[resource], action - 1)?], crash.steps, vec![Step::Requests(behind)]]
+            .concat();
     let costly = known
         .written
         .iter()
         .map(|collection| without_group(&collection.kind))
         .filter(|kind| holds_data(kind));
-    let fault = format!("a start with a list of {resource} from the time of the deletion");
+    let fault = format!("a start with a list of {resource} from before {}", known.exercise[action].title());
     let trial = subject.trial(FaultKind::OldView, &format!("old-view {resource}"), "old-view", &fault, steps);
     Some(Trial {
         lasts: CRASH + BEHIND.0,
@@ -290,7 +293,7 @@ fn view_of_deletion(subject: Subject<'_>, resource: &str) -> Option<Trial> {
         downtime: Downtime::Restart,
         may_miss: Some(OLD_LIST_REFUSED),
         assertions: costly
-            .map(|kind| Assertion::AtMost(usual_limit(known, "delete", kind, deletion + 1)))
+            .map(|kind| Assertion::AtMost(usual_limit(known, "delete", kind, action)))
             .collect(),
         ..trial
     })

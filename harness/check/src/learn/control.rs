@@ -69,7 +69,11 @@ impl Knowledge {
                 self.control_goal(id, *action, difference, lasted, lab).await?
             }
             HarmKind::Objects { .. } | HarmKind::WebhookDown => {
-                let ran = lab.run(self.control_plan(id, self.exercise.clone())).await?;
+                let mut plan = self.control_plan(id, self.exercise.clone());
+                if let Some(screening) = &mut plan.screening {
+                    screening.lingers = true;
+                }
+                let ran = lab.run(plan).await?;
                 // Every run before has agreed on the numbers, and to forget one would let its duplicates pass.
                 let miscount = ran.harms.iter().find(|harm| {
                     matches!(harm.kind, HarmKind::Objects { difference: Difference::Count { .. }, .. })
@@ -98,8 +102,8 @@ impl Knowledge {
     }
 
     /// Brings a fresh installation into the state in which the application was learned: its first work is done, and the
-    /// watches are open that only the exercise needs. True if that has gone as expected.
-    pub(crate) async fn warm_up<L: Lab>(&mut self, id: &str, lab: &mut L) -> Result<bool, L::Error> {
+    /// watches are open that only the exercise needs.
+    pub(crate) async fn warm_up<L: Lab>(&mut self, id: &str, lab: &mut L) -> Result<(), L::Error> {
         let ran = lab.run(self.lingering(id, Duration::ZERO)).await?;
         // Other differences may be those of a first time.
         for harm in &ran.harms {
@@ -110,7 +114,7 @@ impl Knowledge {
                 lab.reinstall("it has failed without a fault");
             }
         }
-        Ok(ran.result.verdict == Verdict::Pass)
+        Ok(())
     }
 
     /// A control follows a fresh installation, whose first work may not be done. It waits as long as the repetition did.

@@ -38,6 +38,8 @@ pub(crate) struct Variation {
     pub actions: Vec<ExerciseAction>,
     /// The indices of the actions that the main exercise does not have.
     pub own: Range<usize>,
+    /// It changes a field that must never get its former value again.
+    pub is_irreversible: bool,
 }
 
 impl Variation {
@@ -51,7 +53,7 @@ impl Variation {
 
     fn of_original(sample: &Sample, name: &str, title: String, actions: Vec<ExerciseAction>) -> Variation {
         let name = slug(&format!("{} {name}", without_group(&sample.object.kind)));
-        Variation { name, title, own: 0..actions.len(), actions }
+        Variation { name, title, own: 0..actions.len(), actions, is_irreversible: false }
     }
 
     /// True if its own actions are those of the main exercise in another order, and so cause the same writes.
@@ -200,7 +202,8 @@ fn of_field(sample: &Sample, change: &FieldChange) -> Variation {
     if matches!(change.purpose, Purpose::Scale | Purpose::Switch) {
         own.push(patching(&copy, change.patch(&change.old)));
     }
-    Variation::of_copy(sample, &format!("{word} {}", change.path.join(" ")), title, own)
+    let variation = Variation::of_copy(sample, &format!("{word} {}", change.path.join(" ")), title, own);
+    Variation { is_irreversible: change.purpose == Purpose::Grow, ..variation }
 }
 
 /// A patch that an operator should take back: another number of replicas, or the loss of a key.

@@ -70,8 +70,8 @@ pub(super) struct Board {
     pub undecided: BTreeMap<String, Suspicion>,
     /// The number of trials that are to be run.
     pub planned: usize,
-    /// For each fresh installation that was exercised without a fault: whether that went as expected.
-    pub warm_ups: Vec<bool>,
+    /// The variations, or none for the main exercise, whose expected objects a control has shown to last.
+    pub controlled: Vec<Option<String>>,
     /// The time of the check.
     time: Duration,
     /// The last number of the experiments whose ids begin alike.
@@ -93,7 +93,7 @@ impl Board {
             open: Vec::new(),
             undecided: BTreeMap::new(),
             planned: 0,
-            warm_ups: Vec::new(),
+            controlled: Vec::new(),
             time,
             numbers: BTreeMap::new(),
         }

@@ -161,7 +161,7 @@ impl<L: Lab> Job<'_, L> {
     }
 
     /// Looks for the harm of a repetition without its fault. Work that is left undone may be due to this cluster at this
-    /// moment. For wrong work, the warm-ups of fresh installations have been that very run.
+    /// moment. For wrong work, one such run is enough for all findings.
     async fn control(
         &mut self,
         trial: &Trial,
@@ -170,13 +170,16 @@ impl<L: Lab> Job<'_, L> {
     ) -> Result<Control, L::Error> {
         let is_wrong_work =
             matches!(&harm.kind, HarmKind::Objects { difference, .. } if !difference.may_be_lateness());
-        let warm_ups = self.board.borrow().warm_ups.clone();
-        if is_wrong_work && trial.variation.is_none() && !warm_ups.is_empty() && !warm_ups.contains(&false) {
+        if is_wrong_work && self.board.borrow().controlled.contains(&trial.variation) {
             return Ok(Control::Holds);
         }
         let lasted = repetition.result.ended.since(repetition.result.started);
         let id = self.board.borrow_mut().new_id(&format!("control/{}-{}", trial.name, harm.name));
-        self.known.control(&id, &harm.kind, lasted, self.lab).await
+        let control = self.known.control(&id, &harm.kind, lasted, self.lab).await?;
+        if is_wrong_work && matches!(control, Control::Holds) {
+            self.board.borrow_mut().controlled.push(trial.variation.clone());
+        }
+        Ok(control)
     }
 
     /// Files the harms that need no repetition, and returns the others. The assertions of an accepted one are waived, so that

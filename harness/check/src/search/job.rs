@@ -113,8 +113,7 @@ impl<'a, L: Lab> Job<'a, L> {
     pub async fn warm_up(&mut self) -> Result<(), L::Error> {
         if self.lab.will_install() || !self.is_warm {
             let id = self.board.borrow_mut().new_id("learn/warm-up");
-            let is_as_expected = self.known.warm_up(&id, self.lab).await?;
-            self.board.borrow_mut().warm_ups.push(is_as_expected);
+            self.known.warm_up(&id, self.lab).await?;
             self.is_warm = true;
         }
         Ok(())

@@ -13,6 +13,9 @@ use crate::{
     trial::{FaultKind, Trial},
 };
 
+/// Each variation gets so many trials before the next one is learned.
+const FIRST_TRIALS: usize = 2;
+
 /// A screening that has shown harm.
 #[derive(Debug)]
 pub(super) struct Suspicion {
@@ -57,6 +60,8 @@ pub(super) struct Schedule {
     /// By the number of the job.
     taken: BTreeMap<usize, Taken>,
     begun: BTreeSet<FaultKind>,
+    /// The number of trials that have begun, by variation.
+    turns: BTreeMap<String, usize>,
     /// The causes that have done harm. More of the same comes last.
     harmful: BTreeSet<String>,
     /// The main exercise and the variations take turns.
@@ -97,6 +102,9 @@ impl Schedule {
         };
         let trial = self.waiting.remove(index);
         self.begun.insert(trial.kind);
+        if let Some(variation) = &trial.variation {
+            *self.turns.entry(variation.clone()).or_default() += 1;
+        }
         self.is_turn_of_variations = trial.variation.is_none();
         self.taken.insert(job, Taken { trial: trial.name.clone(), findings: Vec::new() });
         Task::Screen(trial)
@@ -115,18 +123,23 @@ impl Schedule {
                 self.begun.contains(&trial.kind),
                 self.harmful.contains(&trial.cause),
                 is_out_of_turn,
+                self.turns_of(trial),
                 Reverse(wait),
             )
         })
     }
 
-    /// The next variation is learned when the trials of the others run out, if there is time for its own.
+    /// The number of trials that its variation has had; none for the main exercise.
+    fn turns_of(&self, trial: &Trial) -> Option<usize> {
+        Some(self.turns.get(trial.variation.as_ref()?).copied().unwrap_or_default())
+    }
+
+    /// The next variation is learned when the others have had their first trials, if there is time for its own.
     fn needs_variation(&self, known: &Knowledge, left: Duration) -> bool {
-        let promising = self
-            .waiting
-            .iter()
-            .filter(|trial| trial.variation.is_some() && !self.harmful.contains(&trial.cause));
-        !self.variations.is_empty() && promising.count() < self.jobs && known.time_to_vary() * 2 <= left
+        let mut promising = self.waiting.iter().filter(|trial| !self.harmful.contains(&trial.cause));
+        let has_first_trials =
+            promising.any(|trial| self.turns_of(trial).is_some_and(|turns| turns < FIRST_TRIALS));
+        !self.variations.is_empty() && !has_first_trials && known.time_to_vary() * 2 <= left
     }
 
     /// The parts of a fault come before the whole.

@@ -29,6 +29,9 @@ const HINDERED: Duration = Duration::from_secs(120);
 /// The request that a rule waits for may come after the objects are as expected.
 const LATE_REQUEST: Duration = Duration::from_secs(3);
 
+/// Controllers pause for up to about this long in the middle of their work, without any sign in their objects.
+const PAUSE: Duration = Duration::from_secs(12);
+
 /// How closely an exercise follows its objects.
 struct Pace {
     period: Duration,
@@ -41,6 +44,15 @@ struct Pace {
 }
 
 impl Pace {
+    fn quiet_after(&self, action: &ExerciseAction, listings: Listings<'_>) -> Duration {
+        if action.expect.is_some() {
+            return self.quiet_as_expected;
+        }
+        let mut gone = listings.before.keys().filter(|object| !listings.now.contains_key(object));
+        let may_be_replacing = action.patch.is_some() && gone.any(|object| object.kind != "pods");
+        if may_be_replacing { self.quiet.max(PAUSE) } else { self.quiet }
+    }
+
     fn of(plan: &ResolvedPlan) -> Pace {
         // Objects that are to go look like surplus ones for as long as their deletion fails.
         let failing = plan.steps.iter().filter_map(|step| match step {
@@ -53,7 +65,7 @@ impl Pace {
             Some(screening) => Pace {
                 period: Duration::from_millis(120),
                 quiet: screening.quiet.0,
-                quiet_as_expected: Duration::from_millis(250),
+                quiet_as_expected: if screening.lingers { PAUSE } else { Duration::from_millis(250) },
                 quiet_and_wrong: Duration::from_secs(5) + failing.max().unwrap_or_default().0 * 2,
             },
             None => Pace {
@@ -167,7 +179,7 @@ impl Running<'_> {
         before: &Listing,
     ) -> Result<Listing, ExperimentError> {
         let within = self.exercise.within;
-        let quiet = if action.expect.is_some() { self.pace.quiet_as_expected } else { self.pace.quiet };
+
         let began = self.now();
         let mut last = Listing::new();
         let mut last_look = began;
@@ -196,6 +208,7 @@ impl Running<'_> {
             if action.is_under_way(listings) || !differences.is_empty() {
                 last_unfit = now;
             }
+            let quiet = self.pace.quiet_after(action, listings);
             let is_done = now.since(last_unfit) >= quiet
                 && (now.since(last_change) >= quiet || now.since(last_unfit) >= RESTLESS);
             let may_be_lateness = differences.iter().all(Difference::may_be_lateness);

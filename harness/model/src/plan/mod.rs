@@ -185,6 +185,9 @@ pub struct Screening {
     pub shortcuts: bool,
     /// An action without `expect` is over when no object has changed for this long.
     pub quiet: Span,
+    /// The expected objects must last for some seconds, to show that they are no passing state.
+    #[serde(default)]
+    pub lingers: bool,
 }
 
 /// The parts of a plan that come from a file of `kind: Application`.
