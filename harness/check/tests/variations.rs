@@ -63,7 +63,10 @@ fn the_control_of_a_finding_waits_whether_the_expected_objects_last() {
     let mut lab = lab(&[LOST]);
     lab.check();
     let lingering = lab.plans.iter().filter(|plan| plan.screening.is_some_and(|screening| screening.lingers));
-    assert_eq!(Vec::from_iter(lingering.map(|plan| plan.id.clone())), [format!("control/{LOST}-stale-configmaps-1")]);
+    assert_eq!(
+        Vec::from_iter(lingering.map(|plan| plan.id.clone())),
+        [format!("control/{LOST}-stale-configmaps-1")]
+    );
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! What all connections of a proxy share: the rules, the open watches, and who is told about requests.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -9,6 +9,7 @@ use std::{
 use recoup_model::{
     cluster::{
         lock::Lock,
+        objects::ObjectRef,
         request::{ApiRequest, RequestMatch},
     },
     faults::Harm,
@@ -34,6 +35,9 @@ use crate::{
 const MOST_REQUESTS: u32 = 50_000;
 /// The most different requests whose last sender is remembered.
 const MOST_REMEMBERED: usize = 2_000;
+
+/// The resources in which a controller keeps state that outlasts its installation.
+const STORES: [&str; 3] = ["secrets", "configmaps", "leases"];
 
 /// The rules for some clients, and the observer of their requests. Clones share them.
 #[derive(Clone, Default)]
@@ -70,6 +74,8 @@ pub(crate) struct State {
     rules: Vec<Active>,
     /// When each request last succeeded, and for whom. It outlasts experiments.
     senders: BTreeMap<ApiRequest, (Instant, Instance)>,
+    /// The named objects of [`STORES`] that clients have created.
+    created: BTreeSet<ObjectRef>,
     watches: BTreeMap<u64, OpenWatch>,
     pub connections: BTreeMap<u64, Arc<Connection>>,
     /// Cancelled when the experiment is over. It ends what rules have left hanging.
@@ -165,6 +171,11 @@ impl Proxy {
         watches.chain(state.senders.keys()).any(|request| matching.matches(request))
     }
 
+    /// The Secrets, ConfigMaps and Leases with fixed names that clients have created since the last call.
+    pub fn take_created(&self) -> BTreeSet<ObjectRef> {
+        std::mem::take(&mut self.state().created)
+    }
+
     /// Forgets the requests of an installation that was removed.
     pub fn forget_requests(&self) {
         self.state().senders.clear();
@@ -197,6 +208,22 @@ impl State {
         self.senders.insert(seen.request.clone(), (seen.sent, seen.connection.peer.instance.clone()));
     }
 
+    fn note_creation(&mut self, seen: &Seen) {
+        let ApiRequest { namespace, resource, group, name, dry_run, .. } = &seen.request;
+        let name = seen.new_object.as_ref().map_or(name.as_str(), NewObject::given_name);
+        if STORES.contains(&resource.as_str())
+            && !name.is_empty()
+            && !dry_run
+            && self.created.len() < MOST_REMEMBERED
+        {
+            self.created.insert(ObjectRef::namespaced(
+                namespace,
+                format!("{resource}.{group}").trim_end_matches('.'),
+                name,
+            ));
+        }
+    }
+
     /// A number that nothing else has.
     pub fn number(&mut self) -> u64 {
         self.next += 1;
@@ -211,6 +238,10 @@ impl State {
 
     /// Reports a request with the status that its client has got.
     pub fn answered(&mut self, seen: &Seen, status: Option<u16>, applied: bool) {
+        // An apply may create its object too.
+        if status == Some(201) || (applied && seen.request.verb == "create") {
+            self.note_creation(seen);
+        }
         let finds_nothing = status == Some(404) && !seen.request.is_write();
         if (applied || finds_nothing) && !seen.request.is_watch() {
             self.remember(seen);

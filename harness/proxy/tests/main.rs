@@ -342,3 +342,18 @@ async fn a_rule_for_an_action_waits_for_it() {
         assert_eq!(bench.status("POST", PODS).await, Some(status));
     }
 }
+
+#[tokio::test]
+async fn only_the_stores_that_a_client_has_really_created_are_remembered() {
+    let mut bench = Bench::new();
+    bench.body = r#"{"metadata": {"name": "ca"}}"#;
+    for (method, path) in
+        [("POST", "secrets"), ("POST", "pods"), ("POST", "configmaps?dryRun=All"), ("PUT", "secrets/other")]
+    {
+        bench
+            .send_as(bench.local.token(), false, method, &format!("/api/v1/namespaces/db/{path}"))
+            .await
+            .unwrap();
+    }
+    assert_eq!(Vec::from_iter(bench.proxy.take_created().into_iter().map(String::from)), ["db/secrets/ca"]);
+}

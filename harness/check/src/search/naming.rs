@@ -121,7 +121,9 @@ impl NamedHarm {
         match &self.kind {
             HarmKind::TwoLeaders => format!("two replicas of {application} act as the leader"),
             HarmKind::RetryStorm => format!("{application} retries without a back-off"),
-            HarmKind::NotReady => format!("the pods of {application} do not become ready again"),
+            HarmKind::NotReady => {
+                format!("pods or custom resources of {application} do not become ready again")
+            }
             HarmKind::Outage => format!("the users of {application} have an outage"),
             HarmKind::LostWatch { resource } => {
                 format!("{application} is left without its watch of {resource}")

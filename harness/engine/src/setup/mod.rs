@@ -8,5 +8,6 @@ pub(crate) mod objects;
 mod process;
 pub(crate) mod shared;
 pub(crate) mod stand_ins;
+mod stores;
 
 pub(crate) use objects::{keep_fields, leave_in_place, put, remove};

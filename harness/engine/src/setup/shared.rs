@@ -9,7 +9,7 @@ use std::{
 
 use recoup_clusters::{Poll, Provider, application::Application};
 use recoup_model::{
-    actions::ApiAction,
+    actions::{Action, ApiAction},
     cluster::{
         application::{self, ApplicationState},
         objects::ObjectRef,
@@ -19,7 +19,7 @@ use recoup_model::{
     suite::SetupStep,
 };
 
-use super::objects;
+use super::{objects, stores};
 use crate::{
     context::Context,
     error::ExperimentError,
@@ -171,13 +171,17 @@ impl SharedSetup {
 
     /// Removes it from the cluster, if this session's undo log has it.
     pub(crate) async fn remove(&self, context: &Context) -> Result<(), ExperimentError> {
-        let Some(Installation { name, .. }) = lock(&self.0).take() else { return Ok(()) };
+        let Some(Installation { name, steps, entries, .. }) = lock(&self.0).take() else { return Ok(()) };
         if !context.undo_log.pending_in(SHARED).is_empty() {
             context.recorder.progress(format!("{name}: removing the set-up"));
         }
         context.undo_log.set_scope(Scope::Experiment);
         context.stand_ins.set_scope(Scope::Experiment);
-        objects::remove(context).await
+        objects::remove(context).await?;
+        if has_removed_controller(&entries, &steps) {
+            stores::delete(context, &steps).await?;
+        }
+        Ok(())
     }
 
     /// Takes it out of the undo log of a session that ends; false if that failed. Its notes stay on the cluster, so
@@ -227,6 +231,16 @@ impl Installation {
             }
         }
     }
+}
+
+/// False if the application's pods were there before its set-up, and so still need their state.
+fn has_removed_controller(entries: &[Entry], steps: &[SetupStep]) -> bool {
+    let removes_pods = |entry: &Entry| match &entry.undo {
+        Action::Api(ApiAction::Remove { object, .. }) => object.kind.ends_with(".apps"),
+        Action::Api(ApiAction::Uninstall { .. }) => true,
+        _ => false,
+    };
+    steps.iter().any(|step| step.process().is_some()) || entries.iter().any(removes_pods)
 }
 
 /// None if the pods cannot be read, which the experiment reports.

@@ -177,8 +177,18 @@ impl History {
 
     /// True if nothing that a fault has set in motion goes on: it is healthy, and no pod starts or ends.
     pub fn is_at_rest(&self, now: Offset) -> bool {
-        let starts = self.now().is_some_and(|state| unready(state) > self.unready_before);
-        !self.is_known() || (self.is_whole(now) && !starts && !self.has_terminating_pod())
+        !self.is_known() || (self.is_whole(now) && self.has_pods_at_rest(now))
+    }
+
+    /// The same, whatever its custom resources say of themselves.
+    pub fn has_pods_at_rest(&self, now: Offset) -> bool {
+        let are_ready = |state: &ApplicationState| {
+            let lacks_pods =
+                |shortfall: &Shortfall<'_>| shortfall.part.problem.is_none() || shortfall.pod.is_some();
+            unready(state) <= self.unready_before && !self.shortfalls(state).iter().any(lacks_pods)
+        };
+        !self.is_known()
+            || (now >= self.in_doubt && self.now().is_some_and(are_ready) && !self.has_terminating_pod())
     }
 
     /// True if it is healthy, or waiting will not change that. The cluster has been healthy and without faults `since` then.

@@ -106,7 +106,10 @@ impl LiveJudge {
         if timeline.requests.has_missed_rule() {
             return true;
         }
-        if !timeline.application.is_at_rest(now) {
+        // After an exercise, its objects have had their time, and the last check gives them more.
+        let is_exercised = matches!(plan.steps.last(), Some(Step::Exercise(_))) && plan.declared.is_empty();
+        let application = &timeline.application;
+        if !(application.is_at_rest(now) || (is_exercised && application.has_pods_at_rest(now))) {
             return false;
         }
         // An attempt whose timeout is longer than the limit for slow answers is recorded later by the difference.

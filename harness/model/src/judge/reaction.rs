@@ -27,7 +27,7 @@ impl LiveJudge {
 
     /// True while the application cannot work: its pods are not ready, or a rule holds a request of it back.
     pub fn is_hindered(&self, now: Offset) -> bool {
-        !self.timeline.application.is_at_rest(now) || requests::last_release(&self.timeline).is_none()
+        !self.timeline.application.has_pods_at_rest(now) || requests::last_release(&self.timeline).is_none()
     }
 
     /// True if a rule has hit since that moment.

@@ -1,0 +1,41 @@
+//! Deletes the state that an application leaves behind, so that its next installation is like the first.
+
+use std::collections::BTreeSet;
+
+use recoup_clusters::ClusterError;
+use recoup_model::{
+    actions::{ApiAction, Part},
+    cluster::objects::ObjectRef,
+    suite::SetupStep,
+};
+
+use crate::{
+    context::Context,
+    perform::{BRIEFLY, insist},
+};
+
+/// Deletes what it has created without an owner in the namespaces of its set-up. That is for a check alone, whose only
+/// client is the application, and only on recoup's own clusters.
+pub(super) async fn delete(context: &Context, setup: &[SetupStep]) -> Result<(), ClusterError> {
+    let created = context.proxy.take_created();
+    if !context.is_check || context.cluster.fingerprint().profile.is_empty() {
+        return Ok(());
+    }
+    let mut namespaces = BTreeSet::new();
+    for apply in setup.iter().filter_map(SetupStep::applied) {
+        for manifest in apply.manifests() {
+            namespaces.insert(ObjectRef::of_manifest(manifest, Some(apply.namespace())).namespace);
+        }
+    }
+    let api = &*context.cluster;
+    for object in created.into_iter().filter(|object| namespaces.contains(&object.namespace)) {
+        let read = ApiAction::Get { object: object.clone(), part: Part::Whole };
+        let found = insist(api, &read, BRIEFLY).await?.found.now.unwrap_or_default();
+        if let Some(uid) = found["metadata"]["uid"].as_str()
+            && found["metadata"]["ownerReferences"][0].is_null()
+        {
+            insist(api, &ApiAction::Delete { object, uid: uid.to_owned() }, BRIEFLY).await?;
+        }
+    }
+    Ok(())
+}
