@@ -76,7 +76,7 @@ fn the_error_of_one_job_ends_all_and_prevents_a_pass() {
 }
 
 #[test]
-fn only_warm_ups_that_have_all_passed_stand_for_a_control() {
+fn no_warm_up_stands_for_a_control() {
     let controls = |passed: u32| {
         let mut lab = RecordedLab::new(DUPLICATE, &[]);
         (1..=passed).for_each(|number| lab.copy("learn/control-1", &format!("learn/warm-up-{number}")));
@@ -84,7 +84,7 @@ fn only_warm_ups_that_have_all_passed_stand_for_a_control() {
         assert_eq!(names(&result), [BROKEN[3].1]);
         count(&jobs, "control/")
     };
-    assert_eq!([1, 9].map(controls), [1, 0]);
+    assert_eq!([1, 9].map(controls), [1, 1]);
 }
 
 #[test]

@@ -11,8 +11,8 @@ use recoup_model::{
 use crate::{
     figures::{self, INCOMPLETE, SIMULATED},
     repetition::worst,
-    summary::{escape, head},
-    terminal::clean,
+    summary::head,
+    text::{clean, escape},
 };
 
 /// `README.md` of an acceptance bundle.

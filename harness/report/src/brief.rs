@@ -10,7 +10,8 @@ use crate::{
     figures::{self, INCOMPLETE},
     parties,
     repetition::{self, Group},
-    terminal::{INDENT, clean, compared, figures_of_trials, wrap_at},
+    terminal::{INDENT, compared, figures_of_trials},
+    text::{clean, wrap_at},
 };
 
 /// Maximum length of a line.

@@ -9,8 +9,7 @@ use recoup_model::{
 
 use crate::{
     figures::{self, INCOMPLETE, sentence},
-    summary::escape,
-    terminal::{clean, wrap_at},
+    text::{clean, escape, wrap_at},
 };
 
 const WIDTH: usize = 120;

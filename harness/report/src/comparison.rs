@@ -9,8 +9,9 @@ use crate::{
     ReportError,
     figures::SIMULATED,
     repetition::{chance, counted, percentile, size},
-    summary::{escape, section},
-    terminal::{clean, wrap},
+    summary::section,
+    terminal::wrap,
+    text::{clean, escape},
 };
 
 /// A comparison as JSON. Shifts are in seconds.

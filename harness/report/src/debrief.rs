@@ -9,7 +9,7 @@ use recoup_model::{
     time::Span,
 };
 
-use crate::html::tables::prose;
+use crate::text::prose;
 
 /// A time as on a stopwatch: `4:07`.
 pub fn stopwatch(length: Duration) -> String {

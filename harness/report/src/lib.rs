@@ -25,6 +25,7 @@ mod redact;
 mod repetition;
 mod summary;
 mod terminal;
+mod text;
 mod tradeoff;
 mod versions;
 

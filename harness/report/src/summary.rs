@@ -10,6 +10,7 @@ use crate::{
     figures::{self, INCOMPLETE, SIMULATED},
     load, metrics, parties, predicted,
     repetition::{self, Group},
+    text::escape,
     tradeoff::{self, tradeoffs},
 };
 
@@ -296,28 +297,6 @@ fn compared(run: &RunResult) -> String {
             out += &format!("| {} |\n", tradeoff::row(point).map(|cell| escape(&cell)).join(" | "));
         }
         out += &format!("\n{}\n", tradeoff::NOTE);
-    }
-    out
-}
-
-/// Escapes Markdown and HTML, and whatever would end a table's cell.
-pub(crate) fn escape(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    for letter in text.chars() {
-        match letter {
-            '<' => out += "&lt;",
-            '>' => out += "&gt;",
-            '&' => out += "&amp;",
-            // GitHub would notify a user with this name.
-            '@' => out += "&#64;",
-            '\n' | '\r' | '\t' => out.push(' '),
-            '|' | '`' | '*' | '_' | '[' | ']' | '\\' | '~' => {
-                out.push('\\');
-                out.push(letter);
-            }
-            other if crate::printable::is_obeyed(other) => out.push(' '),
-            other => out.push(other),
-        }
     }
     out
 }

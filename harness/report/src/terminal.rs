@@ -7,6 +7,7 @@ use crate::{
     figures::{self, INCOMPLETE, SIMULATED, mark},
     load, metrics, parties, predicted,
     repetition::{self, Group},
+    text::{clean, wrap_at},
     tradeoff::{self, tradeoffs},
 };
 
@@ -132,32 +133,9 @@ pub(crate) fn compared(run: &RunResult, marked: bool) -> String {
     out
 }
 
-/// Makes one line of a text, without control characters.
-pub(crate) fn clean(text: &str) -> String {
-    text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect()
-}
-
 /// Breaks a text into lines of at most [`WIDTH`] columns, with an indent.
 pub(crate) fn wrap(text: &str, indent: &str) -> String {
     wrap_at(text, indent, WIDTH)
-}
-
-/// Breaks a text into lines of at most `width` columns, with an indent.
-pub(crate) fn wrap_at(text: &str, indent: &str, width: usize) -> String {
-    let mut out = String::new();
-    let mut line = String::new();
-    for word in clean(text).split_whitespace() {
-        let columns = indent.len() + line.chars().count() + 1 + word.chars().count();
-        if !line.is_empty() && columns > width {
-            out += &format!("{indent}{line}\n");
-            line.clear();
-        }
-        if !line.is_empty() {
-            line.push(' ');
-        }
-        line += word;
-    }
-    out + &format!("{indent}{line}\n")
 }
 
 #[cfg(test)]

@@ -7,8 +7,8 @@ use recoup_model::{
 
 use crate::{
     figures::{SIMULATED, sentence},
-    summary::{escape, head},
-    terminal::{clean, wrap_at},
+    summary::head,
+    text::{clean, escape, wrap_at},
 };
 
 /// How to read the table.

@@ -15,7 +15,7 @@ pub struct Consent {
     pub driver: Option<PathBuf>,
     /// The drivers that the suites name may run.
     pub named_drivers: bool,
-    /// `helm`, `kubectl` and the commands of `exec` streams may run.
+    /// `helm`, `kubectl`, the `process` of a set-up and the commands of `exec` streams may run.
     pub programs: bool,
     /// The kind configurations that suites name may reach into this machine.
     pub host_access: bool,

@@ -17,8 +17,8 @@ use recoup_model::{
     probes::{ProbeSpecs, RateSpec},
     streams::{Secret, StreamSpec},
     suite::{
-        ApplicationSpec, Assertion, ContainerRestarts, Expected, ExperimentSpec, GameDay, Milestone,
-        SetupStep, Since, Variant, When, WorkloadSpec,
+        ApplicationSpec, Assertion, ContainerRestarts, Expected, ExperimentSpec, GameDay, LocalProcess,
+        Milestone, ReplaceImage, SetupStep, Since, Variant, When, WorkloadSpec,
     },
 };
 use schemars::{JsonSchema, schema_for};
@@ -71,6 +71,8 @@ pub fn page() -> Result<String> {
     part("Targets", "The values of `on`, found when the step begins.", key, words::<Target>()?);
     part("Pods", "The fields of `of` and `nodeOf`.", key, fields::<PodSelector>()?);
     part("Charts", "The fields of `helm`.", key, fields::<Helm>()?);
+    part("Replaced images", "The fields of `replaceImage` in a set-up.", key, fields::<ReplaceImage>()?);
+    part("Local process", "The fields of `process` in a set-up.", key, fields::<LocalProcess>()?);
     part("Awaited objects", "The fields of an entry of `until`.", key, fields::<Awaited>()?);
     part("Declared effects", "Each of a step's `effects` is one of these.", key, words::<Declared>()?);
     let declared =

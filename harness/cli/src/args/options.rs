@@ -95,7 +95,7 @@ pub struct RunOptions {
     /// repeated.
     #[arg(long, value_name = "FILE")]
     pub setup: Vec<PathBuf>,
-    /// Let suite files run `helm` and `kubectl` on this machine, and the commands of `exec` streams in pods.
+    /// Let suite files run `helm`, `kubectl` and the `process` of a set-up on this machine, and the commands of `exec` streams in pods.
     #[arg(long, env = "RECOUP_ALLOW_PROGRAMS", value_parser = clap::builder::BoolishValueParser::new())]
     pub allow_programs: bool,
     /// Let the kind configurations that suite files name mount files of this machine, and run node images other than kind's.

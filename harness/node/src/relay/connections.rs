@@ -5,7 +5,7 @@ use std::{
     io::{self, Read as _, Write as _},
     net::{IpAddr, Shutdown, SocketAddr, TcpStream},
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::{Duration, Instant},
@@ -19,6 +19,7 @@ use super::{
     pods::sandboxes,
     redirect::MARK,
     spawn,
+    sync::lock,
     upkeep::Upkeep,
 };
 use crate::{node::Node, sys};
@@ -46,10 +47,6 @@ pub struct Connections {
     control: Mutex<Option<TcpStream>>,
     next: AtomicU64,
     offered: Mutex<BTreeMap<u64, Offered>>,
-}
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Connections {

@@ -8,6 +8,7 @@ mod connections;
 mod owner;
 mod pods;
 mod redirect;
+mod sync;
 mod upkeep;
 
 use std::{

@@ -11,7 +11,7 @@ use std::{
 
 use recoup_action::action::{Process, ProcessState};
 
-use super::connections::lock;
+use super::sync::lock;
 use crate::node::Node;
 
 /// A process with a connection.

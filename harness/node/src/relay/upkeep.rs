@@ -12,8 +12,8 @@ use std::{
 use recoup_action::action::ProcessId;
 
 use super::{
-    connections::lock,
     redirect::{MARK, Redirection, remove_rules},
+    sync::lock,
 };
 use crate::{
     node::{Node, Result},

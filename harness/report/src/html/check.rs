@@ -6,10 +6,11 @@ use recoup_model::{
     trials::repetition::group,
 };
 
-use super::tables::{chip, prose, table};
+use super::tables::{chip, table};
 use crate::{
     check::{WITH_FAULT, WITHOUT_FAULT, also, counts, fix, heading, notes},
     figures::{INCOMPLETE, sentence},
+    text::prose,
 };
 
 /// The most experiments with a section, beside those of findings. A section has about 20 kB.

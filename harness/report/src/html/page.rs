@@ -16,9 +16,7 @@ use super::{
     scale::Scale,
     services::{compared_services, services},
     state_rows::Names,
-    tables::{
-        bystanders, changes, chip, class, conditions, evidence, metrics, predictions, prose, streams, table,
-    },
+    tables::{bystanders, changes, chip, class, conditions, evidence, metrics, predictions, streams, table},
     timeline::timeline,
     tradeoff::compared,
     waterfall::waterfall,
@@ -29,6 +27,7 @@ use crate::{
     figures::{self, INCOMPLETE, SIMULATED},
     parties,
     repetition::{self, Group},
+    text::prose,
 };
 
 const STYLE: &str = include_str!("style.css");

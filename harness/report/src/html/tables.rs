@@ -7,6 +7,7 @@ use super::{scale::Scale, state_rows::Names};
 use crate::{
     figures::{self, bounded_time},
     metrics, predicted,
+    text::prose,
 };
 
 /// A table; `rows` are its `tr` elements.
@@ -17,16 +18,6 @@ pub(super) fn table(class: &str, columns: &[&str], rows: &Markup) -> Markup {
                 thead { tr { @for column in columns { th { (column) } } } }
                 tbody { (rows) }
             }
-        }
-    }
-}
-
-/// A sentence in which backticks mark code. One without a partner stays as it is.
-pub(crate) fn prose(text: &str) -> Markup {
-    let is_paired = text.matches('`').count().is_multiple_of(2);
-    html! {
-        @for (n, part) in text.split(|c| is_paired && c == '`').enumerate() {
-            @if n % 2 == 1 { code { (part) } } @else { (part) }
         }
     }
 }

@@ -1,0 +1,58 @@
+//! Texts as a terminal, Markdown and HTML show them.
+
+use maud::{Markup, html};
+
+/// Makes one line of a text, without control characters.
+pub(crate) fn clean(text: &str) -> String {
+    text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect()
+}
+
+/// Breaks a text into lines of at most `width` columns, with an indent.
+pub(crate) fn wrap_at(text: &str, indent: &str, width: usize) -> String {
+    let mut out = String::new();
+    let mut line = String::new();
+    for word in clean(text).split_whitespace() {
+        let columns = indent.len() + line.chars().count() + 1 + word.chars().count();
+        if !line.is_empty() && columns > width {
+            out += &format!("{indent}{line}\n");
+            line.clear();
+        }
+        if !line.is_empty() {
+            line.push(' ');
+        }
+        line += word;
+    }
+    out + &format!("{indent}{line}\n")
+}
+
+/// Escapes Markdown and HTML, and whatever would end a table's cell.
+pub(crate) fn escape(text: &str) -> String {
+    let mut out = String::with_capacity(text.len());
+    for letter in text.chars() {
+        match letter {
+            '<' => out += "&lt;",
+            '>' => out += "&gt;",
+            '&' => out += "&amp;",
+            // GitHub would notify a user with this name.
+            '@' => out += "&#64;",
+            '\n' | '\r' | '\t' => out.push(' '),
+            '|' | '`' | '*' | '_' | '[' | ']' | '\\' | '~' => {
+                out.push('\\');
+                out.push(letter);
+            }
+            other if crate::printable::is_obeyed(other) => out.push(' '),
+            other => out.push(other),
+        }
+    }
+    out
+}
+
+/// A sentence in which backticks mark code. One without a partner stays as it is.
+pub(crate) fn prose(text: &str) -> Markup {
+    let is_paired = text.matches('`').count().is_multiple_of(2);
+    html! {
+        @for (n, part) in text.split(|c| is_paired && c == '`').enumerate() {
+            @if n % 2 == 1 { code { (part) } } @else { (part) }
+        }
+    }
+}
