@@ -57,8 +57,8 @@ pub fn check(name: &str, cases: u64, input: impl Fn(&mut Dice) -> Vec<u8>, prope
                 eprintln!("{place}: {message}\n  RECOUP_FUZZ_SEED={seed}, input in {}", kept.display());
             });
         }
-        done = done + 1;
-        accepted = accepted + u64::from(outcome.unwrap_or(false));
+        done += 1;
+        accepted += u64::from(outcome.unwrap_or(false));
     }
     eprintln!("{name}: {done} inputs from seed {first} in {:.0?}, {accepted} accepted", began.elapsed());
     assert!(failures.is_empty(), "it failed at {:?}", failures.keys());

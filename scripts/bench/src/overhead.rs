@@ -173,11 +173,6 @@ impl Servers {
         }
         Ok(Servers { process, addresses })
     }
-
-    /// The process ID.
-    pub(super) fn pid(&self) -> u32 {
-        self.process.id()
-    }
 }
 
 impl Drop for Servers {

@@ -57,7 +57,7 @@ fn ramp(wanted: &str, change: impl Fn(u32, &mut Slice)) -> Scenario {
 
 fn refused(slice: &mut Slice, count: u64) {
     let verb = slice.verbs.get_mut(&LoadVerb::Get).expect("gets");
-    verb.answered = verb.answered - count;
+    verb.answered -= count;
     verb.throttled = count;
 }
 
