@@ -132,7 +132,8 @@ fn every_variable_in_a_message_is_read_by_something() {
     let mut read = BTreeSet::new();
     let mut named = BTreeSet::new();
     for (_, text) in sources().into_iter().chain(documents()) {
-        for (at, _) in text.match_indices("RECOUP_") {
+        // cargo sets those that begin with `DEP_`.
+        for (at, _) in text.match_indices("RECOUP_").filter(|(at, _)| !text[..*at].ends_with("DEP_")) {
             let name =
                 text[at..].split(|c: char| !c.is_ascii_uppercase() && c != '_').next().unwrap_or_default();
             // A string literal that contains only the name means that the code reads the variable.

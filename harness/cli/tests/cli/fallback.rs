@@ -69,14 +69,14 @@ fn in_ci_missing_kind_exits_with_4() {
 
 /// Without the agent, recoup could not lock the cluster.
 #[test]
-fn a_build_without_the_node_agent_creates_no_cluster() {
+fn a_node_agent_that_is_no_program_creates_no_cluster() {
     let dir = tempfile::tempdir().unwrap();
     let docker = engine(dir.path(), |stream| drop(answer(stream)));
     write_script(dir.path(), "kind", "echo kind v0.33.0 go1.26 linux/amd64");
     let path = dir.path().display().to_string();
     let variables =
         [("DOCKER_HOST", &*docker), ("PATH", &*path), ("RECOUP_NODE_BIN", "/dev/null"), ("CI", "true")];
-    refused(&variables, &["RECOUP_NODE_BIN names a file compile the node agent"]);
+    refused(&variables, &["RECOUP_NODE_BIN names a file"]);
     let output = recoup(dir.path(), &["doctor"]).envs(variables).output().unwrap();
     let (code, stdout, _) = read(&output);
     assert!(code == 4 && stdout.contains("MISSING  node agent: RECOUP_NODE_BIN names a file"), "{stdout}");

@@ -34,7 +34,7 @@ use crate::{
 /// been within an attempt with a timeout of its own.
 const EXIT_LIMIT: Duration = Duration::from_secs(30);
 /// For how long a healthy cluster is asked again for its data, until it answers.
-const READ_LIMIT: Duration = Duration::from_secs(20);
+const READ_LIMIT: Duration = Duration::from_secs(60);
 const READ_PERIOD: Duration = Duration::from_secs(1);
 /// How often its members are asked for their hashes, until they agree.
 const HASH_TRIES: u32 = 5;

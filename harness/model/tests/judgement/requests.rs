@@ -207,7 +207,7 @@ fn a_rule_that_cannot_work_is_refused_with_its_field() {
         ("requests: {of: {labels: {a: b}}, answer: 429}", "`namespace` is needed"),
         ("requests: {of: kubelet, answer: 404}", "must be 401"),
         ("requests: {of: kubelet, answer: none}", "`never`"),
-        ("requests: {of: kubelet, answer: 429, match: {verb: put}}", "unknown verb"),
+        ("requests: {of: kubelet, answer: 429, match: {verb: pet}}", "unknown verb"),
         ("requests: {of: kubelet, answer: 429, match: {resource: pods/status}}", "a field of its own"),
         ("requests: {of: kubelet, answer: lost, match: {verb: get}}", "only writes"),
         ("requests: {of: kubelet, answer: 429, share: 50%}", "needs `for` or `times`"),
