@@ -37,6 +37,16 @@ impl Poll {
         has_time
     }
 
+    /// As [`Poll::retry`], with a number of tries instead of a time limit.
+    pub async fn retry_times<T, E, F: Future<Output = Result<T, E>>>(
+        tries: u32,
+        period: Duration,
+        once: impl FnMut() -> F,
+    ) -> Result<T, E> {
+        let mut retries = 1..tries;
+        Poll::new(period, Duration::MAX).retry(once, |_| retries.next().is_none()).await
+    }
+
     /// Repeats a try until it succeeds.
     ///
     /// # Errors

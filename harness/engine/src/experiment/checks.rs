@@ -33,11 +33,9 @@ use crate::{
 /// A lease holder that was frozen exits after it could not renew for its renew deadline (10 s by default), and may have
 /// been within an attempt with a timeout of its own.
 const EXIT_LIMIT: Duration = Duration::from_secs(30);
-/// For how long a healthy cluster is asked again for its data, until it answers.
-const READ_LIMIT: Duration = Duration::from_secs(60);
+/// How often a healthy cluster is asked for its data, until it answers.
+const READS: u32 = 5;
 const READ_PERIOD: Duration = Duration::from_secs(1);
-/// How often its members are asked for their hashes, until they agree.
-const HASH_TRIES: u32 = 5;
 /// After Ctrl-C, the last node snapshots, which take 0.1 s per node, get this long.
 const SNAPSHOT_LIMIT: Duration = Duration::from_secs(5);
 /// A member that was killed or restarted a moment ago accepts connections within this time, including its kubelet's
@@ -92,8 +90,9 @@ pub(super) async fn check_afterwards(
     record_processes(context, plan).await?;
     let healthy = check_health(context, Stage::After).await;
     record_containers(context, Stage::After).await;
-    read_back(context, if healthy { READ_LIMIT } else { Duration::ZERO }).await;
-    hashes::record(context, if healthy { HASH_TRIES } else { 1 }).await;
+    let tries = if healthy { READS } else { 1 };
+    read_back(context, tries).await;
+    hashes::record(context, tries).await;
     audit::record(&*context.cluster, configuration, &context.recorder).await;
     if let Some(tracker) = tracker {
         tracker.finish(&context.recorder, healthy).await;
@@ -151,7 +150,7 @@ async fn record_processes(context: &Context, plan: &Plan) -> Result<(), Experime
 }
 
 /// Reads all acknowledged writes back through every API server and every etcd member.
-async fn read_back(context: &Context, limit: Duration) {
+async fn read_back(context: &Context, tries: u32) {
     let cluster = &context.cluster;
     let record = |through, answer: Result<_, Failure>| {
         let failure = answer.as_ref().err().cloned();
@@ -160,12 +159,11 @@ async fn read_back(context: &Context, limit: Duration) {
     };
     let nodes = context.nodes(NodeRole::ControlPlane);
     for endpoint in std::iter::once(Endpoint::Lb).chain(nodes.iter().cloned().map(Endpoint::Node)) {
-        let answer =
-            Poll::new(READ_PERIOD, limit).retry(|| cluster.read_back_api(&endpoint), |_| false).await;
+        let answer = Poll::retry_times(tries, READ_PERIOD, || cluster.read_back_api(&endpoint)).await;
         record(read_back_name(&endpoint), answer);
     }
     for member in nodes {
-        let answer = Poll::new(READ_PERIOD, limit).retry(|| cluster.read_back_etcd(&member), |_| false).await;
+        let answer = Poll::retry_times(tries, READ_PERIOD, || cluster.read_back_etcd(&member)).await;
         record(format!("etcd/{member}"), answer);
     }
 }
