@@ -63,11 +63,6 @@ impl NewObject {
         !self.name().is_empty()
     }
 
-    /// Empty if the server chooses it.
-    pub fn given_name(&self) -> &str {
-        self.name()
-    }
-
     /// A number that tells it from other new objects.
     pub fn number(&self) -> u32 {
         hash::stable(0, if self.has_name() { self.name() } else { self.generate_name() }) as u32

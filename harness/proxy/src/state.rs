@@ -210,7 +210,7 @@ impl State {
 
     fn note_creation(&mut self, seen: &Seen) {
         let ApiRequest { namespace, resource, group, name, dry_run, .. } = &seen.request;
-        let name = seen.new_object.as_ref().map_or(name.as_str(), NewObject::given_name);
+        let name = seen.new_object.as_ref().map_or(name.as_str(), NewObject::name);
         if STORES.contains(&resource.as_str())
             && !name.is_empty()
             && !dry_run

@@ -19,7 +19,7 @@ pub(super) fn has_name(shard: Shard, name: &str) -> bool {
     stable(0, name) % u64::from(shard.of) + 1 == u64::from(shard.number)
 }
 
-fn is_selected_by(trial: &Trial, word: &str) -> bool {
+pub(super) fn is_selected_by(trial: &Trial, word: &str) -> bool {
     let word = slug(word);
     let names_variation = trial.variation.as_ref().is_some_and(|name| word == *name || word == VARIATIONS);
     trial.name == word || slug(trial.kind.title()) == word || names_variation

@@ -5,7 +5,7 @@ use recoup_model::result::TrialOutcome;
 use super::{
     board::{Board, Conclusion},
     job::Job,
-    selection::{LEFT_OUT, is_of_variation, keep_only, unknown_word},
+    selection::{LEFT_OUT, is_of_variation, is_selected_by, keep_only},
 };
 use crate::{
     Knowledge, Lab,
@@ -58,11 +58,9 @@ impl<L: Lab> Job<'_, L> {
 impl Board {
     fn add_variation(&mut self, variation: &Variation, varied: Knowledge) {
         let mut trials = trials_of_variation(&varied, variation);
-        let mut own_words = self.only.clone();
-        own_words.retain(|word| is_of_variation(word, variation));
-        for word in own_words {
-            let is_used = unknown_word(&trials, &[], std::slice::from_ref(&word)).is_none();
-            *self.used_words.entry(word).or_default() |= is_used;
+        for word in self.only.iter().filter(|word| is_of_variation(word, variation)) {
+            let is_used = trials.iter().any(|trial| is_selected_by(trial, word));
+            *self.used_words.entry(word.clone()).or_default() |= is_used;
         }
         for trial in keep_only(&mut trials, &self.only) {
             self.conclude(&trial, Conclusion::new(TrialOutcome::NotTried, LEFT_OUT));
