@@ -36,6 +36,9 @@ fn a_step_that_cannot_work_gets_its_cure() {
         ("requests: {of: kubelet, answer: 429, match: {subresource: Status}}", "write `status`"),
         ("requests: {of: kubelet, answer: 429, match: {verb: POST}}", "is `create`"),
         ("requests: {of: kubelet, answer: '429'}", "answered with 429"),
+        ("requests: {of: kubelet, answer: 429, match: {resource: [pod, pods]}}", "answered with 429"),
+        ("requests: {of: kubelet, answer: 429, match: {resource: [pod, node]}}", "write `nodes`"),
+        ("requests: {of: kubelet, answer: 429, match: {resource: [pods, Node]}}", "in lower case"),
         ("requests: {of: kubelet, watches: late}", "`late` needs a value"),
         ("requests: {of: local, kill: afterWrite}", "without a `process`"),
         (

@@ -169,10 +169,23 @@ impl RequestMatch {
                 &at,
                 "is empty, which would match nothing: leave it out to match all",
             );
-            for message in any.words().iter().filter_map(|word| mistake_in(field, word)) {
-                refuse(true, &at, &message);
+            // A list does its job if one word can match, and released suites may have such a list.
+            let can_match = any.words().iter().any(|word| mistake_in(field, word).is_none());
+            for word in any.words() {
+                if let Some(message) = mistake_in(field, word) {
+                    refuse(!can_match || is_malformed(field, word), &at, &message);
+                }
             }
         }
+    }
+}
+
+/// True for a word that is no verb, or that is not written like a resource.
+fn is_malformed(field: &str, word: &str) -> bool {
+    match field {
+        "verb" => !VERBS.contains(&word),
+        "resource" => word.contains(char::is_uppercase) || word.find('/').is_some_and(|at| at > 0),
+        _ => false,
     }
 }
 
@@ -200,11 +213,15 @@ fn mistake_in(field: &str, word: &str) -> Option<String> {
     let lower = word.to_lowercase();
     match field {
         _ if word == "*" => Some("has no wildcard: leave it out to match all".to_owned()),
-        "verb" if !VERBS.contains(&word) => Some(match METHODS.iter().find(|(method, _)| *method == lower) {
-            Some((_, verb)) => format!("{word} is a method of HTTP, and its verb in Kubernetes is `{verb}`"),
-            None => format!("unknown verb {word:?}; {}", choices(word, &VERBS)),
-        }),
-        "resource" if word != lower || word.find('/').is_some_and(|at| at > 0) => Some(
+        "verb" if is_malformed(field, word) => {
+            Some(match METHODS.iter().find(|(method, _)| *method == lower) {
+                Some((_, verb)) => {
+                    format!("{word} is a method of HTTP, and its verb in Kubernetes is `{verb}`")
+                }
+                None => format!("unknown verb {word:?}; {}", choices(word, &VERBS)),
+            })
+        }
+        "resource" if is_malformed(field, word) => Some(
             "must be a plural in lower case, as in `pods`; a subresource has a field of its own".to_owned(),
         ),
         "resource" => {
