@@ -9,20 +9,14 @@ use kube::{
     Api, ResourceExt as _,
     api::{ListParams, Patch, PatchParams},
 };
-use recoup_model::{cluster::objects::ObjectRef, suite::SetupStep};
+use recoup_model::{
+    cluster::objects::{ObjectRef, starts_pods},
+    suite::SetupStep,
+};
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
 const POLICY: &str = "recoup-simulated-operands";
-const WITH_PODS: [&str; 7] = [
-    "Deployment.apps",
-    "StatefulSet.apps",
-    "DaemonSet.apps",
-    "ReplicaSet.apps",
-    "Job.batch",
-    "CronJob.batch",
-    "Pod",
-];
 /// A generated name keeps at least so much of its owner's.
 const LONGEST_PREFIX: usize = 52;
 const PERIOD: Duration = Duration::from_millis(300);
@@ -48,7 +42,7 @@ impl Operands {
             for manifest in apply.manifests() {
                 let object = ObjectRef::of_manifest(manifest, Some(apply.namespace()));
                 let namespace = object.namespace.unwrap_or_default();
-                if WITH_PODS.contains(&object.kind.trim_end_matches('.')) {
+                if starts_pods(manifest) {
                     let prefix: String = object.name.chars().chain(['-']).take(LONGEST_PREFIX).collect();
                     operands.real.insert(format!("{namespace}/{prefix}"));
                 }

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use recoup_model::{
     cluster::{objects::ObjectRef, observation::Failure},
-    record::credentials::Secrets,
+    credentials::Secrets,
 };
 use serde_json::{Value, json};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use k8s_openapi::api::core::v1::{Pod, Secret};
-use recoup_model::record::credentials::{SHORT, Secrets, is_secret_name};
+use recoup_model::credentials::{SHORT, Secrets, is_secret_name};
 use serde_json::json;
 
 use super::owners::{Reader, settings_of};

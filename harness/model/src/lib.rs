@@ -5,6 +5,7 @@ pub mod acceptance;
 pub mod actions;
 pub mod analysis;
 pub mod cluster;
+pub mod credentials;
 mod defaults;
 pub mod faults;
 pub mod hash;

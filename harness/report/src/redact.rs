@@ -6,7 +6,7 @@ use std::{
     path::Path,
 };
 
-use recoup_model::record::credentials::{HIDDEN, hide_in_urls};
+use recoup_model::credentials::{HIDDEN, hide_in_urls};
 use serde_json::json;
 
 /// Replaces everything that identifies a cluster and its users. Equal names get equal replacements, so the record's

@@ -92,5 +92,5 @@ pub fn describe(error: &anyhow::Error) -> String {
     let text = crate::exit::explain(error);
     let text = text.strip_prefix("error: ").unwrap_or(&text);
     let text = text.rsplit_once("\n  help: ").map_or(text, |(text, _)| text);
-    recoup_report::printable(&recoup_model::record::credentials::hide_in_urls(&with_program(text)))
+    recoup_report::printable(&recoup_model::credentials::hide_in_urls(&with_program(text)))
 }

@@ -31,7 +31,8 @@ const PANICS: [&str; 9] = [
     "concurrent map",
 ];
 
-fn panic_in(line: &str) -> Option<&'static str> {
+/// The kind of panic that a line of a log reports.
+pub(crate) fn panic_in(line: &str) -> Option<&'static str> {
     if !line.contains("panic") && !line.starts_with("fatal error") {
         return None;
     }
@@ -44,7 +45,7 @@ pub(crate) async fn record(context: &Context, plan: &ResolvedPlan, since: Timest
         return;
     }
     if let Some(process) = context.stand_ins.process() {
-        let panic = process.log_since(since).iter().find_map(|(_, line)| panic_in(line));
+        let panic = process.panic_since(since);
         let log = ClientLog { pod: Client::LOCAL.to_string(), panic: panic.map(str::to_owned), unread: None };
         context.recorder.record(Event::ClientLogRead(Box::new(log)));
     }

@@ -9,10 +9,8 @@ use std::{
 };
 
 use recoup_model::{
-    record::{
-        credentials::hide_in_urls,
-        event::{Event, Record, WatchEvent},
-    },
+    credentials::hide_in_urls,
+    record::event::{Event, Record, WatchEvent},
     time::Offset,
 };
 use tokio::time::{Instant, sleep};

@@ -6,6 +6,7 @@ pub(crate) mod flags;
 mod local;
 pub(crate) mod objects;
 mod process;
+mod process_log;
 pub(crate) mod shared;
 pub(crate) mod stand_ins;
 mod stores;

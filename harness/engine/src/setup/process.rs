@@ -1,7 +1,6 @@
 //! The `process` of a set-up: a controller on this machine, which is started again whenever it ends.
 
 use std::{
-    collections::VecDeque,
     env,
     path::{self, Path},
     sync::{Arc, Mutex},
@@ -14,7 +13,7 @@ use recoup_clusters::{
     run_lasting,
 };
 use recoup_model::{
-    record::credentials::{Secrets, is_secret_name},
+    credentials::{Secrets, is_secret_name},
     suite::LocalProcess,
     time::Span,
 };
@@ -22,6 +21,7 @@ use recoup_proxy::{LocalProxy, Proxy, ProxyError};
 use tokio::{process::Command, sync::Notify, task::JoinSet, time::sleep};
 use tokio_util::sync::CancellationToken;
 
+use super::process_log::ProcessLog;
 use crate::{error::ExperimentError, sync::lock};
 
 /// `go run` may have to compile it first.
@@ -32,8 +32,6 @@ const SETTLED: Duration = Duration::from_secs(2);
 const BACK_OFF: Duration = Duration::from_secs(2);
 /// The time in which the ports of a killed one are free.
 const KILLED: Duration = Duration::from_millis(300);
-const MOST_LINES: usize = 20_000;
-const LONGEST_LINE: usize = 2_000;
 /// The lines that an error shows.
 const LAST_LINES: usize = 12;
 
@@ -47,7 +45,7 @@ struct Supervisor {
     settings: LocalProcess,
     proxy: Proxy,
     api: kube::Client,
-    log: Mutex<VecDeque<(Timestamp, String)>>,
+    log: Mutex<ProcessLog>,
     restart: Notify,
     /// Cancelled at its first request.
     has_connected: CancellationToken,
@@ -66,7 +64,7 @@ impl Supervised {
             settings: settings.clone(),
             proxy: proxy.clone(),
             api,
-            log: Mutex::default(),
+            log: Mutex::new(ProcessLog::new(secrets_of(settings))),
             restart: Notify::new(),
             has_connected: CancellationToken::new(),
             has_ended: CancellationToken::new(),
@@ -88,20 +86,19 @@ impl Supervised {
             log[log.len().saturating_sub(LAST_LINES)..].iter().map(|(_, line)| line.as_str()).collect();
         Err(ExperimentError::Setup(format!(
             "`{}` {problem}; its last lines:\n{}",
-            settings.line(),
+            settings.line_without_secrets(),
             last.join("\n")
         )))
     }
 
     /// Its output since a moment, without what looks like a secret.
     pub fn log_since(&self, since: Timestamp) -> Vec<(Timestamp, String)> {
-        let inherited = env::vars_os()
-            .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-        let variables = inherited.chain(self.supervisor.settings.env.clone());
-        let secrets =
-            Secrets::new(variables.filter(|(name, _)| is_secret_name(name)).map(|(_, value)| value));
-        let log = lock(&self.supervisor.log);
-        log.iter().filter(|(at, _)| *at >= since).map(|(at, line)| (*at, secrets.hide(line))).collect()
+        lock(&self.supervisor.log).since(since)
+    }
+
+    /// A panic of Go's runtime that it has logged since a moment.
+    pub fn panic_since(&self, since: Timestamp) -> Option<&'static str> {
+        lock(&self.supervisor.log).panic_since(since)
     }
 
     pub fn restart(&self) {
@@ -158,10 +155,14 @@ impl Supervisor {
     }
 
     fn add_line(&self, line: &str) {
-        let mut log = lock(&self.log);
-        if log.len() == MOST_LINES {
-            log.pop_front();
-        }
-        log.push_back((Timestamp::now(), line.chars().take(LONGEST_LINE).collect()));
+        lock(&self.log).add(Timestamp::now(), line);
     }
+}
+
+/// The values of its variables that are named like passwords.
+fn secrets_of(settings: &LocalProcess) -> Secrets {
+    let inherited = env::vars_os()
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
+    let variables = inherited.chain(settings.env.clone());
+    Secrets::new(variables.filter(|(name, _)| is_secret_name(name)).map(|(_, value)| value))
 }

@@ -4,8 +4,21 @@ use std::{collections::BTreeMap, fmt, str::FromStr};
 
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
+use super::json::text;
 pub use super::name::is_name;
+
+/// True for the manifest of a pod, or of a built-in controller of pods.
+pub fn starts_pods(manifest: &Value) -> bool {
+    let group = text(&manifest["apiVersion"]).split('/').next().unwrap_or_default();
+    matches!(
+        (group, text(&manifest["kind"])),
+        ("v1", "Pod")
+            | ("apps", "Deployment" | "StatefulSet" | "DaemonSet" | "ReplicaSet")
+            | ("batch", "Job" | "CronJob")
+    )
+}
 
 /// An object: `NAMESPACE/KIND/NAME`, or `KIND/NAME` if its kind has no namespaces.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]

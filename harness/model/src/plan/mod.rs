@@ -33,7 +33,10 @@ use crate::{
     plan::regression::RegressionCheck,
     probes::ProbeSpecs,
     streams::Streams,
-    suite::{Assertion, Expected, Flags, GameDay, Milestone, Resumes, SetupStep, Unchanged, WorkloadSpec},
+    suite::{
+        Assertion, Expected, Flags, GameDay, LocalProcess, Milestone, Resumes, SetupStep, Unchanged,
+        WorkloadSpec,
+    },
     time::Span,
 };
 
@@ -145,9 +148,10 @@ impl Plan {
         }
     }
 
-    /// Hides the values that it gives to Helm, which may be passwords.
+    /// Hides the values that it gives to Helm, which may be passwords, and the secrets of its process.
     pub fn hide_values(&mut self) {
         self.applies_mut().filter_map(|apply| apply.helm.as_mut()).for_each(Helm::hide_values);
+        self.setup.iter_mut().filter_map(SetupStep::process_mut).for_each(LocalProcess::hide_secrets);
     }
 
     /// True if the verdict depends on this milestone. Those of a game day need no budget for that.

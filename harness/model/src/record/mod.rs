@@ -1,6 +1,5 @@
 //! The record of a run: events, and compact forms of frequent data.
 
-pub mod credentials;
 pub mod event;
 pub mod histogram;
 pub mod load_slice;

@@ -1,7 +1,7 @@
 //! What `http`, `grpc` and `tcp` streams connect to, and from where.
 
 use super::{Connection, Namespaced, Origin, Port, Refuse};
-use crate::{cluster::objects::PodSelector, record::credentials::hide_in_urls};
+use crate::{cluster::objects::PodSelector, credentials::hide_in_urls};
 
 /// A Service, pods or an address; exactly one of them if its stream is valid.
 #[derive(Clone, Debug)]

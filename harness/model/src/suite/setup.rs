@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::Nothing;
 use crate::{
     cluster::image::is_image,
+    credentials::{HIDDEN, NOT_KEPT, Secrets, is_secret_name},
     faults::{Apply, Fault as _},
     remedy::command_line,
 };
@@ -41,7 +42,7 @@ pub struct LocalProcess {
     /// Its working directory, relative to this file (default the folder of this file).
     #[serde(default = "LocalProcess::default_dir")]
     pub dir: String,
-    /// Environment variables, in addition to those of recoup.
+    /// Environment variables, in addition to those of recoup. The record does not have those that are named like passwords.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub env: BTreeMap<String, String>,
     /// The command line allows it. No file can set this.
@@ -57,6 +58,34 @@ impl LocalProcess {
     /// Its command, as a shell takes it.
     pub fn line(&self) -> String {
         command_line(&self.command)
+    }
+
+    /// The same for a text that is stored.
+    pub fn line_without_secrets(&self) -> String {
+        let mut shown = self.clone();
+        shown.hide_secrets();
+        shown.line()
+    }
+
+    /// Replaces what looks like a password in its arguments and variables.
+    pub fn hide_secrets(&mut self) {
+        let secrets = Secrets::default();
+        let hide = |name: &str, value: &str| {
+            if is_secret_name(name) { HIDDEN.to_owned() } else { secrets.hide(value) }
+        };
+        let mut option = String::new();
+        for word in &mut self.command {
+            let is_option = word.starts_with('-');
+            *word = hide(if is_option { "" } else { &option }, word);
+            option = if is_option { word.clone() } else { String::new() };
+        }
+        for (name, value) in &mut self.env {
+            *value = hide(name, value);
+        }
+    }
+
+    fn has_hidden_secrets(&self) -> bool {
+        self.command.iter().chain(self.env.values()).any(|word| word.contains(HIDDEN))
     }
 }
 
@@ -110,7 +139,9 @@ impl SetupStep {
             SetupStep::Apply(apply) => apply.describe(""),
             SetupStep::Prerequisite(apply) => format!("{} as a prerequisite", apply.describe("")),
             SetupStep::ReplaceImage(image) => format!("the image {} replaced by {}", image.name, image.with),
-            SetupStep::Process(process) => format!("`{}` started on this machine", process.line()),
+            SetupStep::Process(process) => {
+                format!("`{}` started on this machine", process.line_without_secrets())
+            }
             SetupStep::SimulateOperands(_) => "the pods of operands SIMULATED".to_owned(),
         }
     }
@@ -122,7 +153,8 @@ impl SetupStep {
             SetupStep::Apply(apply) => check_apply(apply, ".apply", refuse),
             SetupStep::Prerequisite(apply) => check_apply(apply, ".prerequisite", refuse),
             SetupStep::Process(process) => {
-                refuse(process.command.is_empty(), ".process.command", "needs a program")
+                refuse(process.command.is_empty(), ".process.command", "needs a program");
+                refuse(process.has_hidden_secrets(), ".process", NOT_KEPT);
             }
             SetupStep::SimulateOperands(_) => {}
             SetupStep::ReplaceImage(image) => {
@@ -146,4 +178,27 @@ fn check_apply(apply: &Apply, at: &str, refuse: &mut dyn FnMut(bool, &str, &str)
     let message = "is for a step: what the set-up applies stays to the end of the experiment";
     refuse(apply.duration.is_some(), ".for", message);
     refuse(!apply.effects.is_empty(), ".effects", "is for a step: the set-up is not judged");
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_process_is_stored_without_its_passwords() {
+        let command = ["./manager", "--token", "a1", "--db-password=b2", "--use-token", "--zone", "west"];
+        let env = json!({"API_TOKEN": "c3", "DB": "postgres://me:d4@db", "ENABLE_WEBHOOKS": "false"});
+        let mut process: LocalProcess =
+            serde_json::from_value(json!({"command": command, "env": env})).unwrap();
+        assert!(!process.has_hidden_secrets());
+        process.hide_secrets();
+        assert_eq!(
+            process.command.join(" "),
+            "./manager --token *** --db-password=*** --use-token --zone west"
+        );
+        assert_eq!(Vec::from_iter(process.env.values()), ["***", "postgres://***@db", "false"]);
+        assert!(process.has_hidden_secrets());
+    }
 }

@@ -122,6 +122,9 @@ impl Lab for RunningLab {
         }
         for process in steps.iter_mut().filter_map(SetupStep::process_mut) {
             process.dir = seen_from(&self.out, Path::new(&process.dir));
+            if self.hides_values {
+                process.hide_secrets();
+            }
         }
         steps
     }

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use recoup_model::{cluster::json::text, faults::is_custom, suite::SetupStep};
+use recoup_model::{
+    cluster::{json::text, objects::starts_pods},
+    faults::is_custom,
+    suite::SetupStep,
+};
 
 use super::input::usage;
 use crate::exit::CliError;
-
-const WITH_PODS: [&str; 5] = ["Deployment", "StatefulSet", "DaemonSet", "Job", "Pod"];
 
 /// Refuses a controller in the manifests beside a process, because it would mend what a fault does to that process.
 pub(super) fn refuse_second_controller(setup: &[SetupStep]) -> Result<(), CliError> {
@@ -56,9 +58,7 @@ pub(super) fn require(setup: &[SetupStep]) -> Result<(), CliError> {
             let help = "download what installs them, and name it with --prerequisite; or name a cluster that has them with --name";
             return Err(usage(&message, help));
         }
-        if manifests.is_empty()
-            || manifests.iter().any(|manifest| WITH_PODS.contains(&text(&manifest["kind"])))
-        {
+        if manifests.is_empty() || manifests.iter().any(|manifest| starts_pods(manifest)) {
             break;
         }
     }
@@ -80,6 +80,6 @@ mod tests {
         };
         assert!(after(json!({"kind": "Secret"})).unwrap_err().to_string().contains("Issuer of example.com"));
         assert!(after(json!({"kind": "CustomResourceDefinition", "spec": {"group": "example.com"}})).is_ok());
-        assert!(after(json!({"kind": "Deployment"})).is_ok());
+        assert!(after(json!({"apiVersion": "apps/v1", "kind": "Deployment"})).is_ok());
     }
 }

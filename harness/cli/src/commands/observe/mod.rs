@@ -9,9 +9,10 @@ use recoup_clusters::existing::{self, KubeconfigOptions, ObservationOptions, Obs
 use recoup_engine::{EngineError, observe, recorder::Recorder, runtime::real_time, signals::Signals};
 use recoup_model::{
     cluster::observation::Observation,
+    credentials::hide_in_urls,
     plan::{Plan, ResolvedPlan},
     probes::{Rate, Stream},
-    record::{credentials::hide_in_urls, event::Event},
+    record::event::Event,
     result::Verdict,
     streams::{self, Streams},
     suite::{Assertion, Gap, Pattern, yaml},

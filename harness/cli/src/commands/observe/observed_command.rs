@@ -14,8 +14,8 @@ use std::{
 use recoup_clusters::driver::{in_path, is_program};
 use recoup_engine::recorder::Recorder;
 use recoup_model::{
+    credentials::{HIDDEN, SHORT, Secrets},
     figure,
-    record::credentials::{HIDDEN, SHORT, Secrets},
     time::Span,
 };
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};

@@ -13,9 +13,10 @@ use recoup_engine::{EngineError, signals::Signals};
 use recoup_model::{
     acceptance::selects,
     cluster::topology::ProviderKind,
+    credentials::hide_in_urls,
     figure::count,
     plan::{Plan, shard::Shard},
-    record::{credentials::hide_in_urls, event::Event},
+    record::event::Event,
     result::{RunResult, Verdict},
 };
 use recoup_runner::{Prepared, Run, Runner};

@@ -7,9 +7,9 @@ use std::{
 
 use jiff::Timestamp;
 use recoup_model::{
+    credentials::hide_in_urls,
     objective::{Ending, Objective, Standing, breaks_invariant},
     plan::Plan,
-    record::credentials::hide_in_urls,
     result::{ExperimentResult, Verdict},
 };
 

@@ -13,6 +13,7 @@ use super::{
 use crate::{
     actions::{ApiAction, Helm, Release},
     cluster::objects::{ObjectRef, is_name},
+    credentials::NOT_KEPT,
     time::Span,
 };
 
@@ -57,7 +58,7 @@ impl Fault for Apply {
         refuse(
             self.helm.iter().flat_map(|helm| helm.set.values()).any(|value| value == Helm::HIDDEN),
             ".helm.set",
-            "has values that a run's directory does not keep: write them in again, or give the check --out",
+            NOT_KEPT,
         );
         for (n, awaited) in self.until.iter().enumerate() {
             let is_status = |text: &str| ["true", "false", "unknown"].contains(&&*text.to_lowercase());

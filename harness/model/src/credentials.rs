@@ -4,6 +4,9 @@ use std::{borrow::Cow, collections::BTreeSet, ops::Range};
 
 /// What stands in the place of a secret.
 pub const HIDDEN: &str = "***";
+/// Why a file that recoup wrote without its secrets cannot run.
+pub(crate) const NOT_KEPT: &str =
+    "has values that a run's directory does not keep: write them in again, or give the check --out";
 /// A shorter secret is hidden only as a word of its own.
 pub const SHORT: usize = 4;
 /// The ends of names whose values are secret.

@@ -1,0 +1,76 @@
+//! The output of a `process`, within a limit of memory.
+
+use std::collections::VecDeque;
+
+use jiff::Timestamp;
+use recoup_model::credentials::Secrets;
+
+use crate::probing::panics::panic_in;
+
+const MOST_LINES: usize = 20_000;
+const LONGEST_LINE: usize = 2_000;
+
+/// The last lines of a process, and its last panic.
+pub(super) struct ProcessLog {
+    secrets: Secrets,
+    lines: VecDeque<(Timestamp, String)>,
+    /// It outlasts its line, which a busy process soon pushes out.
+    last_panic: Option<(Timestamp, &'static str)>,
+}
+
+impl ProcessLog {
+    pub fn new(secrets: Secrets) -> ProcessLog {
+        ProcessLog { secrets, lines: VecDeque::new(), last_panic: None }
+    }
+
+    pub fn add(&mut self, at: Timestamp, line: &str) {
+        if let Some(panic) = panic_in(line) {
+            self.last_panic = Some((at, panic));
+        }
+        if self.lines.len() == MOST_LINES {
+            self.lines.pop_front();
+        }
+        let kept = if line.len() > LONGEST_LINE {
+            // A secret that is cut in two would not be recognised.
+            self.secrets.hide(line).chars().take(LONGEST_LINE).collect()
+        } else {
+            line.to_owned()
+        };
+        self.lines.push_back((at, kept));
+    }
+
+    /// The lines since a moment, without what looks like a secret.
+    pub fn since(&self, since: Timestamp) -> Vec<(Timestamp, String)> {
+        let lines = self.lines.iter().filter(|(at, _)| *at >= since);
+        lines.map(|(at, line)| (*at, self.secrets.hide(line))).collect()
+    }
+
+    pub fn panic_since(&self, since: Timestamp) -> Option<&'static str> {
+        let (at, panic) = self.last_panic?;
+        (at >= since).then_some(panic)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_panic_is_known_after_its_line_is_gone() {
+        let mut log = ProcessLog::new(Secrets::default());
+        log.add(Timestamp::UNIX_EPOCH, "panic: runtime error: index out of range [1]");
+        for _ in 0..MOST_LINES {
+            log.add(Timestamp::MAX, "reconciling");
+        }
+        assert_eq!(log.since(Timestamp::MIN)[0].1, "reconciling");
+        assert_eq!(log.panic_since(Timestamp::UNIX_EPOCH), Some("index out of range"));
+        assert_eq!(log.panic_since(Timestamp::MAX), None);
+    }
+
+    #[test]
+    fn a_secret_at_the_end_of_a_long_line_is_hidden_as_a_whole() {
+        let mut log = ProcessLog::new(Secrets::new(["hunter2-hunter2".to_owned()]));
+        log.add(Timestamp::UNIX_EPOCH, &format!("{}hunter2-hunter2", " ".repeat(LONGEST_LINE - 10)));
+        assert_eq!(log.since(Timestamp::MIN)[0].1.trim(), "***");
+    }
+}
