@@ -28,6 +28,8 @@ const RESTLESS: Duration = Duration::from_secs(20);
 const HINDERED: Duration = Duration::from_secs(120);
 /// The request that a rule waits for may come after the objects are as expected.
 const LATE_REQUEST: Duration = Duration::from_secs(3);
+/// The longest wait for a controller that goes on with requests after its objects have come to rest.
+const FURTHER_WORK: Duration = Duration::from_secs(6);
 
 /// Controllers pause for up to about this long in the middle of their work, without any sign in their objects.
 const PAUSE: Duration = Duration::from_secs(12);
@@ -209,8 +211,10 @@ impl Running<'_> {
                 last_unfit = now;
             }
             let quiet = self.pace.quiet_after(action, listings);
-            let is_done = now.since(last_unfit) >= quiet
-                && (now.since(last_change) >= quiet || now.since(last_unfit) >= RESTLESS);
+            // Otherwise the next action would fall into a reconciliation at one time, and not at another.
+            let is_at_work = judge.is_at_work(now) && now.since(last_change) < quiet + FURTHER_WORK;
+            let is_calm = now.since(last_change) >= quiet && !is_at_work;
+            let is_done = now.since(last_unfit) >= quiet && (is_calm || now.since(last_unfit) >= RESTLESS);
             let may_be_lateness = differences.iter().all(Difference::may_be_lateness);
             let is_wrong = !may_be_lateness && now.since(last_change) >= self.pace.quiet_and_wrong;
             let is_late = now.since(began) >= within.0 + excused

@@ -18,6 +18,8 @@ const AFTER_ANSWER: Duration = Duration::from_millis(400);
 const AFTER_EVENT: Duration = Duration::from_secs(1);
 /// The time for the retry of a creation whose answer was lost. Until then, everything may look as it should.
 const RETRY: Duration = Duration::from_secs(12);
+/// The longest pause between two requests of one reconciliation.
+const BETWEEN_REQUESTS: Duration = Duration::from_millis(600);
 
 impl LiveJudge {
     /// The states of the application so far.
@@ -28,6 +30,13 @@ impl LiveJudge {
     /// True while the application cannot work: its pods are not ready, or a rule holds a request of it back.
     pub fn is_hindered(&self, now: Offset) -> bool {
         !self.timeline.application.has_pods_at_rest(now) || requests::last_release(&self.timeline).is_none()
+    }
+
+    /// True while a client sends one request after another. It may change nothing with them.
+    pub fn is_at_work(&self, now: Offset) -> bool {
+        let latest_first = self.timeline.requests.exchanges.iter().rev();
+        let mut recent = latest_first.take_while(|(answered, _)| now.since(*answered) < BETWEEN_REQUESTS);
+        recent.any(|(_, exchange)| exchange.request.verb != "watch" && !exchange.request.is_bookkeeping())
     }
 
     /// True if a rule has hit since that moment.

@@ -2,7 +2,7 @@
 
 use recoup_model::{
     cluster::{observation::Observed, request::ApiRequest},
-    judge::judge,
+    judge::{LiveJudge, judge},
     plan::from_suite::load,
     record::{
         event::{Event, Phase, Record, Stage},
@@ -83,6 +83,21 @@ impl Requests {
         self.0.sort_by_key(|one| one.at);
         judge(&plan, &cluster(), &self.0)
     }
+}
+
+#[test]
+fn a_client_is_at_work_while_it_reads_but_not_while_it_only_holds_its_lease_and_its_watches() {
+    let mut requests = Requests::default();
+    requests.send(1.0, "a", "get deployments web", 404);
+    requests.send(1.2, "a", "update leases lock", 200);
+    requests.send(1.9, "a", "update leases lock", 200);
+    requests.send(1.9, "a", "watch pods", 200);
+    let is_at_work = |seconds: f64| {
+        let mut live = LiveJudge::new(&plan(CUT, "  assertions: [noPanic]").into(), &cluster());
+        requests.0.iter().filter(|record| record.at <= at(seconds)).for_each(|record| live.push(record));
+        live.is_at_work(at(seconds))
+    };
+    assert_eq!([0.5, 1.4, 2.0].map(is_at_work), [false, true, false]);
 }
 
 #[test]
