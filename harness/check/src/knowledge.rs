@@ -1,6 +1,6 @@
 //! What a check knows about an application: first from its files, and then from runs without faults.
 
-use std::{collections::BTreeSet, ops::Range, time::Duration};
+use std::{collections::BTreeSet, ops::Range, sync::Arc, time::Duration};
 
 use recoup_model::{
     cluster::digest::Collection,
@@ -53,7 +53,8 @@ pub struct NoPods(String);
 /// An application, as far as a check knows it.
 #[derive(Clone, Debug)]
 pub struct Knowledge {
-    pub(crate) file: ApplicationFile,
+    /// Shared, because its CRDs can be large, and each job and each variation has a copy of the rest.
+    pub(crate) file: Arc<ApplicationFile>,
     pub(crate) ownership: Ownership,
     profile: &'static str,
     pub(crate) workloads: Vec<(Workload, Behaviour)>,
@@ -130,7 +131,7 @@ impl Knowledge {
             unseen: None,
             doubts: Vec::new(),
             advice: advice(&manifests, &declared),
-            file,
+            file: Arc::new(file),
         })
     }
 

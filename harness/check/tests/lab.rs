@@ -123,9 +123,9 @@ impl Lab for RecordedLab {
         if self.fails_at == Some(&plan.id) {
             return Err(());
         }
-        let is_first_repetition = plan.id.starts_with("repeat/") && plan.id.ends_with("-1");
+        let is_first_confirmation = plan.id.starts_with("repeat/") && plan.id.ends_with("-1");
         assert!(
-            std::mem::take(&mut self.is_fresh) || !is_first_repetition,
+            std::mem::take(&mut self.is_fresh) || !is_first_confirmation,
             "{} needs a fresh installation",
             plan.id
         );

@@ -69,11 +69,11 @@ fn a_trial_its_replay_and_the_check_of_the_written_file_agree() {
     for (program, name) in BROKEN {
         let mut lab = RecordedLab::new(program, &[]);
         let result = lab.check();
-        let repetition = &result.findings[0].experiment;
-        let trial = lab.plan(repetition.replace("repeat/", "check/").strip_suffix("-1").unwrap());
+        let confirmation = &result.findings[0].experiment;
+        let trial = lab.plan(confirmation.replace("repeat/", "check/").strip_suffix("-1").unwrap());
         let replay = load("replay.yaml", &lab.files[name]).unwrap().remove(0);
         assert_eq!((&replay.steps, &replay.assertions), (&trial.steps, &trial.assertions));
-        assert_eq!(lab.judged(repetition, &replay).unwrap().0.verdict, Verdict::Fail);
+        assert_eq!(lab.judged(confirmation, &replay).unwrap().0.verdict, Verdict::Fail);
 
         let mut second = RecordedLab::new(program, &[]);
         second.file = ApplicationFile::load("app.yaml", &lab.files[program.namespace]).unwrap();
@@ -99,7 +99,7 @@ fn a_trial_without_a_result_is_tried_again_and_then_prevents_a_pass() {
 }
 
 #[test]
-fn a_suspect_is_dropped_only_if_its_repetitions_pass() {
+fn a_suspect_is_dropped_only_if_its_confirmations_pass() {
     let checked = |passes: u32| {
         let mut lab = RecordedLab::new(DUPLICATE, &[]);
         lab.experiments.remove(&format!("repeat/{LOST}-1"));
@@ -185,7 +185,7 @@ fn shards_have_each_trial_once() {
 }
 
 #[test]
-fn a_control_waits_as_the_repetition_does_and_a_duplicate_in_it_prevents_a_pass() {
+fn a_control_waits_as_the_confirmation_does_and_a_duplicate_in_it_prevents_a_pass() {
     let control = format!("control/{LOST}-duplicate-configmaps-1");
     let mut lab = RecordedLab::new(DUPLICATE, &[]);
     for record in lab.experiments.get_mut(&control).unwrap() {

@@ -27,6 +27,8 @@ const LATE: Span = Span::seconds(3);
 const VERY_LATE: Span = Span::seconds(15);
 /// Long enough for an action to happen unseen.
 const GAP: Span = Span::seconds(2);
+/// The same for a deletion and the creation after it.
+const LONG_GAP: Span = Span::seconds(10);
 /// A new process may list at once, and act only when it has the Lease.
 const BEHIND: Span = Span::seconds(20);
 const OLD_LIST_REFUSED: Miss = Miss::Always("the client accepts no outdated list");
@@ -60,6 +62,12 @@ fn actions_on(known: &Knowledge, resource: &str) -> Vec<usize> {
         known.exercise[*index].object().is_some_and(|object| is_resource(&object.kind, resource))
     };
     known.own_actions().filter(is_on).collect()
+}
+
+/// True if an action creates the object that the one before it has deleted.
+fn brings_back(known: &Knowledge, action: usize) -> bool {
+    let created = known.exercise[action].created();
+    action > 0 && created.is_some() && created == known.exercise[action - 1].delete
 }
 
 /// A rule for the watches of a resource that begins with an action.
@@ -118,6 +126,17 @@ fn expired(subject: Subject<'_>, resource: &str) -> Vec<Trial> {
     };
     // A deletion is the likeliest to be missed for good.
     let mut all: Vec<Trial> = actions_on(known, resource).into_iter().rev().map(during).collect();
+    // The list then shows another object under a known name, which an informer reports as an update.
+    if let Some(creation) = actions_on(known, resource).into_iter().find(|action| brings_back(known, *action))
+    {
+        let deletion = creation - 1;
+        let rule = from_action(subject, resource, WatchFault::Expired, deletion, LONG_GAP);
+        let missed = format!("misses both {} and its return, and ", known.exercise[deletion].title());
+        let mut replaced = trial("replaced", &missed, vec![Step::Requests(rule)]);
+        replaced.lasts = LONG_GAP.0;
+        replaced.patience += LONG_GAP.0;
+        all.insert(0, replaced);
+    }
     if !all.is_empty() || known.variation.is_some() {
         return all;
     }
@@ -266,9 +285,8 @@ fn view_of_former_state(subject: Subject<'_>, resource: &str) -> Option<Trial> {
     let known = subject.known;
     let watched = subject.seen.watches.get(resource).filter(|watched| watched.timeout.is_some())?;
     let is_final = |action: &usize| {
-        let created = known.exercise[*action].created();
-        let comes_back = created.is_some() && created == known.exercise[action - 1].delete;
-        comes_back || known.variation.as_ref().is_some_and(|variation| variation.is_irreversible)
+        brings_back(known, *action)
+            || known.variation.as_ref().is_some_and(|variation| variation.is_irreversible)
     };
     let action = actions_on(known, resource).into_iter().filter(|action| *action > 0).find(is_final)?;
     let crash = crash_after_last_write(subject, action)?;

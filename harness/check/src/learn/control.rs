@@ -117,14 +117,15 @@ impl Knowledge {
         Ok(())
     }
 
-    /// A control follows a fresh installation, whose first work may not be done. It waits as long as the repetition did.
+    /// A control follows a fresh installation, whose first work may not be done. It waits as long as the confirmation did.
     fn control_plan(&self, id: &str, actions: Vec<ExerciseAction>) -> Plan {
         let plan = self.exercising(id, actions);
         Plan { baseline: plan.baseline.max(BASELINE), ..plan }
     }
 
     fn has_written_expectation(&self, action: usize) -> bool {
-        self.file.spec.exercise.iter().flatten().nth(action).is_some_and(|written| written.expect.is_some())
+        let written = self.file.spec.exercise.iter().flatten().nth(action);
+        self.variation.is_none() && written.is_some_and(|written| written.expect.is_some())
     }
 
     /// Compares a run of the exercise without faults with what is expected.

@@ -54,7 +54,7 @@ pub(super) fn common(
         }
         let [mut fields, other] =
             runs.map(|run| if is_acted_on { progress(object, run) } else { content(object, run) });
-        fields.retain(|path, value| other.get(path) == Some(value) && !path.contains(MARK));
+        fields.retain(|path, value| other.get(path) == Some(value) && !is_of_this_installation(path));
         if is_acted_on {
             fields.extend(common_goal(object, runs)?);
         } else if is_target && let Some(patch) = &action.patch {
@@ -70,6 +70,14 @@ pub(super) fn common(
         }
     }
     Ok(expected)
+}
+
+/// True for a field that the next installation will not have: recoup's mark, or a key that is named after a UID.
+fn is_of_this_installation(path: &str) -> bool {
+    const UID: &[u8] = b"xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx";
+    let fits =
+        |(byte, shape): (&u8, &u8)| if *shape == b'x' { byte.is_ascii_hexdigit() } else { byte == shape };
+    path.contains(MARK) || path.as_bytes().windows(UID.len()).any(|window| window.iter().zip(UID).all(fits))
 }
 
 /// The fields of a patch that the application has given their former values in both runs.
@@ -174,5 +182,16 @@ pub(super) fn forget(expected: &mut Expectation, difference: &Difference) {
             expected.fields.remove(object);
             expected.same_uid.retain(|other| other != object);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_that_is_named_after_a_uid_is_not_expected() {
+        assert!(is_of_this_installation(".data.default-rules-da0bec37-d7c4-4ada-95af-47ced99fa940.yaml"));
+        assert!(!is_of_this_installation(".data.default-operator-main-rule-file-of-the-example.yaml"));
     }
 }

@@ -41,6 +41,11 @@ impl FieldChange {
         self.path.iter().any(|key| key == FIRST_ENTRY)
     }
 
+    /// True for a field such as `maxReplicas`, which often changes nothing by itself.
+    fn is_bound(&self) -> bool {
+        self.path.last().is_some_and(|key| key.starts_with("min") || key.starts_with("max"))
+    }
+
     /// The patch that gives the field a value. A merge patch would have to repeat a whole list, with its private texts.
     pub fn patch(&self, value: &Value) -> Value {
         if self.is_in_list() {
@@ -55,13 +60,13 @@ impl FieldChange {
     }
 }
 
-/// By their purposes, and then those first that the object has and that are not deep in it.
+/// By their purposes, and then those first that the object has, that are no bounds and that are not deep in it.
 pub(super) fn changes(spec: &Value, schema: &Value) -> Vec<FieldChange> {
     let mut all = Vec::new();
     collect(spec, schema, &[], &mut all);
     all.retain(|change| !(change.old.is_null() && change.is_in_list()));
     all.sort_by_key(|change| {
-        (change.purpose, change.old.is_null(), change.path.len(), change.new.is_string())
+        (change.purpose, change.old.is_null(), change.is_bound(), change.path.len(), change.new.is_string())
     });
     all
 }
@@ -136,13 +141,14 @@ mod tests {
     #[test]
     fn counts_volumes_switches_and_choices_are_changed_and_names_secrets_and_pods_are_not() {
         let pod = json!({"containers": [{"tty": true}], "hostNetwork": false});
-        let spec = json!({"groups": [{"replicas": 1, "pod": pod}], "storage": "10Gi", "mode": "Fast", "className": "a", "password": "b"});
+        let spec = json!({"groups": [{"maxReplicas": 5, "replicas": 1, "pod": pod}], "storage": "10Gi", "mode": "Fast", "className": "a", "password": "b"});
         let schema =
             json!({"properties": {"suspend": {"type": "boolean"}, "mode": {"enum": ["Fast", "Safe"]}}});
         let patches: Vec<Value> =
             changes(&spec, &schema).iter().map(|change| change.patch(&change.new)).collect();
         let expected = [
             json!([{"op": "add", "path": "/spec/groups/0/replicas", "value": 2}]),
+            json!([{"op": "add", "path": "/spec/groups/0/maxReplicas", "value": 6}]),
             json!({"spec": {"storage": "11Gi"}}),
             json!({"spec": {"suspend": true}}),
             json!({"spec": {"mode": "Safe"}}),

@@ -15,7 +15,6 @@ impl Knowledge {
         lab: &mut L,
     ) -> Result<Knowledge, Stop<L::Error>> {
         let mut varied = self.clone();
-        varied.file.spec.exercise = None;
         varied.exercise.clone_from(&variation.actions);
         varied.variation = Some(variation.clone());
         varied.untouched = None;

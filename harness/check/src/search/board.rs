@@ -66,7 +66,7 @@ pub(super) struct Board {
     pub trials: Vec<CheckTrial>,
     /// The trials that have run, and have no result.
     pub open: Vec<Trial>,
-    /// By trial: the suspicions whose repetitions gave no result.
+    /// By trial: the suspicions whose confirmations gave no result.
     pub undecided: BTreeMap<String, Suspicion>,
     /// The number of trials that are to be run.
     pub planned: usize,

@@ -16,15 +16,15 @@ use super::{
 };
 use crate::{Lab, Ran, files::suite_text, knowledge::is_about, learn::Control, trial::Trial};
 
-/// The most repetitions of a trial.
-const MOST_REPETITIONS: u32 = 3;
+/// The most confirmations of a trial.
+const MOST_CONFIRMATIONS: u32 = 3;
 /// A suspect is dropped once so many of them have not shown it.
 const CLEARED: u32 = 2;
 
 /// A harm that was seen once.
 struct Suspect {
     harm: NamedHarm,
-    /// The number of repetitions that have not shown it.
+    /// The number of confirmations that have not shown it.
     absent: u32,
 }
 
@@ -35,7 +35,7 @@ fn evidence_of(harms: &[NamedHarm]) -> String {
 }
 
 impl<L: Lab> Job<'_, L> {
-    /// Files the known harms of a screening, and leaves the others for a repetition. Returns why it must be screened again.
+    /// Files the known harms of a screening, and leaves the others for a confirmation. Returns why it must be screened again.
     pub(super) fn suspect(
         &self,
         trial: &Trial,
@@ -91,11 +91,11 @@ impl<L: Lab> Job<'_, L> {
         } else if has_finding {
             self.conclude_harmful(&suspicion);
         } else {
-            self.lab.say("  dropped: its repetitions have passed");
+            self.lab.say("  dropped: its confirmations have passed");
             self.conclude(
                 trial,
                 TrialOutcome::NotRepeated,
-                format!("{evidence}; its repetitions have passed"),
+                format!("{evidence}; its confirmations have passed"),
             );
         }
         Ok(())
@@ -113,8 +113,8 @@ impl<L: Lab> Job<'_, L> {
             return Ok(None);
         }
         self.lab.reinstall("a suspect is repeated");
-        let mut obstacle = "its repetitions did not agree".to_owned();
-        for _ in 0..MOST_REPETITIONS {
+        let mut obstacle = "its confirmations did not agree".to_owned();
+        for _ in 0..MOST_CONFIRMATIONS {
             self.lab.say(&format!("repeating in an ordinary experiment: {}", trial.fault));
             let id = self.board.borrow_mut().new_id(&format!("repeat/{}", trial.name));
             let plan = without(trial.experiment(id, &self.known), &waived);
@@ -127,7 +127,7 @@ impl<L: Lab> Job<'_, L> {
                 }
             };
             match open {
-                Some(why) => obstacle = format!("its repetition gave no result: {why}"),
+                Some(why) => obstacle = format!("its confirmation gave no result: {why}"),
                 None => suspects.iter_mut().for_each(|suspect| suspect.absent += 1),
             }
             for harm in self.unknown(trial, harms, &plan.id, &mut waived) {
@@ -140,7 +140,7 @@ impl<L: Lab> Job<'_, L> {
                         suspects.remove(index);
                         self.add_finding(trial, &harm, &plan, &ran)?;
                     }
-                    // The next repetition does without it, and shows what it has hidden.
+                    // The next confirmation does without it, and shows what it has hidden.
                     Control::Varies => {
                         suspects[index].absent = CLEARED - 1;
                         self.board.borrow_mut().correct(&self.known);
@@ -160,20 +160,20 @@ impl<L: Lab> Job<'_, L> {
         Ok(Some(obstacle))
     }
 
-    /// Looks for the harm of a repetition without its fault. Work that is left undone may be due to this cluster at this
+    /// Looks for the harm of a confirmation without its fault. Work that is left undone may be due to this cluster at this
     /// moment. For wrong work, one such run is enough for all findings.
     async fn control(
         &mut self,
         trial: &Trial,
         harm: &NamedHarm,
-        repetition: &Ran,
+        confirmation: &Ran,
     ) -> Result<Control, L::Error> {
         let is_wrong_work =
             matches!(&harm.kind, HarmKind::Objects { difference, .. } if !difference.may_be_lateness());
         if is_wrong_work && self.board.borrow().controlled.contains(&trial.variation) {
             return Ok(Control::Holds);
         }
-        let lasted = repetition.result.ended.since(repetition.result.started);
+        let lasted = confirmation.result.ended.since(confirmation.result.started);
         let id = self.board.borrow_mut().new_id(&format!("control/{}-{}", trial.name, harm.name));
         let control = self.known.control(&id, &harm.kind, lasted, self.lab).await?;
         if is_wrong_work && matches!(control, Control::Holds) {
@@ -182,7 +182,7 @@ impl<L: Lab> Job<'_, L> {
         Ok(control)
     }
 
-    /// Files the harms that need no repetition, and returns the others. The assertions of an accepted one are waived, so that
+    /// Files the harms that need no confirmation, and returns the others. The assertions of an accepted one are waived, so that
     /// the replay of another finding passes once that is fixed.
     fn unknown(
         &self,

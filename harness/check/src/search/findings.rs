@@ -51,7 +51,7 @@ impl Findings {
         }
     }
 
-    /// True if it needs no repetition, because it exists or is accepted.
+    /// True if it needs no confirmation, because it exists or is accepted.
     pub fn is_known(&self, draft: &Finding) -> bool {
         draft.accepted || self.all.iter().any(|known| known.name == draft.name)
     }

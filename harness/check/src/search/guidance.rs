@@ -63,7 +63,9 @@ pub(super) fn usual_fix(harm: &HarmKind, fault: FaultKind) -> &'static str {
         HarmKind::Panic if fault == FaultKind::ExpiredWatch => {
             "Handle `cache.DeletedFinalStateUnknown`, which an informer gives to a handler for a deletion that it has missed."
         }
-        HarmKind::Panic => "Check each error before you use the result.",
+        HarmKind::Panic => {
+            "Check each error before you use the result, and each type: a handler of deletions may get a `cache.DeletedFinalStateUnknown`."
+        }
         HarmKind::Excess { limit } if is_of_deletions(limit) => VERIFY_BEFORE_DELETING,
         HarmKind::Excess { .. } => NAME_OR_EXPECT,
         HarmKind::Untouched { .. } => VERIFY_BEFORE_DELETING,

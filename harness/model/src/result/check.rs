@@ -126,7 +126,7 @@ pub enum TrialOutcome {
     Harmful,
     /// It did harm once, and not on a fresh installation.
     NotRepeated,
-    /// It did harm once, and its repetition gave no result; or twice it was unclear whether it did harm.
+    /// It did harm once, and its confirmation gave no result; or twice it was unclear whether it did harm.
     Undecided,
     /// It gave no result, also when it was retried.
     Unmeasured,
