@@ -181,5 +181,5 @@ async fn a_step_hits_the_same_node_if_it_is_shorter_and_an_earlier_one_is_left_o
         hit.push(Vec::from_iter(targets(&lab).into_iter().filter(|node| node.contains("control-plane"))));
     }
     assert_eq!(hit[0], hit[1]);
-    assert!(hit[0].iter().any(|node| *node != hit[0][0]), "each trial chooses anew: {hit:?}");
+    assert!(hit[0].iter().any(|node| *node != hit[0][0]), "each repetition chooses anew: {hit:?}");
 }

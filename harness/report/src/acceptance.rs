@@ -109,8 +109,11 @@ fn grounds(one: &Answered<'_>) -> Vec<String> {
     let trials = group(one.results.iter().map(|result| (&result.id, *result))).into_iter();
     let worst = trials.filter_map(|(id, trials)| {
         let worst = worst(trials.iter().copied())?;
-        let of =
-            if trials.len() > 1 { format!(", the worst of {} trials", trials.len()) } else { String::new() };
+        let of = if trials.len() > 1 {
+            format!(", the worst of {} repetitions", trials.len())
+        } else {
+            String::new()
+        };
         Some(format!("{id} {}{of}: {}", worst.verdict, figures::summarize(worst)))
     });
     worst.chain(needs(one)).collect()

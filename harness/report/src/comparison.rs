@@ -76,7 +76,7 @@ pub fn comparison_terminal(comparison: &Comparison) -> String {
 
 /// The median of a milestone in one run: `1.40 s (1.31 s to 1.52 s), trials: 20`.
 fn median(found: &Distribution) -> String {
-    format!("{}, trials: {}", percentile(found, 50), counted(found))
+    format!("{}, repetitions: {}", percentile(found, 50), counted(found))
 }
 
 /// The difference of a milestone, as a clause.
@@ -89,11 +89,11 @@ fn describe_change(change: &Change) -> String {
         Finding::TooFew => {
             let needs = change.needs;
             format!(
-                "too few trials to show any difference: each run needs at least {needs} (--repeat {needs})"
+                "too few repetitions to show any difference: each run needs at least {needs} (--repeat {needs})"
             )
         }
         Finding::NotShown => {
-            let hidden = "trials that did not reach the milestone hide how large a difference may be";
+            let hidden = "repetitions that did not reach the milestone hide how large a difference may be";
             let shown = change.would_have_shown.map(|seconds| {
                 format!("a difference of more than {} would have been significant", size(seconds))
             });
@@ -131,7 +131,7 @@ fn signed(seconds: f64) -> String {
 /// The difference of the verdicts, as a clause.
 fn describe_verdicts(pair: &Pair) -> String {
     let Some(p) = pair.verdicts.p else {
-        return "cannot be compared, because one run has no passed or failed trial".into();
+        return "cannot be compared, because one run has no passed or failed repetition".into();
     };
     let test = format!("{} (Fisher's exact test)", chance(p));
     match pair.verdicts.finding {
@@ -157,7 +157,7 @@ fn summarize(comparison: &Comparison) -> String {
     let few = count(Finding::TooFew, true) + count(Finding::TooFew, false);
     let all: usize = pairs.iter().map(|pair| pair.milestones.len()).sum();
     let mut out = format!("Milestones: {slower} of {all} slower, {faster} faster");
-    for (number, what) in [(onset, "with failures at another time"), (few, "with too few trials")] {
+    for (number, what) in [(onset, "with failures at another time"), (few, "with too few repetitions")] {
         if number > 0 {
             out += &format!(", {number} {what}");
         }

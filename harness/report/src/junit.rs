@@ -43,7 +43,8 @@ pub fn junit(run: &RunResult) -> Result<String, ReportError> {
         }
         suite.set_time(experiments.iter().map(|e| e.ended.since(e.started)).sum());
         for experiment in experiments {
-            let trial = repetition::trial_number(run, experiment);
+            // Viewers follow a test case from run to run by its name, so that keeps its released wording.
+            let trial = repetition::trial_number(run, experiment).replace("repetition", "trial");
             suite.add_test_cases(cases(experiment, &trial, simulated));
         }
         report.add_test_suite(suite);

@@ -11,9 +11,9 @@ use crate::figures::{sentence, short_uid};
 pub(crate) fn note<'a>(repetitions: impl IntoIterator<Item = &'a Repetition>) -> String {
     const BOUNDS: &str = "“More than” means that observation ended first, and “less than” that the time was too short to be \
         measured.";
-    const CENSORED: &str = " Observation of some trials ended before other trials reached the milestone, so percentiles are \
+    const CENSORED: &str = " Observation of some repetitions ended before other repetitions reached the milestone, so percentiles are \
         Kaplan–Meier estimates.";
-    const DRIFT: &str = "Drift is a trend over the trials (Mann–Kendall test at p < 0.01, Theil–Sen slope). One of a hundred \
+    const DRIFT: &str = "Drift is a trend over the repetitions (Mann–Kendall test at p < 0.01, Theil–Sen slope). One of a hundred \
         milestones without a trend is flagged by chance.";
     let mut milestones = repetitions.into_iter().flat_map(Repetition::times);
     let censored = if milestones.any(|one| one.method == Method::KaplanMeier) { CENSORED } else { "" };
@@ -40,12 +40,12 @@ pub(crate) fn drift(found: Option<&Drift>, n: u32) -> String {
     let way = if drift.score > 0 { "rises" } else { "falls" };
     let pairs = i64::from(n) * (i64::from(n) - 1) / 2;
     match (drift.flagged, drift.needs, drift.slope) {
-        (true, _, Some(slope)) => format!("{way} by {} per trial ({})", size(slope), chance(drift.p)),
+        (true, _, Some(slope)) => format!("{way} by {} per repetition ({})", size(slope), chance(drift.p)),
         (true, _, None) => format!("{way} ({})", chance(drift.p)),
         (false, Some(needs), _) if drift.score.abs() == pairs => {
-            format!("{way} with each trial, but {needs} trials are needed")
+            format!("{way} with each repetition, but {needs} repetitions are needed")
         }
-        (false, Some(needs), _) => format!("unknown, {needs} trials are needed"),
+        (false, Some(needs), _) => format!("unknown, {needs} repetitions are needed"),
         (false, None, _) => format!("none ({})", chance(drift.p)),
     }
 }
@@ -68,7 +68,7 @@ pub(crate) fn size(seconds: f64) -> String {
 
 /// The verdicts of all trials: `20 trials: 19 passed, 1 failed`.
 pub(crate) fn trials(found: &Repetition) -> String {
-    format!("{} trials: {}", found.trials, found.verdicts)
+    format!("{} repetitions: {}", found.trials, found.verdicts)
 }
 
 /// A sentence about trials without usable figures.
@@ -90,7 +90,7 @@ pub(crate) fn elsewhere(found: &Repetition) -> Option<String> {
         .collect();
     (!others.is_empty()).then(|| {
         format!(
-            "The trials ran on different clusters. The figures are from the trials on cluster {}; not included: {}.",
+            "The repetitions ran on different clusters. The figures are from the repetitions on cluster {}; not included: {}.",
             short_uid(&found.instance),
             others.join("; ")
         )
@@ -112,7 +112,7 @@ fn numbers(trials: &[u32]) -> String {
         _ => format!("{first} to {last}"),
     };
     let ranges: Vec<String> = runs.iter().map(range).collect();
-    format!("{} {}", if trials.len() == 1 { "trial" } else { "trials" }, ranges.join(", "))
+    format!("{} {}", if trials.len() == 1 { "repetition" } else { "repetitions" }, ranges.join(", "))
 }
 
 /// The first trial with the worst verdict. A skipped one counts only if none ran.
@@ -154,10 +154,12 @@ impl<'a> Group<'a> {
     }
 }
 
-/// `, trial 3 of 5`, if the experiment was repeated.
+/// `, repetition 3 of 5`, if the experiment was repeated.
 pub(crate) fn trial_number(run: &RunResult, experiment: &ExperimentResult) -> String {
     let repetition = run.repetitions.iter().find(|repetition| repetition.id == experiment.id);
-    repetition.map(|found| format!(", trial {} of {}", experiment.trial, found.trials)).unwrap_or_default()
+    repetition
+        .map(|found| format!(", repetition {} of {}", experiment.trial, found.trials))
+        .unwrap_or_default()
 }
 
 pub(crate) fn extremes(found: &Distribution) -> String {

@@ -106,7 +106,7 @@ fn body(run: &RunResult) -> String {
     }
     for (title, text) in [
         ("Experiments that did not pass", open),
-        ("All trials", repetitions(run)),
+        ("All repetitions", repetitions(run)),
         ("Request load", measured),
         ("Changes of bystanders, which no fault hit", bystanders),
         ("Retries", retries),
@@ -197,7 +197,7 @@ fn row(run: &RunResult, group: &Group) -> String {
     let (trials, trial) = match group.repetition {
         Some(found) => {
             let trial = repetition::trial_number(run, worst);
-            (format!(", {}", repetition::trials(found)), trial.replace(", t", "T") + ": ")
+            (format!(", {}", repetition::trials(found)), trial.replace(", r", "R") + ": ")
         }
         None => (String::new(), String::new()),
     };
@@ -217,7 +217,7 @@ fn repetitions(run: &RunResult) -> String {
     if run.repetitions.is_empty() {
         return String::new();
     }
-    let columns = ["experiment", "milestone or outage", "trials", "p50", "p90", "p99", "drift"];
+    let columns = ["experiment", "milestone or outage", "repetitions", "p50", "p90", "p99", "drift"];
     let mut out = head(&columns);
     for found in &run.repetitions {
         for (row, milestone) in found.times().enumerate() {
@@ -291,7 +291,7 @@ fn compared(run: &RunResult) -> String {
         out += &format!(
             "\n### {experiment}{}: {milestone} and Lease writes by flags\n\n{}",
             figures::mark(one.simulated),
-            head(&["variant", "flags", "trials", &p50, "p90", "Lease writes"])
+            head(&["variant", "flags", "repetitions", &p50, "p90", "Lease writes"])
         );
         for point in &one.points {
             out += &format!("| {} |\n", tradeoff::row(point).map(|cell| escape(&cell)).join(" | "));

@@ -108,7 +108,7 @@ pub(crate) fn figures_of_trials(found: &Repetition) -> Vec<String> {
         let drift = repetition::drift(milestone.drift.as_ref(), milestone.n);
         let name = &milestone.name;
         let n = repetition::counted(milestone);
-        texts.push(format!("{name}, trials: {n}; {}; drift: {drift}", percentiles.join("; ")));
+        texts.push(format!("{name}, repetitions: {n}; {}; drift: {drift}", percentiles.join("; ")));
     }
     texts.extend([repetition::elsewhere(found), repetition::left_out(found)].into_iter().flatten());
     texts

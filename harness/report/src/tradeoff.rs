@@ -13,7 +13,7 @@ use crate::repetition::{counted, percentile};
 /// The metric with the rate of Lease writes.
 const RENEWALS: &str = "leaseRenewals";
 
-pub(crate) const NOTE: &str = "Lease writes are those of all API servers in the baseline, with the range over the trials. They \
+pub(crate) const NOTE: &str = "Lease writes are those of all API servers in the baseline, with the range over the repetitions. They \
     include the Leases of nodes and API servers, whose rate is the same in every variant.";
 
 #[derive(Clone, Debug)]

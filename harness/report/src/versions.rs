@@ -12,9 +12,9 @@ use crate::{
 };
 
 /// How to read the table.
-pub(crate) const LEGEND: &str = "A time is the median of the valid trials, with their range. ▲ is slower than the \
-    version before it and ▼ is faster: every trial is beyond the limit that a baseline of the other would have. \
-    With a question mark, there are fewer than five trials, and it may be chance.";
+pub(crate) const LEGEND: &str = "A time is the median of the valid repetitions, with their range. ▲ is slower than the \
+    version before it and ▼ is faster: every repetition is beyond the limit that a baseline of the other would have. \
+    With a question mark, there are fewer than five repetitions, and it may be chance.";
 
 /// What a reader must know before the times.
 pub(crate) fn cautions(table: &Versions) -> Vec<String> {

@@ -70,7 +70,10 @@ fn trials_that_were_not_run_are_one_entry() {
     let mut run = fixtures::run([fixtures::leader_loss()].into_iter().chain((2..=9).map(not_run)).collect());
     run.repetitions = recoup_model::trials::repetition::repetitions(&run.experiments);
     let text = brief(&run);
-    assert!(text.contains("trial 2 of 9 and 7 more\n") && text.matches("interrupted").count() == 1, "{text}");
+    assert!(
+        text.contains("repetition 2 of 9 and 7 more\n") && text.matches("interrupted").count() == 1,
+        "{text}"
+    );
 }
 
 #[test]

@@ -45,13 +45,15 @@ fn figures_are_from_one_cluster_and_every_report_names_its_trials() {
     let plain = terminal(&run).replace("\n              ", " ");
     let page = html(&run);
     for text in [summary(&run), plain, page.clone()] {
-        for words in ["trials 1, 2 on cluster 3f2a81c0 (2 passed)", "from the trials on cluster b81c0d2e"] {
+        for words in
+            ["repetitions 1, 2 on cluster 3f2a81c0 (2 passed)", "from the repetitions on cluster b81c0d2e"]
+        {
             assert!(text.contains(words), "{words}: {text}");
         }
     }
     assert!(page.contains("3f2a81c0-6d1f-4f0e-9a44-5b1c8e2d7a10"), "the UIDs are shown in full");
     // A dot for each trial that is in the figures.
-    assert!(!page.contains("<title>trial 2:") && page.contains("<title>trial 3:"));
+    assert!(!page.contains("<title>repetition 2:") && page.contains("<title>repetition 3:"));
     assert!(!terminal(&trials::drifting()).contains("different clusters"));
 }
 
@@ -69,13 +71,13 @@ fn comparison_of_two_runs() {
 fn drift_is_flagged_in_every_report() {
     let run = trials::drifting();
     let slow = run.repetitions.iter().find(|r| r.id == "etcd/leader-loss/kill").expect("it exists");
-    let drift = slow.milestones[1].drift.expect("six trials");
+    let drift = slow.milestones[1].drift.expect("six repetitions");
     assert!(drift.flagged && drift.p < 0.01 && drift.slope.is_some_and(|slope| slope > 10.0), "{drift:?}");
     let steady = run.repetitions.iter().find(|r| r.id != slow.id).expect("it exists");
     assert!(steady.milestones.iter().all(|m| m.drift.is_none_or(|drift| !drift.flagged)));
     let plain = terminal(&run).replace("\n              ", " ");
     for text in [summary(&run), plain, html(&run)] {
-        assert!(text.contains("rises by 23.4 s per trial"), "{text}");
+        assert!(text.contains("rises by 23.4 s per repetition"), "{text}");
     }
 }
 
@@ -85,7 +87,7 @@ fn three_trials_are_too_few_to_show_drift() {
     run.experiments.retain(|e| e.trial <= 3);
     run.repetitions = repetitions(&run.experiments);
     let text = terminal(&run).replace("\n              ", " ");
-    assert!(text.contains("rises with each trial, but 6 trials are needed"), "{text}");
+    assert!(text.contains("rises with each repetition, but 6 repetitions are needed"), "{text}");
     assert!(!text.contains("rises by"), "{text}");
 }
 
@@ -106,9 +108,9 @@ fn the_page_has_details_of_the_first_trial_and_those_that_did_not_pass() {
     // Six trials each: the first trial of one experiment, and the first and sixth of the other.
     assert_eq!(page.matches("Waterfall of ").count(), 3);
     assert!(page.contains("id=\"r1\"") && page.contains("href=\"#r1\""));
-    assert!(page.contains("12 trials of 2 experiments"));
+    assert!(page.contains("12 repetitions of 2 experiments"));
     assert_eq!(
-        page.matches("by trial: the table above").count(),
+        page.matches("by repetition: the table above").count(),
         run.repetitions.iter().map(|r| r.milestones.len()).sum::<usize>()
     );
     assert!(page.contains("class=\"dot fail\" d=\"M"), "a milestone that was not reached is an arrow");
@@ -199,7 +201,7 @@ fn inconclusive_trials_are_left_out() {
     run.repetitions = repetitions(&run.experiments);
     let found = &run.repetitions[0];
     assert_eq!((found.left_out.as_slice(), found.milestones[1].n), ([2].as_slice(), 5));
-    assert!(terminal(&run).contains("Trial 2 not included"));
+    assert!(terminal(&run).contains("Repetition 2 not included"));
     // A trial counts if it is inconclusive only because its time is too close to the budget.
     let near = &mut run.experiments[2];
     near.reasons = vec![format!("{}: {}", near.milestones[1].milestone.name, near.milestones[1].detail)];

@@ -110,7 +110,7 @@ pub enum Command {
     Report(Report),
     /// Merge several recorded runs into one report, with a table of recovery times by Kubernetes version.
     Merge(Merge),
-    /// Derive limits for recovery times from repeated trials, so that `run --baseline` fails what has become slower.
+    /// Derive limits for recovery times from repeated experiments, so that `run --baseline` fails what has become slower.
     #[command(after_help = include_str!("baseline-help.txt"))]
     Baseline(Baseline),
     /// Compare the recovery times of two recorded runs, and show which differences are statistically significant.
@@ -202,7 +202,7 @@ pub struct Accept {
 /// `recoup baseline`.
 #[derive(Debug, Args)]
 pub struct Baseline {
-    /// Runs with at least five trials of each experiment in all: their directories, or their names in the --runs directory.
+    /// Runs with at least five repetitions of each experiment in all: their directories, or their names in the --runs directory.
     #[arg(value_name = "RUN", required = true)]
     pub which: Vec<PathBuf>,
     #[command(flatten)]
@@ -462,7 +462,7 @@ pub struct Compare {
     #[arg(short, long, alias = "format", value_name = "FORMAT", default_value = "text")]
     pub output: ComparisonFormat,
     /// Exit with 1 if AFTER is significantly slower anywhere, or fails more often; with 3 if the runs could not have shown
-    /// that, for example because they have too few trials.
+    /// that, for example because they have too few repetitions.
     #[arg(long)]
     pub fail_on_slower: bool,
 }

@@ -76,7 +76,7 @@ fn blind_spot(pair: &Pair, before: &[&ExperimentResult], tests: u32) -> Option<S
     // The largest possible difference: every trial passed before, and every one fails now.
     let too_few = fisher((old, 0), (0, new)) * f64::from(tests) >= ALPHA;
     if too_few || pair.milestones.iter().any(|one| one.slower_is_worse && one.finding == Finding::TooFew) {
-        return Some("there are too few trials to show any difference (--repeat)".to_owned());
+        return Some("there are too few repetitions to show any difference (--repeat)".to_owned());
     }
     let mut measured = before.iter().flat_map(|trial| &trial.milestones);
     let left_out = measured.find(|one| {

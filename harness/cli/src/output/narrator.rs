@@ -168,10 +168,10 @@ impl Narrator {
         format!("[{}/{}] {id}{}", self.number, self.total, self.trial(id, trial))
     }
 
-    /// As in `, trial 3 of 20`, if there are several.
+    /// As in `, repetition 3 of 20`, if there are several.
     fn trial(&self, id: &str, trial: u32) -> String {
         match self.trials.get(id) {
-            Some(trials) if *trials > 1 => format!(", trial {trial} of {trials}"),
+            Some(trials) if *trials > 1 => format!(", repetition {trial} of {trials}"),
             _ => String::new(),
         }
     }

@@ -83,7 +83,7 @@ fn too_few_trials_make_no_baseline_and_another_file_is_never_replaced() {
     let (.., four) = run(dir, "four", &[LEASE, "--repeat", "4", "--seed", "1"]);
     // A run that is named twice counts once.
     let (code, stdout, stderr) = run_recoup(dir, &["baseline", &four, &four]);
-    assert!(code == 2 && stdout.is_empty() && stderr.contains("4 of 4 trials passed"), "{stderr}");
+    assert!(code == 2 && stdout.is_empty() && stderr.contains("4 of 4 repetitions passed"), "{stderr}");
     let (.., more) = run(dir, "more", &[LEASE, "kubelet/crash-patterns/one", "--seed", "2"]);
     let (code, stdout, stderr) = run_recoup(dir, &["baseline", &four, &more]);
     assert!(code == 3 && stdout.contains("trials: 5}") && stderr.contains("LEFT OUT  kubelet/"), "{stderr}");

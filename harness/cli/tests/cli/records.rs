@@ -107,7 +107,7 @@ fn fail_on_slower_passes_only_if_a_difference_could_have_been_shown() {
     expect(dir, "compare before after --fail-on-slower", 0, "no difference shown");
     for (runs, why) in [
         ("before before", "a run is compared with itself"),
-        ("before once", "mine/lease: there are too few trials"),
+        ("before once", "mine/lease: there are too few repetitions"),
         ("before other", "mine/lease: the later run does not have it"),
         ("before renamed", "mine/lease: new holder was not compared"),
         ("before cut", "one of the runs is incomplete"),

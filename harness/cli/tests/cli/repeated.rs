@@ -31,10 +31,10 @@ fn trials_run_in_rounds_and_are_reported_together(
     (name, stdout, stderr): &(String, String, String),
 ) {
     for (number, (id, trial)) in (1..7).flat_map(|trial| TWO.map(|id| (id, trial))).enumerate() {
-        let line = format!("[{}/12] {id}, trial {trial} of 6\n", number + 1);
+        let line = format!("[{}/12] {id}, repetition {trial} of 6\n", number + 1);
         assert!(stderr.contains(&line), "{line:?} is missing:\n{stderr}");
     }
-    assert!(stdout.contains(&format!("{}, 6 trials: 6 passed", TWO[0])), "{stdout}");
+    assert!(stdout.contains(&format!("{}, 6 repetitions: 6 passed", TWO[0])), "{stdout}");
     let results = results(dir, name);
     let trials: Vec<u64> =
         results["experiments"].as_array().unwrap().iter().map(|e| e["trial"].as_u64().unwrap()).collect();
@@ -50,7 +50,7 @@ fn trials_run_in_rounds_and_are_reported_together(
     // Judging the record again gives the same result.
     let (code, judged, stderr) = run_recoup(dir, &["judge", name]);
     assert_eq!(code, 0, "{stderr}");
-    assert!(judged.contains("6 trials: 6 passed") && judged.contains("No verdict differs"), "{judged}");
+    assert!(judged.contains("6 repetitions: 6 passed") && judged.contains("No verdict differs"), "{judged}");
 }
 
 #[test]
@@ -61,7 +61,7 @@ fn runs_in_several_processes_get_one_report() {
     let [first, second, third] = &parts;
     let (code, stdout, stderr) = run_recoup(dir.path(), &["merge", first, second, third, "--out", "all"]);
     assert_eq!(code, 0, "{stderr}");
-    assert!(stdout.contains("3 passed") && stdout.contains("2 trials: 2 passed"), "{stdout}");
+    assert!(stdout.contains("3 passed") && stdout.contains("2 repetitions: 2 passed"), "{stdout}");
     let results: serde_json::Value =
         serde_json::from_str(&fs::read_to_string(dir.path().join("all/results.json")).unwrap()).unwrap();
     let trials: Vec<_> =
@@ -69,7 +69,7 @@ fn runs_in_several_processes_get_one_report() {
     assert_eq!(trials, [1, 1, 2]);
     assert!(dir.path().join("all/report.html").exists());
     let (_, stdout, _) = run_recoup(dir.path(), &["compare", first, third]);
-    assert!(stdout.contains("too few trials") && stdout.contains("--repeat"), "{stdout}");
+    assert!(stdout.contains("too few repetitions") && stdout.contains("--repeat"), "{stdout}");
 }
 
 #[test]

@@ -14,7 +14,7 @@ fn shards_run_everything_once_and_a_missing_one_is_named() {
         record
     });
     let (code, stdout, _) = run_recoup(dir, &["merge", &first, &second, &third, "--out", "all"]);
-    assert!(code == 0 && stdout.contains("3 passed") && !stdout.contains("trials"), "{stdout}");
+    assert!(code == 0 && stdout.contains("3 passed") && !stdout.contains("repetitions"), "{stdout}");
 
     let (code, stdout, _) =
         run_recoup(dir, &["merge", &first, &third, "--out", "part", "--kubernetes", "1.99"]);

@@ -308,7 +308,7 @@ fn read(mut records: Records, again: bool) -> Result<Reading, ReadError> {
 
 /// An experiment's id, with the number of its trial if it is not the first.
 fn name_trial(id: &str, trial: u32) -> String {
-    if trial == 1 { id.to_owned() } else { format!("{id}, trial {trial}") }
+    if trial == 1 { id.to_owned() } else { format!("{id}, repetition {trial}") }
 }
 
 #[cfg(test)]

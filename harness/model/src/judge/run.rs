@@ -233,7 +233,7 @@ fn not_run(planned: &[String], ran: &[ExperimentResult], why: &str, at: Offset) 
         trials.current += 1;
         let later = trials.planned - trials.current;
         let others = match trials.current.saturating_sub(trials.ran) {
-            LISTED_TRIALS if later > 0 => format!(", like the {later} trials after it"),
+            LISTED_TRIALS if later > 0 => format!(", like the {later} repetitions after it"),
             1..=LISTED_TRIALS => String::new(),
             _ => return None,
         };

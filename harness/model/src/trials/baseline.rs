@@ -80,7 +80,7 @@ pub struct Derived {
 
 /// The trials of an experiment are not one sample.
 #[derive(Debug, thiserror::Error)]
-#[error("{id} has trials on different clusters: {}", clusters.join("; and "))]
+#[error("{id} has repetitions on different clusters: {}", clusters.join("; and "))]
 pub struct Mixed {
     id: String,
     clusters: Vec<String>,
@@ -115,7 +115,7 @@ pub fn derive(runs: &[RunResult]) -> Result<Derived, Mixed> {
             }
             few @ ([] | [_]) => {
                 let valid = few.first().map_or(0, |(_, valid)| valid.len());
-                let all = count(trials.len(), "trial");
+                let all = count(trials.len(), "repetition");
                 let why =
                     format!("{valid} of {all} passed on a quiet machine, and a limit needs {LEAST_TRIALS}");
                 derived.left_out.push(format!("{id}: {why}"));
@@ -146,7 +146,7 @@ fn milestones(id: &str, trials: &[&ExperimentResult], left_out: &mut Vec<String>
     for (name, times) in recoveries(trials) {
         match limit_if_ended(&times).filter(|_| times.len() == trials.len()) {
             Some(limit) => drop(limits.insert(name.to_owned(), limit)),
-            None => left_out.push(format!("{id}: {name} was not measured to its end in every trial")),
+            None => left_out.push(format!("{id}: {name} was not measured to its end in every repetition")),
         }
     }
     limits

@@ -284,7 +284,7 @@ fn more_fails(before: Verdicts, after: Verdicts, p: Option<f64>) -> Finding {
 fn on_other_clusters(id: &str, trials: &[&ExperimentResult], run: &str) -> Vec<String> {
     let describe = |other: OtherInstance| {
         let numbers: Vec<String> = other.trials.iter().map(u32::to_string).collect();
-        let (trials, were) = if numbers.len() == 1 { ("trial", "was") } else { ("trials", "were") };
+        let (trials, were) = if numbers.len() == 1 { ("repetition", "was") } else { ("repetitions", "were") };
         format!(
             "{id}: {trials} {} of {run} ran on another cluster than the others and {were} not compared",
             numbers.join(", ")
@@ -317,7 +317,7 @@ fn differences(before: &RunResult, after: &RunResult) -> Vec<String> {
         let all = run.experiments.len();
         if contended > 0 {
             found.push(format!(
-                "other processes kept the machine busy in {contended} of {all} trials of {}",
+                "other processes kept the machine busy in {contended} of {all} repetitions of {}",
                 run.run
             ));
         }

@@ -59,7 +59,7 @@ fn an_interrupted_run_lists_a_limited_number_of_trials() {
         &["a"; 10_000],
         [passed("a", 1), Event::RunFinished { interrupted: true }],
     ));
-    let last = "a 101: not run, like the 9899 trials after it: the run was interrupted before it began";
+    let last = "a 101: not run, like the 9899 repetitions after it: the run was interrupted before it began";
     assert_eq!((found.len(), &*found[99]), (100, last));
 }
 

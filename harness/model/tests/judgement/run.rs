@@ -187,6 +187,6 @@ fn a_comparison_leaves_the_other_clusters_trials_out_and_says_so() {
     assert_eq!((pair.verdicts.after.pass, pair.milestones[0].after.n), (3, 3));
     let warned =
         compared.warnings.iter().filter(|w| w.contains("ran on another cluster")).collect::<Vec<_>>();
-    assert!(warned.len() == 1 && warned[0].contains("trial 1 of r"), "{:?}", compared.warnings);
+    assert!(warned.len() == 1 && warned[0].contains("repetition 1 of r"), "{:?}", compared.warnings);
     assert!(!compare(&before, &before).warnings.iter().any(|w| w.contains("another cluster")));
 }

@@ -110,7 +110,7 @@ fn head(run: &RunResult, names: &Names) -> Markup {
     }
     let experiments = Group::all(run).len();
     let of_experiments =
-        if experiments < total { format!(" trials of {experiments}") } else { String::new() };
+        if experiments < total { format!(" repetitions of {experiments}") } else { String::new() };
     let noun = if experiments == 1 { "experiment" } else { "experiments" };
     let has_app = parties::has_app(run);
     let has_failed =
@@ -205,7 +205,7 @@ fn matrix(run: &RunResult, names: &Names) -> Markup {
                     @if let Some(found) = group.repetition { br; span.quiet { (repetition::trials(found)) } }
                 }
                 td {
-                    @if group.repetition.is_some() { span.quiet { "Trial " (worst.trial) ": " } }
+                    @if group.repetition.is_some() { span.quiet { "Repetition " (worst.trial) ": " } }
                     @if let Some(fault) = figures::first_fault(worst) {
                         span.quiet { (figures::sentence(&names.shorten(&fault.description))) } " "
                     }

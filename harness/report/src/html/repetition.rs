@@ -34,19 +34,19 @@ pub(super) fn trials(run: &RunResult, group: &Group, found: &Repetition) -> Mark
     html! {
         section class=(class(verdict)) id=(format!("r{}", group.trials[0].0 + 1)) {
             h2 {
-                (chip(verdict)) " " (found.id) ", " (found.trials) " trials"
+                (chip(verdict)) " " (found.id) ", " (found.trials) " repetitions"
                 @if found.simulated { " " span.chip.sim { "SIMULATED" } }
             }
             p.answer { (figures::sentence(&found.verdicts.to_string())) }
             @for line in [repetition::elsewhere(found), repetition::left_out(found)].iter().flatten() { p.warning { (line) } }
             @if found.times().next().is_some() {
-                h3 { "Milestones and outages in all trials" }
+                h3 { "Milestones and outages in all repetitions" }
                 (figures(found))
                 @if !found.milestones.is_empty() {
                     div.dots {
                         @for milestone in found.milestones.iter().filter(|m| m.n > 0) { (drawing(group, milestone)) }
                     }
-                    p.note { "Each dot is a trial; the dashed line is their median, the thick line the budget, and the shaded area the predicted time." }
+                    p.note { "Each dot is a repetition; the dashed line is their median, the thick line the budget, and the shaded area the predicted time." }
                 }
                 p.note { (repetition::note([found])) }
             }
@@ -54,7 +54,7 @@ pub(super) fn trials(run: &RunResult, group: &Group, found: &Repetition) -> Mark
                 "Details below: "
                 @for (n, (place, trial)) in reported.iter().enumerate() {
                     @if n > 0 { ", " }
-                    a href=(format!("#e{}", place + 1)) { "trial " (trial.trial) } " (" (trial.verdict) ")"
+                    a href=(format!("#e{}", place + 1)) { "repetition " (trial.trial) } " (" (trial.verdict) ")"
                 }
                 ". The others are in results.json of run " code { (run.run) } "."
             }
@@ -75,7 +75,11 @@ fn figures(found: &Repetition) -> Markup {
             }
         }
     };
-    table("", &["milestone or outage", "trials", "p50", "p90", "p99", "shortest to longest", "drift"], &rows)
+    table(
+        "",
+        &["milestone or outage", "repetitions", "p50", "p90", "p99", "shortest to longest", "drift"],
+        &rows,
+    )
 }
 
 /// The measured time or its bound, in seconds.
@@ -105,7 +109,7 @@ fn drawing(group: &Group, milestone: &Distribution) -> Markup {
     let y = Axis::new((0.0, drawn * 1.08), (BOTTOM, TOP));
     let middle =
         milestone.percentiles.iter().find(|p| p.percent == 50).map(|p| p.estimate.span().0.as_secs_f64());
-    let label = format!("{} by trial: the table above has the figures", milestone.name);
+    let label = format!("{} by repetition: the table above has the figures", milestone.name);
     html! {
         figure {
             figcaption { (milestone.name) }
@@ -136,7 +140,7 @@ fn drawing(group: &Group, milestone: &Distribution) -> Markup {
 
 fn point(x: f64, y: f64, trial: u32, one: &MilestoneResult) -> Markup {
     let style = format!("dot {}", tone(one));
-    let title = format!("trial {trial}: {}", figures::bounded_time(&one.measure));
+    let title = format!("repetition {trial}: {}", figures::bounded_time(&one.measure));
     // Points towards the true value.
     let arrow = |up: f64| format!("M{} {}L{} {}L{} {}Z", n(x - 4.5), n(y), n(x + 4.5), n(y), n(x), n(y - up));
     match one.measure {

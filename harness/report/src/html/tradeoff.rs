@@ -43,7 +43,7 @@ fn figures(of: &Tradeoff<'_>) -> Markup {
         }
     };
     let p50 = format!("{}, p50", of.milestone);
-    table("", &["variant", "flags", "trials", &p50, "p90", "Lease writes"], &rows)
+    table("", &["variant", "flags", "repetitions", &p50, "p90", "Lease writes"], &rows)
 }
 
 fn plot(of: &Tradeoff<'_>) -> Markup {

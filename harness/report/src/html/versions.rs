@@ -56,8 +56,8 @@ pub(super) fn page(all: &Versions) -> Markup {
                     @for caution in cautions(all) { p.warning { (caution) } }
                     p.note { (LEGEND) }
                     (table("figures", &Vec::from_iter(columns), &rows))
-                    h3 { "Every trial" }
-                    p.note { "A dot is a trial, and a bar the median. A hollow dot is only a bound. The axis is logarithmic." }
+                    h3 { "Every repetition" }
+                    p.note { "A dot is a repetition, and a bar the median. A hollow dot is only a bound. The axis is logarithmic." }
                     (chart(all))
                 }
             }
