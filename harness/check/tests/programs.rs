@@ -36,6 +36,8 @@ pub const DUPLICATE: Program = Program {
 pub const NEW_PASSWORD: Program = operator("new-password", "password");
 /// For another size, it deletes one ConfigMap and then changes a second one. Without the first, it forgets the second.
 pub const HALF_RESIZE: Program = operator("half-resize", "resize");
+/// It knows the Widgets that it has handled by their names, and not by their UIDs.
+pub const BY_NAME: Program = operator("by-name", "byname");
 /// It ignores some Widgets.
 pub const FLAKY: Program = operator("flaky", "flaky");
 /// Sound. Its Lease is in kube-system, and a new container writes once before the election.

@@ -5,8 +5,12 @@ use recoup_model::{
     plan::from_suite::load,
     result::{TrialOutcome, Verdict},
 };
+use serde_json::json;
 
-use crate::{lab::RecordedLab, programs::HALF_RESIZE};
+use crate::{
+    lab::RecordedLab,
+    programs::{BY_NAME, HALF_RESIZE},
+};
 
 const LOST: &str = "widgets-scale-size-delete-configmaps-a-copy-2-1-lost";
 
@@ -29,6 +33,18 @@ fn a_harm_that_needs_a_change_is_found_explained_and_replayed() {
     let replay = load("replay.yaml", &lab.files[&finding.name]).unwrap();
     assert_eq!(replay[0].steps, lab.plan(&finding.experiment).steps);
     assert_eq!(replay[0].probes, lab.plan(&finding.experiment).probes);
+}
+
+#[test]
+fn an_object_that_is_replaced_while_a_watch_is_down_must_be_handled() {
+    let mut lab = RecordedLab::new(BY_NAME, &["widgets-again-watch-widgets-expired-replaced"]);
+    lab.has_samples = true;
+    let result = lab.check();
+    let finding = &result.findings[0];
+    assert_eq!(finding.name, "missing-configmaps-after-expired-watch");
+    let rule = &json!(lab.plan(&finding.experiment).steps)[0]["requests"];
+    assert_eq!(rule["match"]["fromAction"], 2);
+    assert_eq!(rule["for"], "10s");
 }
 
 #[test]

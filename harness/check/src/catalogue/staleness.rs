@@ -290,14 +290,14 @@ fn view_of_former_state(subject: Subject<'_>, resource: &str) -> Option<Trial> {
     };
     let action = actions_on(known, resource).into_iter().filter(|action| *action > 0).find(is_final)?;
     let crash = crash_after_last_write(subject, action)?;
+    let viewed = if brings_back(known, action) { action - 1 } else { action };
     // The first matches are the watches that are open.
     let behind = RequestsStep {
         nth: Some(watched.count + 1),
         ..from_action(subject, resource, WatchFault::Late(BEHIND), action, GAP)
     };
     let steps =
-        [vec![old_lists(subject, &[resource], action - 1)?], crash.steps, vec![Step::Requests(behind)]]
-            .concat();
+        [vec![old_lists(subject, &[resource], viewed)?], crash.steps, vec![Step::Requests(behind)]].concat();
     let costly = known
         .written
         .iter()

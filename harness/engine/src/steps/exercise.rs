@@ -134,12 +134,18 @@ impl Running<'_> {
         for (number, action) in (1..).zip(&self.exercise.actions) {
             let began = self.now();
             self.rule_began = self.context.proxy.begin_action(number).then_some(began);
+            // The view of a change is the former state, and that of a creation or a deletion its first moment.
+            if action.patch.is_some() {
+                self.note_view(number).await?;
+            }
             if let Err(error) = actor.carry_out(action, &first, &before).await {
                 let why = webhook_failure(&error).ok_or(error)?;
                 self.context.recorder.record(Event::ActionBlocked { step: self.step, began, why });
                 break;
             }
-            self.note_view(number).await?;
+            if action.patch.is_none() {
+                self.note_view(number).await?;
+            }
             let began = self.now();
             let now = self.await_consequences(action, &first, &before).await?;
             self.record(began, &before, &now);

@@ -62,7 +62,7 @@ pub struct RequestsStep {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connections: Option<Connections>,
     /// `old`: lists that accept a cached answer get the objects as they were when the step began or, with
-    /// `fromAction`, right after that action was sent.
+    /// `fromAction`, right before that action if it is a patch, and else right after it was sent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub view: Option<View>,
     /// `afterWrite`: the client's container is killed once a write was applied, before it gets the answer.
