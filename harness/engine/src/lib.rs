@@ -1,5 +1,6 @@
 //! Runs experiments on a cluster: injects faults, probes, records, and undoes everything.
 
+pub mod forwarding;
 pub mod load;
 pub mod runtime;
 pub mod signals;
@@ -8,6 +9,7 @@ mod await_process;
 mod context;
 mod error;
 mod experiment;
+mod go_panic;
 mod interception;
 mod perform;
 mod probing;

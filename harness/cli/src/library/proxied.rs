@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use recoup_clusters::cluster::kube::{self, client::Body};
+use recoup_clusters::cluster::kube;
+use recoup_engine::forwarding::{start_local_proxy, transparent_client};
 use recoup_proxy::{LocalProxy, Proxy};
 use tokio::runtime::Handle;
 
@@ -17,21 +18,11 @@ pub struct Proxied {
 
 impl Proxied {
     /// The proxy runs on the `runtime` of the experiments, whatever the test does to its own.
-    pub(super) fn start(
-        proxy: &Proxy,
-        runtime: &Handle,
-        mut config: kube::Config,
-    ) -> anyhow::Result<Proxied> {
+    pub(super) fn start(proxy: &Proxy, runtime: &Handle, config: kube::Config) -> anyhow::Result<Proxied> {
         let _inside = runtime.enter();
-        // The proxy passes on what happens, and the client behind it decides what to do.
-        config.default_retry = false;
-        config.read_timeout = None;
         let namespace = config.default_namespace.clone();
-        let api = kube::Client::try_from(config)?;
-        let server = LocalProxy::start(proxy, &namespace, move |request| {
-            let api = api.clone();
-            async move { api.send(request.map(Body::from)).await }
-        })?;
+        let api = transparent_client(config)?;
+        let server = start_local_proxy(proxy, api, || ())?;
         Ok(Proxied { server, namespace })
     }
 

@@ -14,30 +14,11 @@ use recoup_model::{
 
 use crate::{
     context::Context,
+    go_panic::panic_in,
     perform::{BRIEFLY, insist},
 };
 
 const PERIOD: Duration = Duration::from_millis(500);
-/// The panics of Go's runtime. A program may call `panic` itself as its way to exit, so others do not count.
-const PANICS: [&str; 9] = [
-    "nil pointer dereference",
-    "interface conversion",
-    "index out of range",
-    "slice bounds out of range",
-    "integer divide by zero",
-    "assignment to entry in nil map",
-    "close of closed channel",
-    "send on closed channel",
-    "concurrent map",
-];
-
-/// The kind of panic that a line of a log reports.
-pub(crate) fn panic_in(line: &str) -> Option<&'static str> {
-    if !line.contains("panic") && !line.starts_with("fatal error") {
-        return None;
-    }
-    PANICS.into_iter().find(|panic| line.contains(panic))
-}
 
 /// Records what each client has logged since a moment. If the pods cannot be read, the assertion has no evidence.
 pub(crate) async fn record(context: &Context, plan: &ResolvedPlan, since: Timestamp) {
@@ -70,20 +51,5 @@ pub(crate) async fn record(context: &Context, plan: &ResolvedPlan, since: Timest
             Err(failure) => log.unread = Some(failure.message),
         }
         context.recorder.record(Event::ClientLogRead(Box::new(log)));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_panic_of_the_runtime_counts_even_if_it_is_recovered() {
-        let recovered =
-            r#"{"msg":"Observed a panic","panic":"runtime error: index out of range [1] with length 1"}"#;
-        assert_eq!(panic_in(recovered), Some("index out of range"));
-        assert_eq!(panic_in("fatal error: concurrent map writes"), Some("concurrent map"));
-        assert_eq!(panic_in("panic: leader election lost"), None);
-        assert_eq!(panic_in("IndexError: list index out of range"), None);
     }
 }

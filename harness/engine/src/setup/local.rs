@@ -9,7 +9,8 @@ use tokio::{task::JoinSet, time::sleep};
 
 use super::{process::Supervised, stand_ins::StandIn};
 use crate::{
-    context::Context, error::ExperimentError, steps::put_in_place, undo::controllers::sign_of_process,
+    context::Context, error::ExperimentError, forwarding::transparent_client, steps::put_in_place,
+    undo::controllers::sign_of_process,
 };
 
 /// An API server takes up a new admission policy within this time.
@@ -65,8 +66,6 @@ async fn client(
         );
         return Err(ExperimentError::Setup(why));
     }
-    let mut config = provider.client_config(&cluster.cluster).await?;
-    config.default_retry = false;
-    config.read_timeout = None;
-    kube::Client::try_from(config).map_err(|error| ExperimentError::Setup(error.to_string()))
+    let config = provider.client_config(&cluster.cluster).await?;
+    transparent_client(config).map_err(|error| ExperimentError::Setup(error.to_string()))
 }

@@ -8,21 +8,18 @@ use std::{
 };
 
 use jiff::Timestamp;
-use recoup_clusters::{
-    cluster::kube::{self, client::Body},
-    run_lasting,
-};
+use recoup_clusters::{cluster::kube, run_lasting};
 use recoup_model::{
     credentials::{Secrets, is_secret_name},
     suite::LocalProcess,
     time::Span,
 };
-use recoup_proxy::{LocalProxy, Proxy, ProxyError};
+use recoup_proxy::{Proxy, ProxyError};
 use tokio::{process::Command, sync::Notify, task::JoinSet, time::sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::process_log::ProcessLog;
-use crate::{error::ExperimentError, sync::lock};
+use crate::{error::ExperimentError, forwarding::start_local_proxy, sync::lock};
 
 /// `go run` may have to compile it first.
 const START_LIMIT: Span = Span::seconds(300);
@@ -117,13 +114,8 @@ impl Supervisor {
     }
 
     async fn run_once(&self) -> Result<(), ProxyError> {
-        let api = self.api.clone();
         let has_connected = self.has_connected.clone();
-        let door = LocalProxy::start(&self.proxy, "default", move |request| {
-            has_connected.cancel();
-            let api = api.clone();
-            async move { api.send(request.map(Body::from)).await }
-        })?;
+        let door = start_local_proxy(&self.proxy, self.api.clone(), move || has_connected.cancel())?;
         let on_line = |line: &str| self.add_line(line);
         tokio::select! {
             status = run_lasting(self.command(door.kubeconfig())?, &on_line) => {

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use jiff::Timestamp;
 use recoup_model::credentials::Secrets;
 
-use crate::probing::panics::panic_in;
+use crate::go_panic::panic_in;
 
 const MOST_LINES: usize = 20_000;
 const LONGEST_LINE: usize = 2_000;
