@@ -17,7 +17,6 @@ use recoup_model::{
             FailureCause::{DisruptionBudget, Replaced},
         },
     },
-    judge::BLOCKED,
     time::Span,
 };
 use serde_json::{Value, json};
@@ -132,7 +131,7 @@ impl ObjectApi {
                 };
                 let namespace = pod.namespace.as_deref().unwrap_or(NAMESPACE);
                 let why = failure.text();
-                let text = format!("{BLOCKED} the eviction of {namespace}/{name}: {why}");
+                let text = format!("a PodDisruptionBudget blocks the eviction of {namespace}/{name}: {why}");
                 Failure { cause: failure.cause, ..Failure::answered(status, text) }
             })
         });

@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
+use recoup_judge::{Harm, LiveJudge, analysis::exercise::Exercises};
 use recoup_model::{
     actions::{ApiAction, ApiReport},
-    analysis::exercise::Exercises,
     cluster::topology::Fingerprint,
-    judge::{Harm, LiveJudge},
     plan::Plan,
     record::event::{Event, Record},
     result::{ExperimentResult, Verdict},

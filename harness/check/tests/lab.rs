@@ -5,11 +5,11 @@ use std::{collections::BTreeMap, future::poll_fn, path::Path, task::Poll, time::
 use futures::executor::block_on;
 use recoup_check::{Check, Knowledge, Lab, Limits, Ownership, Progress, Ran};
 use recoup_engine::reader::Records;
+use recoup_judge::judge;
 use recoup_model::{
     actions::{ApiAction, ApiReport},
     cluster::{digest::Collection, topology::Fingerprint},
     faults::Step,
-    judge::judge,
     plan::Plan,
     record::event::{Event, Record},
     result::{CheckResult, ExperimentResult},

@@ -9,8 +9,8 @@ use std::{
 
 use recoup_clusters::{ClusterError, ProfileError, driver};
 use recoup_engine::{EngineError, reader::ReadError, undo_log::UndoLogError};
+use recoup_judge::run::RecordError;
 use recoup_model::{
-    judge::run::RecordError,
     remedy::{Remedy, RunOn},
     result::Verdict,
     suite::yaml::SuiteError,

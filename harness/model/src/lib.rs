@@ -1,15 +1,12 @@
-//! Suite files, plans, events, and the judgement of recorded runs, as pure functions: the same record always gives the same
-//! verdict.
+//! Suite files, plans, events and results, as data and pure functions.
 
 pub mod acceptance;
 pub mod actions;
-pub mod analysis;
 pub mod cluster;
 pub mod credentials;
 mod defaults;
 pub mod faults;
 pub mod hash;
-pub mod judge;
 pub mod limits;
 pub mod objective;
 pub mod plan;

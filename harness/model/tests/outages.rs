@@ -1,12 +1,12 @@
 //! The measured outages always bound the true ones.
 
 use proptest::prelude::*;
+use recoup_judge::analysis::{
+    observer_stall::Stalls,
+    outage::{outages, outages_beyond, resolution},
+    timeline::Series,
+};
 use recoup_model::{
-    analysis::{
-        observer_stall::Stalls,
-        outage::{outages, outages_beyond, resolution},
-        timeline::Series,
-    },
     cluster::observation::{Failure, FailureClass, Observation, Observed},
     probes::{Rate, Stream},
     record::event::Sample,

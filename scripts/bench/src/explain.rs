@@ -2,11 +2,8 @@
 
 use std::time::Duration;
 
-use recoup_model::{
-    analysis::attempt::{Attempt, Outcome},
-    result::Outage,
-    time::Offset,
-};
+use recoup_judge::analysis::attempt::{Attempt, Outcome};
+use recoup_model::{result::Outage, time::Offset};
 
 use super::{heartbeat::Stall, target::Truth};
 

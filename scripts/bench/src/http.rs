@@ -17,8 +17,8 @@ use recoup_clusters::{
     kubernetes::{DeclaredStream as _, HttpStream, NodeProber},
 };
 use recoup_engine::{overhead::used_by, recorder::Clock, runtime::real_time};
+use recoup_judge::analysis::outage::outages;
 use recoup_model::{
-    analysis::outage::outages,
     cluster::{
         observation::{Failure, Observation, Observed},
         topology::Fingerprint,

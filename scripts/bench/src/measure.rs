@@ -9,11 +9,11 @@ use recoup_engine::{
     recorder::{Clock, Recorder},
     runtime::real_time,
 };
+use recoup_judge::analysis::{
+    attempt::{Attempt, Outcome},
+    timeline::Timeline,
+};
 use recoup_model::{
-    analysis::{
-        attempt::{Attempt, Outcome},
-        timeline::Timeline,
-    },
     cluster::observation::{Conn, Endpoint, Freshness, Observation},
     plan::{ResolvedPlan, builtin::builtin},
     probes::Stream,

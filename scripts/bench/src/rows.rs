@@ -2,7 +2,8 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use recoup_model::{analysis::outage::outages, cluster::observation::Conn};
+use recoup_judge::analysis::outage::outages;
+use recoup_model::cluster::observation::Conn;
 
 use super::{
     explain::explain,

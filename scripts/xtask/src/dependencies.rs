@@ -17,11 +17,11 @@ struct Rule {
 
 const RULES: &[Rule] = &[
     Rule {
-        package: "recoup-model",
+        package: "recoup-judge",
         direct: false,
-        // The other crates depend on the model, and cargo rejects cycles.
+        // This covers the model, on which it depends.
         forbidden: &["tokio", "kube", "bollard", "reqwest", "etcd-client"],
-        why: "the model is pure: the same record always gives the same verdict",
+        why: "the model and the judge are pure: the same record always gives the same verdict",
     },
     Rule {
         package: "recoup-report",
@@ -52,8 +52,8 @@ const RULES: &[Rule] = &[
     Rule {
         package: "recoup-clusters",
         direct: false,
-        forbidden: &["recoup-engine", "recoup-report"],
-        why: "a provider knows nothing of experiments and reports",
+        forbidden: &["recoup-engine", "recoup-judge", "recoup-report"],
+        why: "a provider knows nothing of experiments, verdicts and reports",
     },
     Rule {
         package: "recoup-engine",

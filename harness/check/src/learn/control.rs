@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use recoup_judge::HarmKind;
 use recoup_model::{
     cluster::digest::is_goal,
     faults::{Difference, ExerciseAction, Step, Wait},
-    judge::HarmKind,
     plan::Plan,
     result::Verdict,
     suite::Assertion,

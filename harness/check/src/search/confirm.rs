@@ -1,7 +1,7 @@
 //! From a suspect to a finding: the same harm in an ordinary experiment on a fresh installation, and not without the fault.
 
+use recoup_judge::HarmKind;
 use recoup_model::{
-    judge::HarmKind,
     plan::Plan,
     result::{Finding, TrialOutcome},
     suite::Assertion,

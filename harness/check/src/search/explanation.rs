@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use recoup_judge::HarmKind;
 use recoup_model::{
     cluster::digest::Collection,
     faults::{ExerciseAction, Step},
-    judge::HarmKind,
     record::{
         event::{Event, Phase},
         request::Exchange,

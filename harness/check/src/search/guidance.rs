@@ -1,6 +1,7 @@
 //! How much each kind of harm costs, and how it is usually fixed.
 
-use recoup_model::{faults::Difference, judge::HarmKind, result::Severity};
+use recoup_judge::HarmKind;
+use recoup_model::{faults::Difference, result::Severity};
 
 use super::naming::is_of_deletions;
 use crate::{

@@ -1,8 +1,8 @@
 //! The names and the words for harms. Application files list these names under `accepted`, so they must not change.
 
+use recoup_judge::{Harm, HarmKind};
 use recoup_model::{
     faults::Difference,
-    judge::{Harm, HarmKind},
     suite::{Assertion, AtMost, yaml::slug},
 };
 

@@ -21,8 +21,8 @@ use prometheus::{
     CounterVec, GaugeVec, HistogramOpts, HistogramVec, Opts, Registry, TEXT_FORMAT, TextEncoder,
     core::Collector,
 };
+use recoup_judge::analysis::outage_detector::{Edge, OutageDetector};
 use recoup_model::{
-    analysis::outage_detector::{Edge, OutageDetector},
     cluster::observation::FailureClass,
     probes::Stream,
     record::event::{Event, Record},

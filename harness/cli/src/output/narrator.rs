@@ -5,8 +5,8 @@ use std::{
     time::Duration,
 };
 
+use recoup_judge::analysis::outage_detector::{Edge, OpenOutage, OutageDetector};
 use recoup_model::{
-    analysis::outage_detector::{Edge, OpenOutage, OutageDetector},
     cluster::observation::{Failure, NodeState, Observed, holder_node},
     figure::{self, count},
     plan::ResolvedPlan,

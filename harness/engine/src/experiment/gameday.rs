@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use futures::future::join_all;
+use recoup_judge::{LiveJudge, Users};
 use recoup_model::{
     actions::{Action, ApiAction, Outcome, Part},
     faults::{Compare, EvidenceCheck, Reading},
-    judge::{LiveJudge, Users},
     record::event::Event,
     result::RemarkKind,
 };

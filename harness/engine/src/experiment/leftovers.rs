@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use recoup_clusters::{Cluster, ClusterError};
+use recoup_judge::analysis::leftovers::{ByNode, collect_snapshots, find_leftovers};
 use recoup_model::{
     action::NodeAction,
-    analysis::leftovers::{ByNode, collect_snapshots, find_leftovers},
     record::event::{Event, Stage},
 };
 

@@ -1,10 +1,10 @@
 //! One experiment, phase by phase: preparation, baseline, faults, recovery, undo, final checks.
 
 use recoup_clusters::{Cluster, ClusterError, Provider};
+use recoup_judge::judge;
 use recoup_model::{
     cluster::{configuration::Configuration, topology::NodeRole},
     faults::Rebuild,
-    judge::judge,
     plan::{
         EarlierTry, Plan, ResolvedPlan,
         predict::{predict, unpredicted},

@@ -4,8 +4,8 @@ use std::{sync::Arc, time::Duration};
 
 use futures::future::join;
 use recoup_clusters::{application::Application, kubernetes::is_refusal};
+use recoup_judge::analysis::application::History;
 use recoup_model::{
-    analysis::application::History,
     cluster::application::{ApplicationPod, ApplicationState, PodStatus},
     plan::Plan,
     record::event::Event,

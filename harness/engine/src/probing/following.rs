@@ -1,6 +1,7 @@
 //! The judge of the experiment that is running.
 
-use recoup_model::{judge::LiveJudge, plan::ResolvedPlan};
+use recoup_judge::LiveJudge;
+use recoup_model::plan::ResolvedPlan;
 
 use crate::{context::Context, record::recorder::Recorder};
 

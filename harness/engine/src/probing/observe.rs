@@ -7,8 +7,8 @@ use std::{
 };
 
 use recoup_clusters::Observer;
+use recoup_judge::LiveJudge;
 use recoup_model::{
-    judge::LiveJudge,
     plan::ResolvedPlan,
     record::event::{Event, Phase},
     result::RunResult,

@@ -7,10 +7,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use recoup_judge::run::{RecordError, ResultCollector};
 use recoup_model::{
-    figure,
-    judge::run::{RecordError, ResultCollector},
-    limits,
+    figure, limits,
     record::event::{Event, FORMAT, Record},
     result::{RunResult, Verdict},
     trials::merge::add_job,

@@ -8,9 +8,8 @@ use std::{
 };
 
 use recoup_clusters::{Cluster, Profile, Provider};
-use recoup_model::{
-    analysis::leftovers::ByNode, plan::Plan, record::event::Event, remedy::Remedy, result::RunResult,
-};
+use recoup_judge::analysis::leftovers::ByNode;
+use recoup_model::{plan::Plan, record::event::Event, remedy::Remedy, result::RunResult};
 use recoup_proxy::Proxy;
 use tokio::task::JoinSet;
 

@@ -9,10 +9,10 @@ use std::{
 };
 
 use recoup_clusters::{LOAD_SETUP_TIMEOUT, LoadSettings, LoadTarget};
+use recoup_judge::LiveJudge;
 use recoup_model::{
     actions::ApiAction,
     faults::{Fault, LoadStep},
-    judge::LiveJudge,
     plan::load_schedule::Schedule,
     record::event::Event,
     time::Offset,

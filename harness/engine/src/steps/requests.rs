@@ -1,8 +1,8 @@
 //! `requests:` puts a rule into the proxy, and records what it has hit.
 
+use recoup_judge::analysis::requests::describe_kinds;
 use recoup_model::{
     actions::ApiAction,
-    analysis::requests::describe_kinds,
     cluster::{client::Client, lock::Lock},
     faults::{Fault as _, RequestsStep},
     plan::Plan,

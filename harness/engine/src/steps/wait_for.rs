@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use recoup_judge::LiveJudge;
 use recoup_model::{
     faults::{Fault as _, WaitFor},
-    judge::LiveJudge,
     plan::ResolvedPlan,
     record::event::Event,
 };

@@ -14,6 +14,7 @@ pub mod metrics;
 mod name;
 pub mod objects;
 pub mod observation;
+pub mod ports;
 pub mod redaction;
 pub mod request;
 pub mod safeguard;

@@ -153,7 +153,7 @@ pub enum Observation {
     Mesh { from: String, to: String },
     /// An HTTP request from a pod of the workload on one node to one on another, over the pod network.
     PodMesh { from: String, to: String },
-    /// The selected series of a component's own `/metrics` (see [`crate::analysis::metrics`]).
+    /// The selected series of a component's own `/metrics`.
     Metrics { component: StaticPod, node: String },
     /// An HTTP request to an address outside of the Kubernetes API, on a new connection. The name is its host and port.
     Url { name: String },

@@ -10,10 +10,6 @@ use serde::{Deserialize, Serialize};
 use super::Peers;
 use crate::{action::Process, time::Span};
 
-pub(crate) const API_PORT: u16 = 6443;
-pub(crate) const ETCD_CLIENT_PORT: u16 = 2379;
-pub(crate) const ETCD_PEER_PORT: u16 = 2380;
-
 /// An effect on each node that a step hits, from its injection to its undo.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the variants explain their fields")]

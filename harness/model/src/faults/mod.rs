@@ -73,7 +73,6 @@ pub use delete_pods::DeletePods;
 pub use disconnect::Disconnect;
 pub use drain::{Drain, EmptyDir};
 pub use drop::DropFault;
-pub(crate) use effect::{API_PORT, ETCD_CLIENT_PORT, ETCD_PEER_PORT};
 pub use effect::{Declared, Effect};
 pub use exercise::{CopyObject, Creation, Exercise, ExerciseAction, PatchObject};
 pub use expectation::{Difference, Expectation, Listings};
@@ -335,7 +334,8 @@ impl Step {
     }
 
     /// True if it ends pods that go on running for their grace period.
-    pub(crate) fn ends_pods_gracefully(&self) -> bool {
+    #[doc(hidden)]
+    pub fn ends_pods_gracefully(&self) -> bool {
         matches!(self, Step::Drain(_)) || matches!(self, Step::KillPods(kill) if kill.has_grace())
     }
 

@@ -4,12 +4,15 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    API_PORT, Compare, DEADLINE_GRACE, ETCD_CLIENT_PORT, ETCD_PEER_PORT, Effect, EvidenceCheck, Fault,
-    Injection, Peers, Reading, Site, Target, all, describe_packets, shown,
+    Compare, DEADLINE_GRACE, Effect, EvidenceCheck, Fault, Injection, Peers, Reading, Site, Target, all,
+    describe_packets, shown,
 };
 use crate::{
     action::{ActionReport, Capability, NodeAction},
-    cluster::topology::{Node, NodeRole},
+    cluster::{
+        ports::{API_PORT, ETCD_CLIENT_PORT, ETCD_PEER_PORT},
+        topology::{Node, NodeRole},
+    },
     figure,
     impairment::SlowRule,
     quantity::{Bitrate, Percent},

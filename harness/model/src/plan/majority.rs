@@ -5,9 +5,10 @@ use crate::{
     action::{Process, StaticPod},
     cluster::{
         membership::{Membership, findings},
+        ports::{ETCD_CLIENT_PORT, ETCD_PEER_PORT},
         topology::Node,
     },
-    faults::{Declared, ETCD_CLIENT_PORT, ETCD_PEER_PORT, Effect, Target},
+    faults::{Declared, Effect, Target},
     suite::When,
 };
 

@@ -155,7 +155,7 @@ impl Plan {
     }
 
     /// True if the verdict depends on this milestone. Those of a game day need no budget for that.
-    pub(crate) fn depends_on(&self, milestone: &Milestone) -> bool {
+    pub fn depends_on(&self, milestone: &Milestone) -> bool {
         milestone.decides() || self.gameday.is_some()
     }
 

@@ -71,7 +71,7 @@ impl ResolvedPlan {
     }
 
     /// Converts a plan from a record of that format. Up to format 6, `staticPod` moved the manifest aside.
-    pub(crate) fn as_of(&self, format: u32) -> ResolvedPlan {
+    pub fn as_of(&self, format: u32) -> ResolvedPlan {
         let mut plan = self.clone();
         for step in plan.steps.iter_mut().filter(|_| format <= 6) {
             if let Step::StaticPod(fault) = step {

@@ -29,7 +29,7 @@ pub struct Processors {
 
 impl Processors {
     /// The time between two readings; none if a counter was reset in between.
-    pub(crate) fn since(&self, earlier: &Processors) -> Option<Processors> {
+    pub fn since(&self, earlier: &Processors) -> Option<Processors> {
         Some(Processors {
             count: self.count,
             is_check: self.is_check,
@@ -45,7 +45,8 @@ impl Processors {
         })
     }
 
-    pub(crate) fn plus(&self, other: &Processors) -> Processors {
+    /// The sum of two intervals.
+    pub fn plus(&self, other: &Processors) -> Processors {
         Processors {
             count: self.count.max(other.count),
             is_check: self.is_check || other.is_check,
@@ -61,12 +62,13 @@ impl Processors {
         }
     }
 
-    pub(crate) fn all_ms(&self) -> u64 {
+    /// The time of all processors, whether busy, idle or stolen.
+    pub fn all_ms(&self) -> u64 {
         self.busy_ms.saturating_add(self.idle_ms).saturating_add(self.stolen_ms)
     }
 
     /// The time of all other processes and machines. The container runtime is not one of them, because the cluster needs it.
-    pub(crate) fn others_ms(&self) -> u64 {
+    pub fn others_ms(&self) -> u64 {
         let known = self
             .cluster_ms
             .saturating_add(self.harness_ms)
@@ -74,26 +76,27 @@ impl Processors {
         self.busy_ms.saturating_sub(known).saturating_add(self.stolen_ms)
     }
 
-    pub(crate) fn permille(&self, ms: u64) -> u32 {
+    /// The share of `ms` in the time of all processors.
+    pub fn permille(&self, ms: u64) -> u32 {
         u32::try_from(ms.saturating_mul(1000).checked_div(self.all_ms()).unwrap_or_default())
             .unwrap_or(u32::MAX)
     }
 
     /// True if others used more than [`OTHERS`] of the machine, and less than one processor was idle on average.
     /// In a check, other processes count only if they use the machine up.
-    pub(crate) fn contended(&self) -> bool {
+    pub fn contended(&self) -> bool {
         let full = self.idle_ms.saturating_mul(self.count.into()) < self.all_ms();
         let others = if self.is_check && !self.exhausted() { self.stolen_ms } else { self.others_ms() };
         full && self.permille(others) > OTHERS
     }
 
     /// True if less than [`EXHAUSTED`] of the machine was idle.
-    pub(crate) fn exhausted(&self) -> bool {
+    pub fn exhausted(&self) -> bool {
         self.all_ms() > 0 && self.permille(self.idle_ms) < EXHAUSTED
     }
 
     /// True if the machine may have delayed the cluster.
-    pub(crate) fn delays_cluster(&self, too_small: bool) -> bool {
+    pub fn delays_cluster(&self, too_small: bool) -> bool {
         self.contended() || too_small && self.exhausted()
     }
 }

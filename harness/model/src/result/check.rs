@@ -169,7 +169,7 @@ impl CheckResult {
     }
 
     /// Adds the result of another shard.
-    pub(crate) fn merge(&mut self, other: CheckResult) {
+    pub fn merge(&mut self, other: CheckResult) {
         self.took = self.took.max(other.took);
         self.problem = self.problem.take().or(other.problem);
         for finding in other.findings {

@@ -38,7 +38,9 @@ impl MilestoneResult {
         Kind::Milestone.of(&self.milestone.name)
     }
 
-    pub(crate) fn reason(&self) -> Reason {
+    /// What it contributes to the experiment's verdict.
+    #[doc(hidden)]
+    pub fn reason(&self) -> Reason {
         self.topic().reason(self.verdict, self.cause, format!("{}: {}", self.milestone.name, self.detail))
     }
 
@@ -80,7 +82,8 @@ impl AssertionResult {
         self.topic().kind
     }
 
-    pub(crate) fn reason(&self) -> Reason {
+    /// What it contributes to the experiment's verdict.
+    pub fn reason(&self) -> Reason {
         self.topic().reason(self.verdict, self.cause, format!("{}: {}", self.name, self.detail))
     }
 }
@@ -129,7 +132,8 @@ pub struct Bystander {
 }
 
 impl Bystander {
-    pub(crate) fn reason(&self) -> Reason {
+    /// What it contributes to the experiment's verdict.
+    pub fn reason(&self) -> Reason {
         let kind = match self.change {
             Change::NodeNotReady => Kind::NodeNotReady,
             Change::LeaseMoves => Kind::LeaseMoves,

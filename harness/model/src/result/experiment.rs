@@ -216,14 +216,16 @@ impl ExperimentResult {
     }
 
     /// Replaces the reasons. The verdict and the findings follow from them.
-    pub(crate) fn conclude(&mut self, reasons: impl IntoIterator<Item = Reason>) {
+    #[doc(hidden)]
+    pub fn conclude(&mut self, reasons: impl IntoIterator<Item = Reason>) {
         (self.reasons, self.grounds, self.findings) = Default::default();
         self.verdict = Verdict::Pass;
         reasons.into_iter().for_each(|reason| self.add(reason));
     }
 
     /// Adds a reason, which may make the verdict worse.
-    pub(crate) fn add(&mut self, Reason { ground, text }: Reason) {
+    #[doc(hidden)]
+    pub fn add(&mut self, Reason { ground, text }: Reason) {
         self.verdict = self.verdict.max(ground.verdict);
         self.findings.extend((ground.cause == Some(Cause::Finding)).then(|| text.clone()));
         self.reasons.push(text);
@@ -231,14 +233,16 @@ impl ExperimentResult {
     }
 
     /// The result of an experiment that did not run.
-    pub(crate) fn because(reason: Reason) -> ExperimentResult {
+    #[doc(hidden)]
+    pub fn because(reason: Reason) -> ExperimentResult {
         let mut result = ExperimentResult::default();
         result.conclude([reason]);
         result
     }
 
     /// The worst verdict of the reasons that concern a party.
-    pub(crate) fn verdict_on(&self, party: Party) -> Verdict {
+    #[doc(hidden)]
+    pub fn verdict_on(&self, party: Party) -> Verdict {
         let verdicts = self.grounds.iter().map(|one| match one.topic.kind {
             _ if one.concerns(party) => one.verdict,
             // The rest of the procedure was left out, so the application has not been through it.

@@ -23,7 +23,7 @@ fn kind(text: &str) -> Option<Kind> {
 }
 
 /// The reason of an experiment that the record calls skipped.
-pub(crate) fn of_skipped(text: &str) -> Reason {
+pub fn of_skipped(text: &str) -> Reason {
     match kind(text).unwrap_or(Kind::Unmet) {
         Kind::NotRun => Kind::NotRun.of("").spoiled(text),
         kind => kind.of("").reason(Verdict::Skipped, None, text),

@@ -44,7 +44,7 @@ impl MachineUse {
     }
 
     /// A share in thousandths as the nearest percentage.
-    pub(crate) fn percent(permille: u32) -> u32 {
+    pub fn percent(permille: u32) -> u32 {
         (permille + 5) / 10
     }
 }

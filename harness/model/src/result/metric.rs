@@ -60,7 +60,7 @@ pub struct MetricMove {
 
 impl MetricMove {
     /// True if it grew at least by this factor, and by more than it varies in the baseline.
-    pub(crate) fn grew(&self, times: f64) -> bool {
+    pub fn grew(&self, times: f64) -> bool {
         self.beyond && self.ratio.is_none_or(|ratio| ratio >= times)
     }
 }

@@ -7,7 +7,7 @@ mod debrief;
 mod diagnostics;
 mod experiment;
 pub mod former_keys;
-pub(crate) mod former_reasons;
+pub mod former_reasons;
 mod load;
 mod machine;
 mod metric;

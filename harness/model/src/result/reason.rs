@@ -184,17 +184,17 @@ impl Topic {
     }
 
     /// A reason with this topic.
-    pub(crate) fn reason(self, verdict: Verdict, cause: Option<Cause>, text: impl Into<String>) -> Reason {
+    pub fn reason(self, verdict: Verdict, cause: Option<Cause>, text: impl Into<String>) -> Reason {
         Reason { ground: Ground { topic: self, verdict, cause, party: None }, text: text.into() }
     }
 
     /// A reason for no verdict, which says nothing about the cluster.
-    pub(crate) fn spoiled(self, text: impl Into<String>) -> Reason {
+    pub fn spoiled(self, text: impl Into<String>) -> Reason {
         self.reason(Verdict::Inconclusive, Some(Cause::Spoiled), text)
     }
 
     /// A reason for a Fail.
-    pub(crate) fn failed(self, text: impl Into<String>) -> Reason {
+    pub fn failed(self, text: impl Into<String>) -> Reason {
         self.reason(Verdict::Fail, Some(Cause::Finding), text)
     }
 }
@@ -236,7 +236,7 @@ pub struct Ground {
 
 impl Ground {
     /// True if it counts for the verdict on that party.
-    pub(crate) fn concerns(&self, party: Party) -> bool {
+    pub fn concerns(&self, party: Party) -> bool {
         self.party.is_none_or(|own| own == party)
     }
 }
@@ -262,7 +262,7 @@ impl Reason {
     }
 
     /// The same reason for one party.
-    pub(crate) fn against(mut self, party: Option<Party>) -> Reason {
+    pub fn against(mut self, party: Option<Party>) -> Reason {
         self.ground.party = party;
         self
     }

@@ -128,7 +128,7 @@ pub struct Percentile {
 
 impl Percentile {
     /// The percentiles in reports; empty without values.
-    pub(crate) fn all(values: &[Value]) -> Vec<Percentile> {
+    pub fn all(values: &[Value]) -> Vec<Percentile> {
         let found = PERCENTS.iter().filter_map(|percent| {
             let p = f64::from(*percent) / 100.0;
             let found = percentile(values, p, ALPHA)?;

@@ -74,7 +74,7 @@ impl RunResult {
     }
 
     /// Adds certificates, in place of those that were read earlier on the same nodes.
-    pub(crate) fn add_certificates(&mut self, found: &[Certificate]) {
+    pub fn add_certificates(&mut self, found: &[Certificate]) {
         self.certificates.retain(|known| found.iter().all(|one| one.node != known.node));
         self.certificates.extend(found.iter().cloned());
     }

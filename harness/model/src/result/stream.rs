@@ -71,7 +71,7 @@ pub struct Outage {
     /// In a stream that the suite declares: the most frequent message of the first reason, as in `404 page not found`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
-    /// The estimated start, between `startLow` and `startHigh`; see [`crate::analysis::outage`].
+    /// The estimated start, between `startLow` and `startHigh`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub likely_start: Option<Offset>,
     /// The estimated end, between `endLow` and `to`.
@@ -81,7 +81,7 @@ pub struct Outage {
 
 impl Outage {
     /// The key of late answers among its `reasons`.
-    pub(crate) const SLOW: &str = "slow";
+    pub const SLOW: &str = "slow";
 
     /// True if every request was answered, but late.
     pub fn is_slow(&self) -> bool {

@@ -40,7 +40,7 @@ impl Plan {
     }
 
     /// What an outage of a declared stream means; none for a built-in one.
-    pub(crate) fn outage_of(&self, observation: &Observation) -> Option<&'static str> {
+    pub fn outage_of(&self, observation: &Observation) -> Option<&'static str> {
         let Observation::Declared { name, .. } = observation else { return None };
         Some(self.declared.get(name)?.kind()?.outage())
     }

@@ -54,7 +54,7 @@ impl Pattern {
     }
 
     /// True if it selects requests that recoup's pods on the nodes send.
-    pub(crate) fn is_from_nodes(&self) -> bool {
+    pub fn is_from_nodes(&self) -> bool {
         ["workload/", "ingress/", "health/", "mesh/", "podmesh/"]
             .iter()
             .any(|begin| self.0.starts_with(begin))

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use recoup_judge::{LiveJudge, judge};
 use recoup_model::{
     action::{ActionReport, NodeAction, Process, ProcessId, ProcessState, Signal},
     cluster::{
@@ -9,7 +10,6 @@ use recoup_model::{
         topology::{Fingerprint, Node, NodeRole, ProviderKind},
     },
     faults::{Effect, Step},
-    judge::{LiveJudge, judge},
     plan::{Plan, ResolvedPlan, from_suite::load},
     probes::Stream,
     record::event::{Event, Phase, Record, Sample, Stage},

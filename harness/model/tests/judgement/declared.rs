@@ -1,7 +1,7 @@
 //! Streams that a suite declares.
 
+use recoup_judge::analysis::{outage::outages, timeline::Series};
 use recoup_model::{
-    analysis::{outage::outages, timeline::Series},
     cluster::observation::{Failure, FailureClass, Observed},
     record::event::Sample,
     result::Verdict,

@@ -1,7 +1,7 @@
 //! Game days.
 
+use recoup_judge::Users;
 use recoup_model::{
-    judge::Users,
     plan::builtin::scenarios,
     record::event::Event,
     result::{RemarkKind, Verdict},

@@ -1,10 +1,10 @@
 //! Each rule of the judgement, on a synthetic record.
 
 use super::common::{FAULT, Scenario, at, cluster, healthy_answer, nodes, pod, process, status};
+use recoup_judge::{LiveJudge, judge};
 use recoup_model::{
     actions::{Action, DriverAction, DriverCommand},
     cluster::observation::{ContainerState, FailureClass, Observation, Observed},
-    judge::{LiveJudge, judge},
     plan::{from_suite::load, predict::Prediction},
     probes::Stream,
     record::event::{Event, Phase, Record},

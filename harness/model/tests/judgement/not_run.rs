@@ -1,8 +1,8 @@
 //! Experiments that a run planned and did not reach.
 
 use super::common::record;
+use recoup_judge::run::run_result;
 use recoup_model::{
-    judge::run::run_result,
     record::event::{Event, FORMAT},
     result::{ExperimentResult, RunResult, Verdict},
 };

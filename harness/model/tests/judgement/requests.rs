@@ -1,8 +1,8 @@
 //! Rules of the proxy, and assertions on the clients' requests.
 
+use recoup_judge::{LiveJudge, judge};
 use recoup_model::{
     cluster::{observation::Observed, request::ApiRequest},
-    judge::{LiveJudge, judge},
     plan::from_suite::load,
     record::{
         event::{Event, Phase, Record, Stage},

@@ -1,14 +1,14 @@
 //! Whole records: complete, cut off, of another format.
 
 use super::common::{FAULT, Scenario, cluster, record};
+use recoup_judge::{
+    judge,
+    run::{RecordError, run_result},
+};
 use recoup_model::{
     cluster::{
         configuration::{Certificate, Configuration},
         topology::{Fingerprint, ProviderKind},
-    },
-    judge::{
-        judge,
-        run::{RecordError, run_result},
     },
     record::event::{Event, FORMAT, Record},
     result::{Repetition, Verdict},

@@ -3,9 +3,9 @@
 use std::sync::LazyLock;
 
 use proptest::{prelude::*, sample::Index};
+use recoup_judge::judge;
 use recoup_model::{
     cluster::observation::Observed,
-    judge::judge,
     record::event::{Event, Record, WatchEvent},
     result::Verdict,
 };

@@ -16,6 +16,7 @@ use std::{
     thread,
 };
 
+use recoup_judge::judge;
 use recoup_model::{
     cluster::{
         configuration::Configuration,
@@ -23,7 +24,6 @@ use recoup_model::{
         topology::Fingerprint,
     },
     faults::Step,
-    judge::judge,
     plan::{Plan, ResolvedPlan, builtin::builtin, predict::predict},
     probes::Stream,
     record::event::{Event, Record, Sample},

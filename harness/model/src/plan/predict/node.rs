@@ -13,8 +13,11 @@ use super::{
 };
 use crate::{
     action::Process,
-    cluster::configuration::{Setting, names},
-    faults::{API_PORT, Effect, Step, Target},
+    cluster::{
+        configuration::{Setting, names},
+        ports::API_PORT,
+    },
+    faults::{Effect, Step, Target},
     suite::When,
     time::Span,
 };

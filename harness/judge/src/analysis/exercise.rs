@@ -1,0 +1,56 @@
+//! The objects that exercises have listed.
+
+use std::collections::BTreeMap;
+
+use recoup_model::{
+    cluster::digest::Listing,
+    faults::{Difference, Exercise, Listings},
+    record::event::{Event, Record},
+    time::Offset,
+};
+
+/// The objects at the beginning of an exercise, or at the end of one of its actions.
+#[derive(Clone, Debug, Default)]
+pub struct Stage {
+    /// When the action began.
+    pub began: Offset,
+    /// When the wait for its consequences was over.
+    pub ended: Offset,
+    /// The objects then.
+    pub objects: Listing,
+}
+
+/// The stages of each exercise, by its step. The first one is before any action.
+#[derive(Clone, Debug, Default)]
+pub struct Exercises(pub BTreeMap<u32, Vec<Stage>>);
+
+impl Exercises {
+    /// Adds a record.
+    pub fn push(&mut self, record: &Record) {
+        let Event::Exercised { step, began, changed, gone } = &record.event else { return };
+        let stages = self.0.entry(*step).or_default();
+        let mut objects = stages.last().map(|last| last.objects.clone()).unwrap_or_default();
+        objects.retain(|object, _| !gone.contains(object));
+        objects.extend(changed.clone());
+        stages.push(Stage { began: *began, ended: record.at, objects });
+    }
+
+    /// The listings of each action of that step that was carried out, with its last stage.
+    pub fn actions(&self, step: u32) -> impl Iterator<Item = (Listings<'_>, &Stage)> {
+        let stages = self.0.get(&step).map_or(&[][..], Vec::as_slice);
+        stages.windows(2).map(|pair| {
+            (
+                Listings { first: &stages[0].objects, before: &pair[0].objects, now: &pair[1].objects },
+                &pair[1],
+            )
+        })
+    }
+
+    /// The index of the first action whose expectation was not met, its stage, and the differences.
+    pub fn unmet(&self, step: u32, exercise: &Exercise) -> Option<(usize, &Stage, Vec<Difference>)> {
+        let mut all = self.actions(step).zip(&exercise.actions).enumerate();
+        all.find_map(|(index, ((listings, stage), action))| {
+            Some((index, stage, action.differences(listings))).filter(|(.., found)| !found.is_empty())
+        })
+    }
+}

@@ -1,0 +1,222 @@
+//! Leftovers of faults on nodes, from snapshots before the baseline and after the undo.
+
+use std::collections::BTreeMap;
+
+use recoup_model::{
+    action::NodeAction,
+    maintenance::Task,
+    record::event::{Event, Record, Stage},
+    snapshot::{ADDRESS, MANIFEST, NAMESPACE, OLD_NAMESPACE, STARTED, STATE},
+};
+
+/// The snapshots of one node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NodeSnapshots {
+    /// Before the baseline.
+    pub before: Option<Vec<String>>,
+    /// After the undo.
+    pub after: Option<Vec<String>>,
+    /// The experiment itself restarted the node in between.
+    pub restarted: bool,
+    /// A procedure has changed its manifests for good.
+    pub rebuilt: bool,
+}
+
+/// Snapshots by node.
+pub type ByNode = BTreeMap<String, NodeSnapshots>;
+
+/// Adds an event, if it is about snapshots.
+pub(crate) fn push(snapshots: &mut ByNode, event: &Event) {
+    match event {
+        Event::SnapshotTaken { stage, node, lines } => {
+            let of_node = snapshots.entry(node.clone()).or_default();
+            let which = match stage {
+                Stage::Before => &mut of_node.before,
+                Stage::After => &mut of_node.after,
+            };
+            *which = Some(lines.clone());
+        }
+        Event::Injected {
+            node, action: recoup_model::actions::Action::Node(NodeAction::StopNode), ..
+        } => {
+            snapshots.entry(node.clone()).or_default().restarted = true;
+        }
+        Event::Injected {
+            node,
+            action:
+                recoup_model::actions::Action::Node(NodeAction::Maintain {
+                    task: Task::AddLearner | Task::StartKubeadm { .. },
+                }),
+            ..
+        } => snapshots.entry(node.clone()).or_default().rebuilt = true,
+        _ => {}
+    }
+}
+
+/// The snapshots in some records.
+pub fn collect_snapshots<'a>(records: impl IntoIterator<Item = &'a Record>) -> ByNode {
+    let mut snapshots = ByNode::new();
+    records.into_iter().for_each(|record| push(&mut snapshots, &record.event));
+    snapshots
+}
+
+/// The differences between the snapshots, one sentence each. If the cluster is not `healthy`, units that are down count
+/// as its own failure.
+pub fn find_leftovers(snapshots: &ByNode, healthy: bool) -> Vec<String> {
+    let mut sentences = Vec::new();
+    for (node, found) in snapshots {
+        match (&found.before, &found.after) {
+            (Some(before), Some(after)) => {
+                // A relay that was there before is kept for the session, and its rules follow the pods.
+                let is_of_relay = |line: &String| line.contains("recoup:relay");
+                let has_relay = before.iter().any(is_of_relay);
+                let stays = |line: &&String| {
+                    !((has_relay && is_of_relay(line))
+                        || (found.restarted && line.starts_with(STARTED))
+                        || (found.rebuilt && line.starts_with(MANIFEST)))
+                };
+                let stay = |all: &[String]| all.iter().filter(stays).cloned().collect::<Vec<_>>();
+                sentences.extend(compare(node, &stay(before), &stay(after), healthy));
+            }
+            (Some(_), None) => {
+                sentences.push(format!("{node} was not checked for leftovers after the experiment"));
+            }
+            (None, Some(_)) => {
+                sentences.push(format!(
+                    "{node} was not checked before the experiment, so it is unknown what was left there"
+                ));
+            }
+            (None, None) => {}
+        }
+    }
+    sentences
+}
+
+fn compare(node: &str, before: &[String], after: &[String], healthy: bool) -> Vec<String> {
+    let mut sentences = Vec::new();
+    let is_namespace = |line: &str| line.starts_with(NAMESPACE) || line.starts_with(OLD_NAMESPACE);
+    let counts = |line: &&String| healthy || !(line.starts_with(STATE) || is_namespace(line));
+    let new: Vec<&String> = surplus(after, before).into_iter().filter(counts).collect();
+    let gone = surplus(before, after).into_iter().filter(counts);
+    let gone: Vec<&String> = gone.filter(|line| !is_namespace(line)).collect();
+    let now = addresses(&new);
+    let earlier = addresses(&gone);
+    if !now.is_empty() || !earlier.is_empty() {
+        let list = |found: &[&str]| if found.is_empty() { "none".to_owned() } else { found.join(", ") };
+        let now = list(&now);
+        let earlier = list(&earlier);
+        sentences.push(format!("{node} has another address than before: {now}, it was {earlier}"));
+    }
+    if new.iter().any(|line| line.starts_with(STARTED)) {
+        sentences.push(format!("{node} was restarted during the experiment, but not by it"));
+    }
+    for (what, lines) in [("", new), ("gone since before: ", gone)] {
+        let reported = |line: &String| line.starts_with(ADDRESS) || line.starts_with(STARTED);
+        let rest: Vec<&str> = lines.into_iter().filter(|line| !reported(line)).map(String::as_str).collect();
+        if !rest.is_empty() {
+            sentences.push(format!("left behind on {node}: {what}{}", rest.join("; ")));
+        }
+    }
+    sentences
+}
+
+fn addresses<'a>(lines: &[&'a String]) -> Vec<&'a str> {
+    lines.iter().filter_map(|line| line.strip_prefix(ADDRESS)).collect()
+}
+
+/// The lines of `these` without those of `those`; a line that is there twice must be taken away twice.
+fn surplus<'a>(these: &'a [String], those: &[String]) -> Vec<&'a String> {
+    let mut those: Vec<&String> = those.iter().collect();
+    let unmatched = |line: &&String| match those.iter().position(|other| other == line) {
+        Some(place) => {
+            those.swap_remove(place);
+            false
+        }
+        None => true,
+    };
+    these.iter().filter(unmatched).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use recoup_model::time::Offset;
+
+    const STEADY: [&str; 3] =
+        ["address 172.18.0.3/16", "manifest etcd.yaml: sha256 1", "state of kubelet.service: active"];
+
+    fn snapshot_taken(stage: Stage, lines: &[&str]) -> Event {
+        Event::SnapshotTaken {
+            stage,
+            node: "cp1".into(),
+            lines: lines.iter().map(ToString::to_string).collect(),
+        }
+    }
+
+    /// The leftovers on a node with these snapshots.
+    fn left(before: &[&str], after: &[&str], healthy: bool) -> Vec<String> {
+        let mut found = ByNode::new();
+        push(&mut found, &snapshot_taken(Stage::Before, before));
+        push(&mut found, &snapshot_taken(Stage::After, after));
+        find_leftovers(&found, healthy)
+    }
+
+    fn with(line: &'static str) -> Vec<&'static str> {
+        [&STEADY[..], &[line]].concat()
+    }
+
+    #[test]
+    fn every_difference_is_reported() {
+        assert_eq!(left(&STEADY, &STEADY, true), [""; 0]);
+        let more = with("stopped process: etcd");
+        assert_eq!(left(&STEADY, &more, true), ["left behind on cp1: stopped process: etcd"]);
+        let gone = left(&more, &STEADY, true);
+        assert_eq!(gone, ["left behind on cp1: gone since before: stopped process: etcd"]);
+        let twice = [&more[..], &more[3..]].concat();
+        assert_eq!(left(&more, &twice, true).len(), 1, "a second process of the same name");
+        let mut once = ByNode::new();
+        push(&mut once, &snapshot_taken(Stage::Before, &STEADY));
+        assert!(find_leftovers(&once, true)[0].contains("was not checked for leftovers"));
+    }
+
+    #[test]
+    fn another_address_is_reported_even_if_the_cluster_is_unhealthy() {
+        let moved = [&["address 172.18.0.9/16"], &STEADY[1..]].concat();
+        assert_eq!(
+            left(&STEADY, &moved, false),
+            ["cp1 has another address than before: 172.18.0.9/16, it was 172.18.0.3/16"]
+        );
+    }
+
+    /// Docker was restarted during a run, and its cluster was not healthy afterwards.
+    #[test]
+    fn a_restart_is_reported_unless_the_experiment_did_it() {
+        let before = with("started at tick 100 of its machine");
+        let after = with("started at tick 900 of its machine");
+        assert_eq!(left(&before, &after, false), ["cp1 was restarted during the experiment, but not by it"]);
+        assert_eq!(left(&before, &before, true), [""; 0]);
+        let restarted = Event::Injected {
+            step: 1,
+            node: "cp1".into(),
+            action: NodeAction::StopNode.into(),
+            began: Offset(0),
+            ended: Offset(0),
+            report: Box::default(),
+        };
+        let events =
+            [snapshot_taken(Stage::Before, &before), restarted, snapshot_taken(Stage::After, &after)];
+        let records = events.map(|event| Record { at: Offset(0), event });
+        assert_eq!(find_leftovers(&collect_snapshots(&records), true), [""; 0]);
+    }
+
+    #[test]
+    fn failed_units_and_namespaces_of_an_unhealthy_cluster_are_no_leftovers() {
+        let down = [&STEADY[..2], &["state of kubelet.service: failed"]].concat();
+        assert_eq!(left(&STEADY, &down, false), [""; 0]);
+        assert_eq!(left(&STEADY, &down, true).len(), 2, "nothing else would report it");
+        let more = with("recoup's namespace: recoup-load");
+        assert_eq!(left(&STEADY, &more, true), ["left behind on cp1: recoup's namespace: recoup-load"]);
+        assert_eq!(left(&STEADY, &more, false), [""; 0]);
+        assert_eq!(left(&more, &STEADY, true), [""; 0]);
+    }
+}

@@ -1,0 +1,44 @@
+//! Stalls of a whole node: if the prober on a node without a fault lost all of its attempts, the node's state is unknown.
+
+use std::collections::BTreeMap;
+
+use recoup_model::{cluster::observation::Observation, result::Outage, time::Offset};
+
+use super::{attempt::Outcome, observer_stall::prober_node, timeline::Timeline};
+
+/// The number of lost attempts that indicates a stalled prober. One or two may be lost on their way to it.
+const LOST: usize = 3;
+
+/// Describes a node without a fault whose prober lost all of its attempts during the whole outage, if there is one.
+pub(crate) fn stalled_node(timeline: &Timeline, outage: &Outage) -> Option<String> {
+    let hit = timeline.targets();
+    let mut lost: BTreeMap<&str, Vec<(Offset, Offset)>> = BTreeMap::new();
+    for series in &timeline.series {
+        // Without a pod of the workload on the node, requests between pods are lost although its prober answers.
+        if matches!(series.stream.observation, Observation::PodMesh { .. }) {
+            continue;
+        }
+        let Some(node) = prober_node(&series.stream.observation) else { continue };
+        let attempts = series.attempts.iter().filter(|attempt| attempt.outcome == Outcome::Lost);
+        let meanwhile = attempts.filter(|a| a.sent <= outage.end_low && a.done >= outage.from);
+        lost.entry(node).or_default().extend(meanwhile.map(|attempt| (attempt.sent, attempt.done)));
+    }
+    lost.retain(|node, spans| spans.len() >= LOST && !hit.iter().any(|hit| hit == node));
+    let (node, spans) = lost.into_iter().find(|(_, spans)| covered(spans, outage.from, outage.end_low))?;
+    Some(format!(
+        "{node} stalled completely at that time, although no fault hit it: {} attempts of recoup's own \
+         prober there were not answered either",
+        spans.len()
+    ))
+}
+
+/// True if the spans cover the whole time.
+fn covered(spans: &[(Offset, Offset)], from: Offset, to: Offset) -> bool {
+    let mut spans = spans.to_vec();
+    spans.sort_unstable();
+    let reached = spans.iter().fold(None, |reached: Option<Offset>, (began, ended)| {
+        let joins = *began <= reached.unwrap_or(from);
+        if joins { reached.max(Some(*ended)) } else { reached }
+    });
+    reached.is_some_and(|reached| reached >= to)
+}

@@ -1,0 +1,82 @@
+//! The attempts of one stream.
+
+use std::{sync::Arc, time::Duration};
+
+use recoup_model::{
+    cluster::observation::{Failure, FailureClass, Observation, Observed},
+    probes::Stream,
+    record::event::Sample,
+    time::Offset,
+};
+
+use super::{
+    attempt::{Attempt, Outcome},
+    observer_stall::Stalls,
+};
+
+/// All attempts of one stream, in the order in which they were sent.
+#[derive(Clone, Debug)]
+pub struct Series {
+    /// The stream.
+    pub stream: Stream,
+    /// Its attempts.
+    pub attempts: Vec<Attempt>,
+    last: Option<Arc<Observed>>,
+}
+
+impl Series {
+    /// A stream without attempts.
+    pub fn new(stream: Stream) -> Series {
+        Series { stream, attempts: Vec::new(), last: None }
+    }
+
+    /// The attempts of several streams as one, which fails only while all of them do. It has the rate of the first.
+    pub(crate) fn merged(all: &[&Series]) -> Option<Series> {
+        let mut attempts: Vec<Attempt> = all.iter().flat_map(|series| series.attempts.clone()).collect();
+        attempts.sort_by_key(|attempt| attempt.sent);
+        Some(Series { attempts, ..Series::new(all.first()?.stream.clone()) })
+    }
+
+    /// When the last attempt was sent that had enough time for an answer before the end of observation.
+    pub(crate) fn last_awaited(&self, end: Offset) -> Offset {
+        end.minus(self.stream.rate.timeout.0)
+    }
+
+    /// Adds an attempt. Samples are recorded when they end, which is not the order in which they were sent.
+    pub fn push(&mut self, sample: &Sample, stalls: &mut Stalls) {
+        let outcome = match &sample.failure {
+            Some(Failure { class: FailureClass::Observer, .. }) => Outcome::Lost,
+            // A failed reading of metrics is missing data. Other probes show whether the component is down.
+            Some(_) if matches!(self.stream.observation, Observation::Metrics { .. }) => Outcome::Lost,
+            Some(failure) => Outcome::Bad(failure.class),
+            None => {
+                let answer = match (&sample.observed, &self.last) {
+                    (Some(answer), _) => Arc::new(answer.clone()),
+                    (None, Some(last)) => Arc::clone(last),
+                    (None, None) => Arc::new(Observed::Answered),
+                };
+                self.last = Some(Arc::clone(&answer));
+                let slow = self.stream.rate.slow.is_some_and(|slow| sample.done.since(sample.sent) > slow.0);
+                if slow { Outcome::Slow(answer) } else { Outcome::Good(answer) }
+            }
+        };
+        let Sample { due, sent, done, .. } = *sample;
+        let late = sent.plus(self.stream.rate.patience());
+        let operation = self.stream.observation.is_sequential();
+        let is_declared = matches!(self.stream.observation, Observation::Declared { .. });
+        let error =
+            sample.failure.as_ref().filter(|_| is_declared).map(|failure| failure.message.as_str().into());
+        let mut attempt =
+            Attempt { due, sent, done, late, stalled: Duration::ZERO, operation, outcome, error };
+        stalls.apply(&mut attempt, &self.stream.rate);
+        let at = self.attempts.iter().rposition(|other| other.sent <= attempt.sent).map_or(0, |n| n + 1);
+        self.attempts.insert(at, attempt);
+    }
+
+    /// Applies a stall to earlier attempts: it may be recorded after those that it delayed.
+    pub(super) fn apply_again(&mut self, since: Offset, stalls: &mut Stalls) {
+        let longest = self.stream.rate.timeout.0 * 2;
+        let recent = self.attempts.iter_mut().rev().take_while(|one| one.sent.plus(longest) >= since);
+        recent.for_each(|attempt| stalls.apply(attempt, &self.stream.rate));
+    }
+}

@@ -1,0 +1,364 @@
+//! States that the cluster reports: raft leaders, lease holders, nodes and pods over time.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use recoup_model::{
+    cluster::observation::{ContainerState, NodeState, Observation, Observed, PodState},
+    faults::Effect,
+    time::Offset,
+};
+
+use super::timeline::{BoundedTime, MilestoneOutcome, Series, Timeline, answers};
+
+/// When an answer was requested, when it arrived, and what it says.
+pub(crate) type Answer<T> = (Offset, Offset, T);
+
+/// The streams that ask for the Leases of the control plane, with the Leases' names.
+pub(crate) fn leases(timeline: &Timeline) -> impl Iterator<Item = (&str, &Series)> {
+    timeline.series.iter().filter_map(|series| match &series.stream.observation {
+        Observation::Lease { name } => Some((name.as_str(), series)),
+        _ => None,
+    })
+}
+
+/// The declared streams that ask for Leases, with their names.
+pub(crate) fn declared_leases(timeline: &Timeline) -> impl Iterator<Item = (&str, &Series)> {
+    let named = timeline.series.iter().map(|series| (series.stream.name.as_str(), series));
+    named.filter(|(name, _)| timeline.plan.lease_named(name).is_some())
+}
+
+/// The holders of the Lease, according to its stream.
+pub(crate) fn lease_holders(series: &Series) -> impl DoubleEndedIterator<Item = Answer<&str>> {
+    answers(series).filter_map(|(sent, done, answer)| match answer {
+        Observed::Lease { holder, .. } => Some((sent, done, holder.as_str())),
+        _ => None,
+    })
+}
+
+/// A time in which a Lease kept its holder and its `renewTime`.
+pub(crate) struct Renewal<'t> {
+    pub(crate) holder: &'t str,
+    renewed: &'t str,
+    /// When its first answer arrived.
+    pub(crate) first: Offset,
+    /// When its last answer was requested.
+    pub(crate) last: Offset,
+}
+
+impl Renewal<'_> {
+    /// For how long the Lease was certainly not renewed again.
+    pub(crate) fn age(&self) -> Duration {
+        self.last.since(self.first)
+    }
+}
+
+/// The renewals that the answers of a Lease's stream show.
+pub(crate) fn renewals<'t>(answers: impl Iterator<Item = Answer<&'t Observed>>) -> Vec<Renewal<'t>> {
+    let mut all: Vec<Renewal<'t>> = Vec::new();
+    for (sent, done, answer) in answers {
+        let Observed::Lease { holder, renewed } = answer else { continue };
+        match all.last_mut().filter(|now| now.holder == holder && now.renewed == renewed) {
+            Some(now) => now.last = now.last.max(sent),
+            None => all.push(Renewal { holder, renewed, first: done, last: sent }),
+        }
+    }
+    all
+}
+
+/// The last holder of a Lease before the fault, and all answers since then.
+pub(crate) fn holders<'t>(
+    timeline: &'t Timeline,
+    lease: &str,
+    fault: BoundedTime,
+) -> Result<(&'t str, Vec<Answer<&'t str>>), String> {
+    let mut read = leases(timeline).chain(declared_leases(timeline));
+    let series = read.find(|(name, _)| *name == lease).map(|(_, series)| series);
+    let all: Vec<Answer<&str>> = series.into_iter().flat_map(lease_holders).collect();
+    let before = all.iter().rfind(|(_, done, holder)| *done <= fault.low && !holder.is_empty());
+    let (.., before) = *before.ok_or_else(|| format!("no holder of {lease} was seen before the fault"))?;
+    Ok((before, all.into_iter().filter(|(_, done, _)| *done > fault.low).collect()))
+}
+
+pub(crate) fn new_holder(
+    timeline: &Timeline,
+    lease: &str,
+    fault: BoundedTime,
+) -> Result<MilestoneOutcome, String> {
+    let (before, since) = holders(timeline, lease, fault)?;
+    Ok(first(&since, fault.low, |holder| !holder.is_empty() && *holder != before))
+}
+
+/// The streams that ask etcd's members for their status, with the members' nodes.
+pub(crate) fn members(timeline: &Timeline) -> impl Iterator<Item = (&str, &Series)> {
+    timeline.series.iter().filter_map(|series| match &series.stream.observation {
+        Observation::EtcdStatus { member } => Some((member.as_str(), series)),
+        _ => None,
+    })
+}
+
+/// The members' nodes by raft id.
+pub(crate) fn member_nodes(timeline: &Timeline) -> BTreeMap<&str, &str> {
+    let mut nodes = BTreeMap::new();
+    for (node, series) in members(timeline) {
+        nodes.extend(answers(series).filter_map(|(.., answer)| match answer {
+            Observed::Member { id, .. } => Some((id.as_str(), node)),
+            _ => None,
+        }));
+    }
+    nodes
+}
+
+/// The node of a member, or its raft id if no member answered with that id.
+pub(crate) fn member_node<'t>(nodes: &BTreeMap<&'t str, &'t str>, id: &'t str) -> &'t str {
+    nodes.get(id).copied().unwrap_or(id)
+}
+
+pub(crate) struct MemberStatus<'t> {
+    pub(crate) member: usize,
+    pub(crate) sent: Offset,
+    pub(crate) done: Offset,
+    /// Which leader it follows, if any, and the term; none if it did not answer.
+    pub(crate) answer: Option<(Option<&'t str>, u64)>,
+}
+
+/// The status of all members in the order of arrival, and the number of members.
+pub(crate) fn member_statuses(timeline: &Timeline) -> (usize, Vec<MemberStatus<'_>>) {
+    let mut all = Vec::new();
+    let mut count = 0;
+    for (member, (_, series)) in members(timeline).enumerate() {
+        count += 1;
+        all.extend(series.attempts.iter().filter(|a| a.good() || a.bad()).map(|a| MemberStatus {
+            member,
+            sent: a.sent,
+            done: a.done,
+            answer: match a.answer() {
+                Some(Observed::Member { leader, term, .. }) => Some((leader.as_deref(), *term)),
+                _ => None,
+            },
+        }));
+    }
+    all.sort_by_key(|status| status.done);
+    (count, all)
+}
+
+/// The last leader before the fault that a majority of the members followed.
+pub(crate) fn leader_before<'t>(
+    count: usize,
+    statuses: &[MemberStatus<'t>],
+    fault: BoundedTime,
+) -> Result<&'t str, String> {
+    let mut last = vec![None; count];
+    for status in statuses.iter().filter(|status| status.done <= fault.low) {
+        if let Some((leader, _)) = status.answer {
+            last[status.member] = leader;
+        }
+    }
+    let followers = |leader: &str| last.iter().flatten().filter(|other| **other == leader).count();
+    let leader = last.iter().flatten().find(|leader| followers(leader) * 2 > count);
+    leader.copied().ok_or_else(|| "no raft leader was seen before the fault".to_owned())
+}
+
+/// The election of a leader in a later term. It may be the same member, if that is back within an election timeout.
+pub(crate) fn new_leader(timeline: &Timeline, fault: BoundedTime) -> Result<MilestoneOutcome, String> {
+    let (count, statuses) = member_statuses(timeline);
+    leader_before(count, &statuses, fault)?;
+    let before = statuses.iter().filter(|status| status.done <= fault.low);
+    let before = before.filter_map(|status| status.answer.map(|(_, term)| term)).max().unwrap_or_default();
+    let mut follows: Vec<Option<(&str, u64)>> = vec![None; count];
+    // Until when each member is known not to have followed a new leader.
+    let mut not_yet = vec![fault.low; count];
+    for status in statuses.iter().filter(|status| status.done > fault.low) {
+        follows[status.member] = status.answer.and_then(|(leader, term)| Some((leader?, term)));
+        let leader = follows[status.member].filter(|(_, term)| *term > before);
+        if leader.is_some() && follows.iter().filter(|other| **other == leader).count() * 2 > count {
+            // The true moment is when the last member of the majority followed. The earliest of these moments, for as
+            // many members as a majority has, are its lower bound.
+            not_yet.sort();
+            let low = not_yet.get(count / 2).copied().unwrap_or(fault.low);
+            return Ok(MilestoneOutcome::At(BoundedTime { low: low.min(status.done), at: status.done }));
+        }
+        if leader.is_none() && status.answer.is_some() {
+            not_yet[status.member] = status.sent.max(fault.low);
+        }
+    }
+    Ok(MilestoneOutcome::Never)
+}
+
+pub(crate) fn no_leader(timeline: &Timeline, fault: BoundedTime) -> Result<MilestoneOutcome, String> {
+    let (count, statuses) = member_statuses(timeline);
+    if count == 0 {
+        return Err("no etcd member is observed".into());
+    }
+    let mut knows: Vec<Option<bool>> = vec![None; count];
+    let mut low = fault.low;
+    let mut period = Duration::ZERO;
+    let mut last = vec![fault.low; count];
+    for status in &statuses {
+        knows[status.member] = status.answer.map(|(leader, _)| leader.is_some());
+        if status.done <= fault.low {
+            continue;
+        }
+        period = period.max(status.done.since(last[status.member]));
+        last[status.member] = status.sent;
+        if knows.contains(&Some(false)) && !knows.contains(&Some(true)) {
+            return Ok(MilestoneOutcome::At(BoundedTime { low, at: status.done }));
+        }
+        if knows[status.member] == Some(true) {
+            low = low.max(status.sent);
+        }
+    }
+    Ok(MilestoneOutcome::NotSeen(period))
+}
+
+/// When the failed target members were back and had applied the entries that the others had applied.
+pub(crate) fn caught_up(
+    timeline: &Timeline,
+    fault: BoundedTime,
+    targets: &[String],
+) -> Result<MilestoneOutcome, String> {
+    let applied = |answer: &Observed| match answer {
+        Observed::Member { applied, .. } => Some(*applied),
+        _ => None,
+    };
+    let hit: Vec<_> = members(timeline).filter(|(node, _)| targets.iter().any(|t| t == node)).collect();
+    if hit.is_empty() {
+        return Err("no etcd member on the target nodes is observed".into());
+    }
+    let mut latest: Option<BoundedTime> = None;
+    for (node, series) in hit {
+        let Some(lost) = series.attempts.iter().find(|a| a.bad() && a.done >= fault.low) else { continue };
+        let others =
+            || members(timeline).filter(|(other, _)| *other != node).flat_map(|(_, series)| answers(series));
+        let mut low = lost.sent.max(fault.low);
+        let mut found = None;
+        for attempt in series.attempts.iter().filter(|attempt| attempt.sent > lost.sent) {
+            if let Some(answer) = attempt.answer() {
+                let seen = others().filter(|(_, done, _)| *done <= attempt.sent);
+                if applied(answer) >= seen.filter_map(|(.., answer)| applied(answer)).max() {
+                    found = Some(BoundedTime { low, at: attempt.done });
+                    break;
+                }
+            }
+            if attempt.answer().is_some() || attempt.bad() {
+                low = attempt.sent;
+            }
+        }
+        let Some(found) = found else { return Ok(MilestoneOutcome::Never) };
+        latest = latest.filter(|earlier| earlier.at > found.at).or(Some(found));
+    }
+    let unseen = MilestoneOutcome::NotSeen(Duration::from_millis(100));
+    Ok(latest.map_or(unseen, MilestoneOutcome::At))
+}
+
+/// All lists of one kind.
+fn lists<'t, T>(
+    timeline: &'t Timeline,
+    observation: &Observation,
+    list: fn(&Observed) -> Option<&Vec<T>>,
+) -> Vec<Answer<&'t [T]>> {
+    let series = timeline.series.iter().find(|series| series.stream.observation == *observation);
+    let answers = series.into_iter().flat_map(answers);
+    answers.filter_map(|(sent, done, answer)| Some((sent, done, list(answer)?.as_slice()))).collect()
+}
+
+pub(crate) fn node_lists(timeline: &Timeline) -> Vec<Answer<&[NodeState]>> {
+    lists(timeline, &Observation::Nodes, |answer| match answer {
+        Observed::Nodes(nodes) => Some(nodes),
+        _ => None,
+    })
+}
+
+pub(crate) fn pod_lists(timeline: &Timeline) -> Vec<Answer<&[PodState]>> {
+    lists(timeline, &Observation::Pods, |answer| match answer {
+        Observed::Pods(pods) => Some(pods),
+        _ => None,
+    })
+}
+
+pub(crate) fn container_lists(timeline: &Timeline) -> Vec<Answer<&[ContainerState]>> {
+    lists(timeline, &Observation::ControlPlane, |answer| match answer {
+        Observed::Containers(containers) => Some(containers),
+        _ => None,
+    })
+}
+
+/// The first answer after a moment for which the condition holds; the answer before it gives the lower bound.
+fn first<T>(answers: &[Answer<T>], after: Offset, holds: impl Fn(&T) -> bool) -> MilestoneOutcome {
+    let mut low = after;
+    for (sent, done, answer) in answers.iter().filter(|(_, done, _)| *done > after) {
+        if holds(answer) {
+            return MilestoneOutcome::At(BoundedTime { low: low.min(*done), at: *done });
+        }
+        low = low.max(*sent);
+    }
+    MilestoneOutcome::Never
+}
+
+/// The first moment at which the condition holds for a target node.
+pub(crate) fn nodes(
+    timeline: &Timeline,
+    fault: BoundedTime,
+    targets: &[String],
+    holds: impl Fn(&NodeState) -> bool,
+) -> MilestoneOutcome {
+    first(&node_lists(timeline), fault.low, |nodes| {
+        nodes.iter().any(|node| targets.contains(&node.name) && holds(node))
+    })
+}
+
+pub(crate) fn ready_again(timeline: &Timeline, fault: BoundedTime, targets: &[String]) -> MilestoneOutcome {
+    let lists = node_lists(timeline);
+    let MilestoneOutcome::At(lost) = nodes(timeline, fault, targets, |node| node.ready != "True") else {
+        let gaps =
+            lists.windows(2).filter(|pair| pair[1].1 > fault.low).map(|pair| pair[1].1.since(pair[0].0));
+        return MilestoneOutcome::NotSeen(gaps.max().unwrap_or_default());
+    };
+    first(&lists, lost.at, |nodes| {
+        nodes.iter().all(|node| !targets.contains(&node.name) || node.ready == "True")
+    })
+}
+
+/// The workload's pods in the last list before the fault.
+pub(crate) fn pods_before(timeline: &Timeline, fault: BoundedTime) -> Result<&[PodState], String> {
+    let lists = pod_lists(timeline);
+    let last = lists.iter().rfind(|(_, done, _)| *done <= fault.low).map(|(.., pods)| *pods);
+    last.ok_or_else(|| "no pod of the workload was seen before the fault".to_owned())
+}
+
+pub(crate) fn evicted(
+    timeline: &Timeline,
+    fault: BoundedTime,
+    targets: &[String],
+) -> Result<MilestoneOutcome, String> {
+    let there = pods_before(timeline, fault)?.iter();
+    let there = there.filter(|pod| pod.node.as_ref().is_some_and(|node| targets.contains(node)));
+    let there: Vec<&str> = there.map(|pod| pod.name.as_str()).collect();
+    if there.is_empty() {
+        return Err("no pod of the workload ran on a hit node".into());
+    }
+    Ok(first(&pod_lists(timeline), fault.low, |pods| {
+        there.iter().any(|name| pods.iter().find(|pod| pod.name == *name).is_none_or(|pod| pod.deleting))
+    }))
+}
+
+/// When the pods were replaced that the step `from` or a later one has taken away.
+pub(crate) fn replaced(
+    timeline: &Timeline,
+    fault: BoundedTime,
+    from: u32,
+) -> Result<MilestoneOutcome, String> {
+    // The step itself waits for the replacement of killed pods, which need not be the workload's.
+    let killed =
+        timeline.faults().find(|(n, step, _)| *n >= from && step.has(|effect| *effect == Effect::PodsEnd));
+    if let Some((.., trace)) = killed {
+        let replaced = trace.and_then(|trace| trace.replaced);
+        return Ok(replaced.map_or(MilestoneOutcome::Never, MilestoneOutcome::At));
+    }
+    let before = pods_before(timeline, fault)?;
+    let serves = |pod: &&PodState| pod.serves();
+    let wanted = before.iter().filter(serves).count();
+    Ok(first(&pod_lists(timeline), fault.low, |pods| {
+        let is_new = |pod: &PodState| before.iter().all(|old| old.name != pod.name);
+        pods.iter().filter(serves).count() >= wanted && pods.iter().filter(serves).any(is_new)
+    }))
+}

@@ -1,0 +1,77 @@
+//! Declared streams from a worker that a fault has frozen or switched off: they say nothing about what they request.
+
+use std::time::Duration;
+
+use recoup_model::{
+    cluster::observation::{Failure, FailureClass, Observation},
+    record::event::Sample,
+    suite::Pattern,
+    time::Offset,
+};
+
+use super::series::Series;
+
+/// After a node has started, its prober may run this long before it has routes to Services and pods.
+const STARTING: Duration = Duration::from_secs(60);
+
+/// The name of a declared stream and the worker that sends its requests.
+fn sender(series: &Series) -> Option<(&str, &str)> {
+    match &series.stream.observation {
+        Observation::Declared { name, from: Some(node), .. } => Some((name, node)),
+        _ => None,
+    }
+}
+
+/// A time in which a node was frozen or switched off.
+pub(crate) struct Stop<'t> {
+    pub(super) node: &'t str,
+    pub(super) started: Offset,
+    pub(super) undone: Option<Offset>,
+}
+
+/// The sample as a lost one, if its worker was off or had not yet got a first answer since.
+pub(super) fn as_lost<'t>(
+    series: &Series,
+    stops: impl Iterator<Item = Stop<'t>>,
+    sample: &Sample,
+) -> Option<Sample> {
+    let (_, node) = sender(series)?;
+    let is_off = stops.filter(|stop| stop.node == node && sample.done >= stop.started).any(|stop| {
+        stop.undone.is_none_or(|undone| {
+            let is_starting = sample.failure.is_some()
+                && sample.sent <= undone.plus(STARTING)
+                && !series
+                    .attempts
+                    .iter()
+                    .any(|one| one.good() && one.sent > undone && one.sent < sample.sent);
+            sample.sent <= undone || is_starting
+        })
+    });
+    is_off.then(|| {
+        let failure = Some(Failure::new(FailureClass::Observer, "its worker is off"));
+        Sample { failure, ..sample.clone() }
+    })
+}
+
+/// True if the stream's worker was off, and another worker sent the same requests throughout.
+fn is_replaced(all: &[Series], stops: &[Stop<'_>], series: &Series) -> bool {
+    let was_off = |node: &str| stops.iter().any(|stop| stop.node == node);
+    sender(series).is_some_and(|(name, node)| {
+        let mut others = all.iter().filter_map(sender);
+        was_off(node) && others.any(|(other, from)| other == name && !was_off(from))
+    })
+}
+
+/// True if a pattern for all workers leaves out this stream. One that names its worker, as `@target` does, has it.
+pub(super) fn is_left_out(all: &[Series], stops: &[Stop<'_>], pattern: &Pattern, series: &Series) -> bool {
+    pattern.0.split_once('/').is_none_or(|(_, node)| node == "*") && is_replaced(all, stops, series)
+}
+
+/// A note on the streams that patterns for all workers leave out.
+pub(crate) fn describe(all: &[Series], stops: &[Stop<'_>]) -> Option<String> {
+    let left_out = all.iter().filter(|series| is_replaced(all, stops, series));
+    let names: Vec<&str> = left_out.map(|series| series.stream.name.as_str()).collect();
+    (!names.is_empty()).then(|| {
+        format!("a fault stopped the worker of {}, so `*` stands for the other workers", names.join(", "))
+    })
+}

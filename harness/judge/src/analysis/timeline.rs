@@ -1,0 +1,586 @@
+//! The records of one experiment in order: a series of attempts per stream, and a trace per step.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use recoup_model::{
+    action::{NodeAction, ProcessId, ProcessState, ProxyWork},
+    actions::Action,
+    cluster::{
+        digest::Listing,
+        membership::{Hashes, Membership},
+        observation::{ContainerState, Failure, Observed},
+        topology::{Fingerprint, Node, NodeRole},
+    },
+    faults::{Effect, Step, counts},
+    maintenance::Task,
+    plan::ResolvedPlan,
+    record::{
+        event::{ComponentWrite, Event, Phase, Record, RouteTime, SlowRequests, Stage, WatchEvent},
+        load_slice::Slice,
+        processors::Processors,
+        request::RuleHit,
+    },
+    result::RemarkKind,
+    suite::Pattern,
+    time::{Offset, Span},
+};
+
+use super::{
+    application::History,
+    exercise::Exercises,
+    leftovers,
+    observer_stall::{Stalls, prober_node},
+    requests::Requests,
+    switched_off::{self, Stop},
+};
+
+pub use super::series::Series;
+
+/// The answers of a series: when each was requested, when it arrived, and what it says.
+pub(crate) fn answers(series: &Series) -> impl DoubleEndedIterator<Item = (Offset, Offset, &Observed)> {
+    series.attempts.iter().filter_map(|a| a.answer().map(|answer| (a.sent, a.done, answer)))
+}
+
+/// A moment with a lower bound.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct BoundedTime {
+    /// The true moment is not earlier.
+    pub(crate) low: Offset,
+    /// The upper bound: the moment at which the record shows it.
+    pub(crate) at: Offset,
+}
+
+/// Whether a milestone happened.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum MilestoneOutcome {
+    /// It happened at this moment.
+    At(BoundedTime),
+    /// It had not happened when observation ended.
+    Never,
+    /// There was no outage, or one shorter than this.
+    NotSeen(Duration),
+}
+
+/// An action of a step on a node.
+#[derive(Clone, Debug)]
+pub(crate) struct Injection {
+    pub(crate) node: String,
+    /// Just before the action.
+    pub(crate) began: Offset,
+    /// When it had taken effect: just after the action, but an operation of the vendor has effects while it is carried
+    /// out.
+    pub(crate) ended: Offset,
+    /// Just after the action.
+    pub(crate) done: Offset,
+    /// The affected processes.
+    pub(crate) processes: Vec<ProcessId>,
+}
+
+/// The answer to a request to delete or evict pods.
+#[derive(Clone, Debug)]
+pub(crate) struct DeletionAnswer {
+    /// From the request to the answer.
+    pub(crate) time: BoundedTime,
+    pub(crate) refused: Option<Failure>,
+}
+
+/// A step as it was carried out.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Trace {
+    pub(crate) description: String,
+    pub(crate) targets: Vec<String>,
+    pub(crate) started: Offset,
+    pub(crate) injected: Vec<Injection>,
+    /// The node, the check, whether it succeeded, and what was seen.
+    pub(crate) evidence: Vec<(String, String, bool, String)>,
+    /// The failed checks among them that are about how the cluster has come through a procedure.
+    pub(crate) missed_outcomes: Vec<String>,
+    /// Processes that restarted: the node, and between which moments.
+    pub(crate) returns: Vec<(String, BoundedTime)>,
+    /// Undos: the node, and the moments just before and just after.
+    pub(crate) undone: Vec<(String, Offset, Offset)>,
+    /// The component's processes at the end, by node.
+    pub(crate) processes_after: Vec<(String, Vec<ProcessState>)>,
+    /// The answers to its requests to delete or evict pods, by these pods.
+    pub(crate) deletions: BTreeMap<Vec<String>, Vec<DeletionAnswer>>,
+    /// When killed pods had been replaced.
+    pub(crate) replaced: Option<BoundedTime>,
+    /// When evicted or deleted pods had ended; none while that is open.
+    pub(crate) gone: Option<MilestoneOutcome>,
+    /// The number of seconds that a request load ran, if it ended early.
+    pub(crate) seconds: Option<usize>,
+    /// When a restore's snapshot was taken.
+    pub(crate) saved: Option<BoundedTime>,
+    /// A moment at which every member was stopped for that restore.
+    pub(crate) restored: Option<Offset>,
+}
+
+impl Trace {
+    /// Its target nodes, or an empty name if it has none.
+    fn sites(&self) -> Vec<String> {
+        if self.targets.is_empty() { vec![String::new()] } else { self.targets.clone() }
+    }
+}
+
+/// The highest number of a write, by stream and slot.
+type ReadBack = BTreeMap<String, BTreeMap<u64, u64>>;
+
+/// The records of one experiment.
+#[derive(Clone, Debug, Default)]
+pub struct Timeline {
+    pub(crate) plan: ResolvedPlan,
+    pub(crate) nodes: Vec<String>,
+    pub(crate) control_planes: Vec<String>,
+    /// All nodes with their roles.
+    pub(crate) topology: Vec<Node>,
+    /// etcd's member list before the fault, if it was read.
+    pub(crate) membership: Option<Membership>,
+    /// The attempts of each stream.
+    pub series: Vec<Series>,
+    pub(crate) phases: BTreeMap<Phase, Offset>,
+    pub(crate) steps: BTreeMap<u32, Trace>,
+    /// Health problems before the fault; none if the health was not checked.
+    pub(crate) before: Option<Vec<String>>,
+    /// Health problems after the undo; none if the health was not checked.
+    pub(crate) after: Option<Vec<String>>,
+    pub(crate) notes: Vec<String>,
+    /// The remarks of a game day.
+    pub(crate) remarks: Vec<(Offset, RemarkKind, String)>,
+    /// The seconds of each step's request load, in order.
+    pub(crate) loads: BTreeMap<u32, Vec<Slice>>,
+    /// For each new Service that was measured: when that was over, the number of others, and the times by node.
+    pub(crate) services: Vec<(Offset, u32, BTreeMap<String, RouteTime>)>,
+    /// The first Service that no longer answered: its number, the number of Services, and the nodes.
+    pub(crate) lost_service: Option<(u32, u32, Vec<String>)>,
+    /// The requests of a `slowRequests` step.
+    pub(crate) slow_requests: Option<SlowRequests>,
+    /// Readings of kube-proxy by node: the time and the number of Services.
+    pub(crate) proxies: Vec<(Offset, u32, BTreeMap<String, ProxyWork>)>,
+    /// Readings of the CPU usage of the nodes' machine.
+    pub(crate) processors: Vec<(Offset, Processors)>,
+    /// Times in which recoup itself was stalled.
+    pub(crate) stalls: Stalls,
+    /// The writes that were read back, by API server or etcd member.
+    pub(crate) read_backs: BTreeMap<String, Result<ReadBack, Failure>>,
+    /// The hashes of the members' data afterwards, by node.
+    pub(crate) hashes: Option<Hashes>,
+    /// The events of each watcher, by the API server that it uses.
+    pub(crate) watched: BTreeMap<String, Vec<(Offset, WatchEvent)>>,
+    /// Writes of lease-holding components, and why some may be missing.
+    pub(crate) acted: Option<(Vec<ComponentWrite>, Option<Failure>)>,
+    /// By Lease: for how long a holder may continue after it was frozen, if recorded.
+    pub(crate) grace: BTreeMap<String, Span>,
+    pub(crate) snapshots: leftovers::ByNode,
+    /// The containers before the baseline and after the undo, if they were listed.
+    pub(crate) containers: (Option<Vec<ContainerState>>, Option<Vec<ContainerState>>),
+    /// The states of the user's application.
+    pub(crate) application: History,
+    /// The requests of the clients behind the proxy.
+    pub(crate) requests: Requests,
+    /// The objects that exercises have listed.
+    pub(crate) exercises: Exercises,
+    /// The exercises that a webhook has kept from an action: from when until when, and the API's answer.
+    pub(crate) blocked: BTreeMap<u32, (Offset, Offset, String)>,
+    /// The objects of the assertions `unchanged` before the first step.
+    pub(crate) objects_before: Option<Listing>,
+    /// The same at the end.
+    pub(crate) objects_after: Option<Listing>,
+    /// The pods whose containers a fault has signalled, or whose requests it has hit.
+    pub(crate) signalled: Vec<String>,
+    /// The `waitFor` step that reached its time limit. The plan has no steps after it.
+    pub(crate) expired_wait: Option<u32>,
+    /// What the cluster lacks for the experiment.
+    pub(crate) unmet: Option<String>,
+    /// By the stream's name: the attempts with a request that was sent once more.
+    pub(crate) resent: BTreeMap<String, u64>,
+    /// Why recoup aborted the experiment.
+    pub(crate) aborted: Option<String>,
+    /// The times of the first and the last record.
+    pub(crate) span: (Offset, Offset),
+}
+
+impl Timeline {
+    /// An experiment without records.
+    pub fn new(plan: &ResolvedPlan, fingerprint: &Fingerprint) -> Timeline {
+        Timeline {
+            plan: plan.clone(),
+            nodes: fingerprint.nodes.iter().map(|node| node.name.clone()).collect(),
+            control_planes: fingerprint.with_role(NodeRole::ControlPlane).map(|n| n.name.clone()).collect(),
+            topology: fingerprint.nodes.clone(),
+            series: plan.streams.iter().cloned().map(Series::new).collect(),
+            grace: plan.grace.clone(),
+            span: (Offset(u64::MAX), Offset(0)),
+            ..Timeline::default()
+        }
+    }
+
+    /// Adds a record; records about the whole run are ignored.
+    pub fn push(&mut self, record: &Record) {
+        let at = record.at;
+        self.span = (self.span.0.min(at), self.span.1.max(at));
+        self.application.push(record);
+        self.requests.push(record);
+        self.exercises.push(record);
+        leftovers::push(&mut self.snapshots, &record.event);
+        match &record.event {
+            Event::Sample(sample) => {
+                let series = self.series.get(sample.stream as usize);
+                let lost = series.and_then(|series| switched_off::as_lost(series, self.stops(), sample));
+                let sample = lost.as_ref().unwrap_or(sample);
+                let series = usize::try_from(sample.stream).ok().and_then(|n| self.series.get_mut(n));
+                series.into_iter().for_each(|series| series.push(sample, &mut self.stalls));
+            }
+            Event::Resent { stream } => {
+                if let Some(series) = self.series.get(*stream as usize) {
+                    *self.resent.entry(series.stream.name.clone()).or_default() += 1;
+                }
+            }
+            Event::RequirementUnmet { reason } => self.unmet = Some(reason.clone()),
+            Event::PhaseStarted { phase } => {
+                let started = self.phases.entry(*phase).or_insert(at);
+                // A baseline without a steady state starts again: the last one counts.
+                if *phase == Phase::Baseline {
+                    *started = at;
+                }
+            }
+            Event::Health { stage: Stage::Before, problems } => self.before = Some(problems.clone()),
+            Event::Health { stage: Stage::After, problems } => self.after = Some(problems.clone()),
+            Event::MembersListed(listed) => self.membership = Some(listed.clone()),
+            Event::Precondition { finding, remedy } => self.notes.push(format!("{finding}: {remedy}")),
+            Event::Remarked { kind, text } => self.remarks.push((at, *kind, text.clone())),
+            Event::Note { message } => self.notes.push(message.clone()),
+            Event::Containers { stage: Stage::Before, containers } => {
+                self.containers.0 = Some(containers.clone())
+            }
+            Event::Containers { stage: Stage::After, containers } => {
+                self.containers.1 = Some(containers.clone())
+            }
+            Event::ExperimentAborted { reason, .. } => self.aborted = Some(reason.clone()),
+            Event::WritesReadBack { through, found, failure } => {
+                let found = failure.clone().map_or_else(|| Ok(found.clone()), Err);
+                self.read_backs.insert(through.clone(), found);
+            }
+            Event::MembersHashed { hashes } => self.hashes = Some(hashes.clone()),
+            Event::Watched { through, news } => {
+                self.watched.entry(through.clone()).or_default().push((at, news.clone()));
+            }
+            Event::Acted { acts, grace, failure } => {
+                self.acted = Some((acts.clone(), failure.clone()));
+                self.grace.clone_from(grace);
+            }
+            Event::Stalled { from, to } => {
+                self.stalls.spans.push((*from, *to));
+                self.series.iter_mut().for_each(|series| series.apply_again(*from, &mut self.stalls));
+            }
+            Event::Processors(processors) => self.processors.push((at, *processors)),
+            Event::ServiceTimed { services, routes, .. } => {
+                self.services.push((at, *services, routes.clone()));
+            }
+            Event::ServiceLost { service, services, nodes, .. } => {
+                self.lost_service.get_or_insert_with(|| (*service, *services, nodes.clone()));
+            }
+            Event::SlowRequestsSent { requests, .. } => self.slow_requests = Some(*requests),
+            Event::ProxiesRead { services, proxies, .. } => {
+                self.proxies.push((at, *services, proxies.clone()));
+            }
+            Event::LoadSlice(slice) => {
+                let slices = self.loads.entry(slice.step).or_default();
+                slices.push(slice.clone());
+                slices.sort_by_key(|slice| slice.from);
+            }
+            Event::StepStarted { step, targets, description, .. } => {
+                let trace = self.trace(*step);
+                trace.started = at;
+                trace.targets.clone_from(targets);
+                trace.description.clone_from(description);
+            }
+            Event::Injected { step, node, action, began, ended, report } => {
+                let task = match action {
+                    Action::Node(NodeAction::Maintain { task }) => Some(task),
+                    _ => None,
+                };
+                let only_reads = matches!(
+                    action,
+                    Action::Node(
+                        NodeAction::Inspect { .. }
+                            | NodeAction::DropCount { .. }
+                            | NodeAction::InspectNode
+                            | NodeAction::Snapshot
+                            | NodeAction::RunsWith { .. }
+                            | NodeAction::LimitCount { .. }
+                            | NodeAction::ReadEtcdSpace
+                    )
+                ) || task.is_some_and(Task::is_preparation);
+                match task {
+                    Some(Task::SaveSnapshot) => {
+                        self.trace(*step).saved = Some(BoundedTime { low: *began, at: *ended })
+                    }
+                    Some(Task::SwapData) => drop(self.trace(*step).restored.get_or_insert(*ended)),
+                    _ => {}
+                }
+                if let Action::Node(NodeAction::SignalContainers { pod, .. }) = action {
+                    self.signalled.push(pod.clone());
+                }
+                if !only_reads {
+                    self.trace(*step).injected.push(Injection {
+                        node: node.clone(),
+                        began: *began,
+                        ended: if matches!(action, Action::Driver(_)) { *began } else { *ended },
+                        done: *ended,
+                        processes: report.processes.iter().map(|process| process.id.clone()).collect(),
+                    });
+                }
+            }
+            Event::Evidence { step, node, check, effective, seen } => {
+                self.trace(*step).evidence.push((node.clone(), check.clone(), *effective, seen.clone()));
+            }
+            Event::OutcomeMissed { step, check } => self.trace(*step).missed_outcomes.push(check.clone()),
+            Event::ProcessBack { step, node, missing, seen, .. } => {
+                self.trace(*step).returns.push((node.clone(), BoundedTime { low: *missing, at: *seen }));
+            }
+            Event::Undone { step, node, began, ended, .. } => {
+                self.trace(*step).undone.push((node.clone(), *began, *ended));
+            }
+            Event::LoadStarted { step, began, ended } => {
+                let node = String::new();
+                let processes = Vec::new();
+                let injection = Injection { node, began: *began, ended: *ended, done: *ended, processes };
+                self.trace(*step).injected.push(injection);
+            }
+            Event::LoadEnded { step, began, ended, seconds } => {
+                let trace = self.trace(*step);
+                trace.undone.push((String::new(), *began, *ended));
+                trace.seconds = *seconds;
+            }
+            Event::ProcessesAfterFault { step, node, processes } => {
+                self.trace(*step).processes_after.push((node.clone(), processes.clone()));
+            }
+            Event::DeletionAnswered { step, pods, sent, refused } => {
+                let trace = self.trace(*step);
+                let answer =
+                    DeletionAnswer { time: BoundedTime { low: *sent, at }, refused: refused.clone() };
+                trace.deletions.entry(pods.clone()).or_default().push(answer);
+                if refused.is_none() {
+                    let node = String::new();
+                    let processes = Vec::new();
+                    trace.injected.push(Injection { node, began: *sent, ended: at, done: at, processes });
+                }
+            }
+            Event::ActionBlocked { step, began, why } => {
+                drop(self.blocked.insert(*step, (*began, at, why.clone())))
+            }
+            Event::ObjectsListed { stage: Stage::Before, objects } => {
+                self.objects_before = Some(objects.clone())
+            }
+            Event::ObjectsListed { stage: Stage::After, objects } => {
+                self.objects_after = Some(objects.clone())
+            }
+            Event::RuleHit(hit) => self.add_hit(hit, at),
+            Event::RuleEnded { step } => {
+                let lasts = self.lasts(*step);
+                let trace = self.trace(*step);
+                if lasts && !trace.injected.is_empty() {
+                    trace.undone = trace.sites().into_iter().map(|node| (node, at, at)).collect();
+                }
+            }
+            Event::WaitExpired { step } => {
+                self.expired_wait = Some(*step);
+                self.plan.steps.truncate(*step as usize);
+            }
+            Event::PodsGone { step, missing, seen } => {
+                self.trace(*step).gone = Some(MilestoneOutcome::At(BoundedTime { low: *missing, at: *seen }));
+            }
+            Event::PodsStayed { step } => self.trace(*step).gone = Some(MilestoneOutcome::Never),
+            Event::PodsReplaced { step, missing, seen } => {
+                self.trace(*step).replaced = Some(BoundedTime { low: *missing, at: *seen });
+            }
+            _ => {}
+        }
+    }
+
+    /// True if the step with this number has a duration.
+    fn lasts(&self, step: u32) -> bool {
+        self.plan.steps.get((step as usize).wrapping_sub(1)).is_some_and(|step| step.duration().is_some())
+    }
+
+    /// A rule with a duration is injected with its first hit, and one without with each.
+    fn add_hit(&mut self, hit: &RuleHit, at: Offset) {
+        if !hit.by.namespace.is_empty() && !self.signalled.contains(&hit.by.name) {
+            self.signalled.push(hit.by.name.clone());
+        }
+        let lasts = self.lasts(hit.step);
+        let trace = self.trace(hit.step);
+        if !lasts || trace.injected.is_empty() {
+            let injection = |node| Injection { node, began: at, ended: at, done: at, processes: Vec::new() };
+            trace.injected.extend(trace.sites().into_iter().map(injection));
+        }
+    }
+
+    fn trace(&mut self, step: u32) -> &mut Trace {
+        self.steps.entry(step).or_default()
+    }
+
+    /// True if a fault is an operation of the cluster's vendor.
+    pub(crate) fn has_operation(&self) -> bool {
+        self.faults().any(|(_, step, _)| step.has(|effect| *effect == Effect::Operation))
+    }
+
+    /// The steps that inject faults, with their numbers, and with their traces if they have started.
+    pub(crate) fn faults(&self) -> impl Iterator<Item = (u32, &Step, Option<&Trace>)> {
+        let numbered = (1..).zip(&self.plan.steps);
+        numbered.filter(|(_, step)| step.is_fault()).map(|(n, step)| (n, step, self.steps.get(&n)))
+    }
+
+    /// Each time that a fault froze a node or switched it off.
+    pub(crate) fn stops(&self) -> impl Iterator<Item = Stop<'_>> {
+        let stops = |effect: &Effect| matches!(effect, Effect::NodeHangs | Effect::NodeStops);
+        let traces = self.faults().filter_map(move |(_, step, trace)| trace.filter(|_| step.has(stops)));
+        traces.flat_map(|trace| {
+            trace.targets.iter().map(move |node| {
+                let undone = trace.undone.iter().filter(|(other, ..)| other == node);
+                Stop { node, started: trace.started, undone: undone.map(|(.., ended)| *ended).max() }
+            })
+        })
+    }
+
+    /// The steps from which times are measured. Request load during another fault is only background.
+    fn decisive(&self) -> impl Iterator<Item = (&Step, Option<&Trace>)> {
+        let steps = &self.plan.steps;
+        self.faults().filter(|(_, step, _)| counts(steps, step)).map(|(_, step, trace)| (step, trace))
+    }
+
+    /// The nodes that faults were injected into.
+    pub(crate) fn targets(&self) -> Vec<String> {
+        self.targets_from(1)
+    }
+
+    /// The nodes that faults were injected into by that step and later ones.
+    pub(crate) fn targets_from(&self, step: u32) -> Vec<String> {
+        let traces = self.faults().filter(|(n, ..)| *n >= step).filter_map(|(_, _, trace)| trace);
+        let mut all: Vec<String> = traces.flat_map(|trace| trace.targets.clone()).collect();
+        all.sort();
+        all.dedup();
+        all
+    }
+
+    /// The series whose streams match the pattern.
+    pub(crate) fn matching(&self, pattern: &Pattern) -> Vec<&Series> {
+        self.matching_from(pattern, 1)
+    }
+
+    /// The series that match if `@target` is a node that this step or a later one hits. `@others` are hit by no step.
+    pub(crate) fn matching_from(&self, pattern: &Pattern, step: u32) -> Vec<&Series> {
+        let hit = self.targets();
+        let targets = self.targets_from(step);
+        let mut others = self.nodes.clone();
+        others.retain(|node| !hit.contains(node));
+        let fitting =
+            self.series.iter().filter(|series| pattern.fits(&series.stream.name, &targets, &others));
+        let stops: Vec<Stop<'_>> = self.stops().collect();
+        fitting.filter(|series| !switched_off::is_left_out(&self.series, &stops, pattern, series)).collect()
+    }
+
+    /// Like [`Timeline::matching`], but requires at least one series.
+    ///
+    /// # Errors
+    /// If no series matches.
+    pub(crate) fn require(&self, pattern: &Pattern) -> Result<Vec<&Series>, String> {
+        self.require_from(pattern, 1)
+    }
+
+    /// Like [`Timeline::require`], with the targets of [`Timeline::matching_from`].
+    pub(crate) fn require_from(&self, pattern: &Pattern, step: u32) -> Result<Vec<&Series>, String> {
+        let matching = self.matching_from(pattern, step);
+        let missing = || format!("no stream fits {:?} on this cluster", pattern.0);
+        if matching.is_empty() { Err(missing()) } else { Ok(matching) }
+    }
+
+    /// True if the pattern selects requests of recoup's pods on the nodes, and there are none because recoup could not reach
+    /// these pods. A suite cannot name the streams of a probe that is off.
+    pub(crate) fn out_of_reach(&self, pattern: &Pattern) -> bool {
+        let from_nodes = |series: &Series| prober_node(&series.stream.observation).is_some();
+        // `recoup observe` has no steps, and its budgets may name anything.
+        !self.plan.steps.is_empty() && pattern.is_from_nodes() && !self.series.iter().any(from_nodes)
+    }
+
+    /// The injection of the first fault.
+    pub(crate) fn fault(&self) -> Option<BoundedTime> {
+        let injected = self.decisive().filter_map(|(_, trace)| trace).flat_map(|trace| &trace.injected);
+        let first = injected.min_by_key(|injection| injection.began)?;
+        Some(BoundedTime { low: first.began, at: first.ended })
+    }
+
+    /// The first injection of the step with that number.
+    pub(crate) fn injection_of(&self, step: u32) -> Option<BoundedTime> {
+        let first = self.steps.get(&step)?.injected.iter().min_by_key(|injection| injection.began)?;
+        Some(BoundedTime { low: first.began, at: first.ended })
+    }
+
+    /// The beginning of an observation that breaks nothing; none for an experiment.
+    pub(crate) fn observation(&self) -> Option<BoundedTime> {
+        let from = self.started();
+        let breaks_nothing = !self.plan.steps.iter().any(Step::is_fault);
+        breaks_nothing.then_some(BoundedTime { low: from, at: from })
+    }
+
+    /// The origin of all times: the fault, or the beginning of an observation.
+    pub(crate) fn origin(&self) -> Option<BoundedTime> {
+        self.fault().or_else(|| self.observation())
+    }
+
+    /// The end of the last fault's injection.
+    pub(crate) fn last_injection(&self) -> Option<Offset> {
+        self.decisive().filter_map(|(_, trace)| trace).flat_map(|t| &t.injected).map(|i| i.ended).max()
+    }
+
+    /// True if a fault from which times are measured has a duration.
+    pub(crate) fn has_lasting_fault(&self) -> bool {
+        self.decisive().any(|(step, _)| step.duration().is_some())
+    }
+
+    /// The start of the first undo; an error if there was none.
+    pub(crate) fn first_undo(&self) -> Result<Offset, String> {
+        let faults = self.decisive().filter_map(|(_, trace)| trace);
+        let first = faults.flat_map(|trace| &trace.undone).map(|(_, began, _)| *began).min();
+        first.ok_or_else(|| "the fault's duration is not recorded".to_owned())
+    }
+
+    /// The last undo, or the last injection of faults without one; none until all faults were injected and rolled
+    /// back.
+    pub(crate) fn undo(&self) -> Option<BoundedTime> {
+        let undos = self.decisive().map(|(step, trace)| {
+            let trace = trace?;
+            let effects = step.fault().effects();
+            let times = effects.iter().filter_map(Effect::restarts).map(|(_, times, _)| times as usize);
+            if trace.injected.len() < trace.targets.len().max(1).saturating_mul(times.max().unwrap_or(1)) {
+                return None;
+            }
+            if step.duration().is_none() {
+                let injected = trace.injected.iter().map(|i| BoundedTime { low: i.began, at: i.done });
+                return injected.max_by_key(|injection| injection.at);
+            }
+            let undone = |node: &String| trace.undone.iter().any(|(other, _, _)| other == node);
+            let undos = trace.undone.iter().map(|(_, began, ended)| BoundedTime { low: *began, at: *ended });
+            undos.max_by_key(|undo| undo.at).filter(|_| trace.targets.iter().all(undone))
+        });
+        undos.collect::<Option<Vec<_>>>()?.into_iter().max_by_key(|undo| undo.at)
+    }
+
+    /// The start of the baseline.
+    pub(crate) fn started(&self) -> Offset {
+        self.phases.get(&Phase::Baseline).copied().unwrap_or(self.span.0.min(self.span.1))
+    }
+
+    /// The start of the first step, or the end of observation if there was none.
+    pub(crate) fn baseline_end(&self) -> Offset {
+        let phase = self.phases.get(&Phase::Fault).copied();
+        let step = self.steps.values().map(|trace| trace.started).min();
+        let fault = self.fault().map(|fault| fault.low);
+        [phase, step, fault].into_iter().flatten().min().unwrap_or(self.ended())
+    }
+
+    /// The end of observation: the start of the cleanup, or the last record.
+    pub(crate) fn ended(&self) -> Offset {
+        self.phases.get(&Phase::Cleanup).copied().unwrap_or(self.span.1)
+    }
+}

@@ -1,0 +1,110 @@
+//! The verdict on the user's application: what was ready before the fault must be ready at the end.
+
+use std::collections::BTreeMap;
+
+use recoup_model::{
+    cluster::{
+        application::{ApplicationPod, PodStatus},
+        objects::ObjectRef,
+    },
+    figure::count,
+    result::{ApplicationResult, Kind, PodResult, Verdict},
+    time::{Offset, Span},
+};
+
+use super::{contention::Contention, outcome::AssertionOutcome};
+use crate::analysis::{
+    application::{History, Shortfall},
+    timeline::Timeline,
+};
+
+/// None if the experiment has no application, or ended before it could be checked.
+pub(crate) fn application(timeline: &Timeline, contention: Option<&Contention>) -> Option<ApplicationResult> {
+    let history = &timeline.application;
+    let checked = history.checked.filter(|_| history.now().is_none_or(|state| !state.parts.is_empty()))?;
+    let pods = pods(history, checked);
+    let whole = match (history.now().filter(|_| history.is_known()), &history.failure) {
+        (Some(state), _) => match &history.shortfalls(state)[..] {
+            [] => {
+                let ready = state.pods.iter().filter(|pod| pod.status == PodStatus::Ready).count();
+                AssertionOutcome::new(
+                    Verdict::Pass,
+                    format!("it is healthy at the end, with {}", count(ready, "ready pod")),
+                )
+            }
+            missing => broken(missing, contention),
+        },
+        (None, Some((why, true))) if !history.is_known() => {
+            AssertionOutcome::new(Verdict::Skipped, format!("its pods were not checked: {why}"))
+        }
+        (None, Some((why, _))) => AssertionOutcome::unknown(format!("its pods could not be read: {why}")),
+        (None, None) => return None,
+    };
+    let mut seen = history.states.iter().filter_map(|(at, state)| Some((*at, state.as_ref()?)));
+    let harmed = seen.find(|(at, state)| *at >= timeline.started() && !history.shortfalls(state).is_empty());
+    Some(ApplicationResult {
+        whole: whole.named(Kind::Application.of("")),
+        harmed: harmed.map(|(at, _)| at),
+        pods,
+    })
+}
+
+fn broken(missing: &[Shortfall<'_>], contention: Option<&Contention>) -> AssertionOutcome {
+    let detail = missing.iter().map(describe).collect::<Vec<_>>().join("; ");
+    // A busy machine delays a start, and explains no pod that has had several.
+    let is_stuck = |pod: &ApplicationPod| pod.outdated || pod.status == PodStatus::BackOff;
+    match contention.filter(|one| one.lasting && !missing.iter().filter_map(|one| one.pod).any(is_stuck)) {
+        Some(contention) => {
+            AssertionOutcome::new(Verdict::Inconclusive, format!("{detail}; {}", contention.description))
+        }
+        None => AssertionOutcome::new(Verdict::Fail, detail),
+    }
+}
+
+/// The object, what is wrong with it, and a command for the user.
+fn describe(Shortfall { part, needed, pod }: &Shortfall<'_>) -> String {
+    let object = &part.object;
+    let state = part.problem.clone().unwrap_or_else(|| format!("{} of {needed} pods are ready", part.ready));
+    let advice = match pod {
+        Some(pod @ ApplicationPod { name, status, detail, outdated, .. }) => {
+            let detail = detail.as_ref().map(|text| format!(" ({text})")).unwrap_or_default();
+            let pod = ObjectRef::namespaced(pod.namespace(), "pod", name);
+            let (advice, verb) = match outdated {
+                true => ("a StatefulSet does not replace it until you run", "delete"),
+                false => ("see", "describe"),
+            };
+            format!(", and {name} is in {}{detail}; {advice} `{}`", status.word(), pod.kubectl(verb))
+        }
+        None => format!("; see `{}`", object.kubectl("describe")),
+    };
+    format!("{object} is not healthy at the end: {state}{advice}")
+}
+
+fn pods(history: &History, end: Offset) -> Vec<PodResult> {
+    // By uid: the result, when the pod was first seen, and its restarts before the experiment.
+    let mut all: BTreeMap<&str, (PodResult, Offset, u32)> = BTreeMap::new();
+    let ends = history.states.iter().skip(1).map(|(at, _)| *at).chain([end]);
+    let seen =
+        history.states.iter().zip(ends).filter_map(|((from, state), to)| Some((*from, to, state.as_ref()?)));
+    for (number, (from, to, state)) in seen.enumerate() {
+        all.values_mut().for_each(|(result, ..)| result.status = "Deleted".to_owned());
+        for pod in &state.pods {
+            let (result, _, earlier) = all.entry(&pod.uid).or_insert_with(|| {
+                (
+                    PodResult { name: pod.title(), ..PodResult::default() },
+                    from,
+                    if number == 0 { pod.restarts } else { 0 },
+                )
+            });
+            result.node.clone_from(&pod.node);
+            result.status = pod.status.word().to_owned();
+            result.restarts = pod.restarts.saturating_sub(*earlier);
+            if pod.status.is_unready() {
+                result.not_ready = Span(result.not_ready.0 + to.since(from));
+            }
+        }
+    }
+    let mut all: Vec<_> = all.into_values().collect();
+    all.sort_by_key(|(result, from, _)| (result.name.clone(), *from));
+    all.into_iter().map(|(result, ..)| result).collect()
+}

@@ -1,0 +1,421 @@
+//! The assertions of a suite, checked against the record of the whole experiment.
+
+use std::{cmp::Ordering, time::Duration};
+
+use recoup_model::{
+    cluster::observation::{Conn, Endpoint, FailureClass, Observation, Observed, Route},
+    result::{AssertionResult, Cause, Kind, Measure, Outage, Topic, Verdict},
+    suite::{Assertion, Gap, Share},
+    time::{Offset, Span},
+};
+
+use super::{
+    balance,
+    contention::{self, Contention},
+    drained, growth,
+    invariants::writes,
+    load, mesh, metric_changes,
+    outcome::{AssertionOutcome, Judged, OUT_OF_REACH, fail, inconclusive, pass},
+    process_return, requests, slowdown,
+};
+use crate::analysis::{
+    attempt::{Attempt, MIN_ATTEMPTS, Outcome, during},
+    node_stall::stalled_node,
+    outage::{outages_beyond, outages_unanswered, resolution, unseen},
+    states,
+    timeline::{BoundedTime, Series, Timeline},
+};
+
+/// A shorter time without attempts is ignored.
+const MOMENT: Duration = Duration::from_secs(1);
+
+/// If no attempt may fail, recoup itself may lose one in this many. On an idle machine it loses almost none.
+const FEW: usize = 50;
+
+/// A shorter limit leaves an application no time for a restart or a failover, so its errors are not a late recovery.
+const RECOVERY: Span = Span::seconds(5);
+
+pub(crate) fn check(
+    timeline: &Timeline,
+    assertion: &Assertion,
+    contention: Option<&Contention>,
+) -> AssertionResult {
+    let fault = timeline.origin().ok_or_else(|| "no fault was injected".to_owned());
+    let judged = fault.and_then(|fault| match assertion {
+        _ if assertion.patterns().iter().any(|pattern| timeline.out_of_reach(pattern)) => {
+            Ok(AssertionOutcome::new(Verdict::Skipped, OUT_OF_REACH))
+        }
+        Assertion::Gap(settings) => gap(timeline, settings, fault),
+        Assertion::Fails(settings) => share(timeline, settings, Attempt::bad, "failed"),
+        Assertion::Succeeds(settings) => share(timeline, settings, Attempt::good, "succeeded"),
+        Assertion::SameLeader(_) => same_leader(timeline, fault),
+        Assertion::NoLostWrites(_) => writes::check(timeline),
+        Assertion::OldHolderStaysOut(lease) => old_holder(timeline, lease, fault),
+        Assertion::OldProcessGone(_) => process_return::old_process_gone(timeline),
+        Assertion::NoReplacementDuringFault(_) => no_replacement(timeline, fault),
+        Assertion::ComesBack(settings) => process_return::comes_back(timeline, settings.within),
+        Assertion::Slowdown(settings) => slowdown::slowdown(timeline, settings),
+        Assertion::MetricMoves(settings) => metric_changes::moves(timeline, settings),
+        Assertion::SameHolder(lease) => same_holder(timeline, lease, fault),
+        Assertion::HoldsUpTo(settings) => load::holds_up_to(timeline, settings),
+        Assertion::Mesh(settings) => mesh::mesh(timeline, settings.expect),
+        Assertion::Balance(streams) => balance::balance(timeline, streams, fault.low),
+        Assertion::Drained(settings) => drained::drained(timeline, settings),
+        Assertion::Growth(settings) => growth::growth(timeline, *settings),
+        Assertion::NoRetries(_) => no_retries(timeline),
+        Assertion::WatchesReturn(settings) => requests::watches_return(timeline, settings, fault.low),
+        Assertion::Resumes(settings) => requests::resumes(timeline, settings),
+        Assertion::AtMost(settings) => requests::at_most(timeline, settings),
+        Assertion::NoPanic(_) => requests::no_panic(timeline),
+        Assertion::Unchanged(settings) => super::unchanged::unchanged(timeline, settings),
+        Assertion::NoRetryStorm(settings) => requests::no_retry_storm(timeline, settings, fault.low),
+        Assertion::NoWritesWithoutLease(lease) => requests::no_writes_without_lease(timeline, lease),
+    });
+    let outcome = judged.unwrap_or_else(AssertionOutcome::unknown);
+    // Attempts that failed while the machine was free may be too many by themselves.
+    let contention = contention.filter(|contention| {
+        let Assertion::Succeeds(settings) = assertion else { return true };
+        let is_excused = |one: &Attempt| one.good() || contention.touches(one.sent, one.known_at());
+        share(timeline, settings, is_excused, "").is_ok_and(|at_best| at_best.verdict == Verdict::Pass)
+    });
+    contention::excuse(outcome, assertion, contention).named(topic(assertion))
+}
+
+fn topic(assertion: &Assertion) -> Topic {
+    match assertion {
+        Assertion::Gap(settings) => Kind::Gap.of(&settings.of.0),
+        Assertion::Fails(settings) => Kind::Fails.of(&settings.of.0),
+        Assertion::Succeeds(settings) => Kind::Succeeds.of(&settings.of.0),
+        Assertion::Slowdown(settings) => Kind::Slowdown.of(&settings.of.0),
+        Assertion::Drained(settings) => Kind::Drained.of(&settings.of.0),
+        Assertion::Balance(streams) => Kind::Balance.of(&streams.0),
+        Assertion::OldHolderStaysOut(lease) => Kind::OldHolderStaysOut.of(lease),
+        Assertion::SameHolder(lease) => Kind::SameHolder.of(lease),
+        Assertion::MetricMoves(settings) => {
+            Kind::MetricMoves.of(format!("{}: {}", settings.component.process(), settings.metric))
+        }
+        Assertion::SameLeader(_) => Kind::SameLeader.of(""),
+        Assertion::NoLostWrites(_) => Kind::NoLostWrites.of(""),
+        Assertion::OldProcessGone(_) => Kind::OldProcessGone.of(""),
+        Assertion::NoReplacementDuringFault(_) => Kind::NoReplacementDuringFault.of(""),
+        Assertion::HoldsUpTo(_) => Kind::HoldsUpTo.of(""),
+        Assertion::ComesBack(_) => Kind::ComesBack.of(""),
+        Assertion::Mesh(_) => Kind::Mesh.of(""),
+        Assertion::Growth(_) => Kind::Growth.of(""),
+        Assertion::NoRetries(_) => Kind::NoRetries.of(""),
+        Assertion::WatchesReturn(_) => Kind::WatchesReturn.of(""),
+        Assertion::Resumes(settings) => Kind::Resumes.of(settings.title()),
+        Assertion::Unchanged(_) => Kind::Unchanged.of(""),
+        Assertion::AtMost(settings) => Kind::AtMost.of(settings.matching.title()),
+        Assertion::NoPanic(_) => Kind::NoPanic.of(""),
+        Assertion::NoRetryStorm(_) => Kind::NoRetryStorm.of(""),
+        Assertion::NoWritesWithoutLease(lease) => Kind::NoWritesWithoutLease.of(lease),
+    }
+}
+
+/// The worst outage since the fault decides. It need not be the longest: one that has not ended is worse than a longer one
+/// within the budget.
+fn gap(timeline: &Timeline, settings: &Gap, fault: BoundedTime) -> Judged {
+    let matching = timeline.require(&settings.of)?;
+    let merged = settings.together.then(|| Series::merged(&matching)).flatten();
+    let matching = merged.as_ref().map_or(matching, |merged| vec![merged]);
+    let max = settings.max;
+    let end = timeline.ended();
+    let mut worst: Option<(AssertionOutcome, Span)> = None;
+    for series in &matching {
+        // With `0s` late answers do not count.
+        let mut outages = if max.0.is_zero() {
+            outages_unanswered(&series.attempts, series.last_awaited(end))
+        } else {
+            outages_beyond(&series.attempts, max.0)
+        };
+        outages.retain(|outage| outage.lasts_until(fault.low));
+        for outage in outages {
+            let (outcome, length) =
+                check_outage(timeline, &series.stream.observation, &outage, settings, fault);
+            let worse = |(known, longest): &(AssertionOutcome, Span)| {
+                (known.verdict, *longest) < (outcome.verdict, length)
+            };
+            if worst.as_ref().is_none_or(worse) {
+                worst = Some((outcome, length));
+            }
+        }
+    }
+    // If no request may fail, those that recoup itself lost matter.
+    let lost = if max.0.is_zero() { lost(&matching, fault, end) } else { Vec::new() };
+    let unknown = unseen_longer(&matching, max, fault, end).or_else(|| too_many(&lost));
+    let allowed = if max.0.is_zero() { "none may fail".to_owned() } else { format!("at most {max} allowed") };
+    let Some((mut outcome, _)) = worst else {
+        if let Some(unknown) = unknown {
+            return Err(format!("{unknown}; {allowed}"));
+        }
+        let of = if matching.len() == 1 { "the stream" } else { "any of the streams" };
+        let aside = match lost.iter().map(|(lost, ..)| lost).sum::<usize>() {
+            0 => String::new(),
+            lost => format!(" (recoup itself lost {lost}, which do not count)"),
+        };
+        let detail = format!("no attempt of {of} failed{aside}; {allowed}");
+        let measure = Some(without_outage(&matching, fault, end));
+        return Ok(AssertionOutcome { measure, ..AssertionOutcome::new(Verdict::Pass, detail) });
+    };
+    outcome.detail += &match outcome.limit {
+        Some(limit) => format!("; at most {limit} allowed, because a pod has restarted"),
+        None => format!("; {allowed}"),
+    };
+    if let Some(unknown) = unknown.filter(|_| outcome.verdict == Verdict::Pass) {
+        outcome.detail += &format!("; {unknown}");
+        outcome.verdict = Verdict::Inconclusive;
+        outcome.cause = Cause::Spoiled;
+    }
+    Ok(outcome)
+}
+
+/// The duration of the longest operation or, for requests, of the longest outage that the probes could have missed.
+fn without_outage(matching: &[&Series], fault: BoundedTime, end: Offset) -> Measure {
+    let attempts = matching.iter().flat_map(|series| &series.attempts);
+    let operations = attempts.filter(|one| one.operation && one.good() && one.done >= fault.low);
+    if let Some(longest) = operations.map(Attempt::response_time).max() {
+        let value = Span(longest);
+        return Measure::Measured { value, low: value, high: value };
+    }
+    let each = matching.iter().map(|series| resolution(&series.attempts, fault.low, end));
+    Measure::NotSeen { resolution: Span(each.max().unwrap_or_default()) }
+}
+
+/// The beginning of a sentence that describes an outage; its length follows.
+fn describe(observation: &Observation, slow: bool) -> String {
+    let server = |via: &Endpoint| match via {
+        Endpoint::Lb => "the API".to_owned(),
+        Endpoint::Node(node) => format!("the API server of {node}"),
+    };
+    let requests = match observation {
+        Observation::Converge => return "a scaled Deployment had its pods after".into(),
+        Observation::Schedule => return "a new pod had a node after".into(),
+        Observation::ApiRead { via, conn: Conn::New, .. } => {
+            format!("reads from {} on new connections", server(via))
+        }
+        Observation::ApiRead { via, .. } => format!("reads from {}", server(via)),
+        Observation::ApiWrite { via, .. } => format!("writes to {}", server(via)),
+        Observation::Workload { from, to: Route::Service } => {
+            format!("requests from {from} to the workload's Service")
+        }
+        Observation::Workload { from, to: Route::Pod } => {
+            format!("requests from {from} to a pod of the workload")
+        }
+        Observation::Ingress { from, .. } => format!("requests from {from} through the ingress controller"),
+        Observation::Mesh { from, to } => format!("requests from {from} to {to}"),
+        other => format!("requests of the probe {}", other.stream()),
+    };
+    format!("{requests} {} for", if slow { "were slow" } else { "failed" })
+}
+
+/// Checks one outage against its budget, and returns its length too.
+fn check_outage(
+    timeline: &Timeline,
+    observation: &Observation,
+    outage: &Outage,
+    settings: &Gap,
+    fault: BoundedTime,
+) -> (AssertionOutcome, Span) {
+    let end = timeline.ended();
+    let to = outage.to.unwrap_or(end);
+    let limit = if timeline.application.has_restart(outage.from, to) { settings.restart } else { None };
+    let max = limit.unwrap_or(settings.max);
+    let low = outage.to.map_or(end, |_| outage.end_low).since(outage.start_high);
+    let value = Span(outage.length(end));
+    let high = Span(to.since(outage.start_low));
+    let low = Span(low).min(value);
+    let measure = match outage.to {
+        Some(_) => Measure::Measured { value, low, high },
+        None => Measure::Censored { more_than: low },
+    };
+    // If all failed attempts were sent before the fault, something else may have been the cause.
+    let before = outage.end_low < fault.low;
+    let too_long = if max.0.is_zero() { !before } else { low > max };
+    let stalled = too_long.then(|| stalled_node(timeline, outage)).flatten();
+    let verdict = if too_long && stalled.is_none() {
+        Verdict::Fail
+    } else if value <= max && outage.to.is_some() {
+        Verdict::Pass
+    } else {
+        Verdict::Inconclusive
+    };
+    // A time that straddles its budget was measured, and is a finding.
+    let cause = if stalled.is_some() { Cause::Spoiled } else { Cause::Finding };
+    let reasons: Vec<&str> = outage.reasons.iter().map(|(reason, _)| reason.as_str()).collect();
+    let count = if outage.failed == 1 { "1 attempt" } else { &format!("{} attempts", outage.failed) };
+    let sent = if before { " sent before the fault" } else { "" };
+    let stalled = stalled.map(|stalled| format!("; {stalled}")).unwrap_or_default();
+    let is_slow = outage.is_slow();
+    let what = match timeline.plan.outage_of(observation) {
+        _ if settings.together => format!("all of {} failed at once for", settings.of.0),
+        Some(_) if is_slow && !observation.is_sequential() => {
+            format!("stream {}: answers were slow for", observation.stream())
+        }
+        Some(outage) => format!("stream {}: {outage} for", observation.stream()),
+        None => describe(observation, is_slow),
+    };
+    let mostly = if reasons.len() > 1 { "mostly " } else { "" };
+    let why = outage.error.as_ref().map_or_else(|| reasons.join(", "), |error| format!("{mostly}{error}"));
+    let detail = format!("{what} {measure}, {count} ({why}){sent}{stalled}");
+    let lasted = Some((outage.from, to));
+    let is_only_late =
+        reasons.iter().all(|reason| *reason == Outage::SLOW || *reason == FailureClass::Timeout.to_string());
+    let is_wrong = matches!(observation, Observation::Declared { .. }) && !is_only_late && max < RECOVERY;
+    (AssertionOutcome { verdict, detail, measure: Some(measure), lasted, limit, is_wrong, cause }, value)
+}
+
+/// Per stream: how many attempts since the fault recoup itself lost or cut off, and the total number.
+fn lost<'t>(matching: &[&'t Series], fault: BoundedTime, end: Offset) -> Vec<(usize, usize, &'t str)> {
+    let each = matching.iter().map(|series| {
+        let since = || series.attempts.iter().filter(|attempt| attempt.sent >= fault.low);
+        let last = series.last_awaited(end);
+        let lost = since().filter(|one| one.outcome == Outcome::Lost || one.cut_off(last)).count();
+        (lost, since().count(), series.stream.name.as_str())
+    });
+    each.collect()
+}
+
+/// If recoup lost more than one attempt in [`FEW`], it is unknown whether any failed.
+fn too_many(lost: &[(usize, usize, &str)]) -> Option<String> {
+    let (lost, all, stream) = lost.iter().filter(|(lost, all, _)| lost * FEW > *all).max()?;
+    Some(format!(
+        "{stream}: recoup itself lost {lost} of {all} attempts since the fault, so it is unknown whether any \
+         failed"
+    ))
+}
+
+/// Describes the longest time without attempts of a stream, if it is longer than an outage may be. Attempts that were
+/// slightly late, or one or two lost ones, do not matter.
+fn unseen_longer(matching: &[&Series], max: Span, fault: BoundedTime, end: Offset) -> Option<String> {
+    let longest = matching.iter().filter_map(|series| {
+        let rate = &series.stream.rate;
+        // Observation ends with attempts under way.
+        let end = end.minus(rate.patience().max(rate.period.0));
+        let unseen = unseen(&series.attempts, fault.low, end);
+        let allowed = max.0.max(rate.period.0 * 3).max(MOMENT);
+        (unseen > allowed).then_some((unseen, &series.stream.name))
+    });
+    let (unseen, stream) = longest.max()?;
+    Some(format!("{stream} received no requests for {}, so its state in that time is unknown", Span(unseen)))
+}
+
+/// The share of attempts that count. The stream with the smallest share decides.
+fn share(timeline: &Timeline, settings: &Share, counts: impl Fn(&Attempt) -> bool, word: &str) -> Judged {
+    let matching = timeline.require(&settings.of)?;
+    let (undo, when) = match timeline.has_lasting_fault() {
+        true => (timeline.first_undo()?, "while the fault lasted"),
+        false => (timeline.ended(), "after the fault"),
+    };
+    let from = timeline.last_injection().unwrap_or_default().plus(settings.after.0);
+    let mut least: Option<(f64, usize, usize, &str)> = None;
+    for series in matching {
+        let counted: Vec<&Attempt> =
+            during(&series.attempts, from, undo).filter(|attempt| attempt.good() || attempt.bad()).collect();
+        let name = series.stream.name.as_str();
+        let all = counted.len();
+        if all < MIN_ATTEMPTS {
+            return Err(format!("{name}: only {all} attempts {when}"));
+        }
+        let hits = counted.iter().filter(|attempt| counts(attempt)).count();
+        let share = hits as f64 / all as f64;
+        if least.is_none_or(|(least, ..)| share < least) {
+            least = Some((share, hits, all, name));
+        }
+    }
+    let (share, hits, count, stream) = least.ok_or("no stream was observed")?;
+    let percent = |share: f64| format!("{:.1} %", share * 100.0);
+    let detail = format!(
+        "{stream}: {hits} of {count} attempts {word} {when} ({}); at least {} required",
+        percent(share),
+        percent(settings.share)
+    );
+    if share >= settings.share { pass(detail) } else { fail(detail) }
+}
+
+fn same_leader(timeline: &Timeline, fault: BoundedTime) -> Judged {
+    let (count, statuses) = states::member_statuses(timeline);
+    let before = states::leader_before(count, &statuses, fault)?;
+    let since = statuses.iter().filter(|status| status.done > fault.low);
+    let since = since.filter_map(|one| one.answer.and_then(|(leader, term)| Some((one.done, leader?, term))));
+    let since: Vec<_> = since.collect();
+    if let Some((at, other, term)) = since.iter().find(|(_, leader, _)| *leader != before) {
+        let after = Span(at.since(fault.at));
+        let detail =
+            format!("members followed another leader ({other}, term {term}) {after} after the fault");
+        return fail(detail).map(|outcome| outcome.about(fault.low, *at));
+    }
+    if since.len() < MIN_ATTEMPTS {
+        return Err(format!("only {} answers of members after the fault", since.len()));
+    }
+    pass(format!("{before} led throughout ({} answers after the fault)", since.len()))
+}
+
+fn old_holder(timeline: &Timeline, lease: &str, fault: BoundedTime) -> Judged {
+    let (before, since) = states::holders(timeline, lease, fault)?;
+    let taken = since.iter().find(|(.., holder)| !holder.is_empty() && *holder != before);
+    let Some((_, taken, new)) = taken else {
+        return inconclusive("no other instance took the lease, so there is no old holder");
+    };
+    // An answer that was requested before the takeover may have been true when it was given.
+    if let Some((_, done, _)) = since.iter().find(|(sent, _, holder)| sent >= taken && *holder == before) {
+        let later = Span(done.since(*taken));
+        return fail(format!("{before} held the lease again {later} after {new} had taken it"));
+    }
+    pass(format!("{new} took the lease and {before} never held it again"))
+}
+
+fn same_holder(timeline: &Timeline, lease: &str, fault: BoundedTime) -> Judged {
+    let (before, since) = states::holders(timeline, lease, fault)?;
+    if let Some((_, done, other)) = since.iter().find(|(.., holder)| *holder != before) {
+        let other = if other.is_empty() { "nobody" } else { other };
+        let after = Span(done.since(fault.at));
+        let detail = format!("{before} lost the lease: {other} held it {after} after the fault");
+        let is_wrong = timeline.plan.lease_named(lease).is_some() && !timeline.requests.hits.is_empty();
+        return fail(detail).map(|outcome| AssertionOutcome { is_wrong, ..outcome.about(fault.low, *done) });
+    }
+    if since.len() < MIN_ATTEMPTS {
+        return Err(format!("the lease was read only {} times after the fault", since.len()));
+    }
+    pass(format!("{before} held it throughout ({} answers after the fault)", since.len()))
+}
+
+/// Lists of pods may be missing during the fault, so the answers of the pods themselves count as well.
+fn no_replacement(timeline: &Timeline, fault: BoundedTime) -> Judged {
+    let before = states::pods_before(timeline, fault)?;
+    let undo = timeline.first_undo()?;
+    let known = |name: &str| before.iter().any(|pod| pod.name == name);
+    let mut listed = states::pod_lists(timeline);
+    listed.retain(|(sent, done, _)| *sent >= fault.low && *done <= undo);
+    if let Some(pod) = listed.iter().flat_map(|(.., pods)| *pods).find(|pod| !known(&pod.name)) {
+        return fail(format!("the pod {} was created while the fault lasted", pod.name));
+    }
+    let mut served = 0;
+    for attempt in timeline.series.iter().flat_map(|series| during(&series.attempts, fault.low, undo)) {
+        if let Some(Observed::Served { pod }) = attempt.answer().filter(|_| attempt.done <= undo) {
+            served += 1;
+            if !known(pod) {
+                return fail(format!("the new pod {pod} answered while the fault lasted"));
+            }
+        }
+    }
+    if listed.is_empty() && served < MIN_ATTEMPTS {
+        return Err("neither lists nor answers of pods while the fault lasted".into());
+    }
+    pass(format!("no new pod in {} lists and {served} answers while the fault lasted", listed.len()))
+}
+
+/// Whether the ingress controller sends requests again that took too long.
+fn no_retries(timeline: &Timeline) -> Judged {
+    let slow = timeline.slow_requests.ok_or("no slow requests were recorded")?;
+    let detail = format!(
+        "the workload received {} requests for {} that clients had sent, and was still working on {} when the ingress \
+         controller had given up on all of them, after {}",
+        slow.begun, slow.sent, slow.under_way, slow.longest
+    );
+    match slow.begun.cmp(&slow.sent.into()) {
+        Ordering::Less => Err(detail),
+        Ordering::Equal => pass(detail),
+        Ordering::Greater => fail(detail),
+    }
+}

@@ -1,0 +1,123 @@
+//! `balance`: whether a Service leads new connections to the pods that its settings name, and spreads them evenly over these.
+//!
+//! Each worker's connections, and those of all workers together, are compared with equal shares by a chi-squared test. The
+//! verdict is Fail if such a difference, in any of these comparisons, has a chance of less than [`LEVEL`] on a balanced Service.
+//! [`EACH`] connections for each pod but one find a pod that gets half of its share in most cases; with fewer, the result is
+//! Inconclusive.
+
+use std::collections::BTreeMap;
+
+use recoup_model::{
+    cluster::{
+        observation::{Observed, PodState},
+        topology::next_worker,
+    },
+    result::Verdict,
+    stats::special::chi_squared_tail,
+    suite::{Pattern, Routing},
+    time::Offset,
+};
+
+use super::outcome::{AssertionOutcome, Judged};
+use crate::analysis::{
+    observer_stall::prober_node,
+    states::pod_lists,
+    timeline::{Series, Timeline},
+};
+
+/// The chance that a balanced Service fails.
+const LEVEL: f64 = 0.001;
+/// If one pod loses half of its share to the others, the noncentrality is connections / (4 (pods - 1)), here 25. With
+/// two workers, the power is then 82 % with four pods and 59 % with ten.
+const EACH: u64 = 100;
+
+pub(crate) fn balance(timeline: &Timeline, streams: &Pattern, from: Offset) -> Judged {
+    let matching = timeline.require(streams)?;
+    let lists = pod_lists(timeline);
+    let pods = lists.last().map(|(.., pods)| *pods).unwrap_or_default();
+    // A small bias that all nodes share may show only when their connections are pooled.
+    let even = timeline.plan.workload.routing == Routing::Even;
+    let together = even.then_some((streams.0.as_str(), &matching[..]));
+    let each = matching.chunks(1).map(|one| (one[0].stream.name.as_str(), one));
+    let tests = matching.len() + usize::from(even);
+    let judged = each.chain(together).map(|(name, series)| check(timeline, pods, name, series, from, tests));
+    let worst = judged.max_by(|(one, chance), (other, other_chance)| {
+        one.verdict.cmp(&other.verdict).then(other_chance.total_cmp(chance))
+    });
+    let (worst, _) = worst.ok_or("no stream was found")?;
+    let stays = |pod: &PodState| pod.ready && pods.iter().any(|last| last.name == pod.name);
+    let mut since = lists.iter().filter(|(_, done, _)| *done >= from).flat_map(|(.., pods)| *pods);
+    if worst.verdict == Verdict::Fail && (pods.is_empty() || !since.all(stays)) {
+        let why = "not all pods were ready the whole time, so others may have received their connections";
+        return Err(why.into());
+    }
+    Ok(worst)
+}
+
+/// Checks the pooled connections of these streams, correcting the p-value for the number of `tests`.
+fn check(
+    timeline: &Timeline,
+    listed: &[PodState],
+    name: &str,
+    streams: &[&Series],
+    from: Offset,
+    tests: usize,
+) -> (AssertionOutcome, f64) {
+    let workload = &timeline.plan.workload;
+    let mut served: BTreeMap<&str, u64> = BTreeMap::new();
+    let attempts = streams.iter().flat_map(|series| &series.attempts);
+    for attempt in attempts.filter(|attempt| attempt.sent >= from) {
+        if let Some(Observed::Served { pod }) = attempt.answer() {
+            *served.entry(pod).or_default() += 1;
+        }
+    }
+    let all: u64 = served.values().sum();
+    // The number of pods that the connections may reach, and the connections that went to others.
+    let (pods, strays) = match workload.routing {
+        Routing::Even => (u64::from(workload.replicas), 0),
+        Routing::SessionAffinity => (1, all - served.values().max().unwrap_or(&0)),
+        Routing::Local | Routing::External => {
+            let own = streams.first().and_then(|series| prober_node(&series.stream.observation));
+            let next = || next_worker(&timeline.topology, own?).map(|node| node.name.as_str());
+            let node = if workload.routing == Routing::Local { own } else { next() };
+            let here = || listed.iter().filter(|pod| pod.node.as_deref() == node);
+            let kept: u64 = here().filter_map(|pod| served.get(pod.name.as_str())).sum();
+            (here().count() as u64, all - kept)
+        }
+    };
+    let needed = EACH * pods.saturating_sub(1).max(1);
+    if all < needed || (strays == 0 && served.len() as u64 > pods) {
+        let why = format!(
+            "{name}: {all} connections to {} pods; a verdict needs {needed} to {pods} pods",
+            served.len()
+        );
+        return (AssertionOutcome::unknown(why), 0.0);
+    }
+    if strays > 0 {
+        let why =
+            format!("{name}: {strays} of {all} connections went to pods that the Service's settings exclude");
+        return (AssertionOutcome::new(Verdict::Fail, why), 0.0);
+    }
+    if pods == 1 {
+        let detail = format!("{name}: all {all} connections went to the same pod");
+        return (AssertionOutcome::new(Verdict::Pass, detail), 1.0);
+    }
+    let share = all as f64 / pods as f64;
+    // Pods without any connection are missing in the list.
+    let silent = pods - served.len() as u64;
+    let counts = || served.values().copied().chain((0..silent).map(|_| 0));
+    let distance: f64 = counts().map(|count| (count as f64 - share).powi(2) / share).sum();
+    let chance = chi_squared_tail(distance, u32::try_from(pods - 1).unwrap_or(u32::MAX));
+    // Bonferroni's correction: with hundreds of workers, one of them often differs by chance.
+    let chance = (chance * tests as f64).min(1.0);
+    let verdict = if chance < LEVEL { Verdict::Fail } else { Verdict::Pass };
+    let percent = |count: Option<u64>| 100.0 * count.unwrap_or_default() as f64 / all as f64;
+    let detail = format!(
+        "{name}: of {all} connections each of the {pods} pods got {:.1} % to {:.1} %; equal shares are {:.1} % (p {})",
+        percent(counts().min()),
+        percent(counts().max()),
+        100.0 / pods as f64,
+        if chance < LEVEL { format!("< {LEVEL}") } else { format!("= {chance:.2}") },
+    );
+    (AssertionOutcome::new(verdict, detail), chance)
+}

@@ -1,0 +1,61 @@
+//! Cures: a safeguard that the cluster was read to lack, where the record shows the long outage that it shortens.
+
+use std::time::Duration;
+
+use recoup_model::{
+    action::Process,
+    cluster::{
+        observation::{Endpoint, Observation},
+        safeguard::Safeguard,
+    },
+    faults::Effect,
+    result::Cure,
+    time::Span,
+};
+
+use crate::analysis::{outage::longest_since, timeline::Timeline};
+
+/// Longer than the renew deadline, so controllers that use this API server lose their leases.
+const LONG: Duration = Duration::from_secs(10);
+
+/// The longest time since the fault in which each API server accepted no write, by node.
+fn write_outages(timeline: &Timeline) -> Vec<(&String, Duration)> {
+    let Some(fault) = timeline.fault() else { return Vec::new() };
+    let each = timeline.series.iter().filter_map(|series| {
+        let Observation::ApiWrite { via: Endpoint::Node(node), .. } = &series.stream.observation else {
+            return None;
+        };
+        Some((node, longest_since(&series.attempts, fault.low, timeline.ended())))
+    });
+    each.collect()
+}
+
+/// True if the safeguard is for an outage that this effect causes.
+fn is_for(safeguard: Safeguard, effect: &Effect) -> bool {
+    match safeguard {
+        // A frozen or slow member keeps its connections, so the API server would still use it.
+        Safeguard::AllEtcdServers => matches!(effect, Effect::StaysDown { process: Process::Etcd, .. }),
+        Safeguard::PromptShutdown => {
+            matches!(effect, Effect::Ends { process: Process::KubeApiserver, graceful: true, .. })
+        }
+    }
+}
+
+/// The cures for outages of one API server while another one served.
+pub(crate) fn cures(timeline: &Timeline) -> Vec<Cure> {
+    let outages = if timeline.plan.lacks.is_empty() { Vec::new() } else { write_outages(timeline) };
+    let cure = |safeguard: &Safeguard| {
+        let steps = timeline.faults().filter(|(_, step, _)| step.has(|effect| is_for(*safeguard, effect)));
+        let hit: Vec<&String> =
+            steps.filter_map(|(.., trace)| trace).flat_map(|trace| &trace.targets).collect();
+        let (node, longest) =
+            outages.iter().filter(|(node, _)| hit.contains(node)).max_by_key(|(_, time)| *time)?;
+        let others_served = outages.iter().any(|(_, time)| *time * 2 < *longest);
+        (*longest > LONG && others_served).then(|| Cure {
+            outage: format!("{} without writes through {node}", Span(*longest)),
+            setting: safeguard.setting().to_owned(),
+            experiment: safeguard.experiment().to_owned(),
+        })
+    };
+    timeline.plan.lacks.iter().filter_map(cure).collect()
+}

@@ -1,0 +1,224 @@
+//! From the results of an experiment's conditions, and the doubts about the experiment itself, to its reasons.
+
+use recoup_model::{
+    faults::Effect,
+    plan::Plan,
+    result::{AssertionResult, Bystander, Cause, ExperimentResult, Kind, MachineUse, Party, Reason, Verdict},
+    time::Span,
+};
+
+use super::{
+    contention::Contention,
+    parties,
+    precondition::{nodes_changed, unsteady},
+};
+use crate::analysis::{outage::outages, timeline::Timeline};
+
+/// The results of all conditions, each with its party.
+struct Conditions {
+    /// The milestones and assertions of the plan.
+    own: Vec<Reason>,
+    steps: Vec<Reason>,
+    invariants: Vec<Reason>,
+    /// The application's pods, and bystanders.
+    others: Vec<Reason>,
+}
+
+impl Conditions {
+    fn of(result: &ExperimentResult, plan: &Plan) -> Conditions {
+        let of_cluster = |reason: Reason| reason.against(parties::cluster(plan));
+        let milestones = result.milestones.iter().filter(|one| one.milestone.decides());
+        let milestones =
+            milestones.map(|one| one.reason().against(parties::of_milestone(plan, &one.milestone)));
+        let assertions = result.assertions.iter().enumerate();
+        let mut assertions = assertions.map(|(n, one)| one.reason().against(parties::of_assertion(plan, n)));
+        let whole =
+            result.application.iter().map(|one| one.whole.reason().against(parties::application(plan)));
+        Conditions {
+            own: milestones.chain(assertions.by_ref().take(plan.assertions.len())).collect(),
+            steps: assertions
+                .map(|one| match one.kind() {
+                    Kind::Exercise => one.against(parties::application(plan)),
+                    _ => one,
+                })
+                .collect(),
+            invariants: result.invariants.iter().map(AssertionResult::reason).map(of_cluster).collect(),
+            others: whole.chain(result.bystanders.iter().map(Bystander::reason).map(of_cluster)).collect(),
+        }
+    }
+}
+
+fn has_failed(reason: &&Reason) -> bool {
+    reason.ground.verdict == Verdict::Fail
+}
+
+/// Gives the result its reasons, and so its verdict. `doubts` are the missing preconditions.
+pub(crate) fn decide(
+    result: &mut ExperimentResult,
+    timeline: &Timeline,
+    mut doubts: Vec<Reason>,
+    contention: Option<&Contention>,
+) {
+    let plan = &timeline.plan;
+    let conditions = Conditions::of(result, plan);
+    let starved = contention.filter(|contention| contention.lasting);
+    // An unsteady application may have kept the fault from the cluster.
+    for doubt in doubts.iter_mut().filter(|_| timeline.fault().is_some()) {
+        doubt.ground.party = parties::of_doubt(plan, &doubt.ground.topic);
+    }
+    if doubts.is_empty() {
+        return result.conclude(without_doubt(&conditions, timeline, starved));
+    }
+    let is_application = |one: &Reason| one.ground.party == Some(Party::Application);
+    let only_application = doubts.iter().all(is_application);
+    if only_application {
+        let of_cluster =
+            without_doubt(&conditions, timeline, starved).into_iter().filter(|one| !is_application(one));
+        let findings = findings(&conditions, timeline).filter(is_application).map(besides);
+        result.conclude(of_cluster.chain(doubts).chain(findings));
+    } else {
+        // A busy machine may keep a cluster from a steady state. It makes recoup refuse no step.
+        if timeline.fault().is_none()
+            && doubts.iter().any(|one| matches!(one.kind(), Kind::Unsteady | Kind::LostAttempts))
+            && let Some(machine) = result.machine.filter(MachineUse::was_contended)
+        {
+            doubts.push(
+                Kind::BusyMachine.of("").spoiled(format!("the machine had no free CPU time: {machine}")),
+            );
+        }
+        result.conclude(in_doubt(&conditions, timeline, doubts, starved));
+    }
+    if result.verdict == Verdict::Fail {
+        leave_undecided(result, plan, |party| !only_application || party == Some(Party::Application));
+    }
+}
+
+/// Every condition that did not hold.
+fn without_doubt(conditions: &Conditions, timeline: &Timeline, starved: Option<&Contention>) -> Vec<Reason> {
+    let Conditions { own, steps, invariants, others } = conditions;
+    // An assertion of the suite about acknowledged writes takes the place of the invariant.
+    let stated =
+        own.iter().any(|one| one.kind() == Kind::NoLostWrites && one.ground.concerns(Party::Cluster));
+    let invariants = invariants.iter().filter(|one| !stated || one.kind() != Kind::AcknowledgedWrites);
+    let all = own.iter().chain(steps).chain(invariants).chain(others);
+    let mut reasons: Vec<Reason> =
+        all.filter(|one| one.ground.verdict >= Verdict::Inconclusive).cloned().collect();
+    if let Some(mut health) = unhealthy(timeline) {
+        if starved.is_some() || timeline.undo().is_none() {
+            health.ground.verdict = Verdict::Inconclusive;
+        }
+        health.text.extend(starved.map(|contention| format!("; {}", contention.description)));
+        reasons.push(health);
+    }
+    if !reasons.iter().any(|one| one.ground.party == Some(Party::Application)) {
+        reasons.extend(unrecovered(timeline));
+    }
+    // If none of a party's own conditions could be tested, the experiment shows nothing about it.
+    let is_untested = |party: Option<Party>| {
+        let mut its = own.iter().chain(&reasons).filter(|one| one.ground.party == party);
+        its.all(|one| one.ground.verdict == Verdict::Skipped)
+    };
+    let untested: Vec<Reason> = own.iter().filter(|one| is_untested(one.ground.party)).cloned().collect();
+    [reasons, untested].concat()
+}
+
+/// Only a broken invariant or a failed procedure decides, but the other findings are still reported.
+fn in_doubt(
+    conditions: &Conditions,
+    timeline: &Timeline,
+    mut doubts: Vec<Reason>,
+    starved: Option<&Contention>,
+) -> Vec<Reason> {
+    let failed = conditions.invariants.iter().filter(has_failed).cloned();
+    let (mut broken, uncertain): (Vec<_>, Vec<_>) =
+        failed.partition(|one| one.kind() != Kind::Leadership || are_thaws_known(timeline));
+    if let Some(failure) = failed_procedure(timeline).filter(|_| starved.is_none()) {
+        // What is missing follows from it.
+        doubts.clear();
+        broken.push(failure);
+    }
+    if !broken.is_empty() {
+        doubts.iter_mut().for_each(|one| one.text.insert_str(0, "everything else is inconclusive: "));
+    }
+    let findings = uncertain.into_iter().chain(findings(conditions, timeline)).map(besides);
+    broken.into_iter().chain(doubts).chain(findings).collect()
+}
+
+/// The failures that a retry must not hide, whatever else was spoiled. An outage is one of them if it came after a steady
+/// state, and no node joined or left.
+fn findings(conditions: &Conditions, timeline: &Timeline) -> impl Iterator<Item = Reason> {
+    let mut causes = unsteady(timeline);
+    nodes_changed(timeline, &mut causes);
+    let is_real = timeline.aborted.is_none() && timeline.fault().is_some() && causes.is_empty();
+    let outages = conditions.own.iter().filter(move |one| is_real && one.kind() == Kind::Gap);
+    conditions.others.iter().chain(outages).filter(has_failed).cloned().chain(unhealthy(timeline))
+}
+
+/// A finding that does not decide.
+fn besides(mut finding: Reason) -> Reason {
+    finding.ground.verdict = Verdict::Inconclusive;
+    finding.text.insert_str(0, "besides, ");
+    finding
+}
+
+/// A stream of the application that failed until observation ended. No assertion has objected, and yet that is no pass.
+fn unrecovered(timeline: &Timeline) -> Option<Reason> {
+    let app = timeline.plan.app.as_ref()?;
+    timeline.series.iter().filter(|series| app.declares(&series.stream.name)).find_map(|series| {
+        let name = &series.stream.name;
+        let last = outages(&series.attempts).pop().filter(|one| one.to.is_none())?;
+        let length = Span(last.length(timeline.ended()));
+        let text = format!(
+            "the stream {name} had failed for {length} when observation ended; a `gap` assertion says how long it may"
+        );
+        let reason = Kind::Gap.of(name).reason(Verdict::Inconclusive, Some(Cause::Finding), text);
+        (length > timeline.plan.stable).then(|| reason.against(Some(Party::Application)))
+    })
+}
+
+fn unhealthy(timeline: &Timeline) -> Option<Reason> {
+    let problems = timeline.after.as_ref().filter(|problems| !problems.is_empty())?;
+    let text = format!("the cluster was not healthy afterwards: {}", problems.join("; "));
+    Some(Kind::Health.of("").failed(text).against(parties::cluster(&timeline.plan)))
+}
+
+/// The procedure that recoup carried out and the cluster did not come through, with what was found.
+fn failed_procedure(timeline: &Timeline) -> Option<Reason> {
+    let (number, step, trace, (node, check, _, seen)) =
+        timeline.faults().find_map(|(number, step, trace)| {
+            Some((number, step, trace?, trace?.evidence.iter().find(|(_, _, held, _)| !held)?))
+        })?;
+    let is_procedure = timeline.aborted.is_none() && step.fault().rebuilds().is_some();
+    (is_procedure && trace.missed_outcomes.contains(check)).then(|| {
+        let text =
+            format!("step {number} ({}) failed on {node}; expected: {check}; found: {seen}", step.key());
+        Kind::Procedure.of(step.key()).failed(text).against(parties::cluster(&timeline.plan))
+    })
+}
+
+/// A lease holder may write for a while after its thaw, and the time of that is unknown if a freeze ended by itself or
+/// its undo is not recorded.
+fn are_thaws_known(timeline: &Timeline) -> bool {
+    let frozen = timeline.faults().filter(|(_, step, _)| step.has(Effect::freezes));
+    frozen.filter_map(|(.., trace)| trace).all(|trace| {
+        let is_undone = |node: &String| trace.undone.iter().any(|(other, ..)| other == node);
+        trace.evidence.iter().all(|(_, _, held, _)| *held) && trace.targets.iter().all(is_undone)
+    })
+}
+
+/// In an experiment that fails despite a doubt, the conditions that are in doubt must not read as failures.
+fn leave_undecided(result: &mut ExperimentResult, plan: &Plan, is_in_doubt: impl Fn(Option<Party>) -> bool) {
+    let assertions =
+        result.assertions.iter_mut().enumerate().filter(|(_, one)| one.kind() != Kind::NoLostWrites);
+    let assertions = assertions.map(|(n, one)| (parties::of_assertion(plan, n), &mut one.verdict));
+    let milestones = result
+        .milestones
+        .iter_mut()
+        .map(|one| (parties::of_milestone(plan, &one.milestone), &mut one.verdict));
+    let bystanders = result.bystanders.iter_mut().map(|one| (parties::cluster(plan), &mut one.verdict));
+    for (_, verdict) in
+        assertions.chain(milestones).chain(bystanders).filter(|(party, _)| is_in_doubt(*party))
+    {
+        *verdict = Verdict::Inconclusive.min(*verdict);
+    }
+}

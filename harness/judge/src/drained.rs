@@ -1,0 +1,77 @@
+//! `drained`: pods that are not ready or being deleted get no new connections.
+
+use std::collections::BTreeSet;
+
+use recoup_model::{
+    cluster::observation::{Observed, PodState},
+    faults::Step,
+    suite::Drained,
+    time::{Offset, Span},
+};
+
+use super::{
+    mesh::FAILURES,
+    outcome::{Judged, fail, inconclusive, pass},
+};
+use crate::analysis::{attempt::MIN_ATTEMPTS, states::pod_lists, timeline::Timeline};
+
+pub(crate) fn drained(timeline: &Timeline, settings: &Drained) -> Judged {
+    let matching = timeline.require(&settings.of)?;
+    let lists = pod_lists(timeline);
+    let names: BTreeSet<&str> = lists.iter().flat_map(|(.., pods)| *pods).map(|pod| &*pod.name).collect();
+    let mut left = BTreeSet::new();
+    let mut unclear = None;
+    for name in names {
+        let serves = |pod: &PodState| pod.name == name && pod.serves();
+        let leaves = |pod: &PodState| pod.name == name && !pod.serves();
+        // A pod that starts is not ready either, but it has no connections yet.
+        let known = lists.iter().skip_while(|(.., pods)| !pods.iter().any(serves));
+        let states: Vec<(Offset, Offset, bool)> =
+            known.map(|(sent, done, pods)| (*sent, *done, pods.iter().any(leaves))).collect();
+        for span in states.chunk_by(|(.., one), (.., other)| one == other).filter(|span| span[0].2) {
+            let since = span[0].1;
+            let until = span[span.len() - 1].0;
+            let from = since.plus(settings.within.0);
+            let mut answered = 0;
+            for series in &matching {
+                let stream = &series.stream.name;
+                let mut failed = 0;
+                for attempt in series.attempts.iter().filter(|one| one.sent >= from && one.sent <= until) {
+                    match attempt.answer() {
+                        Some(Observed::Served { pod }) if pod == name => {
+                            let after = Span(attempt.sent.since(since));
+                            return fail(format!(
+                                "{stream}: {name} got a new connection {after} after the API had shown it as not ready \
+                                 or terminating; at most {} allowed",
+                                settings.within
+                            ));
+                        }
+                        Some(_) => answered += 1,
+                        None => failed += u64::from(attempt.bad()),
+                    }
+                }
+                // An unready pod does not respond to its own node.
+                if failed >= FAILURES {
+                    unclear =
+                        Some(format!("{stream}: {failed} new connections failed, perhaps those to {name}"));
+                }
+            }
+            if answered >= MIN_ATTEMPTS {
+                left.insert(name);
+            }
+        }
+    }
+    if let Some(unclear) = unclear {
+        return inconclusive(unclear);
+    }
+    let steps = timeline.plan.steps.iter();
+    let steps = steps.filter(|step| matches!(step, Step::Unready(_) | Step::DeletePods(_))).count();
+    let pods = left.len();
+    let within = settings.within;
+    if pods < steps {
+        return Err(format!(
+            "{pods} pods were not ready or terminating for longer than {within}; each of {steps} steps needs one"
+        ));
+    }
+    pass(format!("no new connection reached the {pods} pods that were not ready or terminating"))
+}

@@ -1,0 +1,134 @@
+//! Evidence of a lost quorum: while a majority of the members was down, no member accepted a write.
+//!
+//! A put needs a majority, so no member can acknowledge one during that time. The first two seconds are left out, because a
+//! put that the majority had already accepted is still answered. If the members themselves were not probed, writes through
+//! each API server are used instead.
+
+use std::collections::BTreeMap;
+
+use recoup_model::{
+    action::Process,
+    cluster::{
+        observation::{Endpoint, Observation},
+        ports::ETCD_PEER_PORT,
+    },
+    faults::Effect,
+    time::Offset,
+};
+
+use super::hit::{Evidence, SETTLES, hits};
+use crate::analysis::{
+    attempt::Outcome,
+    timeline::{Series, Timeline},
+};
+
+/// The minimum number of attempts.
+const ENOUGH: usize = 10;
+
+/// A time during which a majority of the members was down.
+#[derive(Clone, Debug)]
+pub(crate) struct Loss {
+    /// The number of the step that stopped the last member that was needed for quorum.
+    step: u32,
+    pub(crate) from: Offset,
+    pub(crate) to: Offset,
+}
+
+/// True if the effect separates the node's member from the others.
+fn takes_member(effect: &Effect, control_plane: bool) -> bool {
+    match effect {
+        Effect::StaysDown { process, .. } | Effect::Hangs { process } => *process == Process::Etcd,
+        Effect::NodeHangs | Effect::NodeStops => control_plane,
+        Effect::Unreachable { ports, .. } => {
+            control_plane && (ports.is_empty() || ports.contains(&ETCD_PEER_PORT))
+        }
+        Effect::Ends { .. }
+        | Effect::Disconnected { .. }
+        | Effect::ContainerEnds
+        | Effect::PodUnready
+        | Effect::PodsEnd
+        | Effect::Partitioned
+        | Effect::Impaired { .. }
+        | Effect::Short { .. }
+        | Effect::Untrusted
+        | Effect::EtcdFull
+        | Effect::RequestLoad
+        | Effect::Operation
+        | Effect::Objects
+        | Effect::Cordoned
+        | Effect::Drained
+        | Effect::PodsHang
+        | Effect::MemoryCapped
+        | Effect::Requests { .. }
+        | Effect::Maintained { .. }
+        | Effect::Declared(_) => false,
+    }
+}
+
+/// When a majority was down. Killed members that restart by themselves are not counted, because the time of their return is
+/// unknown.
+pub(crate) fn losses(timeline: &Timeline) -> Vec<Loss> {
+    // Stops and returns in the order of time; a member that two steps stop is down until both are undone.
+    let mut changes: Vec<(Offset, bool, u32, &str)> = Vec::new();
+    for hit in hits(timeline) {
+        let control_plane = timeline.control_planes.contains(hit.node);
+        if hit.step.has(|effect| takes_member(effect, control_plane)) {
+            let until = hit.until.unwrap_or(timeline.ended());
+            changes.push((hit.since, true, hit.number, hit.node));
+            changes.push((until.max(hit.since), false, hit.number, hit.node));
+        }
+    }
+    changes.sort_by_key(|(at, stopped, ..)| (*at, *stopped));
+    let mut stops: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut losses: Vec<Loss> = Vec::new();
+    let mut lost = false;
+    for (at, stopped, step, node) in changes {
+        let count = stops.entry(node).or_default();
+        *count = if stopped { *count + 1 } else { count.saturating_sub(1) };
+        let down = stops.values().filter(|count| **count > 0).count();
+        let now = down * 2 >= timeline.control_planes.len() && down > 0;
+        match (lost, now) {
+            (false, true) => losses.push(Loss { step, from: at, to: timeline.ended() }),
+            (true, false) => losses.iter_mut().last().into_iter().for_each(|loss| loss.to = at),
+            _ => {}
+        }
+        lost = now;
+    }
+    losses
+}
+
+pub(crate) fn lost(timeline: &Timeline, loss: &Loss) -> Evidence {
+    let probes = |wanted: fn(&Observation) -> bool| -> Vec<&Series> {
+        let series = timeline.series.iter().filter(|series| wanted(&series.stream.observation));
+        series.filter(|s| s.attempts.iter().any(|attempt| attempt.outcome != Outcome::Lost)).collect()
+    };
+    let mut series = probes(|observation| matches!(observation, Observation::EtcdPut { .. }));
+    if series.is_empty() {
+        series = probes(|o| matches!(o, Observation::ApiWrite { via: Endpoint::Node(_), .. }));
+    }
+    let mut all = 0;
+    let mut taken = Vec::new();
+    let mut few = series.is_empty().then(|| "no probe wrote to the members".to_owned());
+    for series in &series {
+        let from = loss.from.plus(SETTLES);
+        let during = series.attempts.iter().filter(|attempt| attempt.sent >= from && attempt.done <= loss.to);
+        let counted: Vec<_> = during.filter(|attempt| attempt.outcome != Outcome::Lost).collect();
+        let name = &series.stream.name;
+        let count = counted.len();
+        if count < ENOUGH {
+            few.get_or_insert(format!("only {count} attempts of {name} while it lasted"));
+        }
+        all += count;
+        let acknowledged = counted.iter().filter(|attempt| attempt.answer().is_some()).count();
+        if acknowledged > 0 {
+            taken.push(format!("{acknowledged} of {count} of {name} were acknowledged"));
+        }
+    }
+    let held = few.is_none() && taken.is_empty();
+    let seen = match few {
+        _ if !taken.is_empty() => taken.join(", "),
+        Some(few) => few,
+        None => format!("all {all} writes of {} streams failed", series.len()),
+    };
+    Evidence { step: loss.step, check: "quorum was lost: no member accepted a write".to_owned(), held, seen }
+}

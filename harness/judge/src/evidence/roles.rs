@@ -1,0 +1,115 @@
+//! Evidence of the target's role: by the last answers before the injection, the node had the role that the step names.
+//!
+//! The role may move between the choice of the target and the injection, and then another fault was injected than the
+//! intended one. The probes ask every 100 and 200 ms, so a healthy run always has recent answers, unless an earlier step
+//! prevented them. In that case the choice itself was based on older answers, and no evidence is required.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use recoup_model::{
+    cluster::observation::holder_node,
+    faults::Target,
+    time::{Offset, Span},
+};
+
+use super::hit::{Evidence, Hit, hits};
+use crate::analysis::{
+    states::{MemberStatus, lease_holders, leases, member_node, member_nodes, member_statuses, members},
+    timeline::Timeline,
+};
+
+/// The maximum age of an answer. The probes' periods are far shorter, which leaves room for a few lost attempts.
+const RECENT: Duration = Duration::from_secs(2);
+
+pub(crate) fn roles(timeline: &Timeline) -> Vec<Evidence> {
+    let first = timeline.faults().next().map(|(n, ..)| n);
+    let mut all = Vec::new();
+    for hit in hits(timeline) {
+        // All targets of a step were chosen at once, before the first injection.
+        let of_step = hits(timeline).filter(|other| other.number == hit.number);
+        let injected = of_step.map(|other| other.began).min().unwrap_or(hit.began);
+        let (role, found) = match hit.step.on() {
+            Some(Target::RaftLeader) => {
+                ("was the raft leader".to_owned(), check_raft(timeline, &hit, injected, true))
+            }
+            Some(Target::RaftFollower) => {
+                ("followed the raft leader".to_owned(), check_raft(timeline, &hit, injected, false))
+            }
+            Some(Target::LeaseHolder(lease)) => {
+                (format!("held the lease {lease}"), check_holder(timeline, lease, &hit, injected))
+            }
+            _ => continue,
+        };
+        let (held, seen) = match found {
+            Ok(Some(shown)) => shown,
+            Ok(None) => continue,
+            Err(_) if first != Some(hit.number) => continue,
+            Err(why) => (false, why),
+        };
+        let check = format!("{} {role} when it was hit", hit.node);
+        all.push(Evidence { step: hit.number, check, held, seen });
+    }
+    all
+}
+
+/// Whether the node had the role, with what was seen; none if the probe is disabled. An error if there was no recent answer.
+type Role = Result<Option<(bool, String)>, String>;
+
+/// The last recent status of each member before a moment, without those that did not answer.
+fn votes<'t, 's>(statuses: &'s [MemberStatus<'t>], at: Offset) -> BTreeMap<usize, &'s MemberStatus<'t>> {
+    let recent = statuses.iter().filter(|status| status.done <= at && at.since(status.sent) <= RECENT);
+    let mut last: BTreeMap<usize, &MemberStatus<'_>> = recent.map(|status| (status.member, status)).collect();
+    last.retain(|_, status| status.answer.is_some());
+    last
+}
+
+/// The leader that a majority of the answering members follows, and their number.
+fn leader<'t>(votes: &BTreeMap<usize, &MemberStatus<'t>>) -> Option<(&'t str, usize)> {
+    let named = || votes.values().filter_map(|status| status.answer.and_then(|(leader, _)| leader));
+    let mut found = named().map(|leader| (leader, named().filter(|other| *other == leader).count()));
+    found.find(|(_, count)| count * 2 > votes.len())
+}
+
+fn check_raft(timeline: &Timeline, hit: &Hit<'_>, injected: Offset, leads: bool) -> Role {
+    let (count, statuses) = member_statuses(timeline);
+    if count == 0 {
+        return Ok(None);
+    }
+    let node = hit.node.as_str();
+    let nodes = member_nodes(timeline);
+    let own = members(timeline).position(|(name, _)| name == node);
+    let own = own.filter(|_| nodes.values().any(|name| *name == node));
+    let own = own.ok_or_else(|| format!("{node} never reported its member id"))?;
+    let votes_then = votes(&statuses, injected);
+    let (led_by, followers) = leader(&votes_then).ok_or_else(|| {
+        let answers = votes_then.len();
+        let span = Span(RECENT);
+        format!("{answers} of {count} members reported a leader within {span} before")
+    })?;
+    let leader_node = member_node(&nodes, led_by);
+    let mut seen = format!("{followers} of {count} members followed {leader_node}");
+    if let Some((before, _)) = leader(&votes(&statuses, hit.chosen)).filter(|(before, _)| *before != led_by) {
+        let before = member_node(&nodes, before);
+        seen += &format!("; leadership moved from {before} between choice and injection");
+    }
+    if leads {
+        return Ok(Some((leader_node == node, seen)));
+    }
+    let status = votes_then.get(&own);
+    let status = status.ok_or_else(|| format!("{node} had not answered within {} before", Span(RECENT)))?;
+    let follows = status.answer.and_then(|(leader, _)| leader);
+    Ok(Some((leader_node != node && follows == Some(led_by), seen)))
+}
+
+fn check_holder(timeline: &Timeline, lease: &str, hit: &Hit<'_>, injected: Offset) -> Role {
+    let Some((_, series)) = leases(timeline).find(|(name, _)| *name == lease) else { return Ok(None) };
+    let holder_at =
+        |at: Offset| lease_holders(series).rfind(|(sent, done, _)| *done <= at && at.since(*sent) <= RECENT);
+    let (sent, _, holder) = holder_at(injected)
+        .ok_or_else(|| format!("the lease was not read within {} before", Span(RECENT)))?;
+    let mut seen = format!("{holder} held it {} before", Span(injected.since(sent)));
+    if let Some((.., before)) = holder_at(hit.chosen).filter(|(.., before)| *before != holder) {
+        seen += &format!("; it moved from {before} between choice and injection");
+    }
+    Ok(Some((holder_node(holder) == hit.node, seen)))
+}

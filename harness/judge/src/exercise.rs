@@ -1,0 +1,103 @@
+//! The condition of an `exercise`: each action has the expected consequences in time.
+
+use recoup_model::{
+    cluster::digest::Digest,
+    faults::{Difference, Exercise},
+    figure::count,
+    result::{Measure, Verdict},
+    time::{Offset, Span},
+};
+
+use super::{contention::Contention, outcome::AssertionOutcome};
+use crate::analysis::timeline::Timeline;
+
+/// So many differences are named.
+const NAMED: usize = 3;
+
+/// The first few differences, for people.
+pub(crate) fn describe(differences: &[Difference]) -> String {
+    let mut named: Vec<String> = differences.iter().take(NAMED).map(ToString::to_string).collect();
+    if differences.len() > NAMED {
+        named.push(format!("and {} more", differences.len() - NAMED));
+    }
+    named.join("; ")
+}
+
+/// None if the step was not begun.
+pub(crate) fn outcome(
+    timeline: &Timeline,
+    step: u32,
+    exercise: &Exercise,
+    contention: Option<&Contention>,
+) -> Option<AssertionOutcome> {
+    timeline.steps.get(&step)?;
+    if let Some((index, stage, differences)) = timeline.exercises.unmet(step, exercise) {
+        let waited = Span(stage.ended.since(stage.began));
+        let detail =
+            format!("{waited} after {}, {}", exercise.actions[index].title(), describe(&differences));
+        let excuse = if differences.iter().all(Difference::may_be_lateness) { contention } else { None };
+        return Some(failure(detail, exercise.within, (stage.began, stage.ended), excuse));
+    }
+    let done = timeline.exercises.actions(step).count();
+    let Some(next) = exercise.actions.get(done) else { return Some(completed(timeline, step, exercise)) };
+    Some(match timeline.blocked.get(&step) {
+        Some((began, ended, why)) => {
+            let detail = format!("{} failed for {}: {why}", next.title(), Span(ended.since(*began)));
+            failure(detail, exercise.within, (*began, *ended), contention)
+        }
+        None => AssertionOutcome::unknown(format!(
+            "only {done} of its {} actions were carried out",
+            exercise.actions.len()
+        )),
+    })
+}
+
+fn failure(
+    detail: String,
+    limit: Span,
+    wait: (Offset, Offset),
+    contention: Option<&Contention>,
+) -> AssertionOutcome {
+    let measure = Measure::Censored { more_than: Span(wait.1.since(wait.0)) };
+    let outcome = match contention.filter(|contention| contention.explains_application(measure, limit, wait))
+    {
+        Some(contention) => AssertionOutcome::unknown(format!("{detail}; {}", contention.description)),
+        None => AssertionOutcome::new(Verdict::Fail, detail),
+    };
+    AssertionOutcome { measure: Some(measure), ..outcome }
+}
+
+/// The outcome if no `expect` was violated. It claims only what was compared.
+fn completed(timeline: &Timeline, step: u32, exercise: &Exercise) -> AssertionOutcome {
+    let mut compared = 0;
+    for ((listings, _), action) in timeline.exercises.actions(step).zip(&exercise.actions) {
+        let goal = action.goal_of_original(listings);
+        let missed = goal.as_ref().map(|goal| goal.differences(listings)).unwrap_or_default();
+        if !missed.is_empty() {
+            let detail = format!("the copy has not reached the state of its original: {}", describe(&missed));
+            return AssertionOutcome::new(Verdict::Inconclusive, detail);
+        }
+        let deleted = action.delete.as_ref().and_then(|object| listings.before.get(object));
+        let was_finalized = deleted.is_some_and(|digest| digest.fields.contains_key(Digest::FINALIZERS));
+        let has_expectation = action.expect.as_ref().is_some_and(|expect| !expect.is_empty());
+        compared += usize::from(has_expectation || goal.is_some() || was_finalized);
+    }
+    let all = count(exercise.actions.len(), "action");
+    let plan = &timeline.plan;
+    match compared {
+        0 => {
+            // A check runs such an exercise to learn what it should expect.
+            let is_only_condition =
+                plan.assertions.is_empty() && plan.milestones.is_empty() && plan.screening.is_none();
+            let verdict = if is_only_condition { Verdict::Inconclusive } else { Verdict::Skipped };
+            AssertionOutcome::new(verdict, format!("nothing was compared after {all}: add `expect`"))
+        }
+        _ if compared == exercise.actions.len() => {
+            AssertionOutcome::new(Verdict::Pass, format!("the objects were as expected after {all}"))
+        }
+        _ => AssertionOutcome::new(
+            Verdict::Pass,
+            format!("the objects were as expected after {compared} of {all}; the others have no `expect`"),
+        ),
+    }
+}

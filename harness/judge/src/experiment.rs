@@ -1,0 +1,394 @@
+//! The judgement of one experiment, while it runs and afterwards.
+
+use recoup_model::{
+    cluster::{
+        observation::{Observation, Route},
+        topology::Fingerprint,
+    },
+    faults::{Effect, Step},
+    plan::{ResolvedPlan, regression::Layout},
+    record::event::{Event, Record},
+    result::{
+        AssertionResult, ExperimentResult, FaultWindow, Kind, LoadResult, StreamResult, Topic, Verdict,
+        WindowSpan,
+    },
+    suite::{Assertion, Milestone, Since, When, Window},
+    time::{Offset, Span},
+};
+
+use super::{
+    assertion,
+    bystanders::bystanders,
+    contention::{excuse_milestone, machine_use},
+    cures::cures,
+    decision::decide,
+    evidence::{gather, hit::Evidence},
+    growth::service_growth,
+    invariants::{leadership, members, reads, watch, writes},
+    load::load_results,
+    milestone::judge_milestone,
+    outcome::{AssertionOutcome, Judged},
+    parties,
+    precondition::{decisive, membership, missing, unsteady},
+    requests::{awaits_resumption, awaits_watches},
+};
+use crate::analysis::{
+    attempt::Attempt,
+    metrics::{changes::metric_moves, readings},
+    milestone_time,
+    outage::outages,
+    request_rows::request_rows,
+    state_rows::state_rows,
+    switched_off,
+    timeline::{MilestoneOutcome, Series, Timeline},
+    windows::{response_times, windows},
+};
+
+/// Judges an experiment from its records. The same records always give the same result.
+pub fn judge(plan: &ResolvedPlan, fingerprint: &Fingerprint, records: &[Record]) -> ExperimentResult {
+    let mut live = LiveJudge::new(plan, fingerprint);
+    records.iter().for_each(|record| live.push(record));
+    live.result()
+}
+
+/// How long to wait for a milestone that was not seen.
+const UNSEEN: Span = Span::seconds(5);
+
+/// An experiment that is running or finished.
+#[derive(Clone, Debug)]
+pub struct LiveJudge {
+    pub(crate) timeline: Timeline,
+    simulated: bool,
+    instance: String,
+    layout: Layout,
+    /// Why an observation fell short of what was asked for. What it did measure is valid.
+    shortfall: Option<String>,
+}
+
+impl LiveJudge {
+    /// An experiment without records.
+    pub fn new(plan: &ResolvedPlan, fingerprint: &Fingerprint) -> LiveJudge {
+        LiveJudge {
+            timeline: Timeline::new(plan, fingerprint),
+            simulated: fingerprint.provider.simulated(),
+            instance: fingerprint.instance.clone(),
+            layout: Layout::of(fingerprint),
+            shortfall: None,
+        }
+    }
+
+    /// Adds a record.
+    pub fn push(&mut self, record: &Record) {
+        match &record.event {
+            Event::ExperimentAborted { reason, .. } if self.timeline.plan.steps.is_empty() => {
+                self.shortfall = Some(reason.clone());
+            }
+            _ => self.timeline.push(record),
+        }
+    }
+
+    /// The results of its request loads so far.
+    pub fn loads(&self) -> Vec<LoadResult> {
+        load_results(&self.timeline)
+    }
+
+    /// Why no fault may be injected yet: the baseline so far shows no steady state, or has too few samples. Empty if it is
+    /// good. The target nodes are not known yet, so `@target` matches nothing.
+    pub fn disturbances(&self) -> Vec<String> {
+        unsteady(&self.timeline).into_iter().map(|reason| reason.text).collect()
+    }
+
+    /// True if all faults are undone, all milestones have happened or cannot happen, no stream still fails, the
+    /// application is at rest, and all of this has lasted for the window of stability. Cheap while faults last.
+    pub fn settled(&self, now: Offset) -> bool {
+        let timeline = &self.timeline;
+        let plan = &timeline.plan;
+        // Nothing that is observed from now on can lead to a verdict.
+        if timeline.requests.has_missed_rule() {
+            return true;
+        }
+        // After an exercise, its objects have had their time, and the last check gives them more.
+        let is_exercised = matches!(plan.steps.last(), Some(Step::Exercise(_))) && plan.declared.is_empty();
+        let application = &timeline.application;
+        if !(application.is_at_rest(now) || (is_exercised && application.has_pods_at_rest(now))) {
+            return false;
+        }
+        // An attempt whose timeout is longer than the limit for slow answers is recorded later by the difference.
+        let scheduled = timeline.series.iter().filter(|series| !series.stream.observation.is_sequential());
+        let waits = scheduled.map(|Series { stream, .. }| stream.rate.timeout.0 - stream.rate.patience());
+        let now = now.minus(waits.max().unwrap_or_default());
+        let Some(undo) = timeline.undo() else { return false };
+        let mut steps = (1..).zip(&plan.steps).filter(|(_, step)| !matches!(step, Step::Wait(_)));
+        if now < undo.at.plus(plan.stable.0) || !steps.all(|(n, _)| timeline.steps.contains_key(&n)) {
+            return false;
+        }
+        let Some(latest) = self.last_milestone(undo.at, now, |_| true) else { return false };
+        let gone = timeline.steps.values().filter_map(|trace| match trace.gone? {
+            MilestoneOutcome::At(time) => Some(time.at),
+            MilestoneOutcome::Never | MilestoneOutcome::NotSeen(_) => None,
+        });
+        let latest = gone.fold(latest, Offset::max);
+        if now < latest.plus(plan.stable.0) {
+            return false;
+        }
+        // Whether a thawed lease holder stops writing is known only after its renew deadline.
+        if leadership::watched_until(timeline).is_some_and(|until| now < until) {
+            return false;
+        }
+        let unfinished = plan.assertions.iter().any(|assertion| {
+            let verdict = || assertion::check(timeline, assertion, None).verdict;
+            match assertion {
+                Assertion::ComesBack(_) => verdict() != Verdict::Pass,
+                Assertion::WatchesReturn(settings) => awaits_watches(timeline, settings, now),
+                Assertion::Resumes(settings) => awaits_resumption(timeline, settings, now),
+                // It needs enough attempts after the recovery.
+                Assertion::Slowdown(settings) if settings.during == Window::After => {
+                    verdict() == Verdict::Inconclusive
+                }
+                _ => false,
+            }
+        });
+        !unfinished
+            && readings::read_since(timeline, latest, now)
+            && timeline.series.iter().all(|series| recovered(series, now, plan.stable))
+    }
+
+    /// True while pods are ending. They may serve to the end of their grace period, so an outage may be yet to come.
+    pub fn has_terminating_pods(&self) -> bool {
+        let timeline = &self.timeline;
+        let mut traces = timeline
+            .faults()
+            .filter(|(_, step, _)| step.ends_pods_gracefully())
+            .filter_map(|(.., trace)| trace);
+        timeline.application.has_terminating_pod()
+            || traces.any(|trace| {
+                trace.gone.is_none() && trace.deletions.values().flatten().any(|one| one.refused.is_none())
+            })
+    }
+
+    /// True if the faults can be undone early: the plan allows it, and every milestone that counts from them was
+    /// reached at least one window of stability ago.
+    pub fn reached(&self, now: Offset) -> bool {
+        let timeline = &self.timeline;
+        let plan = &self.timeline.plan;
+        let Some(fault) = timeline.fault().filter(|_| plan.until_reached) else { return false };
+        let longest = plan.steps.iter().filter_map(Step::duration).max().unwrap_or_default();
+        // Wait until half time, when the reference readings for the final evidence are taken.
+        let half = fault.at.plus(longest.0 / 2);
+        let latest = || self.last_milestone(half, now, |one| one.since == Since::Fault);
+        now >= half && latest().is_some_and(|latest| now >= latest.plus(plan.stable.0))
+    }
+
+    /// True if the milestone of that name is reached, or there has been no outage to recover from for some time after
+    /// `from`.
+    pub fn has_reached(&self, milestone: &str, from: Offset, now: Offset) -> bool {
+        let named = self.timeline.plan.milestones.iter().find(|one| one.name == milestone);
+        // A failure that has not happened is still awaited.
+        if let Some(one) = named.filter(|one| !matches!(one.when, When::Succeeds(_) | When::Stable(_))) {
+            return matches!(milestone_time::find(&self.timeline, one), Ok(MilestoneOutcome::At(_)));
+        }
+        self.last_milestone(from, now, |one| one.name == milestone).is_some()
+    }
+
+    /// When the last of these milestones was reached, or `from` if that is later; none while one is still pending.
+    fn last_milestone(
+        &self,
+        from: Offset,
+        now: Offset,
+        counts: impl Fn(&Milestone) -> bool,
+    ) -> Option<Offset> {
+        let mut latest = from;
+        for one in self.timeline.plan.milestones.iter().filter(|one| counts(one)) {
+            match milestone_time::find(&self.timeline, one) {
+                Ok(MilestoneOutcome::At(time)) => latest = latest.max(time.at),
+                Ok(MilestoneOutcome::Never) => return None,
+                // The milestone may still be observed.
+                Ok(MilestoneOutcome::NotSeen(_)) | Err(_) if now < from.plus(UNSEEN.0) => return None,
+                Ok(MilestoneOutcome::NotSeen(_)) | Err(_) => {}
+            }
+        }
+        Some(latest)
+    }
+
+    /// The judgement of everything that is known so far.
+    pub fn result(&self) -> ExperimentResult {
+        let timeline = &self.timeline;
+        let plan = &timeline.plan;
+        if let Some(reason) = &timeline.unmet {
+            return ExperimentResult {
+                id: plan.id.clone(),
+                trial: plan.trial,
+                hypothesis: plan.hypothesis.clone(),
+                simulated: self.simulated,
+                started: timeline.started(),
+                ended: timeline.ended(),
+                ..ExperimentResult::because(Kind::Unmet.of("").reason(Verdict::Skipped, None, reason))
+            };
+        }
+        let (machine, contention) = machine_use(timeline);
+        let contention = contention.as_ref();
+        // People may mend a game day's fault at any time, so it need not show for its whole duration.
+        let evidence = if plan.gameday.is_some() { Vec::new() } else { gather(timeline) };
+        let windows = windows(timeline);
+        let milestones = plan.milestones.iter().map(|one| judge_milestone(timeline, one));
+        let assertions = plan.assertions.iter().map(|one| assertion::check(timeline, one, contention));
+        let notes = timeline.notes.iter().cloned();
+        let membership = membership(timeline)
+            .filter(|(_, matters)| !matters)
+            .map(|(members, _)| format!("etcd's member list does not match the control planes: {members}"));
+        let mut result = ExperimentResult {
+            id: plan.id.clone(),
+            instance: self.instance.clone(),
+            trial: plan.trial,
+            earlier: plan.earlier.clone(),
+            hypothesis: plan.hypothesis.clone(),
+            verdict: Verdict::Pass,
+            verdicts: None,
+            reasons: Vec::new(),
+            grounds: Vec::new(),
+            findings: Vec::new(),
+            simulated: self.simulated,
+            started: timeline.started(),
+            ended: timeline.ended(),
+            faults: fault_windows(timeline, &evidence),
+            milestones: milestones.map(|one| excuse_milestone(one, contention)).collect(),
+            assertions: assertions.chain(super::steps::conditions(timeline, contention)).collect(),
+            invariants: invariants(timeline),
+            bystanders: bystanders(timeline, contention),
+            application: super::application::application(timeline, contention),
+            diagnostics: None,
+            streams: timeline.series.iter().map(|one| stream_result(timeline, one, &windows)).collect(),
+            states: state_rows(timeline),
+            requests: request_rows(timeline),
+            metrics: metric_moves(timeline, &windows),
+            loads: load_results(timeline),
+            services: service_growth(timeline),
+            windows,
+            decisive: decisive(timeline).into_iter().map(|series| series.stream.name.clone()).collect(),
+            flags: plan.flags.clone(),
+            cures: cures(timeline),
+            debrief: None,
+            suspect: None,
+            machine,
+            notes: notes
+                .chain(membership)
+                .chain(timeline.stalls.describe())
+                .chain(describe_resent(timeline))
+                .chain(switched_off::describe(&timeline.series, &timeline.stops().collect::<Vec<_>>()))
+                .chain(readings::describe_silent(timeline))
+                .collect(),
+        };
+        decide(&mut result, timeline, missing(timeline, &evidence), contention);
+        plan.gameday.iter().for_each(|scenario| super::gameday::conclude(&mut result, timeline, scenario));
+        let unmeasured = unmeasured(&result, timeline).filter(|_| result.verdict == Verdict::Pass);
+        for reason in self.shortfall.iter().cloned().chain(unmeasured) {
+            result.add(Kind::Unmeasured.of("").spoiled(reason));
+        }
+        if let Some(check) = &plan.regression {
+            super::regression::compare(&mut result, check, self.layout, contention, parties::cluster(plan));
+        }
+        result.verdicts = parties::verdicts(&result, plan);
+        result
+    }
+}
+
+/// True if the last outage of the stream ended one window of stability ago. A pod that was replaced never answers
+/// again, and a node may be left without pods. A stream that never succeeded, as without the right to read, cannot recover.
+fn recovered(series: &Series, now: Offset, stable: Span) -> bool {
+    let observation = &series.stream.observation;
+    if matches!(observation, Observation::Workload { to: Route::Pod, .. } | Observation::PodMesh { .. }) {
+        return true;
+    }
+    let Some(last_bad) = series.attempts.iter().rposition(Attempt::bad) else { return true };
+    let good = |attempts: &[Attempt]| attempts.iter().any(Attempt::good);
+    !good(&series.attempts)
+        || good(&series.attempts[last_bad..]) && now >= series.attempts[last_bad].sent.plus(stable.0)
+}
+
+/// All invariants. One that could not be checked is skipped.
+fn invariants(timeline: &Timeline) -> Vec<AssertionResult> {
+    let mut all: Vec<(Topic, Judged)> = vec![(Kind::AcknowledgedWrites.of(""), writes::invariant(timeline))];
+    all.extend(watch::invariants(timeline));
+    all.extend(leadership::invariants(timeline));
+    all.extend(members::invariant(timeline));
+    all.extend(reads::invariant(timeline));
+    let skipped = |why: String| AssertionOutcome::new(Verdict::Skipped, format!("not checked: {why}"));
+    all.into_iter().map(|(name, judged)| judged.unwrap_or_else(skipped).named(name)).collect()
+}
+
+/// What an observation has not measured at all. It has no baseline whose attempts would be counted.
+fn unmeasured(result: &ExperimentResult, timeline: &Timeline) -> Option<String> {
+    timeline.observation()?;
+    if timeline.plan.screening.is_some() {
+        return None;
+    }
+    let silent = result.streams.iter().filter(|stream| stream.attempts == 0).map(|stream| &stream.name);
+    if silent.clone().count() == result.streams.len() {
+        return Some("nothing was measured: no request has a result".to_owned());
+    }
+    let silent: Vec<&str> =
+        silent.filter(|name| result.decisive.contains(name)).map(String::as_str).collect();
+    (!silent.is_empty()).then(|| format!("no request of {} has a result", silent.join(", ")))
+}
+
+fn describe_resent(timeline: &Timeline) -> Option<String> {
+    let all: u64 = timeline.resent.values().sum();
+    (all > 0).then(|| format!("requests that a server had not processed (GOAWAY) were sent once more: {all}"))
+}
+
+fn fault_windows(timeline: &Timeline, evidence: &[Evidence]) -> Vec<FaultWindow> {
+    let started = timeline.faults().filter_map(|(n, step, trace)| Some((n, step, trace?)));
+    let windows = started.map(|(n, step, trace)| {
+        let undone = trace.undone.iter().map(|(_, _, ended)| *ended).max();
+        let is_operation = step.has(|effect| *effect == Effect::Operation);
+        let done = trace.injected.iter().map(|injection| injection.done).max();
+        let carried_out = done.filter(|_| is_operation);
+        let ends_early = timeline.plan.until_reached && step.duration().is_some();
+        let or_less = if ends_early { ", or until its milestones were reached" } else { "" };
+        let on_node =
+            trace.evidence.iter().map(|(_, check, held, seen)| (check.clone(), *held, seen.clone()));
+        let in_record = evidence.iter().filter(|evidence| evidence.step == n);
+        let in_record = in_record.map(|e| (e.check.clone(), e.held, e.seen.clone()));
+        FaultWindow {
+            step: n,
+            key: step.key().to_owned(),
+            description: format!("{}{or_less}", trace.description),
+            targets: trace.targets.clone(),
+            from: trace.injected.iter().map(|injection| injection.ended).min().unwrap_or(trace.started),
+            to: step.duration().map_or(carried_out, |_| undone),
+            evidence: on_node.chain(in_record).collect(),
+        }
+    });
+    windows.collect()
+}
+
+fn stream_result(timeline: &Timeline, series: &Series, windows: &[WindowSpan]) -> StreamResult {
+    let from = timeline.started();
+    let to = timeline.baseline_end();
+    // Counted from when the attempt was due: a busy prober must not make the cluster look faster.
+    let baseline = series.attempts.iter().filter(|a| a.sent >= from && a.done <= to && a.answer().is_some());
+    let mut times: Vec<Span> = baseline.map(|attempt| Span(attempt.done.since(attempt.due))).collect();
+    times.sort();
+    let quantile =
+        |percent: usize| times.get((times.len() * percent / 100).min(times.len().saturating_sub(1))).copied();
+    let count =
+        |wanted: fn(&Attempt) -> bool| series.attempts.iter().filter(|one| wanted(one)).count() as u64;
+    let good = count(Attempt::good);
+    let failed = count(Attempt::bad);
+    let mut outages = outages(&series.attempts);
+    // Disturbances of an earlier baseline came before the experiment.
+    outages.retain(|outage| outage.to.is_none_or(|to| to > from));
+    StreamResult {
+        name: series.stream.name.clone(),
+        outage_means: timeline.plan.outage_of(&series.stream.observation).map(str::to_owned),
+        period: series.stream.rate.period,
+        attempts: good + failed,
+        failed,
+        lost: series.attempts.len() as u64 - good - failed,
+        resent: timeline.resent.get(&series.stream.name).copied().unwrap_or_default(),
+        p50: quantile(50),
+        p99: quantile(99),
+        outages,
+        windows: windows.iter().map(|span| response_times(series, span)).collect(),
+    }
+}

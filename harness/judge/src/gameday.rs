@@ -1,0 +1,115 @@
+//! The judgement of a game day. It is about the team: the cluster does not recover by itself, and people change it.
+
+use std::time::Duration;
+
+use recoup_model::{
+    result::{AssertionResult, Debrief, ExperimentResult, Kind, Outage, Reason, Remark, RemarkKind, Verdict},
+    suite::GameDay,
+    time::{Offset, Span},
+};
+
+use super::{LiveJudge, precondition::decisive};
+use crate::analysis::{
+    outage::outages_since,
+    timeline::{Series, Timeline},
+};
+
+/// A fault that no user has felt after this time leaves nothing to mend.
+const SYMPTOM_LIMIT: Duration = Duration::from_secs(120);
+
+/// How the users of a game day's cluster fare.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Users {
+    /// They have an outage, or may soon have one.
+    Affected,
+    /// They had one, and have been served for the window of stability.
+    Served,
+    /// The fault has not reached them.
+    Unaffected,
+}
+
+/// Each of the users' streams with its outages since the fault.
+fn users(timeline: &Timeline, fault: Offset) -> Vec<(&Series, Vec<Outage>)> {
+    decisive(timeline).into_iter().map(|series| (series, outages_since(&series.attempts, fault))).collect()
+}
+
+impl LiveJudge {
+    /// How the users fare, by the streams of the milestones.
+    pub fn users(&self, now: Offset) -> Users {
+        let Some(fault) = self.timeline.fault() else { return Users::Affected };
+        let all = users(&self.timeline, fault.low);
+        if all.iter().all(|(_, outages)| outages.is_empty()) {
+            return if now.since(fault.at) < SYMPTOM_LIMIT { Users::Affected } else { Users::Unaffected };
+        }
+        let is_served = |(series, outages): &(&Series, Vec<Outage>)| {
+            let served =
+                series.attempts.iter().rev().find(|attempt| attempt.good()).map(|attempt| attempt.sent);
+            let stable = |end: Offset| served >= Some(end.plus(self.timeline.plan.stable.0));
+            outages.last().is_none_or(|last| last.to.is_some_and(stable))
+        };
+        if all.iter().all(is_served) { Users::Served } else { Users::Affected }
+    }
+}
+
+/// Adds the debrief, and replaces the verdict on the cluster by that on the repair.
+pub(crate) fn conclude(result: &mut ExperimentResult, timeline: &Timeline, scenario: &GameDay) {
+    result.bystanders.clear();
+    result.cures.clear();
+    let Some(fault) = timeline.fault() else { return };
+    let all = users(timeline, fault.low);
+    // The team is told only when all faults are in effect.
+    let began = timeline.last_injection().unwrap_or(fault.at);
+    let after = |moment: Offset| Span(moment.since(began));
+    let said = |wanted| {
+        timeline.remarks.iter().filter(move |(_, kind, _)| *kind == wanted).map(|(at, ..)| after(*at))
+    };
+    let ended = timeline.ended();
+    let totals = all.iter().map(|(_, outages)| outages.iter().map(|one| one.length(ended)).sum::<Duration>());
+    let undos = timeline.steps.values().flat_map(|trace| &trace.undone).map(|(_, began, _)| *began);
+    let undone = undos.clone().min();
+    let all_undone = undos.max();
+    let mended = timeline.remarks.iter().find(|(_, kind, _)| *kind == RemarkKind::Mended).map(|(at, ..)| *at);
+    // Afterwards, the faults are gone whatever the team has done.
+    let mended = mended.filter(|at| all_undone.is_none_or(|undo| *at <= undo));
+    let ends = all.iter().flat_map(|(_, outages)| outages).filter_map(Outage::end);
+    let repaired =
+        ends.filter(|end| Some(*end) <= mended).max().filter(|end| undone.is_none_or(|undo| *end < undo));
+    let remarks = timeline.remarks.iter().map(|(at, kind, text)| Remark {
+        after: after(*at),
+        kind: *kind,
+        text: text.clone(),
+    });
+    result.debrief = Some(Debrief {
+        scenario: scenario.clone(),
+        noticed: said(RemarkKind::Noticed).next(),
+        diagnosed: said(RemarkKind::Diagnosed).next_back(),
+        repaired: repaired.map(after),
+        outage: Span(totals.max().unwrap_or_default()),
+        remarks: remarks.collect(),
+    });
+    let took_effect = timeline.faults().all(|(.., trace)| {
+        trace.is_some_and(|trace| {
+            !trace.injected.is_empty() && trace.evidence.iter().all(|(_, _, held, _)| *held)
+        })
+    });
+    if timeline.aborted.is_some() || !took_effect {
+        return;
+    }
+    let broken = result.invariants.iter().filter(|one| one.verdict == Verdict::Fail);
+    let mut reasons: Vec<Reason> = broken.map(AssertionResult::reason).collect();
+    let is_felt = all.iter().any(|(_, outages)| !outages.is_empty());
+    if is_felt && repaired.is_none() {
+        let until = if said(RemarkKind::Stopped).next().is_some() {
+            "the game was stopped"
+        } else {
+            "the time was up"
+        };
+        reasons.push(Kind::Repair.of("").failed(format!("the cluster was not fixed when {until}")));
+    }
+    if !is_felt {
+        reasons.push(
+            Kind::Unmeasured.of("").spoiled("the users' streams had no outage, so there was nothing to mend"),
+        );
+    }
+    result.conclude(reasons);
+}

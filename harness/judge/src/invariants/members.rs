@@ -1,0 +1,77 @@
+//! Agreement: all etcd members have the same data, by their hashes at one revision after the experiment.
+//!
+//! Hashes are comparable only if they cover the same revisions. Members compact at slightly different moments, so the
+//! engine asks again until they agree, and records its last try.
+
+use recoup_model::{
+    cluster::membership::{DataHash, Hashes},
+    result::{Kind, Topic},
+};
+
+use crate::{
+    analysis::timeline::Timeline,
+    outcome::{Judged, fail, pass},
+};
+
+/// The result; none if no member was asked.
+pub(crate) fn invariant(timeline: &Timeline) -> Option<(Topic, Judged)> {
+    timeline.hashes.as_ref().map(|hashes| (Kind::MembersAgree.of(""), check(hashes)))
+}
+
+fn check(hashes: &Hashes) -> Judged {
+    let given = hashes.iter().filter_map(|(node, hash)| Some((node, hash.as_ref().ok()?)));
+    let given: Vec<(&String, &DataHash)> = given.collect();
+    let covers = |one: &DataHash| (one.compacted, one.revision);
+    for (_, one) in &given {
+        let comparable = || given.iter().filter(|(_, other)| covers(other) == covers(one));
+        if comparable().any(|(_, other)| other.hash != one.hash) {
+            let each: Vec<String> =
+                comparable().map(|(node, of)| format!("{:08x} on {node}", of.hash)).collect();
+            return fail(format!(
+                "etcd's members have different data at revision {}: the hash is {}",
+                one.revision,
+                each.join(", ")
+            ));
+        }
+    }
+    if let Some((node, Err(failure))) = hashes.iter().find(|(_, hash)| hash.is_err()) {
+        return Err(format!("the member on {node} gave no hash: {failure}"));
+    }
+    match given[..] {
+        [] | [_] => Err("there is only one member".to_owned()),
+        [(_, first), ..] if given.iter().all(|(_, other)| *other == first) => pass(format!(
+            "{} members have the hash {:08x} at revision {}",
+            given.len(),
+            first.hash,
+            first.revision
+        )),
+        _ => Err("the members had compacted their histories to different revisions".to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use recoup_model::{
+        cluster::observation::{Failure, FailureClass},
+        result::Verdict,
+    };
+
+    /// The verdict on members with these compacted revisions and hashes; none stands for one that does not answer.
+    fn verdict(members: [Option<(i64, u32)>; 3]) -> Option<Verdict> {
+        let hashes = (0..).zip(members).map(|(n, given)| {
+            let given = given.map(|(compacted, hash)| DataHash { compacted, revision: 90, hash });
+            (format!("cp{n}"), given.ok_or_else(|| Failure::new(FailureClass::Refused, "down")))
+        });
+        check(&hashes.collect()).ok().map(|outcome| outcome.verdict)
+    }
+
+    #[test]
+    fn only_hashes_of_the_same_revisions_can_differ() {
+        assert_eq!(verdict([Some((5, 1)); 3]), Some(Verdict::Pass));
+        assert_eq!(verdict([Some((5, 1)), Some((5, 1)), Some((5, 2))]), Some(Verdict::Fail));
+        assert_eq!(verdict([None, Some((5, 1)), Some((5, 2))]), Some(Verdict::Fail));
+        assert_eq!(verdict([Some((5, 1)), Some((5, 1)), Some((7, 2))]), None);
+        assert_eq!(verdict([Some((5, 1)), Some((5, 1)), None]), None);
+    }
+}

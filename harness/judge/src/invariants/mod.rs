@@ -1,0 +1,8 @@
+//! Invariants: conditions that apply to every experiment, regardless of timing. One file per invariant; each says when
+//! it cannot be checked.
+
+pub(crate) mod leadership;
+pub(crate) mod members;
+pub(crate) mod reads;
+pub(crate) mod watch;
+pub(crate) mod writes;

@@ -1,0 +1,72 @@
+//! Linearizable reads: none returns less than a write that was acknowledged before the read began.
+//!
+//! A slot's number only grows, except that an attempt whose answer was lost may arrive late. That takes seconds, and a
+//! slot is used again only after minutes.
+
+use std::collections::BTreeMap;
+
+use recoup_model::{
+    cluster::observation::{Endpoint, Observation, Observed, SLOTS},
+    result::{Kind, Topic},
+    time::Offset,
+};
+
+use super::writes::declared_losses;
+use crate::{
+    analysis::timeline::{Timeline, answers},
+    outcome::{Judged, fail, pass},
+};
+
+/// The result; none if no stream reads writes back.
+pub(crate) fn invariant(timeline: &Timeline) -> Option<(Topic, Judged)> {
+    let mut observations = timeline.series.iter().map(|series| &series.stream.observation);
+    let has_reads = observations.any(|one| matches!(one, Observation::ApiReadBack { .. }));
+    has_reads.then(|| (Kind::LinearizableReads.of(""), check(timeline)))
+}
+
+/// The acknowledged writes that must not be lost, by endpoint and slot: when, and their numbers.
+fn acknowledged(timeline: &Timeline) -> BTreeMap<(&Endpoint, u64), Vec<(Offset, u64)>> {
+    let may_be_lost = declared_losses(timeline);
+    let mut all = BTreeMap::<_, Vec<_>>::new();
+    for series in &timeline.series {
+        let Observation::ApiWrite { via, .. } = &series.stream.observation else { continue };
+        for (sent, done, answer) in answers(series) {
+            if let Observed::Acknowledged { number, .. } = answer
+                && !may_be_lost.iter().any(|(from, to)| done >= *from && sent <= *to)
+            {
+                all.entry((via, number % SLOTS)).or_default().push((done, *number));
+            }
+        }
+    }
+    all
+}
+
+fn check(timeline: &Timeline) -> Judged {
+    let written = acknowledged(timeline);
+    let mut checked = 0;
+    let mut stale = Vec::new();
+    for series in &timeline.series {
+        for (sent, _, answer) in answers(series) {
+            let Observed::Slot { writer, slot, number } = answer else { continue };
+            let before = written.get(&(writer, *slot)).into_iter().flatten().filter(|(done, _)| *done < sent);
+            let Some((done, wanted)) = before.max_by_key(|(_, number)| *number) else { continue };
+            checked += 1;
+            if *number < Some(*wanted) {
+                let name = &series.stream.name;
+                stale.push((
+                    sent,
+                    format!(
+                        "{name} at {sent} lacked write {wanted} through {writer}, acknowledged at {done}"
+                    ),
+                ));
+            }
+        }
+    }
+    match stale.iter().min() {
+        Some((_, first)) => {
+            fail(format!("{} of {checked} quorum reads were stale; first, {first}", stale.len()))
+        }
+        None if checked == 0 => Err("no read followed an acknowledged write".to_owned()),
+        None => pass(format!("{checked} quorum reads had the write that was acknowledged before they began")),
+    }
+}

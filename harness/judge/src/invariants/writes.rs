@@ -1,0 +1,245 @@
+//! Acknowledged writes: each one can be read back afterwards, through every API server and every member.
+//!
+//! A stream of API writes uses [`SLOTS`] slots, so that it stays small however long a run is. A later write overwrites an
+//! earlier one in the same slot, and whether the earlier one was lost can no longer be checked: such writes are counted
+//! separately.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use recoup_model::{
+    cluster::observation::{Endpoint, Observation, Observed, SLOTS},
+    faults::{Declared, Effect},
+    record::event::read_back_name,
+    time::Offset,
+};
+
+use crate::{
+    analysis::{
+        states::node_lists,
+        timeline::{Timeline, answers},
+    },
+    outcome::{Judged, fail, inconclusive, pass},
+};
+
+/// The check as an invariant, which is skipped if no write was read back.
+pub(crate) fn invariant(timeline: &Timeline) -> Judged {
+    if timeline.read_backs.is_empty() { Err("nothing was read back".into()) } else { check(timeline) }
+}
+
+/// The acknowledged writes to one slot of a stream, or to one key.
+#[derive(Clone, Copy, Default)]
+struct Slot {
+    /// The highest number.
+    last: u64,
+    writes: Count,
+    /// The last write, which can be checked.
+    checkable: Count,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Count {
+    all: usize,
+    /// Those that were acknowledged between injection and undo.
+    during: usize,
+}
+
+impl Count {
+    fn add(&mut self, other: Count) {
+        self.all += other.all;
+        self.during += other.during;
+    }
+}
+
+impl Slot {
+    fn add(&mut self, number: u64, during: bool) {
+        let write = Count { all: 1, during: usize::from(during) };
+        if self.writes.all == 0 || number > self.last {
+            self.last = number;
+            self.checkable = write;
+        }
+        self.writes.add(write);
+    }
+}
+
+type Slots<'t> = BTreeMap<&'t str, BTreeMap<u64, Slot>>;
+
+/// Writes through one kind of endpoint: API servers or members.
+#[derive(Default)]
+struct Kind<'t> {
+    /// The names of the endpoints through which writes are read back.
+    through: BTreeSet<String>,
+    slots: Slots<'t>,
+}
+
+/// Checks that every acknowledged write can be read back through every API server or member.
+///
+/// The slot of an API write must hold the highest acknowledged number or a later one, because an attempt without an answer
+/// may have been carried out. A put to etcd has its own key, which must exist.
+pub(crate) fn check(timeline: &Timeline) -> Judged {
+    let (during, word) = disruption(timeline);
+    let may_be_lost = declared_losses(timeline);
+    let [mut api, mut etcd] = [Kind::default(), Kind::default()];
+    for series in &timeline.series {
+        let (kind, through, slot): (_, _, fn(u64) -> u64) = match &series.stream.observation {
+            Observation::ApiWrite { via, .. } => (&mut api, read_back_name(via), |number| number % SLOTS),
+            Observation::EtcdPut { member } => (&mut etcd, format!("etcd/{member}"), |number| number),
+            _ => continue,
+        };
+        kind.through.insert(through);
+        let slots = kind.slots.entry(series.stream.name.as_str()).or_default();
+        for (sent, done, answer) in answers(series) {
+            if let Observed::Acknowledged { number, .. } = answer
+                && !may_be_lost.iter().any(|(from, to)| done >= *from && sent <= *to)
+            {
+                slots.entry(slot(*number)).or_default().add(*number, during.0 <= done && done <= during.1);
+            }
+        }
+    }
+    if let Some((.., listed)) = node_lists(timeline).pop() {
+        // Nothing can be read back through a node that was removed.
+        for node in timeline.nodes.iter().filter(|node| listed.iter().all(|one| one.name != **node)) {
+            api.through.remove(&read_back_name(&Endpoint::Node(node.clone())));
+        }
+    }
+    let mut acknowledged = Count::default();
+    let mut there = Count::default();
+    let mut endpoints = 0;
+    let mut lost = Vec::new();
+    let mut unread = Vec::new();
+    for kind in [api, etcd].into_iter().filter(|kind| kind.slots.values().any(|slots| !slots.is_empty())) {
+        let mut replaced = BTreeSet::new();
+        for through in &kind.through {
+            endpoints += 1;
+            match missing(timeline, through, &kind.slots, &mut replaced) {
+                Ok(missing) => lost.extend(missing),
+                Err(why) => unread.push(why),
+            }
+        }
+        for (stream, slots) in &kind.slots {
+            for (slot, writes) in slots {
+                acknowledged.add(writes.writes);
+                if !replaced.contains(&(*stream, *slot)) {
+                    there.add(writes.checkable);
+                }
+            }
+        }
+    }
+    let Count { all, during } = acknowledged;
+    if all == 0 {
+        return Err("no write was acknowledged".into());
+    }
+    if !lost.is_empty() {
+        return fail(format!("acknowledged writes are lost: {}", lost.join("; ")));
+    }
+    let restored = restored_exactly(timeline);
+    if let Some(Err(survivors)) = restored {
+        return fail(survivors);
+    }
+    let restored = restored.and_then(Result::ok).unwrap_or_default();
+    if !unread.is_empty() {
+        // A write that a healthy cluster does not return may be lost: this is a finding.
+        return inconclusive(unread.join("; "));
+    }
+    if there.all == all {
+        return pass(format!(
+            "{all} acknowledged writes, {during} of them {word}, are there through {endpoints} endpoints{restored}"
+        ));
+    }
+    let overwritten = format!(
+        "{} were overwritten by later ones of their stream and cannot be checked, {} of them {word}",
+        all - there.all,
+        during - there.during
+    );
+    if there.all == 0 || (during > 0 && there.during == 0) {
+        return Err(format!(
+            "of {all} acknowledged writes {overwritten}: a longer period of the write probes, or a shorter \
+             observation, keeps them"
+        ));
+    }
+    pass(format!(
+        "{} of {all} acknowledged writes, {} of them {word}, are there through {endpoints} endpoints; {overwritten}{restored}",
+        there.all, there.during
+    ))
+}
+
+/// The times of the steps that declare `writesLost`: from the start to the end of the undo, or else of the injection.
+/// For a restore, from its snapshot until the members were stopped.
+pub(super) fn declared_losses(timeline: &Timeline) -> Vec<(Offset, Offset)> {
+    let declared = timeline
+        .faults()
+        .filter(|(_, step, _)| step.has(|one| *one == Effect::Declared(Declared::WritesLost)));
+    let lasted = declared.filter_map(|(.., trace)| trace).map(|trace| {
+        if let (Some(saved), Some(restored)) = (trace.saved, trace.restored) {
+            return (saved.low, restored);
+        }
+        let ends =
+            trace.undone.iter().map(|(.., ended)| *ended).chain(trace.injected.iter().map(|one| one.done));
+        (trace.started, ends.max().unwrap_or(timeline.ended()))
+    });
+    lasted.collect()
+}
+
+/// Whether the writes between a snapshot and the restore from it are gone, as a clause; none without a restore.
+fn restored_exactly(timeline: &Timeline) -> Option<Result<String, String>> {
+    let restores = timeline.steps.values().filter_map(|trace| Some((trace.saved?.at, trace.restored?)));
+    let restores: Vec<(Offset, Offset)> = restores.collect();
+    let mut all = 0;
+    let mut survivors = 0;
+    for series in timeline.series.iter().filter(|_| !restores.is_empty()) {
+        let slots =
+            if matches!(series.stream.observation, Observation::ApiWrite { .. }) { SLOTS } else { u64::MAX };
+        for (sent, done, answer) in answers(series) {
+            let Observed::Acknowledged { number, .. } = answer else { continue };
+            if restores.iter().any(|(saved, restored)| sent > *saved && done < *restored) {
+                let mut read =
+                    timeline.read_backs.values().flatten().filter_map(|found| found.get(&series.stream.name));
+                all += 1;
+                survivors += usize::from(read.any(|found| found.get(&(number % slots)) == Some(number)));
+            }
+        }
+    }
+    (!restores.is_empty()).then(|| match survivors {
+        0 => Ok(format!("; all {all} between the snapshot and the restore are gone")),
+        _ => Err(format!("{survivors} of {all} writes after the snapshot have survived the restore")),
+    })
+}
+
+/// From the first injection to the last undo, or to the end if there was no undo.
+fn disruption(timeline: &Timeline) -> ((Offset, Offset), &'static str) {
+    let from = timeline.fault().map_or(timeline.ended(), |fault| fault.low);
+    let undone = timeline.faults().filter_map(|(.., trace)| trace).flat_map(|trace| &trace.undone);
+    match undone.map(|(.., ended)| *ended).max() {
+        Some(to) => ((from, to), "between injection and undo"),
+        None => ((from, timeline.ended()), "after the injection"),
+    }
+}
+
+/// Describes the acknowledged writes that cannot be read through one endpoint, by stream. Slots that hold a later write, which
+/// was carried out but never acknowledged, are added to `replaced`.
+fn missing<'t>(
+    timeline: &Timeline,
+    through: &str,
+    wanted: &Slots<'t>,
+    replaced: &mut BTreeSet<(&'t str, u64)>,
+) -> Result<Vec<String>, String> {
+    let read = timeline.read_backs.get(through);
+    let read = read.ok_or_else(|| format!("nothing was read back through {through}"))?;
+    let found = read.as_ref().map_err(|failure| format!("{through} could not be read back: {failure}"))?;
+    let mut lost = Vec::new();
+    for (stream, slots) in wanted {
+        let found = found.get(*stream);
+        let mut missing = Vec::new();
+        for (slot, Slot { last, .. }) in slots {
+            match found.and_then(|found| found.get(slot)) {
+                Some(have) if have == last => {}
+                Some(have) if have > last => drop(replaced.insert((*stream, *slot))),
+                _ => missing.push(*last),
+            }
+        }
+        if let Some(first) = missing.iter().min() {
+            let count = missing.len();
+            lost.push(format!("{count} of {stream}, number {first} first, are not there through {through}"));
+        }
+    }
+    Ok(lost)
+}

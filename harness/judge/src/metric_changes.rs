@@ -1,0 +1,138 @@
+//! `metricMoves`: a component's own metric shows the fault.
+
+use recoup_model::{
+    cluster::metrics::{Metric, Unit, find},
+    faults::Effect,
+    result::MetricMove,
+    suite::{MetricMoves, Side},
+};
+
+use super::outcome::{Judged, fail, pass};
+use crate::analysis::{
+    metrics::{
+        changes::instance_moves,
+        readings::{instances, readings},
+    },
+    timeline::Timeline,
+    windows::windows,
+};
+
+pub(crate) fn moves(timeline: &Timeline, settings: &MetricMoves) -> Judged {
+    let process = settings.component.process();
+    let wanted = settings.metric.as_str();
+    let metric =
+        find(settings.component, wanted).ok_or_else(|| format!("{process} has no metric {wanted:?}"))?;
+    let targets = timeline.targets();
+    let meant = |node: &str| {
+        let side = if targets.iter().any(|target| target == node) { Side::Target } else { Side::Others };
+        settings.on.covers(side)
+    };
+    let windows = windows(timeline);
+    let factor = f64::from(settings.at_least.0) / 100.0;
+    let (mut found, mut missing): (Vec<MetricMove>, Vec<String>) = (Vec::new(), Vec::new());
+    for (component, node, series) in instances(timeline) {
+        if component != settings.component || !meant(node) {
+            continue;
+        }
+        let all = instance_moves(component, node, series, &windows).into_iter().map(|(_, one)| one);
+        let all = all.filter(|one| one.metric == wanted && one.before.is_some() && one.during.is_some());
+        let known = found.len();
+        found.extend(all);
+        if found.len() == known {
+            missing.push(describe_missing(node, readings(series).len(), series.attempts.len()));
+        }
+    }
+    if found.is_empty() && missing.is_empty() {
+        return Err(format!("no {process} runs on the selected nodes"));
+    }
+    if let Some(one) = strongest(found.iter().filter(|one| one.grew(factor))) {
+        return pass(describe(one, metric));
+    }
+    let strongest = strongest(found.iter()).ok_or_else(|| missing.join("; "))?;
+    let detail = format!("{}; at least {} required", describe(strongest, metric), settings.at_least);
+    if !missing.is_empty() {
+        return Err(format!("{detail}; {}", missing.join("; ")));
+    }
+    // Growth that may be normal variation shows neither that the metric moved nor that it did not.
+    if found.iter().any(|one| one.ratio.is_some_and(|ratio| ratio >= factor)) {
+        return Err(format!("{detail}, beyond its usual variation"));
+    }
+    if let Some(delay) = longest_delay(timeline)
+        && found.iter().all(|one| cannot_show(one, factor, delay))
+    {
+        let delay = Unit::Seconds.write(delay);
+        return Err(format!("{detail}; a delay of {delay} alone cannot increase it that much"));
+    }
+    fail(detail)
+}
+
+/// The longest delay of a slow network in seconds, if there is any.
+fn longest_delay(timeline: &Timeline) -> Option<f64> {
+    let effects = timeline.plan.steps.iter().flat_map(|step| step.fault().effects());
+    let delays = effects.filter_map(|effect| match effect {
+        Effect::Impaired { delay, .. } => Some(delay.0),
+        Effect::Ends { .. }
+        | Effect::StaysDown { .. }
+        | Effect::Hangs { .. }
+        | Effect::Disconnected { .. }
+        | Effect::NodeHangs
+        | Effect::NodeStops
+        | Effect::ContainerEnds
+        | Effect::PodUnready
+        | Effect::PodsEnd
+        | Effect::Unreachable { .. }
+        | Effect::Partitioned
+        | Effect::Short { .. }
+        | Effect::Untrusted
+        | Effect::EtcdFull
+        | Effect::RequestLoad
+        | Effect::Operation
+        | Effect::Objects
+        | Effect::Cordoned
+        | Effect::Drained
+        | Effect::PodsHang
+        | Effect::MemoryCapped
+        | Effect::Requests { .. }
+        | Effect::Maintained { .. }
+        | Effect::Declared(_) => None,
+    });
+    delays.max().filter(|delay| !delay.is_zero()).map(|delay| delay.as_secs_f64())
+}
+
+/// True if a time was already so long before the fault that the delay of a slow network cannot multiply it by the factor.
+fn cannot_show(one: &MetricMove, factor: f64, delay: f64) -> bool {
+    one.unit == Unit::Seconds && one.before.is_some_and(|before| before * (factor - 1.0) > delay)
+}
+
+fn strongest<'a>(moves: impl Iterator<Item = &'a MetricMove>) -> Option<&'a MetricMove> {
+    // A metric that was zero before has no ratio, and comes first.
+    let ratio = |one: &MetricMove| match (one.ratio, one.during) {
+        (Some(ratio), _) => ratio,
+        (None, Some(during)) if during > 0.0 => f64::MAX,
+        _ => 0.0,
+    };
+    moves.max_by(|a, b| ratio(a).total_cmp(&ratio(b)))
+}
+
+fn describe_missing(node: &str, readings: usize, attempts: usize) -> String {
+    match readings {
+        0 => format!("{node} answered none of {attempts} attempts to read its metrics"),
+        _ => format!(
+            "{node} returned too few readings before or during the fault ({readings} readings of {attempts})"
+        ),
+    }
+}
+
+fn describe(one: &MetricMove, metric: &Metric) -> String {
+    let value = |value: Option<f64>| value.map_or_else(|| "?".to_owned(), |value| one.unit.write(value));
+    let ratio = one.ratio.map(|ratio| format!(" ({ratio:.1}x)")).unwrap_or_default();
+    format!(
+        "{} on {}: {} {} before, {} during{ratio} ({})",
+        one.component.process(),
+        one.node,
+        one.statistic,
+        value(one.before),
+        value(one.during),
+        metric.description,
+    )
+}

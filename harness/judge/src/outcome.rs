@@ -1,0 +1,72 @@
+//! Results of assertions and invariants before they have a name.
+
+use recoup_model::{
+    result::{AssertionResult, Cause, Measure, Topic, Verdict},
+    time::{Offset, Span},
+};
+
+/// The reason for skipping a condition that depends on requests from recoup's pods on the nodes.
+pub(crate) const OUT_OF_REACH: &str = "not testable: recoup could not reach its pods on the nodes";
+
+/// The result of an assertion or invariant, or why the record does not show it.
+pub(crate) type Judged = Result<AssertionOutcome, String>;
+
+/// The result of an assertion or invariant.
+pub(crate) struct AssertionOutcome {
+    pub(crate) verdict: Verdict,
+    pub(crate) detail: String,
+    pub(crate) measure: Option<Measure>,
+    /// The time that was measured, if it is about a time.
+    pub(crate) lasted: Option<(Offset, Offset)>,
+    /// The time limit that applied, if it is not the assertion's usual one.
+    pub(crate) limit: Option<Span>,
+    /// The application has done something wrong, which no delay explains.
+    pub(crate) is_wrong: bool,
+    /// The cause, if it did not pass.
+    pub(crate) cause: Cause,
+}
+
+impl AssertionOutcome {
+    /// A result that the cluster caused.
+    pub(crate) fn new(verdict: Verdict, detail: impl Into<String>) -> AssertionOutcome {
+        let detail = detail.into();
+        AssertionOutcome {
+            verdict,
+            detail,
+            measure: None,
+            lasted: None,
+            limit: None,
+            is_wrong: false,
+            cause: Cause::Finding,
+        }
+    }
+
+    /// An inconclusive result for which the cluster is not the cause.
+    pub(crate) fn unknown(why: String) -> AssertionOutcome {
+        AssertionOutcome { cause: Cause::Spoiled, ..AssertionOutcome::new(Verdict::Inconclusive, why) }
+    }
+
+    /// The same result, caused by something between these moments.
+    pub(crate) fn about(self, from: Offset, to: Offset) -> AssertionOutcome {
+        AssertionOutcome { lasted: Some((from, to)), ..self }
+    }
+
+    pub(crate) fn named(self, topic: Topic) -> AssertionResult {
+        let AssertionOutcome { verdict, detail, measure, cause, .. } = self;
+        let cause = matches!(verdict, Verdict::Fail | Verdict::Inconclusive).then_some(cause);
+        AssertionResult { name: topic.to_string(), verdict, cause, detail, measure }
+    }
+}
+
+pub(crate) fn pass(detail: impl Into<String>) -> Judged {
+    Ok(AssertionOutcome::new(Verdict::Pass, detail))
+}
+
+pub(crate) fn fail(detail: impl Into<String>) -> Judged {
+    Ok(AssertionOutcome::new(Verdict::Fail, detail))
+}
+
+/// The cluster did something that is neither a pass nor a fail.
+pub(crate) fn inconclusive(detail: impl Into<String>) -> Judged {
+    Ok(AssertionOutcome::new(Verdict::Inconclusive, detail))
+}

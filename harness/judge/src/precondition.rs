@@ -1,0 +1,363 @@
+//! Preconditions for a verdict on the cluster: it was healthy and in a steady state before, the fault took effect, and there
+//! are enough samples.
+
+use std::collections::BTreeSet;
+
+use recoup_model::{
+    cluster::{
+        membership::findings,
+        observation::{NodeState, Observation, Observed},
+    },
+    faults::Effect,
+    plan::majority,
+    record::event::Phase,
+    result::{Kind, Reason},
+    suite::{Assertion, Pattern, When},
+    time::Offset,
+};
+
+use super::evidence::hit::Evidence;
+use crate::analysis::{
+    attempt::{Attempt, Outcome},
+    leftovers::find_leftovers,
+    observer_stall::prober_node,
+    states::{declared_leases, lease_holders, leases, members, node_lists},
+    timeline::{Series, Timeline, answers},
+};
+
+/// Everything that prevents a verdict.
+pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<Reason> {
+    // If the experiment was aborted or never started, other reasons are only consequences.
+    let leftovers = || {
+        let found = find_leftovers(&timeline.snapshots, timeline.after.as_ref().is_some_and(Vec::is_empty));
+        found.into_iter().map(|text| Kind::Leftover.of("").spoiled(text))
+    };
+    if let Some(reason) = &timeline.aborted {
+        let reason = Kind::Aborted.of("").spoiled(format!("recoup stopped the experiment: {reason}"));
+        return std::iter::once(reason).chain(leftovers()).collect();
+    }
+    if let Some(problems) = timeline.before.as_ref().filter(|problems| !problems.is_empty()) {
+        return vec![
+            Kind::Unsteady
+                .of("")
+                .spoiled(format!("the cluster was not healthy before: {}", problems.join("; "))),
+        ];
+    }
+    if timeline.observation().is_some() {
+        // `recoup observe` has no steps, so the whole observation is its baseline.
+        if timeline.plan.steps.is_empty() || timeline.phases.contains_key(&Phase::Fault) {
+            return too_many_lost(timeline).collect();
+        }
+        // This occurs only in older records.
+        let reason = Kind::Unsteady
+            .of("")
+            .spoiled("nothing was measured, because the cluster was never in a steady state");
+        return std::iter::once(reason).chain(unsteady(timeline)).collect();
+    }
+    if let Some((members, true)) = membership(timeline) {
+        return vec![Kind::Membership.of("").spoiled(format!(
+            "no fault was injected, because the experiment depends on a majority of etcd's members, and the \
+             member list does not match the control planes: {members}"
+        ))];
+    }
+    if timeline.steps.is_empty() && !timeline.plan.steps.is_empty() {
+        let reasons = unsteady(timeline);
+        if !reasons.is_empty() {
+            let reason = Kind::Unsteady
+                .of("")
+                .spoiled("no fault was injected, because the cluster was never in a steady state");
+            return std::iter::once(reason).chain(reasons).chain(leftovers()).collect();
+        }
+    }
+    let mut reasons = Vec::new();
+    if timeline.before.is_none() && timeline.plan.screening.is_none() {
+        reasons.push(Kind::Unrecorded.of("").spoiled("the cluster's health before is not recorded"));
+    }
+    if timeline.after.is_none() && timeline.plan.screening.is_none() {
+        reasons.push(Kind::Unrecorded.of("").spoiled("the cluster's health afterwards is not recorded"));
+    }
+    effect(timeline, &mut reasons);
+    for Evidence { step, check, seen, .. } in evidence.iter().filter(|evidence| !evidence.held) {
+        let key = timeline.plan.steps.get(*step as usize - 1).map_or("", |step| step.key());
+        reasons.push(
+            Kind::NoEffect
+                .of(key)
+                .spoiled(format!("step {step} ({key}): the record does not show that {check}: {seen}")),
+        );
+    }
+    reasons.extend(leftovers());
+    reasons.extend(super::requests::lost_relays(timeline));
+    leadership(timeline, &mut reasons);
+    nodes_changed(timeline, &mut reasons);
+    unrouted(timeline, &mut reasons);
+    for series in decisive(timeline) {
+        baseline(timeline, series, &mut reasons);
+    }
+    reasons.extend(too_many_lost(timeline));
+    reasons
+}
+
+/// The decisive streams in which recoup itself lost more than a tenth of the attempts.
+fn too_many_lost(timeline: &Timeline) -> impl Iterator<Item = Reason> {
+    decisive(timeline).into_iter().filter(|series| !is_only_awaited(timeline, series)).filter_map(|series| {
+        // Ignore attempts of an earlier baseline, and those of a prober that the experiment froze or killed.
+        let absent = [prober_frozen(timeline, series), pods_killed(timeline, series)].concat();
+        let counted = series.attempts.iter().filter(|attempt| {
+            let is_absent = absent.iter().any(|(from, to)| attempt.done >= *from && attempt.sent <= *to);
+            attempt.sent >= timeline.started() && !is_absent
+        });
+        let counted: Vec<&Attempt> = counted.collect();
+        let all = counted.len();
+        let lost = counted.iter().filter(|one| one.outcome == Outcome::Lost).count();
+        let name = &series.stream.name;
+        (lost * 10 > all).then(|| {
+            Kind::LostAttempts.of(name).spoiled(format!("{name}: recoup lost {lost} of {all} attempts"))
+        })
+    })
+}
+
+/// True for an `object` stream that is read again, and of which only the recovery is timed. It cannot be read while the
+/// API is down, and the bounds of its milestones allow for that.
+fn is_only_awaited(timeline: &Timeline, series: &Series) -> bool {
+    let plan = &timeline.plan;
+    let name = &series.stream.name;
+    let others = plan.milestones.iter().filter(|one| !matches!(one.when, When::Succeeds(_)));
+    let mut others =
+        others.filter_map(|one| one.pattern()).chain(plan.assertions.iter().flat_map(Assertion::patterns));
+    plan.declared.get(name).is_some_and(|stream| stream.object.is_some())
+        && series.attempts.last().is_some_and(|last| last.outcome != Outcome::Lost)
+        && !others.any(|pattern| pattern.fits(name, &[], &[]))
+}
+
+/// The differences between etcd's member list and the control planes, and whether they affect the experiment.
+pub(crate) fn membership(timeline: &Timeline) -> Option<(String, bool)> {
+    let found = findings(timeline.membership.as_ref()?, &timeline.topology);
+    let matters = majority::depends_on_majority(&timeline.plan, &timeline.topology);
+    (!found.is_empty()).then(|| (found.join("; "), matters))
+}
+
+/// The streams that the verdict depends on: those of milestones with a budget, and of assertions.
+pub(crate) fn decisive(timeline: &Timeline) -> Vec<&Series> {
+    let patterns = decisive_patterns(timeline);
+    let mut found: Vec<&Series> = patterns.iter().flat_map(|pattern| timeline.matching(pattern)).collect();
+    // `metricMoves` itself checks whether there are enough readings: one instance is sufficient.
+    found.retain(|series| !matches!(series.stream.observation, Observation::Metrics { .. }));
+    found.sort_by(|a, b| a.stream.name.cmp(&b.stream.name));
+    found.dedup_by(|a, b| a.stream.name == b.stream.name);
+    found
+}
+
+fn decisive_patterns(timeline: &Timeline) -> Vec<Pattern> {
+    let plan = &timeline.plan;
+    let milestones = plan
+        .milestones
+        .iter()
+        .filter(|m| plan.depends_on(m) && !matches!(m.when, When::Deleted | When::Gone));
+    let patterns = milestones.filter_map(|milestone| milestone.pattern());
+    patterns.chain(plan.assertions.iter().flat_map(Assertion::patterns)).collect()
+}
+
+/// When the experiment itself froze the stream's prober together with its node.
+fn prober_frozen(timeline: &Timeline, series: &Series) -> Vec<(Offset, Offset)> {
+    let Some(node) = prober_node(&series.stream.observation) else { return Vec::new() };
+    let frozen = timeline.faults().filter(|(_, step, _)| step.has(|effect| *effect == Effect::NodeHangs));
+    let traces = frozen.filter_map(|(.., trace)| trace);
+    let spans = traces.filter(|trace| trace.targets.iter().any(|target| target == node)).map(|trace| {
+        let until = trace.undone.iter().filter(|(other, ..)| other == node).map(|(.., ended)| *ended);
+        (trace.started, until.max().unwrap_or(timeline.ended()))
+    });
+    spans.collect()
+}
+
+/// When the pods at the ends of the stream may have been missing, because the experiment itself had killed them.
+fn pods_killed(timeline: &Timeline, series: &Series) -> Vec<(Offset, Offset)> {
+    if !matches!(series.stream.observation, Observation::PodMesh { .. }) {
+        return Vec::new();
+    }
+    timeline.steps.values().filter_map(|trace| Some((trace.started, trace.replaced?.at))).collect()
+}
+
+/// Why the baseline so far shows no steady state.
+pub(crate) fn unsteady(timeline: &Timeline) -> Vec<Reason> {
+    let mut reasons = Vec::new();
+    for series in decisive(timeline) {
+        baseline(timeline, series, &mut reasons);
+    }
+    leadership(timeline, &mut reasons);
+    reasons
+}
+
+/// Changes of leadership that happen or begin in the baseline: later ones could not be attributed to the fault.
+fn leadership(timeline: &Timeline, reasons: &mut Vec<Reason>) {
+    reasons.extend(super::requests::late_leaders(timeline));
+    let from = timeline.started();
+    let to = timeline.baseline_end();
+    let inside = |sent: Offset, done: Offset| sent >= from && done < to;
+    let decisive = decisive(timeline);
+    let declared =
+        declared_leases(timeline).filter(|(name, _)| decisive.iter().any(|one| one.stream.name == *name));
+    for (name, series) in leases(timeline).chain(declared) {
+        let holders = lease_holders(series).filter(|(sent, done, _)| inside(*sent, *done));
+        let holders: BTreeSet<&str> = holders.map(|(.., holder)| holder).collect();
+        if holders.len() > 1 {
+            let all = holders.into_iter().collect::<Vec<_>>().join(", ");
+            reasons.push(
+                Kind::Unsteady
+                    .of(&series.stream.name)
+                    .spoiled(format!("the lease {name} changed its holder within the baseline: {all}")),
+            );
+        }
+    }
+    let mut leaders = BTreeSet::new();
+    let mut without = BTreeSet::new();
+    for (member, series) in members(timeline) {
+        for (.., answer) in answers(series).filter(|(sent, done, _)| inside(*sent, *done)) {
+            match answer {
+                Observed::Member { leader: Some(leader), .. } => drop(leaders.insert(leader)),
+                Observed::Member { leader: None, .. } => drop(without.insert(member)),
+                _ => {}
+            }
+        }
+    }
+    if leaders.len() > 1 {
+        reasons.push(Kind::Unsteady.of("").spoiled("the raft leader changed within the baseline"));
+    }
+    if !without.is_empty() {
+        let members = without.into_iter().collect::<Vec<_>>().join(", ");
+        reasons.push(
+            Kind::Unsteady.of("").spoiled(format!("{members} knew no raft leader within the baseline")),
+        );
+    }
+}
+
+/// Nodes that joined, left or were cordoned during the experiment. An operation of the cluster's vendor may replace nodes,
+/// but not leave fewer, and a cloud removes one that is switched off. Kubernetes itself cordons no node: somebody drains it.
+pub(crate) fn nodes_changed(timeline: &Timeline, reasons: &mut Vec<Reason>) {
+    let lists = node_lists(timeline);
+    let (Some(&(.., first)), Some(&(.., last))) = (lists.first(), lists.last()) else { return };
+    if timeline.has_operation() && last.len() >= first.len() {
+        return;
+    }
+    let targets = timeline.targets();
+    let has = |list: &[NodeState], name: &str| list.iter().any(|node| node.name == name);
+    let mut found = BTreeSet::new();
+    for &(.., list) in &lists {
+        let joined = list.iter().filter(|node| !has(first, &node.name)).map(|node| (&*node.name, "joined"));
+        let left = first.iter().filter(|node| !has(list, &node.name) && !targets.contains(&node.name));
+        let left = left.map(|node| (&*node.name, "left"));
+        let open = |name: &str| first.iter().any(|node| node.name == name && !node.is_cordoned());
+        let cordoned = list.iter().filter(|node| node.is_cordoned() && open(&node.name));
+        let cordoned = cordoned.filter(|node| !targets.contains(&node.name));
+        found.extend(joined.chain(left).chain(cordoned.map(|node| (&*node.name, "was cordoned"))));
+    }
+    reasons.extend(found.into_iter().map(|(node, how)| {
+        Kind::NodeChanged.of(node).spoiled(format!("node {node} {how} during the experiment"))
+    }));
+}
+
+/// A node whose kube-proxy does not follow Services has no stream through the Service. For a pattern with `*` the other nodes
+/// are sufficient, and a note names this one; a pattern that is about this node cannot be judged.
+fn unrouted(timeline: &Timeline, reasons: &mut Vec<Reason>) {
+    let is_there = |name: &str| timeline.series.iter().any(|series| series.stream.name == name);
+    let targets = timeline.targets();
+    for node in &timeline.nodes {
+        let name = format!("workload/service/{node}");
+        if is_there(&name) || !is_there(&format!("workload/pod/{node}")) {
+            continue;
+        }
+        let needs =
+            |pattern: &&Pattern| !pattern.0.ends_with("/*") && pattern.fits(&name, &targets, &timeline.nodes);
+        if let Some(pattern) = decisive_patterns(timeline).iter().find(needs) {
+            let pattern = &pattern.0;
+            reasons.push(Kind::Unsteady.of(&name).spoiled(format!(
+                "{node} did not route to the Service before the fault, and {pattern} needs it"
+            )));
+        }
+    }
+}
+
+/// Every fault needs evidence from each of its target nodes.
+fn effect(timeline: &Timeline, reasons: &mut Vec<Reason>) {
+    for (n, step, trace) in timeline.faults() {
+        let key = step.key();
+        // The evidence of a rule without a hit says why.
+        let has_missed = timeline.requests.over.contains(&n);
+        let Some(trace) = trace.filter(|trace| has_missed || !trace.injected.is_empty()) else {
+            reasons.push(Kind::NoEffect.of(key).spoiled(format!("step {n} ({key}) was not carried out")));
+            continue;
+        };
+        for (node, check, effective, seen) in &trace.evidence {
+            if !effective {
+                let on = if node.is_empty() { String::new() } else { format!(" on {node}") };
+                reasons.push(Kind::NoEffect.of(key).spoiled(format!(
+                    "step {n} ({key}) had no effect{on}; expected: {check}; found: {seen}"
+                )));
+            }
+        }
+        let shown = |node: &&String| trace.evidence.iter().any(|(other, ..)| other == *node);
+        let unshown = trace.targets.iter().filter(|node| !shown(node));
+        reasons.extend(unshown.map(|node| {
+            Kind::NoEffect
+                .of(key)
+                .spoiled(format!("step {n} ({key}): there is no evidence that it took effect on {node}"))
+        }));
+        if trace.evidence.is_empty() && trace.targets.is_empty() {
+            reasons.push(
+                Kind::NoEffect
+                    .of(key)
+                    .spoiled(format!("step {n} ({key}): there is no evidence that it took effect")),
+            );
+        }
+    }
+}
+
+/// True if the suite asserts a `gap` of `0s`. A stream that loses attempts by itself cannot be held to that.
+fn may_lose_nothing(timeline: &Timeline, series: &Series) -> bool {
+    let targets = timeline.targets();
+    timeline.plan.assertions.iter().any(|assertion| match assertion {
+        Assertion::Gap(gap) if gap.max.0.is_zero() => {
+            gap.of.fits(&series.stream.name, &targets, &timeline.nodes)
+        }
+        _ => false,
+    })
+}
+
+/// The minimum number of attempts in a baseline, however short it is.
+const FEWEST: u128 = 10;
+
+fn baseline(timeline: &Timeline, series: &Series, reasons: &mut Vec<Reason>) {
+    let from = timeline.started();
+    let to = timeline.baseline_end();
+    let inside: Vec<_> =
+        series.attempts.iter().filter(|a| a.sent >= from && a.sent < to && a.known_at() < to).collect();
+    let bad = inside.iter().filter(|attempt| attempt.bad()).count();
+    let failed = inside.iter().filter(|attempt| matches!(attempt.outcome, Outcome::Bad(_))).count();
+    let counted = inside.iter().filter(|attempt| attempt.good()).count() + bad;
+    let expected = to.since(from).as_micros() / series.stream.rate.period.0.as_micros().max(1);
+    // A probe with one attempt a second has ten in a baseline of 10 s, of which the first and the last may be outside.
+    let wanted = if series.stream.observation.is_sequential() {
+        1
+    } else {
+        (expected * 8 / 10).max(FEWEST.min(expected.saturating_sub(2)))
+    };
+    let name = &series.stream.name;
+    let mut unsteady = |text: String| reasons.push(Kind::Unsteady.of(name).spoiled(text));
+    if timeline.plan.fails_at_first(&series.stream.observation) {
+        // Otherwise its first answer would not be the step's doing.
+        if counted > bad {
+            unsteady(format!(
+                "{name}: it was answered before the first step, although it has `failsAtFirst`"
+            ));
+        }
+    } else if (counted as u128) < wanted.max(1) {
+        unsteady(format!("{name}: {counted} attempts before the fault, at least {wanted} are needed"));
+    } else if failed > 0 && may_lose_nothing(timeline, series) {
+        unsteady(format!(
+            "{name}: {failed} of {counted} attempts failed before the fault, although none may fail afterwards"
+        ));
+    } else if bad >= 2 && bad * 50 > counted {
+        unsteady(format!("{name}: {bad} of {counted} attempts failed before the fault"));
+    } else if bad == counted {
+        unsteady(format!("{name}: no attempt succeeded before the fault"));
+    }
+}

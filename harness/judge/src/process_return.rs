@@ -1,0 +1,83 @@
+//! `oldProcessGone` and `comesBack`: the processes after the fault.
+
+use recoup_model::{
+    faults::{Effect, Step},
+    result::{Measure, Verdict},
+    time::{Offset, Span},
+};
+
+use super::outcome::{AssertionOutcome, Judged, fail, pass};
+use crate::analysis::timeline::{Timeline, Trace};
+
+/// None of the processes that the fault hit still runs. A new one may still wait for its restart back-off.
+pub(crate) fn old_process_gone(timeline: &Timeline) -> Judged {
+    let mut checked = 0;
+    for (n, _, trace) in timeline.faults() {
+        let injected = trace.into_iter().flat_map(|trace| trace.injected.iter().map(move |one| (trace, one)));
+        for (trace, injection) in injected.filter(|(_, injection)| !injection.processes.is_empty()) {
+            let node = &injection.node;
+            let now = trace.processes_after.iter().rfind(|(other, _)| other == node);
+            let (_, now) = now.ok_or_else(|| format!("step {n}: {node} was not checked afterwards"))?;
+            if let Some(old) = now.iter().find(|process| injection.processes.contains(&process.id)) {
+                return fail(format!("process {} on {node} is still the one that was hit", old.id.pid));
+            }
+            checked += 1;
+        }
+    }
+    if checked == 0 {
+        return Err("no process is recorded as hit".into());
+    }
+    pass(format!("none of the processes that were hit still runs (checked: {checked})"))
+}
+
+/// When a step sent signals that end processes, by node. Processes that are held down return only after the undo.
+fn signals<'t>(step: &Step, trace: &'t Trace) -> Vec<(&'t str, Offset, Offset)> {
+    let ends = step.has(|effect| matches!(effect, Effect::Ends { .. }));
+    let injected = trace.injected.iter().filter(|_| ends);
+    injected.map(|one| (one.node.as_str(), one.began, one.ended)).collect()
+}
+
+pub(crate) fn comes_back(timeline: &Timeline, within: Span) -> Judged {
+    let mut longest: Option<(Span, Span, Span, &str, Offset)> = None;
+    let mut count = 0;
+    for (n, step, trace) in timeline.faults() {
+        let Some(trace) = trace else { continue };
+        let signals = signals(step, trace);
+        for (node, began, ended) in &signals {
+            let later = signals.iter().filter(|(other, later, _)| other == node && later > began);
+            let next = later.map(|(_, began, _)| *began).min();
+            let back = trace.returns.iter().find(|(other, back)| {
+                other == node && back.at >= *began && next.is_none_or(|next| back.at <= next)
+            });
+            let Some((_, back)) = back else {
+                let more_than = Span(timeline.ended().since(*ended));
+                let verdict = if more_than > within { Verdict::Fail } else { Verdict::Inconclusive };
+                let measure = Measure::Censored { more_than };
+                let detail = format!("step {n}: back after {measure} on {node}; at most {within} allowed");
+                let outcome = AssertionOutcome::new(verdict, detail);
+                return Ok(AssertionOutcome { measure: Some(measure), ..outcome });
+            };
+            count += 1;
+            let value = Span(back.at.since(*ended));
+            let low = Span(back.low.since(*ended)).min(value);
+            if longest.is_none_or(|(longest, ..)| value > longest) {
+                longest = Some((value, low, Span(back.at.since(*began)), node, back.at));
+            }
+        }
+        let gone = trace.processes_after.iter().find(|(_, processes)| processes.is_empty());
+        if let Some((node, _)) = gone.filter(|_| !signals.is_empty()) {
+            return fail(format!("nothing runs on {node} at the end"));
+        }
+    }
+    let (value, low, high, node, seen) = longest.ok_or("no step of this experiment ends a process")?;
+    let measure = Measure::Measured { value, low, high };
+    let verdict = match () {
+        () if value <= within => Verdict::Pass,
+        () if low > within => Verdict::Fail,
+        () => Verdict::Inconclusive,
+    };
+    let times = if count == 1 { "once".to_owned() } else { format!("{count} times, the slowest") };
+    let detail = format!("back {times} after {measure} on {node}; at most {within} allowed");
+    let lasted = Some((seen.minus(value.0), seen));
+    Ok(AssertionOutcome { measure: Some(measure), lasted, ..AssertionOutcome::new(verdict, detail) })
+}

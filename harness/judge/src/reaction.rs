@@ -1,0 +1,82 @@
+//! Whether the application may still be reacting to a fault, so that its objects must not be judged yet.
+
+use std::time::Duration;
+
+use recoup_model::{
+    faults::{Harm, RequestsStep, WatchFault},
+    result::Measure,
+    time::{Offset, Span},
+};
+
+use super::{LiveJudge, contention::machine_use, requests};
+use crate::analysis::application::History;
+
+/// A kubelet reports within this time that a container has ended.
+const AFTER_HIT: Duration = Duration::from_secs(4);
+/// In a screening: the time for a client's first reaction to an answer.
+const AFTER_ANSWER: Duration = Duration::from_millis(400);
+/// The time for a client's reaction to events that a rule has held back.
+const AFTER_EVENT: Duration = Duration::from_secs(1);
+/// The time for the retry of a creation whose answer was lost. Until then, everything may look as it should.
+const RETRY: Duration = Duration::from_secs(12);
+/// The longest pause between two requests of one reconciliation.
+const BETWEEN_REQUESTS: Duration = Duration::from_millis(600);
+
+impl LiveJudge {
+    /// The states of the application so far.
+    pub fn application(&self) -> &History {
+        &self.timeline.application
+    }
+
+    /// True while the application cannot work: its pods are not ready, or a rule holds a request of it back.
+    pub fn is_hindered(&self, now: Offset) -> bool {
+        !self.timeline.application.has_pods_at_rest(now) || requests::last_release(&self.timeline).is_none()
+    }
+
+    /// True while a client sends one request after another. It may change nothing with them.
+    pub fn is_at_work(&self, now: Offset) -> bool {
+        let latest_first = self.timeline.requests.exchanges.iter().rev();
+        let mut recent = latest_first.take_while(|(answered, _)| now.since(*answered) < BETWEEN_REQUESTS);
+        recent.any(|(_, exchange)| exchange.request.verb != "watch" && !exchange.request.is_bookkeeping())
+    }
+
+    /// True if a rule has hit since that moment.
+    pub fn has_hit_since(&self, moment: Offset) -> bool {
+        self.timeline.requests.hits.last().is_some_and(|(at, _)| *at >= moment)
+    }
+
+    /// True until a client has had the time to react to the last hit of a rule.
+    pub fn awaits_reaction(&self, now: Offset) -> bool {
+        let timeline = &self.timeline;
+        let Some((at, hit)) = timeline.requests.hits.last() else { return false };
+        let harm = timeline.plan.rule(hit.step).and_then(RequestsStep::harm);
+        let waited = now.since(requests::last_release(timeline).unwrap_or(now).max(*at));
+        if harm == Some(Harm::Kill) {
+            return waited < AFTER_HIT
+                || timeline
+                    .plan
+                    .resumptions()
+                    .any(|settings| requests::awaits_resumption_since(timeline, settings, *at, now));
+        }
+        if let Some(Harm::Watches(WatchFault::Late(delay))) = harm {
+            return waited < delay.0 + AFTER_EVENT;
+        }
+        let may_be_repeated = harm.is_some_and(Harm::follows_write)
+            && hit.request.as_ref().is_some_and(|request| request.verb == "create");
+        let mut later = timeline.requests.exchanges.iter().filter(|(_, exchange)| exchange.sent > *at);
+        if may_be_repeated
+            && !later.any(|(_, exchange)| exchange.request.is_write() && !exchange.request.is_bookkeeping())
+        {
+            return waited < RETRY;
+        }
+        waited < if timeline.plan.screening.is_some() { AFTER_ANSWER } else { AFTER_HIT }
+    }
+
+    /// True if a busy machine would excuse that the application has not done in this time what it should within the limit.
+    pub fn excuses_wait(&self, from: Offset, now: Offset, limit: Span) -> bool {
+        let waited = Measure::Censored { more_than: Span(now.since(from)) };
+        machine_use(&self.timeline)
+            .1
+            .is_some_and(|contention| contention.explains_application(waited, limit, (from, now)))
+    }
+}

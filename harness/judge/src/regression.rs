@@ -1,0 +1,235 @@
+//! Milestones compared with the limits of a baseline file.
+
+use std::collections::BTreeMap;
+
+use recoup_model::{
+    plan::regression::{CONFIRMING_TRIES, Layout, Limit, RegressionCheck, Suspect},
+    result::{ExperimentResult, Kind, Measure, MilestoneResult, Party, Topic, Verdict},
+    stats::median,
+    time::Span,
+};
+
+use super::{contention::Contention, outcome::AssertionOutcome};
+
+/// A machine whose writes take this much longer before the fault is a slower one. A limit allows for less.
+const SLOWER_MACHINE: f64 = 1.5;
+
+/// Adds the comparison to the result of an experiment whose cluster has passed. Any other verdict stands by itself.
+pub(crate) fn compare(
+    result: &mut ExperimentResult,
+    check: &RegressionCheck,
+    cluster: Layout,
+    contention: Option<&Contention>,
+    party: Option<Party>,
+) {
+    if result.verdict_on(Party::Cluster) != Verdict::Pass {
+        return;
+    }
+    let wanted = check.limits.cluster;
+    if cluster != wanted {
+        let why = format!("not comparable: the baseline is for {wanted}, and this is {cluster}");
+        return add(result, Kind::Baseline.of(""), AssertionOutcome::new(Verdict::Inconclusive, why), party);
+    }
+    let write = result.write_time();
+    let mut outcomes = Vec::new();
+    let mut suspects = BTreeMap::new();
+    for one in &result.milestones {
+        let name = &one.milestone.name;
+        let Some(limit) = check.limits.milestones.get(name) else { continue };
+        let outcome = match (Comparison { milestone: one, limit, check, write }).outcome(contention) {
+            Compared::Decided(outcome) => outcome,
+            Compared::Suspect(time, why) => {
+                suspects.insert(name.clone(), time);
+                AssertionOutcome::unknown(why)
+            }
+        };
+        outcomes.push((Kind::Baseline.of(name), AssertionOutcome { measure: Some(one.measure), ..outcome }));
+    }
+    // A try that says nothing about one milestone is repeated as a whole.
+    let is_open = |one: &AssertionOutcome| matches!(one.verdict, Verdict::Inconclusive | Verdict::Fail);
+    let only_suspects = outcomes.iter().filter(|(_, one)| is_open(one)).count() == suspects.len();
+    result.suspect =
+        (only_suspects && !suspects.is_empty()).then_some(Suspect { milestones: suspects, write });
+    outcomes.into_iter().for_each(|(topic, outcome)| add(result, topic, outcome, party));
+}
+
+fn add(result: &mut ExperimentResult, topic: Topic, outcome: AssertionOutcome, party: Option<Party>) {
+    let condition = outcome.named(topic);
+    if condition.cause.is_some() {
+        result.add(condition.reason().against(party));
+    }
+    result.assertions.push(condition);
+}
+
+enum Compared {
+    Decided(AssertionOutcome),
+    /// Its time, and the reason for another try.
+    Suspect(Span, String),
+}
+
+/// One milestone of one try.
+struct Comparison<'a> {
+    milestone: &'a MilestoneResult,
+    limit: &'a Limit,
+    check: &'a RegressionCheck,
+    write: Option<Span>,
+}
+
+impl Comparison<'_> {
+    fn outcome(&self, contention: Option<&Contention>) -> Compared {
+        let Comparison { milestone, limit: Limit { limit, median, .. }, check, .. } = *self;
+        let name = &milestone.milestone.name;
+        let decided = |verdict, detail: String| Compared::Decided(AssertionOutcome::new(verdict, detail));
+        let unknown = |why: String| Compared::Decided(AssertionOutcome::unknown(why));
+        let baseline = format!("the baseline's limit of {limit} (median {median})");
+        let time = match milestone.measure {
+            // The limit comes from such values too. Their lower bounds may be a second less, which would hide a regression.
+            Measure::Measured { value, .. } if value > *limit => value,
+            Measure::Censored { more_than } if more_than > *limit => more_than,
+            Measure::Measured { .. } if milestone.verdict != Verdict::Skipped => {
+                return decided(Verdict::Pass, format!("{}, within {baseline}", milestone.measure));
+            }
+            Measure::NotSeen { resolution } if resolution > *limit => {
+                return unknown(format!(
+                    "no attempt failed, but the probes may miss an outage of {resolution}, which is above {baseline}"
+                ));
+            }
+            Measure::NotSeen { .. } if milestone.verdict != Verdict::Skipped => {
+                return decided(Verdict::Pass, format!("no attempt failed, so nothing exceeds {baseline}"));
+            }
+            _ => return unknown(format!("{name} cannot be compared with {baseline}: {}", milestone.detail)),
+        };
+        let earlier: Option<Vec<Span>> =
+            check.suspects.iter().map(|one| one.milestones.get(name).copied()).collect();
+        let Some(mut times) = earlier else {
+            return decided(Verdict::Pass, format!("{time}, but in an earlier try within {baseline}"));
+        };
+        let lasted = (milestone.from, milestone.from.plus(time.0));
+        if let Some(contention) = contention.filter(|one| one.explains(milestone.measure, *limit, lasted)) {
+            return unknown(format!("{time} is above {baseline}; {}", contention.description));
+        }
+        times.push(time);
+        if times.len() < CONFIRMING_TRIES {
+            let why = format!("{time} is above {baseline}; {CONFIRMING_TRIES} such tries in a row fail");
+            return Compared::Suspect(time, why);
+        }
+        let listed: Vec<String> = times.iter().map(Span::to_string).collect();
+        let slow = format!("{} in {} tries, each above {baseline}", listed.join(", "), times.len());
+        match self.slower_machine(times) {
+            Some(why) => decided(Verdict::Inconclusive, format!("not comparable: {why}; {slow}")),
+            None => decided(Verdict::Fail, slow),
+        }
+    }
+
+    /// Says so if the machine is slower than the baseline's by enough to explain these times.
+    fn slower_machine(&self, times: Vec<Span>) -> Option<String> {
+        let writes = self.check.suspects.iter().filter_map(|one| one.write).chain(self.write);
+        let now = median(writes)?;
+        let then = self.check.limits.write?;
+        let factor = now.0.div_duration_f64(then.0);
+        let explains = median(times)?.0.div_duration_f64(self.limit.limit.0) <= factor;
+        (factor >= SLOWER_MACHINE && explains).then(|| {
+            format!("the machine may be slower than the baseline's, as writes before the fault took {now} instead of {then}")
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use recoup_model::{
+        cluster::topology::ProviderKind,
+        plan::{builtin::builtin, regression::Limits},
+        result::StreamResult,
+        time::Offset,
+    };
+
+    const LAYOUT: Layout =
+        Layout { provider: ProviderKind::Kind, control_planes: 3, workers: Some(2), processors: Some(2) };
+
+    /// The results of tries with these times and this time of a write, against a limit of 3 s and writes of 10 ms, for as
+    /// long as they ask for another one.
+    fn tries(seconds: &[u64], write: u64, cluster: Layout) -> Vec<ExperimentResult> {
+        tries_of(
+            |value| Measure::Measured { value, low: Span(value.0 / 2), high: value },
+            seconds,
+            write,
+            cluster,
+        )
+    }
+
+    fn tries_of(
+        measure: fn(Span) -> Measure,
+        seconds: &[u64],
+        write: u64,
+        cluster: Layout,
+    ) -> Vec<ExperimentResult> {
+        let milestone = builtin().unwrap().into_iter().flat_map(|plan| plan.milestones).next().unwrap();
+        let limit = Limit { limit: Span::seconds(3), median: Span::seconds(2), trials: 5 };
+        let milestones = [(milestone.name.clone(), limit)].into();
+        let limits =
+            Limits { kubernetes: String::new(), cluster: LAYOUT, write: Some(Span::millis(10)), milestones };
+        let mut check = RegressionCheck { limits, suspects: Vec::new() };
+        let mut all = Vec::new();
+        for value in seconds.iter().copied().map(Span::seconds) {
+            let measured = MilestoneResult {
+                milestone: milestone.clone(),
+                from: Offset(0),
+                prediction: None,
+                measure: measure(value),
+                verdict: Verdict::Pass,
+                cause: None,
+                detail: String::new(),
+            };
+            let stream = StreamResult {
+                name: "api/write/lb/reused".into(),
+                p50: Some(Span::millis(write)),
+                ..StreamResult::default()
+            };
+            let mut result = ExperimentResult {
+                verdict: Verdict::Pass,
+                milestones: vec![measured],
+                streams: vec![stream],
+                ..ExperimentResult::default()
+            };
+            compare(&mut result, &check, cluster, None, None);
+            let suspect = result.suspect.clone();
+            all.push(result);
+            let Some(suspect) = suspect else { break };
+            check.suspects.push(suspect);
+        }
+        all
+    }
+
+    fn verdicts(tries: &[ExperimentResult]) -> Vec<Verdict> {
+        tries.iter().map(|one| one.verdict).collect()
+    }
+
+    #[test]
+    fn five_slow_tries_fail_and_one_in_time_clears_the_suspect() {
+        use Verdict::{Fail, Inconclusive as Open, Pass};
+        let slow = tries(&[4; 9], 10, LAYOUT);
+        assert_eq!(verdicts(&slow), [Open, Open, Open, Open, Fail]);
+        assert!(slow[..4].iter().all(ExperimentResult::spoiled));
+        assert_eq!(verdicts(&tries(&[4, 4, 3, 4], 10, LAYOUT)), [Open, Open, Pass]);
+    }
+
+    #[test]
+    fn a_slower_machine_excuses_only_what_it_explains_and_another_size_everything() {
+        let last = |seconds, write, cluster| tries(&[seconds; 9], write, cluster).pop().unwrap();
+        let excused = last(4, 20, LAYOUT);
+        assert!(excused.verdict == Verdict::Inconclusive && !excused.spoiled(), "{excused:?}");
+        assert_eq!(last(7, 20, LAYOUT).verdict, Verdict::Fail);
+        assert_eq!(last(4, 14, LAYOUT).verdict, Verdict::Fail);
+        let larger = last(1, 10, Layout { processors: Some(8), ..LAYOUT });
+        assert!(larger.verdict == Verdict::Inconclusive && !larger.spoiled(), "{larger:?}");
+    }
+
+    #[test]
+    fn probes_that_could_miss_an_outage_above_the_limit_pass_nothing() {
+        let unseen = |seconds| {
+            tries_of(|resolution| Measure::NotSeen { resolution }, &[seconds], 10, LAYOUT)[0].verdict
+        };
+        assert_eq!([unseen(3), unseen(4)], [Verdict::Pass, Verdict::Inconclusive]);
+    }
+}

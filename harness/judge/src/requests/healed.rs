@@ -1,0 +1,53 @@
+//! `atMost` and `noPanic`: harm that the objects do not show at the end.
+
+use recoup_model::{figure::count, suite::AtMost};
+
+use super::require_all;
+use crate::{
+    analysis::timeline::Timeline,
+    outcome::{Judged, fail, pass},
+};
+
+pub(crate) fn at_most(timeline: &Timeline, settings: &AtMost) -> Judged {
+    require_all(timeline)?;
+    if timeline.requests.exchanges.is_empty() {
+        return Err("no request came through the proxy".to_owned());
+    }
+    let mut time = timeline.baseline_end()..timeline.ended();
+    let mut when = String::new();
+    if let Some(number) = settings.in_action {
+        let stages = timeline.exercises.0.values().next().ok_or("the exercise was not begun")?;
+        let action = stages
+            .windows(2)
+            .nth(number.saturating_sub(1) as usize)
+            .ok_or("that action was not carried out")?;
+        time = action[0].ended..action[1].ended;
+        when = format!(" in action {number} of the exercise");
+    }
+    let exchanges = timeline.requests.exchanges.iter().map(|(_, exchange)| exchange);
+    let applied = exchanges
+        .filter(|exchange| exchange.applied && !exchange.request.dry_run && time.contains(&exchange.sent))
+        .filter(|exchange| settings.matching.matches(&exchange.request))
+        .count();
+    let what = settings.matching.title();
+    let detail = format!(
+        "`{what}` was carried out {}{when}; at most {} allowed",
+        count(applied, "time"),
+        settings.count
+    );
+    if applied > settings.count as usize { fail(detail) } else { pass(detail) }
+}
+
+pub(crate) fn no_panic(timeline: &Timeline) -> Judged {
+    let logs = &timeline.requests.logs;
+    if let Some((pod, panic)) = logs.iter().find_map(|log| Some((&log.pod, log.panic.as_ref()?))) {
+        return fail(format!("{pod} has logged a panic: {panic}"));
+    }
+    if let Some((pod, why)) = logs.iter().find_map(|log| Some((&log.pod, log.unread.as_ref()?))) {
+        return Err(format!("the log of {pod} could not be read: {why}"));
+    }
+    if logs.is_empty() {
+        return Err("no log of a pod behind the proxy was read".to_owned());
+    }
+    pass(format!("there is no panic in the logs of {}", count(logs.len(), "pod")))
+}

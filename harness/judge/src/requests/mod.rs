@@ -1,0 +1,73 @@
+//! Assertions on the requests of the clients behind the proxy.
+
+mod healed;
+mod lease;
+mod resumes;
+mod retries;
+mod watches;
+
+pub(crate) use healed::{at_most, no_panic};
+pub(crate) use lease::no_writes_without_lease;
+pub(crate) use resumes::{awaits_resumption, awaits_resumption_since, resumes};
+pub(crate) use retries::no_retry_storm;
+pub(crate) use watches::{awaits_watches, watches_return};
+
+use recoup_model::{
+    faults::Effect,
+    result::{Kind, Reason},
+    time::{Offset, Span},
+};
+
+use crate::analysis::{
+    states::{leases, renewals},
+    timeline::{Timeline, answers},
+};
+
+/// The default renew deadline of a leader, and one retry.
+const GRACE: Span = Span::seconds(12);
+
+/// Leaders behind the proxy that have used half of their time for a renewal when the baseline ends. They had to connect
+/// again, and if they then lose their Leases, the fault is not the cause.
+pub(crate) fn late_leaders(timeline: &Timeline) -> impl Iterator<Item = Reason> {
+    let proxied = timeline.plan.proxied().into_iter().filter_map(|client| Some(client.process()?.program()));
+    let proxied: Vec<&str> = proxied.collect();
+    leases(timeline).filter(move |(name, _)| proxied.contains(name)).filter_map(|(name, series)| {
+        let before = answers(series).filter(|(_, done, _)| *done < timeline.baseline_end());
+        let late = renewals(before).last()?.age();
+        (late * 2 >= timeline.grace.get(name).unwrap_or(&GRACE).0).then(|| {
+            let text = format!("{name} had not renewed its Lease through the proxy for {}", Span(late));
+            Kind::Unsteady.of(&series.stream.name).spoiled(text)
+        })
+    })
+}
+
+/// A relay that has ended lets its clients pass the proxy unseen. One on a node that is switched off ends with them.
+pub(crate) fn lost_relays(timeline: &Timeline) -> impl Iterator<Item = Reason> {
+    let is_switched_off = |node: &&String| {
+        let mut stops = timeline.faults().filter(|(_, step, _)| step.has(|one| *one == Effect::NodeStops));
+        stops.any(|(.., trace)| trace.is_some_and(|trace| trace.targets.contains(node)))
+    };
+    timeline.requests.lost_relays.iter().filter(move |node| !is_switched_off(node)).map(|node| {
+        Kind::Unrecorded.of("").spoiled(format!("the relay on {node} ended, so its clients passed the proxy"))
+    })
+}
+
+/// When the last request was over that a rule has delayed; none while one is held back.
+pub(crate) fn last_release(timeline: &Timeline) -> Option<Offset> {
+    let requests = &timeline.requests;
+    let is_delaying = |step: &u32| timeline.plan.rule(*step).is_some_and(|rule| rule.delay.is_some());
+    let delayed = requests.hit.values().filter(|(_, step)| is_delaying(step)).count();
+    let is_delayed = |id: &u64| requests.hit.get(id).is_some_and(|(_, step)| is_delaying(step));
+    let over = requests.exchanges.iter().filter(|(_, exchange)| is_delayed(&exchange.id)).map(|(at, _)| *at);
+    (over.clone().count() >= delayed).then(|| over.max().unwrap_or_default())
+}
+
+/// An error if requests are missing from the record, so that nothing follows from their absence.
+fn require_all(timeline: &Timeline) -> Result<(), String> {
+    let requests = &timeline.requests;
+    if requests.has_overflowed {
+        return Err("the clients sent more requests than a record takes".to_owned());
+    }
+    let lost = requests.lost_relays.first();
+    lost.map_or(Ok(()), |node| Err(format!("requests from {node} were not seen after its relay had ended")))
+}

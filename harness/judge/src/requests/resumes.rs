@@ -1,0 +1,206 @@
+//! `resumes`: after the faults, the clients do again what they have done regularly.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use recoup_model::{
+    cluster::request::ApiRequest,
+    faults::{Harm, RequestsStep},
+    record::request::{Exchange, Instance},
+    result::{Measure, Verdict},
+    suite::Resumes,
+    time::{Offset, Span},
+};
+
+use super::{last_release, require_all, watches::HOLDS};
+use crate::{
+    analysis::timeline::Timeline,
+    contention::machine_use,
+    outcome::{AssertionOutcome, Judged, pass},
+};
+
+const NEVER: Offset = Offset(u64::MAX);
+/// Every watch ends now and then. One that ends this shortly before the end of observation had no time to return.
+const LAST_MOMENT: Duration = Duration::from_secs(1);
+
+/// A time in which the clients did not do it.
+#[derive(Clone, Copy)]
+struct Absence<'t> {
+    from: Offset,
+    /// [`NEVER`] while it lasts.
+    to: Offset,
+    /// The instance that has stopped, if that is known.
+    of: Option<&'t Instance>,
+}
+
+/// A watch, and until when it got events.
+struct Watch<'t> {
+    exchange: &'t Exchange,
+    until: Offset,
+    is_hit: bool,
+}
+
+impl Watch<'_> {
+    fn is_open_at(&self, moment: Offset) -> bool {
+        (self.exchange.sent..self.until).contains(&moment)
+    }
+}
+
+/// When the last fault was over for the clients; none while one lasts.
+fn end_of_faults(timeline: &Timeline) -> Option<Offset> {
+    Some(timeline.undo().or(timeline.observation())?.at.max(last_release(timeline)?))
+}
+
+fn matching<'t>(timeline: &'t Timeline, settings: &Resumes) -> impl Iterator<Item = &'t Exchange> {
+    let exchanges = timeline.requests.exchanges.iter().map(|(_, exchange)| exchange);
+    exchanges
+        .filter(|exchange| exchange.sent <= timeline.ended() && settings.matching.matches(&exchange.request))
+}
+
+/// Those that have lasted, or that a rule has ended.
+fn watches<'t>(timeline: &'t Timeline, settings: &Resumes) -> Vec<Watch<'t>> {
+    let requests = &timeline.requests;
+    let ends_watch =
+        |step: u32| timeline.plan.rule(step).and_then(RequestsStep::harm).is_some_and(Harm::ends_watch);
+    let opened = matching(timeline, settings).filter(|exchange| exchange.is_open_watch()).map(|exchange| {
+        let hit = requests.hit.get(&exchange.id).filter(|(_, step)| ends_watch(*step)).map(|(at, _)| *at);
+        let ended = requests.ends.get(&exchange.id).map(|(at, _)| *at).filter(|at| *at <= timeline.ended());
+        Watch { exchange, until: hit.or(ended).unwrap_or(NEVER), is_hit: hit.is_some() }
+    });
+    opened.filter(|watch| watch.is_hit || watch.until.since(watch.exchange.sent) >= HOLDS).collect()
+}
+
+fn count_different<'a>(watches: impl Iterator<Item = &'a Watch<'a>>) -> usize {
+    let keys: BTreeSet<(&Instance, &ApiRequest)> =
+        watches.map(|watch| (&watch.exchange.by, &watch.exchange.request)).collect();
+    keys.len()
+}
+
+/// True if the pod that has sent the request is gone, or another container has taken the sender's place in it.
+fn has_ended(timeline: &Timeline, sent: &Exchange) -> bool {
+    let is_gone =
+        timeline.application.now().is_some_and(|now| now.pods.iter().all(|pod| pod.name != sent.by.name));
+    let of_pod = || {
+        timeline.requests.exchanges.iter().map(|(_, exchange)| exchange).filter(|other| other.by == sent.by)
+    };
+    let last_own = of_pod().filter(|other| other.container == sent.container).map(|other| other.sent).max();
+    let mut first_requests: BTreeMap<u32, Offset> = BTreeMap::new();
+    for other in of_pod() {
+        first_requests.entry(other.container).or_insert(other.sent);
+    }
+    let is_successor = |first: &Offset| Some(*first) > last_own && *first > timeline.baseline_end();
+    (is_gone && !sent.by.namespace.is_empty()) || first_requests.values().any(is_successor)
+}
+
+/// The times since `from` with too few open watches.
+fn without_watches<'t>(timeline: &'t Timeline, settings: &Resumes, from: Offset) -> Vec<Absence<'t>> {
+    let watches = watches(timeline, settings);
+    let mut wanted = settings.count as usize;
+    if settings.on_demand {
+        let had = watches.iter().filter(|watch| watch.is_hit || watch.is_open_at(timeline.baseline_end()));
+        wanted = wanted.min(count_different(had.filter(|watch| !has_ended(timeline, watch.exchange))));
+    }
+    let changes = watches.iter().flat_map(|watch| [watch.exchange.sent, watch.until]);
+    let moments: BTreeSet<Offset> = changes.filter(|at| (from..NEVER).contains(at)).chain([from]).collect();
+    let mut absences: Vec<Absence<'t>> = Vec::new();
+    for moment in moments {
+        let is_short = count_different(watches.iter().filter(|watch| watch.is_open_at(moment))) < wanted;
+        match absences.last_mut().filter(|absence| absence.to == NEVER) {
+            Some(absence) if !is_short => absence.to = moment,
+            None if is_short => {
+                let last =
+                    watches.iter().filter(|watch| watch.until <= moment).max_by_key(|watch| watch.until);
+                absences.push(Absence { from: moment, to: NEVER, of: last.map(|watch| &watch.exchange.by) });
+            }
+            _ => {}
+        }
+    }
+    absences
+}
+
+/// The time from `from` until enough instances have had a success that no failure has followed.
+fn without_requests<'t>(timeline: &'t Timeline, settings: &Resumes, from: Offset) -> Absence<'t> {
+    let mut resumed: BTreeMap<&Instance, Offset> = BTreeMap::new();
+    for exchange in matching(timeline, settings) {
+        let since = resumed.entry(&exchange.by).or_insert(NEVER);
+        *since =
+            if exchange.has_failed() || exchange.sent <= from { NEVER } else { exchange.sent.min(*since) };
+    }
+    let mut times: Vec<(Offset, &Instance)> = resumed.into_iter().map(|(by, since)| (since, by)).collect();
+    times.sort();
+    let last_needed = times.get((settings.count as usize).saturating_sub(1));
+    Absence { from, to: last_needed.map_or(NEVER, |(since, _)| *since), of: last_needed.map(|(_, by)| *by) }
+}
+
+fn absences<'t>(timeline: &'t Timeline, settings: &Resumes, from: Offset) -> Vec<Absence<'t>> {
+    if settings.is_of_watches() {
+        without_watches(timeline, settings, from)
+    } else {
+        vec![without_requests(timeline, settings, from)]
+    }
+}
+
+/// True while it may still resume in time, or a new watch has yet to show that it lasts.
+pub(crate) fn awaits_resumption(timeline: &Timeline, settings: &Resumes, now: Offset) -> bool {
+    end_of_faults(timeline).is_none_or(|from| awaits_resumption_since(timeline, settings, from, now))
+}
+
+/// The same for one fault that has ended at `from`, whatever other rules still wait for.
+pub(crate) fn awaits_resumption_since(
+    timeline: &Timeline,
+    settings: &Resumes,
+    from: Offset,
+    now: Offset,
+) -> bool {
+    let Some(last) = absences(timeline, settings, from).pop() else { return false };
+    if last.to != NEVER {
+        return settings.is_of_watches() && now.since(last.to) < HOLDS;
+    }
+    let waited = Span(now.since(last.from));
+    waited <= settings.within
+        || machine_use(timeline).1.is_some_and(|contention| {
+            contention.explains_application(
+                Measure::Censored { more_than: waited },
+                settings.within,
+                (last.from, now),
+            )
+        })
+}
+
+/// The longest absence decides.
+pub(crate) fn resumes(timeline: &Timeline, settings: &Resumes) -> Judged {
+    require_all(timeline)?;
+    let from = end_of_faults(timeline).ok_or("the end of the fault is not recorded")?;
+    let end = timeline.ended();
+    let what = settings.title();
+    let within = settings.within;
+    let mut absences = absences(timeline, settings, from);
+    absences.retain(|absence| absence.from == from || end.since(absence.from) > LAST_MOMENT);
+    let length = |absence: &Absence<'_>| Span(absence.to.min(end).since(absence.from));
+    let worst = absences
+        .iter()
+        .max_by_key(|absence| (length(absence) > within, absence.to == NEVER, length(absence)));
+    let Some(worst) = worst else { return pass(format!("no client lacked `{what}` after the fault's end")) };
+    let time = length(worst);
+    let who = worst.of.map_or_else(|| "the application".to_owned(), Instance::title);
+    let since = if worst.from == from { "the fault's end" } else { "that watch had ended" };
+    let (measure, detail) = if worst.to == NEVER {
+        (
+            Measure::Censored { more_than: time },
+            format!("{who} had not resumed `{what}` {time} after {since}"),
+        )
+    } else {
+        (
+            Measure::Measured { value: time, low: time, high: time },
+            format!("`{what}` resumed {time} after {since}"),
+        )
+    };
+    if worst.to == NEVER && time <= within {
+        return Err(format!("{detail}, when observation ended; {within} allowed"));
+    }
+    let verdict = if time > within { Verdict::Fail } else { Verdict::Pass };
+    let outcome = AssertionOutcome::new(verdict, format!("{detail}; at most {within} allowed"));
+    Ok(AssertionOutcome { measure: Some(measure), ..outcome.about(worst.from, worst.to.min(end)) })
+}

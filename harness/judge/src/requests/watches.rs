@@ -1,0 +1,135 @@
+//! `watchesReturn`: a client opens the watches again that a fault has taken from it.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use recoup_model::{
+    cluster::request::ApiRequest,
+    faults::{Harm, RequestsStep},
+    record::request::{EndedBy, Exchange, Instance},
+    result::{Measure, Verdict},
+    suite::WatchesReturn,
+    time::{Offset, Span},
+};
+
+use super::require_all;
+use crate::{
+    analysis::timeline::Timeline,
+    outcome::{AssertionOutcome, Judged, inconclusive},
+};
+
+/// A watch that the server ends within this time has not returned: its revision was too old.
+pub(super) const HOLDS: Duration = Duration::from_secs(1);
+/// A watch that the server ends this long after the last undo is not the fault's: every watch ends after some minutes.
+const AFTERMATH: Duration = Duration::from_secs(2);
+
+/// A watch that a fault has taken.
+struct Loss<'t> {
+    by: &'t Instance,
+    request: &'t ApiRequest,
+    /// When it was open again.
+    back: Option<Offset>,
+}
+
+fn losses<'t>(
+    timeline: &'t Timeline,
+    settings: &WatchesReturn,
+    fault: Offset,
+    undo: Offset,
+) -> Vec<Loss<'t>> {
+    let requests = &timeline.requests;
+    let watches: Vec<&(Offset, Exchange)> =
+        requests.exchanges.iter().filter(|(_, one)| one.request.is_watch()).collect();
+    let harm = |step: u32| timeline.plan.rule(step).and_then(RequestsStep::harm);
+    let mut lost: BTreeMap<(&Instance, &ApiRequest), Offset> = BTreeMap::new();
+    let mut gone: BTreeSet<u64> = BTreeSet::new();
+    for (_, hit) in requests.hits.iter().filter(|(_, hit)| harm(hit.step).is_some_and(Harm::ends_watch)) {
+        gone.extend(&hit.ids);
+    }
+    let by_server = |one: &Exchange| requests.ends.get(&one.id).filter(|(_, by)| *by == EndedBy::Server);
+    for (answered, one) in watches.iter().filter(|(_, one)| settings.matching.matches(&one.request)) {
+        // Only a watch that was open before the fault is known to be a lasting one.
+        let ended = by_server(one).map(|(at, _)| *at).filter(|_| one.sent < fault);
+        let broken = ended.filter(|at| (fault..=undo.plus(AFTERMATH)).contains(at));
+        if broken.is_some() || gone.contains(&one.id) {
+            let hit = requests.hit.get(&one.id).map(|(at, _)| *at);
+            let last = lost.entry((&one.by, &one.request)).or_default();
+            *last = (*last).max(hit.or(broken).unwrap_or(*answered));
+        }
+    }
+    let had_before: BTreeSet<(&Instance, &str)> = watches
+        .iter()
+        .filter(|(_, one)| one.sent < fault && requests.ends.get(&one.id).is_none_or(|(at, _)| *at >= fault))
+        .map(|(_, one)| (&one.by, one.request.resource.as_str()))
+        .collect();
+    let holds = |answered: Offset, one: &Exchange| {
+        let is_brief = by_server(one).is_some_and(|(at, _)| at.since(answered) < HOLDS);
+        one.is_open_watch() && !gone.contains(&one.id) && !is_brief
+    };
+    let with_return = lost.into_iter().map(|((by, request), at)| {
+        // A replacement or a new leader may take its place. Their selectors may name their own pod or node.
+        let replaces = |one: &Exchange| match one.by == *by {
+            true => one.request == *request,
+            false => {
+                (&one.request.resource, &one.by.namespace) == (&request.resource, &by.namespace)
+                    && (!by.namespace.is_empty() || one.by.name == by.name)
+                    && !had_before.contains(&(&one.by, request.resource.as_str()))
+            }
+        };
+        let back =
+            watches.iter().find(|(answered, one)| *answered >= at && holds(*answered, one) && replaces(one));
+        Loss { by, request, back: back.map(|(answered, _)| *answered) }
+    });
+    with_return.collect()
+}
+
+/// True while a lost watch may still return in time.
+pub(crate) fn awaits_watches(timeline: &Timeline, settings: &WatchesReturn, now: Offset) -> bool {
+    let (Some(fault), Some(undo)) = (timeline.fault(), timeline.undo()) else { return true };
+    let stable = timeline.plan.stable.0;
+    let is_open = |loss: &Loss<'_>| loss.back.is_none_or(|back| now < back.plus(stable));
+    now < undo.at.plus(settings.within.0 + stable)
+        && losses(timeline, settings, fault.low, undo.at).iter().any(is_open)
+}
+
+/// The last watch to return decides. Its time counts from the last undo.
+pub(crate) fn watches_return(timeline: &Timeline, settings: &WatchesReturn, fault: Offset) -> Judged {
+    require_all(timeline)?;
+    let undo = timeline.undo().ok_or("the end of the fault is not recorded")?.at;
+    let end = timeline.ended();
+    let losses = losses(timeline, settings, fault, undo);
+    let back = |loss: &Loss<'_>| loss.back.filter(|back| *back <= end);
+    let Some(last) = losses.iter().max_by_key(|loss| back(loss).unwrap_or(Offset(u64::MAX))) else {
+        return inconclusive("no fault ended a watch, so none had to return");
+    };
+    let who = last.by.title();
+    let what = last.request;
+    let within = settings.within;
+    let time = Span(back(last).unwrap_or(end).since(undo));
+    let missing = losses.iter().filter(|loss| back(loss).is_none()).count();
+    let of = |which: String| {
+        if losses.len() > 1 { format!(" ({which} of {} watches)", losses.len()) } else { String::new() }
+    };
+    let (measure, detail) = match back(last) {
+        Some(_) => (
+            Measure::Measured { value: time, low: time, high: time },
+            format!("{who} had `{what}` back {time} after the fault's end{}", of("the last".to_owned())),
+        ),
+        None => (
+            Measure::Censored { more_than: time },
+            format!(
+                "{who} had not opened `{what}` again {time} after the fault's end{}",
+                of(missing.to_string())
+            ),
+        ),
+    };
+    let verdict = match back(last) {
+        _ if time > within => Verdict::Fail,
+        Some(_) => Verdict::Pass,
+        None => return Err(format!("{detail}, when observation ended; {within} allowed")),
+    };
+    let outcome = AssertionOutcome::new(verdict, format!("{detail}; at most {within} allowed"));
+    Ok(AssertionOutcome { measure: Some(measure), ..outcome.about(undo, undo.plus(time.0)) })
+}

@@ -1,0 +1,280 @@
+//! The result of a whole run, from its record.
+
+use std::collections::BTreeMap;
+
+use recoup_model::{
+    cluster::topology::Fingerprint,
+    record::event::{Event, FORMAT, Phase, Record},
+    result::{ExperimentResult, Kind, Overhead, RunResult, former_reasons},
+    time::Offset,
+    trials::repetition::repetitions,
+};
+
+use super::LiveJudge;
+
+/// The most trials of one experiment that are listed as not run. A run that repeats until Ctrl-C has thousands.
+const LISTED_TRIALS: u32 = 100;
+
+/// Why a record cannot be judged.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RecordError {
+    /// It has no lines.
+    #[error("the record is empty")]
+    Empty,
+    /// It does not begin with the start of a run.
+    #[error(
+        "the record does not begin with the start of a run: it is not a record of recoup, or its beginning \
+         is missing"
+    )]
+    NoStart,
+    /// It was written by another version.
+    #[error(
+        "the record has format {found}, this version of recoup reads formats 1 to {FORMAT}: use the version that wrote it ({recoup})"
+    )]
+    Format {
+        /// Its format.
+        found: u32,
+        /// The version of recoup that wrote it.
+        recoup: String,
+    },
+    /// An experiment started without a cluster.
+    #[error("the experiment {0:?} began before a cluster was recorded")]
+    NoCluster(String),
+}
+
+/// Judges every experiment of a record again.
+///
+/// # Errors
+/// If it is not a record of a known format. A record that ends early is no error: its result is `incomplete`,
+/// and the experiments that it lacks are inconclusive.
+pub fn run_result(records: &[Record]) -> Result<RunResult, RecordError> {
+    let mut results = ResultCollector::new(true);
+    records.iter().try_for_each(|record| results.push(record))?;
+    results.finish()
+}
+
+/// Computes the results of a run from its records, one by one. Only the current experiment is held in memory.
+#[derive(Debug)]
+pub struct ResultCollector {
+    /// Ignore the results in the record.
+    again: bool,
+    format: u32,
+    run: Option<RunResult>,
+    /// The cluster of the next experiment.
+    cluster: Option<Fingerprint>,
+    live: Option<LiveJudge>,
+    /// Records of recoup's own resource usage, and of when it probed.
+    used: Vec<Record>,
+    /// The ids of the experiments that the run was to carry out, once for each trial.
+    planned: Vec<String>,
+    /// The error that made the run give up.
+    given_up: Option<String>,
+    /// The record has its last line.
+    finished: bool,
+    /// The time of the last record.
+    last: Offset,
+}
+
+impl ResultCollector {
+    /// With `again`, every experiment is judged; otherwise only those without a recorded result.
+    pub fn new(again: bool) -> ResultCollector {
+        ResultCollector {
+            again,
+            format: FORMAT,
+            run: None,
+            cluster: None,
+            live: None,
+            used: Vec::new(),
+            planned: Vec::new(),
+            given_up: None,
+            finished: false,
+            last: Offset::default(),
+        }
+    }
+
+    /// Adds the next record.
+    ///
+    /// # Errors
+    /// If the first one is not the start of a run of a known format, or an experiment starts without a cluster.
+    pub fn push(&mut self, record: &Record) -> Result<(), RecordError> {
+        let Some(run) = &mut self.run else {
+            return self.begin(record);
+        };
+        self.last = self.last.max(record.at);
+        if let Some(open) = &mut self.live {
+            open.push(record);
+        }
+        match &record.event {
+            Event::ClusterReady { fingerprint, configuration, .. } => {
+                if !run.clusters.contains(fingerprint) {
+                    run.clusters.push((**fingerprint).clone());
+                }
+                if let Some(settings) = configuration {
+                    run.add_certificates(&settings.certificates);
+                }
+                self.cluster = Some((**fingerprint).clone());
+            }
+            Event::ExperimentStarted { plan } => {
+                run.experiments.extend(self.live.take().map(cut));
+                // A retry replaces the spoiled attempt before it, unless the current rules see a finding in that one.
+                if !plan.earlier.is_empty() {
+                    let same = |last: &ExperimentResult| last.id == plan.id && last.trial == plan.trial;
+                    run.experiments.pop_if(|last| last.spoiled() && same(last));
+                }
+                let cluster = self.cluster.as_ref().ok_or_else(|| RecordError::NoCluster(plan.id.clone()))?;
+                let mut open = LiveJudge::new(&plan.as_of(self.format), cluster);
+                open.push(record);
+                self.live = Some(open);
+            }
+            Event::ExperimentFinished { result } => {
+                let judged = self.live.take().filter(|_| self.again).map(|open| open.result());
+                run.experiments.push(judged.unwrap_or_else(|| (**result).clone()));
+            }
+            Event::ExperimentSkipped { id, hypothesis, reason } => {
+                run.experiments.extend(self.live.take().map(cut));
+                run.experiments.push(ExperimentResult {
+                    id: id.clone(),
+                    trial: next(&run.experiments, id),
+                    hypothesis: hypothesis.clone(),
+                    started: record.at,
+                    ended: record.at,
+                    ..ExperimentResult::because(former_reasons::of_skipped(reason))
+                });
+            }
+            Event::Diagnosed { diagnostics } => {
+                if let Some(last) = run.experiments.last_mut() {
+                    last.diagnostics = Some((**diagnostics).clone());
+                }
+            }
+            Event::Checked { check } => run.check = Some((**check).clone()),
+            Event::Sharded { shard } => run.shard = Some(*shard),
+            Event::PhaseStarted { .. } | Event::Overhead { .. } => self.used.push(record.clone()),
+            Event::ExperimentAborted { reason, .. } if self.live.is_none() => {
+                self.given_up = Some(reason.clone());
+            }
+            Event::RunFinished { interrupted } => (run.incomplete, self.finished) = (*interrupted, true),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn begin(&mut self, record: &Record) -> Result<(), RecordError> {
+        let Event::RunStarted { format, run, recoup, started, seed, experiments } = &record.event else {
+            return Err(RecordError::NoStart);
+        };
+        if !(1..=FORMAT).contains(format) {
+            return Err(RecordError::Format { found: *format, recoup: recoup.clone() });
+        }
+        self.format = *format;
+        self.planned.clone_from(experiments);
+        self.run = Some(RunResult {
+            format: FORMAT,
+            run: run.clone(),
+            recoup: recoup.clone(),
+            started: started.clone(),
+            seed: *seed,
+            incomplete: true,
+            ..RunResult::default()
+        });
+        Ok(())
+    }
+
+    /// The result of the run. An experiment that is not finished is judged from its records so far, and those that a
+    /// run did not reach are inconclusive.
+    ///
+    /// # Errors
+    /// If there were no records.
+    pub fn finish(self) -> Result<RunResult, RecordError> {
+        let mut run = self.run.ok_or(RecordError::Empty)?;
+        run.experiments.extend(self.live.map(cut));
+        let why = match (self.given_up, self.finished, run.incomplete) {
+            (Some(error), ..) => Some(error),
+            (None, false, _) => Some("the record ends before it began".to_owned()),
+            (None, true, true) => Some("the run was interrupted before it began".to_owned()),
+            // The tests of recoup 0.1 list all experiments, also those that their filter left out.
+            (None, true, false) => None,
+        };
+        if let Some(why) = why {
+            let missing = not_run(&self.planned, &run.experiments, &why, self.last);
+            run.experiments.extend(missing);
+        }
+        run.simulated = run.clusters.iter().any(|cluster| cluster.provider.simulated());
+        let only = run.simulated && run.clusters.iter().all(|cluster| cluster.provider.simulated());
+        run.experiments.iter_mut().for_each(|experiment| experiment.simulated |= only);
+        run.repetitions = repetitions(&run.experiments);
+        run.overhead = overhead(&self.used);
+        Ok(run)
+    }
+}
+
+/// The result of an experiment whose record ends early.
+fn cut(mut open: LiveJudge) -> ExperimentResult {
+    let timeline = &mut open.timeline;
+    timeline.aborted.get_or_insert_with(|| "the record ends before the experiment did".to_owned());
+    open.result()
+}
+
+/// An inconclusive result for each planned trial that has none, in the planned order.
+fn not_run(planned: &[String], ran: &[ExperimentResult], why: &str, at: Offset) -> Vec<ExperimentResult> {
+    #[derive(Default)]
+    struct Trials {
+        planned: u32,
+        ran: u32,
+        /// The number of the one that is looked at.
+        current: u32,
+    }
+    let mut by_id: BTreeMap<&str, Trials> = BTreeMap::new();
+    planned.iter().for_each(|id| by_id.entry(id).or_default().planned += 1);
+    for result in ran {
+        let trials = by_id.entry(&result.id).or_default();
+        trials.ran = trials.ran.max(result.trial);
+    }
+    let missing = planned.iter().filter_map(|id| {
+        let trials = by_id.get_mut(id.as_str())?;
+        trials.current += 1;
+        let later = trials.planned - trials.current;
+        let others = match trials.current.saturating_sub(trials.ran) {
+            LISTED_TRIALS if later > 0 => format!(", like the {later} repetitions after it"),
+            1..=LISTED_TRIALS => String::new(),
+            _ => return None,
+        };
+        Some(ExperimentResult {
+            id: id.clone(),
+            trial: trials.current,
+            started: at,
+            ended: at,
+            ..ExperimentResult::because(Kind::NotRun.of("").spoiled(format!("not run{others}: {why}")))
+        })
+    });
+    missing.collect()
+}
+
+/// The number of an experiment's next trial, which the record of a skipped experiment does not have.
+fn next(experiments: &[ExperimentResult], id: &str) -> u32 {
+    experiments.iter().filter(|known| known.id == id).map(|known| known.trial).max().unwrap_or(0) + 1
+}
+
+/// The resources that recoup used from the first baseline to the end of the last recovery.
+fn overhead(records: &[Record]) -> Option<Overhead> {
+    let phase = |wanted: Phase| {
+        let started = records
+            .iter()
+            .filter(move |r| matches!(r.event, Event::PhaseStarted { phase } if phase == wanted));
+        started.map(|r| r.at)
+    };
+    let from = phase(Phase::Baseline).next()?;
+    let to = phase(Phase::Cleanup).next_back().unwrap_or(Offset(u64::MAX));
+    let inside = records.iter().filter(|record| record.at >= from && record.at <= to);
+    let used = inside.filter_map(|record| match record.event {
+        Event::Overhead { cpu_ms, rss_kib } => Some((record.at, cpu_ms, rss_kib)),
+        _ => None,
+    });
+    let used: Vec<(Offset, u64, u64)> = used.collect();
+    let ((began, at_first, _), (ended, at_last, _)) = (used.first()?, used.last()?);
+    let elapsed = u64::try_from(ended.since(*began).as_millis()).ok().filter(|elapsed| *elapsed > 0)?;
+    let permille = at_last.saturating_sub(*at_first).saturating_mul(1000) / elapsed;
+    Some(Overhead {
+        cpu_permille: u32::try_from(permille).unwrap_or(u32::MAX),
+        rss_kib: used.iter().map(|(_, _, rss)| *rss).max()?,
+    })
+}

@@ -1,0 +1,154 @@
+//! `slowdown`: how much longer responses take than in the baseline.
+//!
+//! Both percentiles have 95 % confidence intervals, which give an interval for their ratio. The verdict is Fail if the whole
+//! interval is above the factor, and Pass if none of it is. Otherwise it is Inconclusive, and so is a percentile with too few
+//! attempts for an interval (a p50 needs 6, a p90 36, a p99 368 in both windows). An increase of less than [`FLOOR`] does not
+//! count, whatever the ratio, and a baseline shorter than [`SHORTEST`] counts as that.
+
+use std::time::Duration;
+
+use recoup_model::{
+    quantity::Factor,
+    result::{Cause, Length, Percentile, Verdict, WindowResult},
+    suite::{Slowdown, Window},
+    time::Span,
+};
+
+use super::outcome::{AssertionOutcome, Judged};
+use crate::analysis::{
+    timeline::{Series, Timeline},
+    windows::{response_times, windows},
+};
+
+/// A smaller increase means nothing: a p99 that grows from 3 ms to 12 ms may be garbage collection or a lost time slice, and
+/// on an idle machine every baseline is that short.
+const FLOOR: Duration = Duration::from_millis(10);
+
+/// A shorter baseline is rounded up to this. A fault adds the same delay on a fast machine, where responses take 1 to 2
+/// ms, so the ratio would be meaningless there.
+const SHORTEST: Duration = Duration::from_millis(5);
+
+pub(crate) fn slowdown(timeline: &Timeline, settings: &Slowdown) -> Judged {
+    let matching = timeline.require(&settings.of)?;
+    let windows = windows(timeline);
+    let span = |wanted: Window| windows.iter().find(|span| span.part == wanted);
+    let (Some(before), Some(later)) = (span(Window::Before), span(settings.during)) else {
+        return Err(format!("nothing was observed {} the fault", name(settings.during)));
+    };
+    let mut worst: Option<(AssertionOutcome, f64)> = None;
+    for series in matching {
+        let before = response_times(series, before);
+        let later = response_times(series, later);
+        for (percent, most) in [(50, settings.p50), (90, settings.p90), (99, settings.p99)] {
+            let Some(most) = most else { continue };
+            let (outcome, ratio) = check_percentile(series, percent, most, &before, &later);
+            if worst.as_ref().is_none_or(|(known, last)| (outcome.verdict, ratio) > (known.verdict, *last)) {
+                worst = Some((outcome, ratio));
+            }
+        }
+    }
+    Ok(worst.ok_or("no percentile was asked for")?.0.about(later.from, later.to))
+}
+
+fn name(window: Window) -> &'static str {
+    match window {
+        Window::Before => "before",
+        Window::During => "during",
+        Window::After => "after",
+    }
+}
+
+/// Checks one percentile of one stream. Also gives its ratio, by which the worst is chosen.
+fn check_percentile(
+    series: &Series,
+    percent: u8,
+    most: Factor,
+    before: &WindowResult,
+    later: &WindowResult,
+) -> (AssertionOutcome, f64) {
+    let stream = &series.stream.name;
+    let (Some(base), Some(found)) = (before.percent(percent), later.percent(percent)) else {
+        let missing = if before.percentiles.is_empty() { before.part } else { later.part };
+        let why = format!("{stream}: no attempt {} the fault", name(missing));
+        return (AssertionOutcome::unknown(why), f64::INFINITY);
+    };
+    let ratio = seconds(found.estimate) / seconds(base.estimate).max(1e-6);
+    let verdict = compare(most, base, found);
+    let mut detail = format!(
+        "{stream}: p{percent} {} {} the fault, {} before: {}; at most {most} allowed",
+        describe(found),
+        name(later.part),
+        describe(base),
+        describe_ratio(base.estimate, found.estimate, ratio),
+    );
+    if later.failed > 0 {
+        detail += &format!("; {} of {} attempts failed", later.failed, later.failed + later.answered);
+    }
+    let few = [(before, base), (later, found)].into_iter().find(|(_, p)| p.low.is_none() || p.high.is_none());
+    let few = few.filter(|_| verdict == Verdict::Inconclusive);
+    if let Some((window, percentile)) = few {
+        let needs = percentile.needs;
+        detail += &format!(
+            "; too few attempts {} the fault ({}) for an interval: it takes {needs}, which come in {}",
+            name(window.part),
+            window.answered + window.failed,
+            Span(series.stream.rate.period.0 * needs)
+        );
+    } else if verdict == Verdict::Inconclusive {
+        detail += "; too near to tell";
+    }
+    // It is no finding if more attempts would give a verdict, or if the estimate itself is within the limit.
+    let within = ratio <= allowed(most, base);
+    let cause = if few.is_some() || within { Cause::Spoiled } else { Cause::Finding };
+    (AssertionOutcome { cause, ..AssertionOutcome::new(verdict, detail) }, ratio)
+}
+
+/// The highest ratio to the baseline's percentile that a factor allows.
+fn allowed(factor: Factor, base: &Percentile) -> f64 {
+    let base = seconds(base.estimate).max(1e-6);
+    let factor = f64::from(factor.0) / 100.0 * (SHORTEST.as_secs_f64() / base).max(1.0);
+    factor.max(1.0 + FLOOR.as_secs_f64() / base)
+}
+
+/// Compares the confidence interval of the ratio with the factor. The errors of the two percentiles are independent, so their
+/// squares add up on the logarithmic scale (method of variance estimates recovery; Zou and Donner, 2008). The worst case of
+/// both would leave a ratio of 1.1 inconclusive although 3 is allowed.
+pub(crate) fn compare(factor: Factor, base: &Percentile, found: &Percentile) -> Verdict {
+    // A failed attempt has only a lower bound.
+    let upper = |length: Option<Length>| match length {
+        Some(Length::Exactly { value } | Length::LessThan { value }) => Some(value.0.as_secs_f64()),
+        Some(Length::MoreThan { .. }) | None => None,
+    };
+    let lower = |length: Option<Length>| length.map(seconds);
+    let before = seconds(base.estimate).max(1e-6);
+    let now = seconds(found.estimate).max(1e-6);
+    let ratio = now / before;
+    let most = allowed(factor, base);
+    let error = |one: f64, other: f64| one.max(1e-6).ln().hypot(other.max(1e-6).ln()).exp();
+    let least =
+        lower(found.low).zip(upper(base.high)).map(|(low, high)| ratio / error(now / low, high / before));
+    let greatest =
+        upper(found.high).zip(lower(base.low)).map(|(high, low)| ratio * error(high / now, before / low));
+    match (least, greatest) {
+        (Some(least), _) if least > most => Verdict::Fail,
+        (_, Some(greatest)) if greatest <= most => Verdict::Pass,
+        _ => Verdict::Inconclusive,
+    }
+}
+
+pub(crate) fn seconds(length: Length) -> f64 {
+    length.span().0.as_secs_f64()
+}
+
+fn describe_ratio(base: Length, found: Length, ratio: f64) -> String {
+    match (base, found) {
+        (Length::Exactly { .. }, Length::Exactly { .. }) => format!("{ratio:.1} times as long"),
+        (Length::Exactly { .. }, Length::MoreThan { .. }) => format!("more than {ratio:.1} times as long"),
+        _ => "no ratio".to_owned(),
+    }
+}
+
+pub(crate) fn describe(found: &Percentile) -> String {
+    let end = |end: Option<Length>| end.map_or_else(|| "?".to_owned(), |length| length.to_string());
+    format!("{} ({} to {})", found.estimate, end(found.low), end(found.high))
+}

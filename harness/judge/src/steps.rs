@@ -1,0 +1,72 @@
+//! Conditions that steps bring with them: a drain is not blocked, pods end, a wait ends in time, and an exercise has
+//! its consequences.
+
+use recoup_model::{
+    cluster::observation::FailureCause,
+    faults::{Drain, Step},
+    result::{AssertionResult, Kind, Verdict},
+};
+
+use super::{contention::Contention, exercise, outcome::AssertionOutcome};
+use crate::analysis::timeline::{MilestoneOutcome, Timeline, Trace};
+
+/// One result for each `drain` that has asked for evictions and for each `exercise`, and one for a `waitFor` that has expired.
+pub(crate) fn conditions(timeline: &Timeline, contention: Option<&Contention>) -> Vec<AssertionResult> {
+    let mut all = Vec::new();
+    for (number, step) in (1..).zip(&timeline.plan.steps) {
+        match (step, timeline.steps.get(&number)) {
+            (Step::Drain(drain), Some(trace)) if !trace.deletions.is_empty() => {
+                all.push(drained(drain, trace).named(Kind::Drain.of(trace.targets.join(", "))));
+            }
+            (Step::Exercise(settings), _) => {
+                let outcome = exercise::outcome(timeline, number, settings, contention);
+                all.extend(outcome.map(|one| one.named(Kind::Exercise.of(format!("in step {number}")))));
+            }
+            (Step::WaitFor(wait), _) if timeline.expired_wait == Some(number) => {
+                let detail = format!(
+                    "{:?} was not reached within {}, so the later steps were left out",
+                    wait.milestone, wait.within
+                );
+                all.push(
+                    AssertionOutcome::new(Verdict::Inconclusive, detail)
+                        .named(Kind::Step.of(format!("{number} (waitFor)"))),
+                );
+            }
+            _ => {}
+        }
+        if timeline.steps.get(&number).is_some_and(|trace| trace.gone == Some(MilestoneOutcome::Never)) {
+            let detail =
+                "its pods were still terminating when recoup stopped waiting, so an outage may have followed";
+            all.push(
+                AssertionOutcome::new(Verdict::Inconclusive, detail)
+                    .named(Kind::Step.of(format!("{number} ({})", step.key()))),
+            );
+        }
+    }
+    all
+}
+
+fn drained(drain: &Drain, trace: &Trace) -> AssertionOutcome {
+    let refusals = trace.deletions.values().filter_map(|answers| answers.last()?.refused.as_ref());
+    let mut blocked = Vec::new();
+    let mut others = Vec::new();
+    for refusal in refusals {
+        match refusal.is(FailureCause::DisruptionBudget) {
+            true => blocked.push(refusal.text()),
+            false => others.push(refusal.to_string()),
+        }
+    }
+    let after = format!("after {}", drain.limit());
+    if !blocked.is_empty() && (others.is_empty() || !drain.may_block) {
+        let verdict = if drain.may_block { Verdict::Pass } else { Verdict::Fail };
+        AssertionOutcome::new(verdict, format!("{after}, {}", blocked.join("; ")))
+    } else if !others.is_empty() {
+        AssertionOutcome::new(
+            Verdict::Inconclusive,
+            format!("{after}, evictions still failed: {}", others.join("; ")),
+        )
+    } else {
+        let pods = recoup_model::figure::count(trace.deletions.keys().map(Vec::len).sum(), "pod");
+        AssertionOutcome::new(Verdict::Pass, format!("the API accepted the eviction of {pods}"))
+    }
+}

@@ -1,0 +1,26 @@
+//! `unchanged`: objects are the same at the end as before the first step.
+
+use recoup_model::{faults::Difference, figure::count, suite::Unchanged};
+
+use super::{
+    exercise::describe,
+    outcome::{Judged, fail, inconclusive, pass},
+};
+use crate::analysis::timeline::Timeline;
+
+/// None if a listing is missing.
+pub(crate) fn differences(timeline: &Timeline, settings: &Unchanged) -> Option<Vec<Difference>> {
+    Some(settings.differences(timeline.objects_before.as_ref()?, timeline.objects_after.as_ref()?))
+}
+
+pub(crate) fn unchanged(timeline: &Timeline, settings: &Unchanged) -> Judged {
+    let differences =
+        differences(timeline, settings).ok_or("the objects were not listed before and afterwards")?;
+    if !differences.is_empty() {
+        return fail(format!("at the end, {}", describe(&differences)));
+    }
+    match timeline.objects_before.iter().flat_map(|before| settings.selected(before)).count() {
+        0 => inconclusive("there was no such object before the first step"),
+        compared => pass(format!("nothing has changed in {}", count(compared, "object"))),
+    }
+}
