@@ -38,7 +38,10 @@ pub fn read(method: &Method, uri: &Uri) -> ApiRequest {
         ["namespaces", namespace, rest @ ..] if !rest.is_empty() => (*namespace, rest),
         rest => ("", rest),
     };
-    let [resource, mut name, subresource] = [0, 1, 2].map(|n| short(rest.get(n).unwrap_or(&"")));
+    let segment = |index: usize| short(rest.get(index).unwrap_or(&""));
+    let resource = segment(0);
+    let mut name = segment(1);
+    let subresource = segment(2);
     let watches = parameter(uri, "watch").is_some_and(|on| !["0", "false"].contains(&&*on.to_lowercase()));
     let verb = match *method {
         Method::POST => "create",
@@ -50,8 +53,8 @@ pub fn read(method: &Method, uri: &Uri) -> ApiRequest {
         _ if name.is_empty() => "list",
         _ => "get",
     };
-    let [fields, labels] =
-        ["fieldSelector", "labelSelector"].map(|key| parameter(uri, key).unwrap_or_default());
+    let fields = parameter(uri, "fieldSelector").unwrap_or_default();
+    let labels = parameter(uri, "labelSelector").unwrap_or_default();
     if let Some(only) = fields.split(',').find_map(|term| term.strip_prefix("metadata.name=")) {
         name = short(only.trim_start_matches('='));
     }
@@ -61,7 +64,8 @@ pub fn read(method: &Method, uri: &Uri) -> ApiRequest {
     let verb = verb.to_owned();
     let group = short(group);
     let namespace = short(namespace);
-    let [has_timeout, dry_run] = ["timeoutSeconds", "dryRun"].map(|key| parameter(uri, key).is_some());
+    let has_timeout = parameter(uri, "timeoutSeconds").is_some();
+    let dry_run = parameter(uri, "dryRun").is_some();
     ApiRequest { verb, group, resource, subresource, namespace, name, selectors, has_timeout, dry_run }
 }
 
