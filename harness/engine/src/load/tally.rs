@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Mutex, time::Duration};
 use recoup_model::{
     cluster::observation::FailureClass,
     faults::LoadVerb,
-    plan::load_schedule::{Schedule, Stage},
+    plan::load_schedule::Schedule,
     record::load_slice::{ON_TIME, Slice},
     time::{Offset, Span},
 };
@@ -31,27 +31,24 @@ impl Tally {
         begin: Offset,
         record: Box<dyn Fn(Slice) + Send + Sync>,
     ) -> Tally {
-        let slice = |(stage, part): &(usize, Stage)| Slice {
-            step,
-            stage: u32::try_from(stage + 1).unwrap_or(u32::MAX),
-            from: begin.plus(part.from),
-            to: begin.plus(part.to),
-            rate: part.rate,
-            due: 0,
-            sent: 0,
-            late: 0,
-            worst: Span::default(),
-            verbs: BTreeMap::new(),
-        };
-        let mut slices: Vec<(Slice, u64)> = schedule.slices().iter().map(|part| (slice(part), 0)).collect();
-        for due in (0..schedule.count()).filter_map(|number| schedule.due(number)) {
-            if let Some((slice, open)) = slices.get_mut(due.slice) {
-                slice.due += 1;
-                *open += 1;
-            }
+        let mut slices = Vec::new();
+        for (index, (stage, part)) in schedule.slices().iter().enumerate() {
+            let due = schedule.count_in(index);
+            let slice = Slice {
+                step,
+                stage: u32::try_from(stage + 1).unwrap_or(u32::MAX),
+                from: begin.plus(part.from),
+                to: begin.plus(part.to),
+                rate: part.rate,
+                due,
+                sent: 0,
+                late: 0,
+                worst: Span::default(),
+                verbs: BTreeMap::new(),
+            };
+            slices.push(Some((slice, due)));
         }
         let totals = Totals { due: schedule.count(), ..Totals::default() };
-        let slices = slices.into_iter().map(Some).collect();
         Tally { record, counts: Mutex::new(Counts { slices, totals }) }
     }
 

@@ -78,6 +78,14 @@ impl Schedule {
         self.stages.iter().map(Stage::count).sum()
     }
 
+    /// The number of requests in one of the [`Schedule::slices`]. It does not go through them: the load's clock is
+    /// already running, and that would make its first requests late.
+    pub fn count_in(&self, slice: usize) -> u64 {
+        let Some((stage, part)) = self.slices.get(slice) else { return 0 };
+        let due_before = |to: Duration| Stage { to, ..self.stages[*stage] }.count();
+        due_before(part.to) - due_before(part.from)
+    }
+
     /// The parts that are recorded separately, with the index of their stage. Each is a second long, except the last one of
     /// a stage.
     pub fn slices(&self) -> &[(usize, Stage)] {
@@ -173,6 +181,16 @@ mod tests {
         for due in &all {
             let (_, slice) = schedule.slices()[due.slice];
             assert!((slice.from..slice.to).contains(&due.at), "{due:?} is not within {slice:?}");
+        }
+    }
+
+    #[test]
+    fn the_count_of_a_slice_is_that_of_its_requests() {
+        let schedule = Schedule::new(&load("ramp: {from: 1/s, to: 72/s, steps: 7}\nfor: 17s"), 1);
+        let all: Vec<Due> = (0..).map_while(|number| schedule.due(number)).collect();
+        for slice in 0..=schedule.slices().len() {
+            let expected = all.iter().filter(|due| due.slice == slice).count();
+            assert_eq!(schedule.count_in(slice), expected as u64, "slice {slice}");
         }
     }
 
