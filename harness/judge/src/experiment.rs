@@ -141,9 +141,9 @@ impl LiveJudge {
                 Assertion::ComesBack(_) => verdict() != Verdict::Pass,
                 Assertion::WatchesReturn(settings) => awaits_watches(timeline, settings, now),
                 Assertion::Resumes(settings) => awaits_resumption(timeline, settings, now),
-                // It needs enough attempts after the recovery.
+                // It needs enough attempts after the recovery, and its first few may all fall into one slow moment.
                 Assertion::Slowdown(settings) if settings.during == Window::After => {
-                    verdict() == Verdict::Inconclusive
+                    verdict() != Verdict::Pass
                 }
                 _ => false,
             }

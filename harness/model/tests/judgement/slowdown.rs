@@ -8,7 +8,7 @@ use recoup_model::{
 
 use super::judge::{kill, within};
 
-use super::common::{FAULT, Scenario};
+use super::common::{FAULT, Scenario, at};
 
 const STEP: &str = "slow: {on: raftFollower, delay: 50ms, for: 60s}";
 /// The undo: 60 s after the fault.
@@ -92,6 +92,22 @@ fn the_time_after_the_fault_is_a_separate_window() {
     let still = scenario("{of: api/write/lb/reused, during: after, p50: 2x}")
         .takes("api/write/lb", |_, t| if t > FAULT { 0.08 } else { 0.008 });
     assert_eq!(checked(&still).verdict, Verdict::Fail, "{}", checked(&still).detail);
+}
+
+#[test]
+fn a_slow_moment_after_the_fault_does_not_end_the_observation() {
+    // The seconds that reads took on kind, half a second apart, from the end of a delay until the observation ended.
+    const RECORDED: [f64; 13] =
+        [0.402, 0.041, 0.020, 0.019, 0.021, 0.043, 0.106, 0.118, 0.102, 0.081, 0.081, 0.085, 0.081];
+    let scenario =
+        scenario("{of: api/write/lb/reused, during: after, p50: 6x}").takes("api/write/lb", |_, t| {
+            let recorded = if t < UNDO { None } else { RECORDED.get(((t - UNDO) * 2.0) as usize) };
+            recorded.copied().unwrap_or(0.007)
+        });
+    let mut seconds = (1..30).map(|second| UNDO + f64::from(second));
+    let end = seconds.find(|now| scenario.live(*now).settled(at(*now))).expect("it settles");
+    let found = scenario.live(end).result().assertions.remove(0);
+    assert_eq!(found.verdict, Verdict::Pass, "{}", found.detail);
 }
 
 #[test]
