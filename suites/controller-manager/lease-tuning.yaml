@@ -8,6 +8,8 @@ spec:
   profile: ha
   probes:
     convergence: {enabled: true}
+    # The reports count the Lease writes. No condition needs them, so they would be read only once in the baseline.
+    metrics: {enabled: true}
   # Three readings of the metrics, 10 s from first to last: in a shorter time, the count of Lease writes may miss those
   # of all nodes, which renew every 10 s.
   baseline: 15s

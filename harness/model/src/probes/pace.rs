@@ -225,6 +225,18 @@ mod tests {
     }
 
     #[test]
+    fn tuned_leases_have_three_readings_of_lease_writes_in_their_baseline() {
+        let mut plans = builtin().unwrap();
+        plans.retain(|plan| plan.id.contains("/lease-tuning/"));
+        assert_eq!(plans.len(), 3);
+        for mut plan in plans.into_iter().map(ResolvedPlan::from) {
+            plan.resolve_probes(&nodes(), &[], Some(2));
+            let metrics = plan.streams.iter().find(|stream| stream.name == "metrics/kube-apiserver/cp1");
+            assert!(metrics.unwrap().rate.period.0 * 3 <= plan.baseline.0, "{}", plan.id);
+        }
+    }
+
+    #[test]
     fn a_stream_has_the_full_rate_only_if_it_is_evidence() {
         let stop = |what| format!("signal: {{process: {what}, signal: STOP, for: 30s}}");
         for (what, stream, full, slow) in [
