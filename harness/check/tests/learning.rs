@@ -4,14 +4,14 @@ use recoup_check::Ownership;
 use recoup_model::{
     faults::Step,
     result::Verdict,
-    suite::{ApplicationFile, Assertion},
+    suite::{ApplicationFile, Assertion, SetupStep},
     time::Span,
 };
 use serde_json::json;
 
 use crate::{
     lab::RecordedLab,
-    programs::{DUPLICATE, FLAKY, Program, SINGLETON, SLOW_OPERATOR, SOUND_LEADER},
+    programs::{CUT_OFF, DUPLICATE, FLAKY, Program, SINGLETON, SLOW_OPERATOR, SOUND_LEADER},
 };
 
 /// The steps of all trials, as JSON.
@@ -92,4 +92,39 @@ fn a_renewal_that_hangs_is_checked_for_two_leaders() {
     let lab = checked(SOUND_LEADER);
     let wanted = Assertion::NoWritesWithoutLease("kube-system/lock".to_owned());
     assert!(lab.plan("check/leader-hanging").assertions.contains(&wanted));
+}
+
+/// The check of an operator that sends no request, with a Role that gives an account one verb.
+fn cut_off(account: &str, verb: &str) -> RecordedLab {
+    let mut lab = RecordedLab::new(CUT_OFF, &["restart"]);
+    let SetupStep::Apply(apply) = &mut lab.file.spec.setup[0] else { panic!("no manifests") };
+    let version = "rbac.authorization.k8s.io/v1";
+    let metadata = json!({"name": "gadgets", "namespace": "gadgets"});
+    apply.objects[0]["spec"]["template"]["spec"]["serviceAccountName"] = json!("operator");
+    apply.objects.push(json!({
+        "apiVersion": version, "kind": "Role", "metadata": metadata,
+        "rules": [{"apiGroups": ["example.com"], "resources": ["gadgets"], "verbs": [verb]}],
+    }));
+    apply.objects.push(json!({
+        "apiVersion": version, "kind": "RoleBinding", "metadata": metadata,
+        "roleRef": {"kind": "Role", "name": "gadgets"},
+        "subjects": [{"kind": "ServiceAccount", "name": account}],
+    }));
+    lab
+}
+
+#[test]
+fn a_controller_that_never_reaches_the_api_does_not_pass() {
+    let result = cut_off("operator", "watch").check();
+    assert_eq!(result.verdict(), Verdict::Inconclusive);
+    assert!(result.doubts[0].contains("watches nothing"), "{result:?}");
+}
+
+#[test]
+fn a_program_that_need_not_watch_passes_without_a_request() {
+    assert_eq!(cut_off("operator", "get").check().verdict(), Verdict::Pass);
+    assert_eq!(cut_off("another", "watch").check().verdict(), Verdict::Pass);
+    let mut declared = cut_off("operator", "watch");
+    declared.file.spec.exercise = Some(Vec::new());
+    assert_eq!(declared.check().verdict(), Verdict::Pass);
 }

@@ -38,6 +38,8 @@ pub const NEW_PASSWORD: Program = operator("new-password", "password");
 pub const HALF_RESIZE: Program = operator("half-resize", "resize");
 /// It knows the Widgets that it has handled by their names, and not by their UIDs.
 pub const BY_NAME: Program = operator("by-name", "byname");
+/// It is ready, but its NetworkPolicy forbids DNS, so it never reaches the API.
+pub const CUT_OFF: Program = Program { samples: &[], ..operator("cut-off", "gadgets") };
 /// It ignores some Widgets.
 pub const FLAKY: Program = operator("flaky", "flaky");
 /// Sound. Its Lease is in kube-system, and a new container writes once before the election.

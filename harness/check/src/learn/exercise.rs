@@ -70,10 +70,14 @@ impl Knowledge {
         }
     }
 
+    /// True if no workload was seen to watch or to poll.
+    pub(super) fn follows_nothing(&self) -> bool {
+        self.behaviours().all(|seen| seen.watches.is_empty() && seen.regular_work().next().is_none())
+    }
+
     /// The samples of the kinds that it watches or polls. If that is not known, all custom resources.
     fn followed_samples(&self) -> Vec<Sample> {
-        let is_unknown =
-            self.behaviours().all(|seen| seen.watches.is_empty() && seen.regular_work().next().is_none());
+        let is_unknown = self.follows_nothing();
         let is_followed = |sample: &&Sample| {
             let resource = without_group(&sample.object.kind);
             if sample.is_custom {

@@ -6,6 +6,7 @@ mod election;
 mod exercise;
 mod expectations;
 mod fields;
+mod idle;
 mod requests;
 mod rest;
 mod samples;
@@ -63,6 +64,7 @@ impl Knowledge {
         }
         self.except_what_varies(&runs, &requests);
         self.doubt_silence(&requests);
+        self.doubt_idleness();
         Ok(self.time_restart(lab).await?)
     }
 }
