@@ -22,7 +22,7 @@ use super::{
 use crate::{ClusterError, kubernetes::objects::waiting::PERIOD};
 
 /// Where kubeadm has API servers listen.
-pub const API_PORT: u16 = 6443;
+pub use recoup_model::cluster::ports::API_PORT;
 /// Time limit of requests that are not measured.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a request that is not measured waits in all, if the server says so. Priority and fairness asks for up to 32 s.

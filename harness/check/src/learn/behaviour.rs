@@ -183,6 +183,11 @@ impl Behaviour {
         self.watches.is_empty() && self.regular.is_empty()
     }
 
+    /// True if it was seen neither to watch nor to poll.
+    pub fn follows_nothing(&self) -> bool {
+        self.watches.is_empty() && self.regular_work().next().is_none()
+    }
+
     /// True if it watches or polls that resource.
     pub fn follows(&self, resource: &str) -> bool {
         self.watches.contains_key(resource)

@@ -72,7 +72,7 @@ impl Knowledge {
 
     /// True if no workload was seen to watch or to poll.
     pub(super) fn follows_nothing(&self) -> bool {
-        self.behaviours().all(|seen| seen.watches.is_empty() && seen.regular_work().next().is_none())
+        self.behaviours().all(|seen| seen.follows_nothing())
     }
 
     /// The samples of the kinds that it watches or polls. If that is not known, all custom resources.

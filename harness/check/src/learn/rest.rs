@@ -59,7 +59,7 @@ impl Knowledge {
         // It may poll slowly, or wait for a Lease that an earlier installation has held.
         let may_be_slow = |(workload, seen): &(Workload, Behaviour)| {
             let is_client = workload.has_account() || requests.by(workload).next().is_some();
-            is_client && seen.watches.is_empty() && seen.regular_work().next().is_none()
+            is_client && seen.follows_nothing()
         };
         if self.unseen.is_none() && self.workloads.iter().any(may_be_slow) {
             lab.say("watching longer, in case it polls slowly");
@@ -88,10 +88,7 @@ impl Knowledge {
             return;
         }
         for (workload, seen) in &self.workloads {
-            if seen.watches.is_empty()
-                && seen.regular_work().next().is_none()
-                && requests.was_interrupted(workload)
-            {
+            if seen.follows_nothing() && requests.was_interrupted(workload) {
                 self.doubts.push(format!(
                     "recoup has closed the connections of {} to lead them through its proxy, and has seen no watch and no \
                      regular request since; it may have stopped working, so restart it",
