@@ -7,6 +7,7 @@ mod files;
 mod providers;
 mod reference;
 mod tables;
+mod unit_tests;
 mod versions;
 mod workflows;
 
@@ -67,6 +68,7 @@ fn run(task: &Task) -> Result<()> {
             let mut problems = dependencies::check(&root)?;
             problems.extend(providers::check(&root)?);
             problems.extend(files::check(&root)?);
+            problems.extend(unit_tests::check(&root)?);
             problems.extend(workflows::check(&root)?);
             // Report all problems, one per line.
             problems.iter().for_each(|problem| eprintln!("{problem}"));
