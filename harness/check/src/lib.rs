@@ -11,6 +11,7 @@ mod lab;
 mod learn;
 mod manifests;
 mod pruning;
+mod rbac;
 mod search;
 mod services;
 mod trial;

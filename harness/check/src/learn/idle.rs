@@ -1,59 +1,159 @@
 //! A controller that does nothing at all, for example because it cannot reach the API. No fault can harm it, so its
 //! trials would all pass.
 
-use recoup_model::cluster::json::{items, text};
-use serde_json::Value;
-
 use crate::{
     Knowledge,
     manifests::{Manifest, Workload, without_group},
+    rbac::{Account, EVERY_RESOURCE},
 };
 
 impl Knowledge {
-    /// Doubts an application that follows nothing and reacts to nothing, although its RBAC rules are those of a controller.
+    /// Doubts a workload that follows nothing, although its RBAC rules are those of a controller.
     pub(super) fn doubt_idleness(&mut self) {
-        let has_exercise = self.file.spec.exercise.is_some() || !self.exercise.is_empty();
-        if has_exercise || self.unseen.is_some() || !self.follows_nothing() || !self.doubts.is_empty() {
+        let reacts_without_watch = self.follows_nothing() && !self.exercise.is_empty();
+        let is_exercised = self.file.spec.exercise.is_some() || reacts_without_watch;
+        if is_exercised || self.unseen.is_some() || !self.doubts.is_empty() {
             return;
         }
         let manifests = Manifest::all(&self.file.spec.setup);
-        let idle = self.workloads.iter().find(|(workload, _)| self.should_watch(workload, &manifests));
-        let Some((workload, _)) = idle else { return };
+        let mut idle = self.workloads.iter().filter(|(_, seen)| seen.follows_nothing());
+        let Some((workload, _)) = idle.find(|(workload, _)| self.should_watch(workload, &manifests)) else {
+            return;
+        };
         self.doubt(format!(
-            "{} has the permissions of a controller but watches nothing, so nothing shows that it works; see whether \
-             it can reach the API and DNS, or write `exercise: []` into the Application file if it need not",
+            "the workload {} has the permissions of a controller but watches nothing, so nothing shows that it \
+             works; see whether it can reach the API and DNS, or write `exercise` into the Application file",
             workload.name
         ));
     }
 
     fn should_watch(&self, workload: &Workload, manifests: &[Manifest]) -> bool {
-        let mut custom = self.samples.iter().filter(|sample| sample.is_custom);
         if workload.is_local {
-            return custom.next().is_some();
+            return self.unfollowed_kinds().next().is_some();
         }
-        let resources = watchable(workload, manifests);
-        if self.served().next().is_none() {
+        let account = Account::of(workload);
+        let mut working = self.workloads.iter().filter(|(_, seen)| !seen.follows_nothing());
+        if working.any(|(other, _)| Account::of(other) == account) {
+            return false;
+        }
+        let resources = account.watchable(manifests);
+        if self.follows_nothing() && self.served().next().is_none() {
             return !resources.is_empty();
         }
-        // A server may have permissions for a feature that is switched off.
-        custom.any(|sample| resources.contains(&without_group(&sample.object.kind)))
+        // A server or a helper may have permissions for a feature that is switched off.
+        let may_watch_all = resources.contains(&EVERY_RESOURCE);
+        self.unfollowed_kinds().any(|kind| {
+            resources.contains(&without_group(kind)) || (may_watch_all && has_crd(kind, manifests))
+        })
+    }
+
+    /// The kinds of the custom resources among its samples that no workload watches or polls.
+    fn unfollowed_kinds(&self) -> impl Iterator<Item = &str> {
+        let custom = self.samples.iter().filter(|sample| sample.is_custom);
+        let kinds = custom.map(|sample| sample.object.kind.as_str());
+        kinds.filter(|kind| !self.behaviours().any(|seen| seen.follows(without_group(kind))))
     }
 }
 
-/// The resources that the roles in the manifests let a workload's ServiceAccount watch.
-fn watchable<'m>(workload: &Workload, manifests: &'m [Manifest]) -> Vec<&'m str> {
-    let account = workload.template["spec"]["serviceAccountName"].as_str().unwrap_or("default");
-    let is_account = |subject: &Value| subject["kind"] == "ServiceAccount" && subject["name"] == account;
-    let mut resources = Vec::new();
-    for binding in manifests.iter().filter(|manifest| items(&manifest.value["subjects"]).any(is_account)) {
-        let kind = text(&binding.value["roleRef"]["kind"]);
-        let name = text(&binding.value["roleRef"]["name"]);
-        let roles = manifests.iter().filter(|role| role.is(kind) && role.object.name == name);
-        for rule in roles.flat_map(|role| items(&role.value["rules"])) {
-            if items(&rule["verbs"]).any(|verb| verb == "watch" || verb == "*") {
-                resources.extend(items(&rule["resources"]).map(text));
-            }
-        }
+fn has_crd(kind: &str, manifests: &[Manifest]) -> bool {
+    manifests.iter().any(|crd| crd.is("CustomResourceDefinition") && crd.object.name == kind)
+}
+
+#[cfg(test)]
+mod tests {
+    use recoup_model::suite::ApplicationFile;
+    use serde_json::json;
+
+    use super::*;
+    use crate::{Ownership, learn::behaviour::Watched};
+
+    const APPLICATION: &str = "
+apiVersion: recoup/v1
+kind: Application
+metadata: {name: a}
+spec:
+  setup:
+    - apply:
+        objects:
+          - apiVersion: apps/v1
+            kind: Deployment
+            metadata: {name: operator, namespace: a}
+            spec: {template: {spec: {serviceAccountName: operator}}}
+          - apiVersion: apps/v1
+            kind: Deployment
+            metadata: {name: helper, namespace: a}
+            spec: {template: {spec: {serviceAccountName: helper}}}
+          - apiVersion: apiextensions.k8s.io/v1
+            kind: CustomResourceDefinition
+            metadata: {name: widgets.example.com}
+          - apiVersion: example.com/v1
+            kind: Widget
+            metadata: {name: sample, namespace: a}
+          - apiVersion: rbac.authorization.k8s.io/v1
+            kind: Role
+            metadata: {name: reader, namespace: a}
+            rules: [{resources: [widgets], verbs: [watch]}]
+          - apiVersion: rbac.authorization.k8s.io/v1
+            kind: RoleBinding
+            metadata: {name: binding, namespace: a}
+            roleRef: {kind: Role, name: reader}
+            subjects: [{kind: ServiceAccount, name: operator}]
+";
+    const WILDCARD: (&str, &str) = ("[widgets]", "['*']");
+
+    /// The application after some replacements in its text.
+    fn application(edits: &[(&str, &str)]) -> Knowledge {
+        let text = edits.iter().fold(APPLICATION.to_owned(), |text, (from, to)| text.replace(from, to));
+        Knowledge::of(ApplicationFile::load("a.yaml", &text).unwrap(), Ownership::Own).unwrap()
     }
-    resources
+
+    fn is_doubted(mut known: Knowledge) -> bool {
+        known.doubt_idleness();
+        known.doubts.iter().any(|doubt| doubt.contains("operator has the permissions"))
+    }
+
+    #[test]
+    fn a_server_must_watch_only_its_own_custom_resources() {
+        let server = |edits: &[(&str, &str)]| {
+            let mut known = application(edits);
+            known.streams =
+                serde_json::from_value(json!({"web": {"http": {"service": "a/web", "port": 80}}})).unwrap();
+            known
+        };
+        assert!(is_doubted(server(&[])));
+        assert!(is_doubted(server(&[WILDCARD])));
+        assert!(is_doubted(server(&[("Role, name: reader", "ClusterRole, name: cluster-admin")])));
+        assert!(!is_doubted(server(&[("[widgets]", "[pods]")])));
+        assert!(!is_doubted(server(&[WILDCARD, ("kind: Widget", "kind: Certificate")])));
+    }
+
+    #[test]
+    fn a_working_controller_excuses_an_idle_one_only_with_its_kind_or_its_account() {
+        let beside = |resource: &str, edits: &[(&str, &str)]| {
+            let mut known = application(edits);
+            let watched = Watched { count: 1, timeout: None, since: Default::default(), is_standing: true };
+            known.workloads[1].1.watches.insert(resource.to_owned(), watched);
+            known
+        };
+        assert!(is_doubted(beside("pods", &[])));
+        assert!(!is_doubted(beside("widgets", &[])));
+        assert!(!is_doubted(beside("pods", &[("AccountName: helper", "AccountName: operator")])));
+        assert!(!is_doubted(beside("pods", &[("[widgets]", "[secrets]")])));
+    }
+
+    #[test]
+    fn accounts_and_roles_of_other_namespaces_do_not_count() {
+        assert!(is_doubted(application(&[])));
+        assert!(!is_doubted(application(&[("reader, namespace: a", "reader, namespace: b")])));
+        assert!(!is_doubted(application(&[("name: operator}]", "name: operator, namespace: b}]")])));
+    }
+
+    #[test]
+    fn a_local_process_must_watch_if_there_is_a_custom_resource() {
+        let mut known = application(&[]);
+        known.workloads[0].0 = Workload::local("operator");
+        assert!(is_doubted(known.clone()));
+        known.samples.clear();
+        assert!(!is_doubted(known));
+    }
 }
