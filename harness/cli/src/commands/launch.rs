@@ -72,10 +72,33 @@ pub fn prepare(
     options: Options,
     plans: Vec<Plan>,
 ) -> Result<(Runner, Vec<Prepared>)> {
+    let (runner, plans) = choose(args, options, plans)?;
+    say(&runner.selected().to_string());
+    Ok((runner, plans))
+}
+
+/// Like [`prepare`], for an activity that the simulation cannot serve, such as "a check".
+pub fn prepare_real(
+    activity: &str,
+    args: &args::RunOptions,
+    options: Options,
+    plans: Vec<Plan>,
+) -> Result<(Runner, Vec<Prepared>)> {
+    let (runner, plans) = choose(args, options, plans)?;
+    let selected = runner.selected();
+    if selected.kind.simulated() {
+        let message = format!("{activity} needs a real cluster, but {}", selected.why);
+        let help = format!("`{}` shows what is missing; or name a cluster with --disrupt", Remedy::Doctor);
+        return Err(CliError::new(Exit::NoCluster, message, help).into());
+    }
+    say(&selected.to_string());
+    Ok((runner, plans))
+}
+
+fn choose(args: &args::RunOptions, options: Options, plans: Vec<Plan>) -> Result<(Runner, Vec<Prepared>)> {
     ensure!(!plans.is_empty(), "there is no experiment");
     let plans = options.schedule(plans)?;
     let runner = Runner::choose(options, &plans)?;
-    say(&runner.selected().to_string());
     if runner.selected().kind.simulated() {
         refuse_real_options(args.adopt.as_ref(), &args.creation, &Remedy::Run(RunOn::Kind))?;
     }

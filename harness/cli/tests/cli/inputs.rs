@@ -83,3 +83,9 @@ fn files_of_recoup_may_lie_among_the_manifests_and_a_misspelt_finding_gets_a_war
     let said = output(&files, "check a.yaml");
     assert!(said.contains(NEEDS_CLUSTER) && said.contains("`outtage` under `accepted` is no name"), "{said}");
 }
+
+#[test]
+fn a_check_without_a_cluster_announces_no_simulation() {
+    let said = output(&[("op.yaml", OPERATOR)], "check op.yaml");
+    assert!(said.contains(NEEDS_CLUSTER) && !said.contains("SIMULATED"), "{said}");
+}

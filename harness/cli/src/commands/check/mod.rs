@@ -20,7 +20,6 @@ use recoup_engine::{runtime, signals::Signals};
 use recoup_model::{
     plan::{Plan, predict::DEFAULT_MINOR},
     record::event::Event,
-    remedy::Remedy,
     result::CheckTrial,
     suite::{ApplicationFile, SetupStep, yaml::slug},
 };
@@ -68,17 +67,8 @@ pub fn check(args: &Args) -> Result<Exit> {
     // The check itself retries, on a fresh installation.
     options.settings.tries = 1;
     options.app = Some(file);
-    let (runner, plans) =
-        launch::prepare(&args.options, options, vec![Plan { profile: known.profile().to_owned(), ..first }])?;
-    if runner.selected().kind.simulated() {
-        let help = format!("`{}` shows what is missing; or name a cluster with --disrupt", Remedy::Doctor);
-        return Err(CliError::new(
-            Exit::NoCluster,
-            "a check needs a real cluster, because the simulation runs no pods",
-            help,
-        )
-        .into());
-    }
+    let first = Plan { profile: known.profile().to_owned(), ..first };
+    let (runner, plans) = launch::prepare_real("a check", &args.options, options, vec![first])?;
     if let Some(out) = &args.out {
         fs::create_dir_all(out).with_context(|| out.display().to_string())?;
     }

@@ -48,12 +48,8 @@ pub fn start(args: &Start) -> Result<Exit> {
     let mut options = launch::options(&args.options.without_repeats()?)?;
     // The players must not see who has changed an object.
     options.settings.field_manager = Some("kubectl-patch");
-    let (runner, mut plans) =
-        launch::prepare(&args.options, options, scenarios::select(&args.scenarios, args.limit)?)?;
-    if runner.selected().kind.simulated() {
-        let help = format!("`{}` shows what is missing for one", Remedy::Doctor);
-        bail!(CliError::new(Exit::NoCluster, "a game day needs a real cluster", help));
-    }
+    let plans = scenarios::select(&args.scenarios, args.limit)?;
+    let (runner, mut plans) = launch::prepare_real("a game day", &args.options, options, plans)?;
     let seed = runner.options().settings.seed;
     scenarios::shuffle(&mut plans, seed);
     // The run's seed is part of its name, which the cluster's lock shows.
