@@ -222,7 +222,7 @@ fn judge_stage(stages: &[LoadStage], n: usize, converges: bool, breaches: &[Brea
     match sure.as_slice() {
         [] => {}
         [only] => return (StageState::Ceased, (*only).to_owned()),
-        several => return (StageState::Ceased, format!("first {}", several.join("; then "))),
+        several => return (StageState::Ceased, several.join("; then ")),
     }
     if let Some(breach) = breaches.iter().find(exposed) {
         return (StageState::Unclear, format!("{}, but only in a later step of the ramp", breach.why));
