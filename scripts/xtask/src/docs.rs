@@ -127,7 +127,6 @@ fn times(plans: &[Plan]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::process::Command;
 
     use recoup_model::{
         acceptance,
@@ -158,10 +157,9 @@ mod tests {
     #[test]
     fn every_complete_file_in_the_documentation_loads() {
         let root = crate::root().unwrap();
-        let git = ["ls-files", "--cached", "--others", "--exclude-standard", "-z", "*.md"];
-        let pages = crate::output(Command::new("git").current_dir(&root).args(git)).unwrap();
+        let files = crate::repository_files(&root).unwrap();
         let mut loaded = 0;
-        for page in pages.split('\0').filter(|page| root.join(page).is_file()) {
+        for page in files.iter().filter(|file| file.ends_with(".md")) {
             let text = fs::read_to_string(root.join(page)).unwrap();
             let blocks = text.split("```yaml\n").skip(1).filter_map(|rest| rest.split("```").next());
             for block in blocks.filter(|block| block.contains("apiVersion: recoup/v1")) {

@@ -1,12 +1,12 @@
 //! Repository rules for files: size limits, banned words, no paths outside the repository, no broken links.
 
-use std::{collections::BTreeSet, fs, path::Path, process::Command};
+use std::{collections::BTreeSet, fs, path::Path};
 
 use anyhow::{Context as _, Result};
 use recoup_model::suite::yaml;
 use serde::de::IgnoredAny;
 
-use crate::output;
+use crate::repository_files;
 
 /// The maximum size of README.md in bytes; everything else belongs in docs/.
 const README_BYTES: usize = 8192;
@@ -34,12 +34,7 @@ const WORDS: &[(&str, &str, &str)] = &[
 /// All rule violations.
 pub fn check(root: &Path) -> Result<Vec<String>> {
     let mut problems = Vec::new();
-    let git = ["ls-files", "--cached", "--others", "--exclude-standard", "-z"];
-    for path in output(Command::new("git").current_dir(root).args(git))?.split('\0') {
-        // git lists a deleted file until the deletion is committed.
-        if path.is_empty() || !root.join(path).is_file() {
-            continue;
-        }
+    for path in &repository_files(root)? {
         let bytes = fs::read(root.join(path)).with_context(|| path.to_owned())?;
         // Skip binary files such as images.
         let Ok(text) = String::from_utf8(bytes) else { continue };

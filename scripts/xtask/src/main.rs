@@ -108,6 +108,14 @@ fn root() -> Result<PathBuf> {
     here.ancestors().nth(2).map(Path::to_owned).context("this crate is not in scripts/xtask")
 }
 
+/// The files that git does not ignore, relative to the root.
+fn repository_files(root: &Path) -> Result<Vec<String>> {
+    let git = ["ls-files", "--cached", "--others", "--exclude-standard", "-z"];
+    let listed = output(Command::new("git").current_dir(root).args(git))?;
+    // git lists a deleted file until the deletion is committed.
+    Ok(listed.split('\0').filter(|path| root.join(path).is_file()).map(str::to_owned).collect())
+}
+
 fn output(command: &mut Command) -> Result<String> {
     let out = command.output().with_context(|| format!("{command:?}"))?;
     if !out.status.success() {

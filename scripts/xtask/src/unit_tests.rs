@@ -1,15 +1,14 @@
 //! Finds unit tests that `cargo test` leaves out, because their library has `test = false`.
 
-use std::{fs, path::Path, process::Command};
+use std::{fs, path::Path};
 
 use anyhow::Result;
 
-use crate::output;
+use crate::repository_files;
 
 /// One problem for each file with such tests.
 pub fn check(root: &Path) -> Result<Vec<String>> {
-    let tracked = output(Command::new("git").current_dir(root).arg("ls-files"))?;
-    let files: Vec<&str> = tracked.lines().filter(|file| root.join(file).is_file()).collect();
+    let files = repository_files(root)?;
     let mut problems = Vec::new();
     for manifest in &files {
         let Some(folder) = manifest.strip_suffix("Cargo.toml") else { continue };

@@ -1,19 +1,18 @@
 //! The files that workflows and the action name must exist: otherwise, only a push would show that one was renamed.
 
-use std::{collections::BTreeSet, fs, path::Path, process::Command};
+use std::{collections::BTreeSet, fs, path::Path};
 
 use anyhow::{Context as _, Result};
 
-use crate::output;
+use crate::repository_files;
 
 /// Prefixes that stand for the root of the repository.
 const ROOTS: [&str; 4] = ["$GITHUB_ACTION_PATH/", "$GITHUB_WORKSPACE/", "./.recoup/", "./"];
 
 /// Every named path that is not in the repository.
 pub fn check(root: &Path) -> Result<Vec<String>> {
-    let git = ["ls-files", "--cached", "--others", "--exclude-standard", "-z"];
-    let listed = output(Command::new("git").current_dir(root).args(git))?;
-    let files: BTreeSet<&str> = listed.split('\0').filter(|path| root.join(path).is_file()).collect();
+    let listed = repository_files(root)?;
+    let files: BTreeSet<&str> = listed.iter().map(String::as_str).collect();
     let is_workflow =
         |path: &&&str| path.starts_with(".github/") && path.contains(".y") || **path == "action.yml";
     let mut problems = Vec::new();
