@@ -219,10 +219,8 @@ fn judge_stage(stages: &[LoadStage], n: usize, converges: bool, breaches: &[Brea
     let exposed = |breach: &&Breach| breach.from < stage.to && breach.sure >= stage.from;
     let sure = breaches.iter().filter(exposed).filter(|breach| inside(breach.sure));
     let sure: Vec<&str> = sure.map(|breach| breach.why.as_str()).collect();
-    match sure.as_slice() {
-        [] => {}
-        [only] => return (StageState::Ceased, (*only).to_owned()),
-        several => return (StageState::Ceased, several.join("; then ")),
+    if !sure.is_empty() {
+        return (StageState::Ceased, sure.join("; then "));
     }
     if let Some(breach) = breaches.iter().find(exposed) {
         return (StageState::Unclear, format!("{}, but only in a later step of the ramp", breach.why));

@@ -70,6 +70,11 @@ impl Knowledge {
         }
     }
 
+    /// True if a workload watches or polls that resource.
+    pub(super) fn follows(&self, resource: &str) -> bool {
+        self.behaviours().any(|seen| seen.follows(resource))
+    }
+
     /// True if no workload was seen to watch or to poll.
     pub(super) fn follows_nothing(&self) -> bool {
         self.behaviours().all(|seen| seen.follows_nothing())
@@ -80,11 +85,7 @@ impl Knowledge {
         let is_unknown = self.follows_nothing();
         let is_followed = |sample: &&Sample| {
             let resource = without_group(&sample.object.kind);
-            if sample.is_custom {
-                is_unknown || self.behaviours().any(|seen| seen.follows(resource))
-            } else {
-                self.watches(resource)
-            }
+            if sample.is_custom { is_unknown || self.follows(resource) } else { self.watches(resource) }
         };
         self.samples.iter().filter(is_followed).take(MOST_SAMPLES).cloned().collect()
     }
@@ -107,8 +108,7 @@ impl Knowledge {
             if runs.len() >= if sample.is_custom { MOST_KINDS } else { 1 } {
                 break;
             }
-            let is_watched = sample.is_custom
-                && self.behaviours().any(|seen| seen.follows(without_group(&sample.object.kind)));
+            let is_watched = sample.is_custom && self.follows(without_group(&sample.object.kind));
             match self.try_sample(sample, &mut runs, lab).await? {
                 Some(Unfit::Failed(why)) if is_watched => {
                     self.doubt(format!(

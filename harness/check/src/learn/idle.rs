@@ -51,7 +51,7 @@ impl Knowledge {
     fn unfollowed_kinds(&self) -> impl Iterator<Item = &str> {
         let custom = self.samples.iter().filter(|sample| sample.is_custom);
         let kinds = custom.map(|sample| sample.object.kind.as_str());
-        kinds.filter(|kind| !self.behaviours().any(|seen| seen.follows(without_group(kind))))
+        kinds.filter(|kind| !self.follows(without_group(kind)))
     }
 }
 
