@@ -1,5 +1,7 @@
 //! What an experiment sees of the user's application.
 
+use std::collections::BTreeSet;
+
 use async_trait::async_trait;
 use jiff::Timestamp;
 use recoup_model::{
@@ -15,6 +17,16 @@ use recoup_model::{
 pub trait Application: Send + Sync {
     /// Its state now. The first answer settles which parts it has.
     async fn state(&self) -> Result<ApplicationState, Failure>;
+
+    /// Like [`Application::state`], but takes the pods from a watch while that is up to date.
+    async fn watched_state(&self) -> Result<ApplicationState, Failure> {
+        self.state().await
+    }
+
+    /// The namespaces of the objects and pods that the plan names.
+    async fn namespaces(&self) -> BTreeSet<String> {
+        BTreeSet::new()
+    }
 
     /// The data that a change would destroy and that recoup did not create, as a sentence; none if there is none.
     async fn endangered(&self, hazard: &Hazard) -> Result<Option<String>, Failure>;

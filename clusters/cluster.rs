@@ -24,7 +24,7 @@ use recoup_model::{
     suite::WorkloadSpec,
 };
 
-use crate::{ClusterError, Nodes, Objects, application::Application, driver::Drivers};
+use crate::{ClusterError, Nodes, Objects, application::Application, driver::Drivers, kubernetes::Watches};
 
 pub use k8s_openapi;
 pub use kube;
@@ -166,6 +166,11 @@ pub trait Observer: Send + Sync {
     /// Its versions, its machine, and the nodes that can be seen.
     fn fingerprint(&self) -> &Fingerprint;
 
+    /// The watches of its objects. A simulated cluster has none.
+    fn watches(&self) -> Option<&Watches> {
+        None
+    }
+
     /// One attempt at one observation.
     ///
     /// # Errors
@@ -211,6 +216,11 @@ pub trait Cluster: Observer + Nodes + Objects {
     /// The user's application during one experiment; none on a cluster that cannot have one. Sends no request.
     fn application(&self, _scope: Scope) -> Option<Arc<dyn Application>> {
         None
+    }
+
+    /// The manifest of a pod with recoup's image that this cluster accepts, once the fixture is in place.
+    fn pod_template(&self) -> serde_json::Value {
+        serde_json::Value::Null
     }
 
     /// The workers that take no further pod of the workload, each with the reason; asked once the fixture is in place.

@@ -90,6 +90,7 @@ impl Profile {
             return Ok(Profile::of_kind_config(name, KindConfig::read(name).map_err(ProfileError::File)?));
         }
         let text = match name {
+            "small" => include_str!("profiles/small.yaml"),
             "single" => include_str!("profiles/single.yaml"),
             "ha" => include_str!("profiles/ha.yaml"),
             "ha-short-lease" => include_str!("profiles/ha-short-lease.yaml"),

@@ -63,6 +63,14 @@ suites![
     "apiserver/graceful-restart",
     "etcd/defragmentation",
     "certificates/expiry",
+    "state/kubelet",
+    "state/containerd",
+    "state/kube-proxy",
+    "state/controller-manager",
+    "state/scheduler",
+    "state/apiserver",
+    "state/etcd",
+    "state/node",
     // Last, because they change the cluster for good.
     "certificates/key-rotation",
     "etcd/member-replacement",
@@ -71,17 +79,24 @@ suites![
 ];
 
 /// The built-in acceptance files, by name, and the suites that they include.
-pub const ACCEPTANCE: [(&str, &str); 6] = [
+pub const ACCEPTANCE: [(&str, &str); 7] = [
     ("managed", include_str!("acceptance/managed.yaml")),
     ("self-managed", include_str!("acceptance/self-managed.yaml")),
     ("provider/steady.yaml", include_str!("acceptance/provider/steady.yaml")),
     ("provider/operation.yaml", include_str!("acceptance/provider/operation.yaml")),
+    ("provider/state.yaml", include_str!("acceptance/provider/state.yaml")),
     ("provider/pods.yaml", include_str!("acceptance/provider/pods.yaml")),
     ("provider/applications.yaml", include_str!("acceptance/provider/applications.yaml")),
 ];
 
 /// The scenarios of game days.
 pub const SCENARIOS: &str = include_str!("gameday/scenarios.yaml");
+
+/// The canaries.
+pub const CANARIES: &str = include_str!("canaries/canaries.yaml");
+
+/// The known issues of upstream Kubernetes.
+pub const KNOWN_ISSUES: &str = include_str!("canaries/known-issues.yaml");
 
 /// The JSON schema of suite files.
 pub const SCHEMA: &str = include_str!("schema.json");

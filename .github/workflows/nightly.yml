@@ -18,7 +18,7 @@ jobs:
     uses: ./.github/workflows/clusters.yml
     with:
       arguments: --all
-      shards: 6
+      shards: 8
       minutes: 75
 
   # A user's crate does not have our lock file.

@@ -9,6 +9,7 @@ use recoup_model::{
     cluster::observation::{
         Conn, Endpoint, Failure, FailureClass, Freshness, LEASES, Observation, Observed as Answer, Route,
     },
+    history::{Resource, WatchTarget},
     probes::{ProbeSpecs, Rate, RateSpec, Stream},
     remedy::Remedy,
     streams::{self, Streams},
@@ -49,6 +50,8 @@ pub struct ObservationOptions {
     pub kubeconfig: KubeconfigOptions,
     /// The namespace in which objects are read and written; by default the context's.
     pub namespace: Option<String>,
+    /// Whether to watch objects and apply the rules to them.
+    pub checks_state: bool,
     /// Write nothing.
     pub read_only: bool,
     /// Addresses outside of the Kubernetes API, as of an application's ingress.
@@ -65,6 +68,8 @@ pub struct ObservationOptions {
 pub struct Observed {
     /// The probe streams that will run.
     pub streams: Vec<Stream>,
+    /// The objects that the user may watch.
+    pub watched: Vec<WatchTarget>,
     /// What cannot be observed, each with the reason.
     pub not_testable: Vec<String>,
     /// Caveats about the results.
@@ -118,7 +123,8 @@ pub async fn observe(
     cluster.observer.guest_of = Some(namespace);
     let cluster = Arc::new(cluster);
     let is_read_only = options.read_only;
-    let mut found = Observed { streams, not_testable, notes, cluster, is_read_only, lock };
+    let mut found =
+        Observed { streams, watched: Vec::new(), not_testable, notes, cluster, is_read_only, lock };
     if let Err(error) = found.add_streams(options, declared, interrupted).await {
         found.clean_up().await.iter().for_each(|left| tracing::warn!("{left}"));
         return Err(error);
@@ -208,6 +214,9 @@ impl Observed {
     ) -> Result<(), ClusterError> {
         let urls = self.open_urls(&options.urls)?;
         self.choose_streams(options, urls).await;
+        if options.checks_state {
+            interrupted.run_until_cancelled(self.choose_watches()).await;
+        }
         if interrupted.is_cancelled() {
             return Ok(());
         }
@@ -229,6 +238,33 @@ impl Observed {
             return Err(ClusterError::Kubeconfig { why, source: None });
         }
         Ok(())
+    }
+
+    /// Watches each resource in the whole cluster or, if the user may not do that, in the user's namespace.
+    async fn choose_watches(&mut self) {
+        let watches = self.cluster.object_watches();
+        let namespace = self.cluster.observer.guest_of.as_deref().unwrap_or("default");
+        let resources = Resource::OF_APPLICATIONS.iter().chain(&[Resource::Node]);
+        let mut targets: Vec<WatchTarget> = resources.map(|resource| resource.in_cluster()).collect();
+        let rejected = watches.rejected(&targets).await;
+        for target in
+            targets.iter_mut().filter(|target| target.resource.is_namespaced() && rejected.contains(target))
+        {
+            *target = target.resource.in_namespace(namespace);
+        }
+        let still_rejected = watches.rejected(&targets).await;
+        targets.retain(|target| !still_rejected.contains(target));
+        if !rejected.is_empty() {
+            let names: Vec<String> = rejected.iter().map(WatchTarget::to_string).collect();
+            let is_partial = targets.iter().any(|target| target.namespace.is_some());
+            let scope =
+                if is_partial { format!(" outside the namespace {namespace}") } else { String::new() };
+            self.not_testable.push(format!(
+                "the state of objects{scope}: recoup may not list and watch {}",
+                names.join(", ")
+            ));
+        }
+        self.watched = targets;
     }
 
     /// Opens an HTTP stream for each `--url`, named by its host and port.

@@ -35,6 +35,7 @@ use super::{
     },
     observe::{watch, writes},
     state::KubernetesCluster,
+    watches::Watches,
 };
 use crate::{
     Attempt, AuditedWrite, Cluster, ClusterError, Fixture, LoadSettings, LoadTarget, Nodes, Objects,
@@ -83,6 +84,10 @@ impl Objects for KubernetesCluster {
 impl Observer for KubernetesCluster {
     fn fingerprint(&self) -> &Fingerprint {
         &self.fingerprint
+    }
+
+    fn watches(&self) -> Option<&Watches> {
+        Some(self.object_watches())
     }
 
     async fn observe(&self, observation: &Observation, attempt: Attempt) -> Result<Observed, Failure> {
@@ -140,7 +145,14 @@ impl Cluster for KubernetesCluster {
         // Only the nodes of kind are known to keep their logs where recoup looks, and in UTC.
         let hosts = self.hosts.clone().filter(|_| self.fingerprint.provider.shares_machine());
         let nodes = self.fingerprint.nodes.iter().map(|node| node.name.clone()).collect();
-        Some(Arc::new(LiveApplication::new(ObjectApi::new(&self.api.lb), scope, hosts, nodes)))
+        Some(Arc::new(
+            LiveApplication::new(ObjectApi::new(&self.api.lb), scope, hosts, nodes)
+                .with_watches(self.object_watches()),
+        ))
+    }
+
+    fn pod_template(&self) -> serde_json::Value {
+        self.schedule_pod()
     }
 
     async fn closed_workers(&self) -> Vec<(String, String)> {

@@ -15,6 +15,7 @@ pub(crate) mod observe;
 pub mod rights;
 pub(crate) mod settings;
 pub(crate) mod state;
+mod watches;
 pub(crate) mod workload;
 
 pub use client::{
@@ -26,4 +27,5 @@ pub use observe::{
     declared::{DeclaredStream, HttpStream, check_local_inputs},
     node_prober::NodeProber,
 };
-pub use workload::routes;
+pub use watches::{HistorySink, Subscription, Watches};
+pub use workload::{manifests::NAMESPACE as WORKLOAD_NAMESPACE, routes};

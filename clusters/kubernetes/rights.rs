@@ -11,7 +11,9 @@ use recoup_model::{
         observation::LEASES,
     },
     faults::{Apply, Delete, Patch, Scale, Step, Target},
+    history::Resource,
     plan::Plan,
+    state::canaries,
     streams::{CleanUp, Destination, Settings, StreamSpec},
     suite::SetupStep,
 };
@@ -68,6 +70,7 @@ impl Rights {
                 .for_each(|one| rights.add_stream(one, &mut named));
             named.extend(plan.unchanged().flat_map(|settings| &settings.of).map(Named::listed));
             rights.add_application(plan, api).await;
+            rights.add_state_checks(plan);
             if plan.workload.ingress.is_some() {
                 rights.add(OWN, "ingresses.networking.k8s.io", None, MANAGE);
                 // To find the controller's address.
@@ -195,6 +198,36 @@ impl Rights {
             | Step::Delete(Delete { object, .. }) = step
             {
                 self.add(object.namespace.as_deref(), "persistentvolumeclaims", None, &["list"]);
+            }
+        }
+    }
+
+    /// The permissions for the history and the canaries, if the verdict depends on them. The canaries' namespaces exist
+    /// only during an experiment, so they cannot have a Role.
+    fn add_state_checks(&mut self, plan: &Plan) {
+        let name = |resource: &Resource| format!("{}.{}", resource.names().2, resource.group());
+        if plan.state.is_enforced() {
+            for resource in Resource::OF_APPLICATIONS.iter().chain(&[Resource::Node]) {
+                self.add(None, &name(resource), None, &["list", "watch"]);
+            }
+        }
+        if plan.state.canaries.is_empty() {
+            return;
+        }
+        for resource in Resource::ALL.iter().filter(|resource| **resource != Resource::Node) {
+            self.add(None, &name(resource), None, &[MANAGE, &["watch"]].concat());
+        }
+        self.add(None, "pods/eviction", None, &["create"]);
+        for canary in canaries::named(&plan.state.canaries) {
+            if !canary.node_labels.is_empty() {
+                self.add(None, "nodes", None, &["get", "patch"]);
+            }
+            for object in canary.cluster_objects.iter().map(|manifest| ObjectRef::of_manifest(manifest, None))
+            {
+                let (kind, group) = object.kind.split_once('.').unwrap_or((&object.kind, ""));
+                let resource = format!("{}s.{group}", kind.to_lowercase());
+                self.add(None, &resource, None, &["create"]);
+                self.add(None, &resource, Some(&object.name), &["get", "delete"]);
             }
         }
     }

@@ -29,6 +29,7 @@ use super::{
     host::Hosts,
     objects::states::parse_minor,
     observe::{metrics::Meters, node_prober::NodeProber, state::ObserverState},
+    watches::Watches,
     workload::{
         ingress_class::IngressController,
         left_out::LeftOut,
@@ -129,6 +130,11 @@ impl KubernetesCluster {
         let mut nodes = self.api.lb.list(self.left_out.list_path(), REQUEST_TIMEOUT).await?;
         self.left_out.remove_from(&mut nodes);
         Ok(nodes)
+    }
+
+    /// The watches of this cluster's objects.
+    pub fn object_watches(&self) -> &Arc<Watches> {
+        self.observer.object_watches.get_or_init(|| Arc::new(Watches::new(&self.api.lb)))
     }
 
     pub fn member(&self, name: &str) -> Result<&Member, Failure> {

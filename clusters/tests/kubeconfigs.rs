@@ -162,6 +162,7 @@ fn options(file: &Path, context: Option<&str>) -> ObservationOptions {
         kubeconfig: KubeconfigOptions { file: Some(file.to_owned()), context: context.map(str::to_owned) },
         namespace: None,
         read_only: false,
+        checks_state: false,
         urls: Vec::new(),
         declared: Default::default(),
         workload_image: None,

@@ -93,3 +93,9 @@ spec:
     - question: Do the components of Kubernetes catch up after a dead connection, throttling, an expired watch or a lost answer?
       level: should
       experiments: [requests]
+    - question: Apart from known Kubernetes issues, is the state of pods and Services correct after a fault on a worker?
+      level: should
+      experiments: [state/kubelet, state/containerd, state/kube-proxy, state/node]
+    - question: Apart from known Kubernetes issues, is the state of workloads correct after a fault of the control plane?
+      level: should
+      experiments: [state/controller-manager, state/scheduler, state/apiserver, state/etcd]

@@ -16,6 +16,7 @@ spec:
   variants:
     - name: one
       smoke: true
+      optionalCanaries: [probes, finished-pod, static-pod]
       steps:
         - signal: {process: kubelet, on: worker, signal: KILL}
       milestones:

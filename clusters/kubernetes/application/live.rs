@@ -28,11 +28,12 @@ use super::{
 };
 use crate::{
     application::{Application, Collected, Component},
-    kubernetes::{host::Hosts, objects::api::ObjectApi},
+    kubernetes::{host::Hosts, objects::api::ObjectApi, watches::Watches},
 };
 
 pub struct LiveApplication {
     api: ObjectApi,
+    watches: Option<Arc<Watches>>,
     scope: Scope,
     nodes: Option<NodeLogs>,
     since: Timestamp,
@@ -53,6 +54,7 @@ impl LiveApplication {
     ) -> LiveApplication {
         LiveApplication {
             api,
+            watches: None,
             scope,
             nodes: hosts.map(|hosts| NodeLogs { hosts, nodes }),
             since: Timestamp::now(),
@@ -63,6 +65,23 @@ impl LiveApplication {
         }
     }
 
+    /// Lets it read pods from the cluster's watches.
+    pub fn with_watches(self, watches: &Arc<Watches>) -> LiveApplication {
+        LiveApplication { watches: Some(Arc::clone(watches)), ..self }
+    }
+
+    async fn read_state(&self, watches: Option<&Watches>) -> Result<ApplicationState, Failure> {
+        let mut reader = Reader::new(&self.api);
+        let members = self.members.get_or_try_init(|| Members::find(&mut reader, &self.scope)).await?;
+        let pods = members.pods(&reader, watches).await?;
+        let state = state::read(&mut reader, members, &pods, &mut *self.earlier.lock().await).await;
+        self.pods
+            .lock()
+            .await
+            .extend(pods.into_iter().map(|pod| (pod.metadata.uid.clone().unwrap_or_default(), pod)));
+        state
+    }
+
     fn sources(&self) -> Sources<'_> {
         Sources { api: &self.api, nodes: self.nodes.as_ref(), since: self.since }
     }
@@ -71,15 +90,23 @@ impl LiveApplication {
 #[async_trait]
 impl Application for LiveApplication {
     async fn state(&self) -> Result<ApplicationState, Failure> {
-        let mut reader = Reader::new(&self.api);
-        let members = self.members.get_or_try_init(|| Members::find(&mut reader, &self.scope)).await?;
-        let pods = members.pods(&reader).await?;
-        let state = state::read(&mut reader, members, &pods, &mut *self.earlier.lock().await).await;
-        self.pods
-            .lock()
-            .await
-            .extend(pods.into_iter().map(|pod| (pod.metadata.uid.clone().unwrap_or_default(), pod)));
-        state
+        self.read_state(None).await
+    }
+
+    async fn watched_state(&self) -> Result<ApplicationState, Failure> {
+        self.read_state(self.watches.as_deref()).await
+    }
+
+    async fn namespaces(&self) -> BTreeSet<String> {
+        let Scope { objects, pods, releases } = &self.scope;
+        let mut all: BTreeSet<String> = releases.iter().map(|(namespace, _)| namespace.clone()).collect();
+        all.extend(pods.iter().map(|selector| selector.namespace.clone()).filter(|name| !name.is_empty()));
+        for object in objects {
+            if let Ok(Some(object)) = Reader::new(&self.api).canonical(object).await {
+                all.extend(if object.kind == "Namespace" { Some(object.name) } else { object.namespace });
+            }
+        }
+        all
     }
 
     async fn endangered(&self, hazard: &Hazard) -> Result<Option<String>, Failure> {

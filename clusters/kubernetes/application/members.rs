@@ -19,6 +19,7 @@ use super::owners::{
 use crate::kubernetes::{
     client::api::REQUEST_TIMEOUT,
     objects::{actions::unless_missing, states::name, status::condition},
+    watches::Watches,
     workload::manifests::NAMESPACE,
 };
 
@@ -101,11 +102,14 @@ impl Members {
         self.with_pods.iter().filter_map(|part| part.namespace.as_deref()).collect()
     }
 
-    /// Its pods now.
-    pub async fn pods(&self, reader: &Reader<'_>) -> Result<Vec<Pod>, Failure> {
+    /// Its pods now, from the watches if they are up to date.
+    pub async fn pods(&self, reader: &Reader<'_>, watches: Option<&Watches>) -> Result<Vec<Pod>, Failure> {
         let mut all = Vec::new();
         for namespace in self.namespaces() {
-            all.extend(reader.pods_in(namespace).await?);
+            match watches.and_then(|watches| watches.cached_pods(namespace)) {
+                Some(cached) => all.extend(cached),
+                None => all.extend(reader.pods_in(namespace).await?),
+            }
         }
         all.retain(|pod| self.with_pods.contains(&part_of(pod)));
         Ok(all)

@@ -55,7 +55,7 @@ pub fn is_refusal(failure: &Failure) -> bool {
     failure.class == FailureClass::Rejected && !failure.is(FailureCause::UnknownRole)
 }
 
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

@@ -1,16 +1,21 @@
 //! Lists of nodes, of the workload's pods, and of the control plane's containers.
+//!
+//! Nodes and pods come from the watches. They are listed only while a watch may be stale or is not permitted.
 
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{Node, Pod};
-use recoup_model::cluster::observation::{Failure, NodeState, Observed, PodState};
+use recoup_model::{
+    cluster::observation::{Failure, NodeState, Observed, PodState},
+    history::{ObjectState, Resource},
+};
 
 use crate::{
     Attempt,
     kubernetes::{
         objects::states::{node_state, pod_state, running_containers},
         state::KubernetesCluster,
-        workload::manifests::{pods_in, workload_pods},
+        workload::manifests::{NAMESPACE, WORKLOAD, pods_in, workload_pods},
     },
 };
 
@@ -18,8 +23,25 @@ use crate::{
 const CONTROL_PLANE: &str = "tier%3Dcontrol-plane";
 
 impl KubernetesCluster {
-    /// A guest leaves out no node, and spares etcd.
     pub(super) async fn node_states(&self, attempt: Attempt) -> Result<Observed, Failure> {
+        let nodes = match self.watched_nodes() {
+            Some(nodes) => nodes,
+            None => self.listed_nodes(attempt).await?,
+        };
+        if let Some(substitutes) = &self.observer.substitutes {
+            substitutes.follow(&self.api, &nodes);
+        }
+        Ok(Observed::Nodes(nodes))
+    }
+
+    fn watched_nodes(&self) -> Option<Vec<NodeState>> {
+        let mut nodes = self.object_watches().cached_states(&Resource::Node.in_cluster())?;
+        nodes.retain(|node| self.observer.guest_of.is_some() || !self.left_out.excludes(node));
+        nodes.iter().map(ObjectState::as_node_state).collect()
+    }
+
+    /// A guest leaves out no node, and spares etcd.
+    async fn listed_nodes(&self, attempt: Attempt) -> Result<Vec<NodeState>, Failure> {
         let is_guest = self.observer.guest_of.is_some();
         let path =
             if is_guest { "/api/v1/nodes?resourceVersion=0".to_owned() } else { self.left_out.list_path() };
@@ -27,16 +49,23 @@ impl KubernetesCluster {
         if !is_guest {
             self.left_out.remove_from(&mut nodes);
         }
-        let nodes: Vec<NodeState> = nodes.iter().map(node_state).collect();
-        if let Some(substitutes) = &self.observer.substitutes {
-            substitutes.follow(&self.api, &nodes);
-        }
-        Ok(Observed::Nodes(nodes))
+        Ok(nodes.iter().map(node_state).collect())
     }
 
     pub(super) async fn pod_states(&self, attempt: Attempt) -> Result<Observed, Failure> {
-        let pods = self.reader(attempt.number).list_at_once::<Pod>(workload_pods(), attempt.timeout).await?;
-        let pods: Vec<PodState> = pods.iter().map(pod_state).collect();
+        let pods: Vec<PodState> =
+            match self.object_watches().cached_states(&Resource::Pod.in_namespace(NAMESPACE)) {
+                Some(all) => all
+                    .iter()
+                    .filter(|pod| pod.labels.has("app", WORKLOAD))
+                    .filter_map(ObjectState::as_pod_state)
+                    .collect(),
+                None => {
+                    let listing =
+                        self.reader(attempt.number).list_at_once::<Pod>(workload_pods(), attempt.timeout);
+                    listing.await?.iter().map(pod_state).collect()
+                }
+            };
         self.note_pods(&pods);
         Ok(Observed::Pods(pods))
     }

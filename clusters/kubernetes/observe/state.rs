@@ -14,4 +14,6 @@ pub struct ObserverState {
     /// None unless nodes may be replaced while recoup's workload is observed.
     pub substitutes: Option<Substitutes>,
     pub(super) watches: KeptWatches,
+    /// The watches of objects, from their first use on.
+    pub object_watches: std::sync::OnceLock<std::sync::Arc<crate::kubernetes::watches::Watches>>,
 }

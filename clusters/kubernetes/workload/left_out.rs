@@ -77,6 +77,11 @@ impl LeftOut {
         });
     }
 
+    /// Whether a node of the history is skipped, by its name or its labels.
+    pub fn excludes(&self, node: &recoup_model::history::ObjectState) -> bool {
+        self.has(&node.name) || self.labels().any(|(key, value)| node.labels.has(key, value))
+    }
+
     /// The path of a list of nodes without those that a label leaves out, which may be nearly all of a large cluster.
     /// [`remove_from`](Self::remove_from) removes the rest.
     pub fn list_path(&self) -> String {

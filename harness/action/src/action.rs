@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 pub use crate::process::{Process, ProcessId};
 use crate::{
     await_process::{ProcessWait, WaitReport},
+    canary::NodeInspection,
     impairment::{DelayMethod, EtcdSpace, Limit, Limited, SlowRule, Slowed},
     maintenance::{Condition, Task},
     relay::{Reissue, Reissued, RelaySettings},
@@ -283,6 +284,14 @@ pub enum NodeAction {
     RelayStart(RelaySettings),
     /// Removes the relay and its rules.
     RelayStop,
+    /// Creates the journal of the canary containers.
+    CanariesPrepare,
+    /// Writes the manifest of the static canary pod, or removes it.
+    CanaryStaticPod { manifest: Option<String> },
+    /// Reads only: the processes and UDP flows of the canaries, and their journal without the first `skip` entries.
+    CanariesInspect { skip: usize },
+    /// Removes the journal and the static canary pod.
+    CanariesRemove,
 }
 
 impl NodeAction {
@@ -343,6 +352,10 @@ impl NodeAction {
             NodeAction::Maintain { task } => task.name().into(),
             NodeAction::CertificateReissue(_) => "signing a certificate for the proxy".into(),
             NodeAction::RelayStart(_) => "starting the relay of API connections".into(),
+            NodeAction::CanariesPrepare => "creating the journal of the canaries".into(),
+            NodeAction::CanaryStaticPod { .. } => "changing the static canary pod".into(),
+            NodeAction::CanariesInspect { .. } => "inspecting the canaries".into(),
+            NodeAction::CanariesRemove => "removing the files of the canaries".into(),
             NodeAction::RelayStop => "stopping the relay of API connections".into(),
         }
     }
@@ -425,6 +438,9 @@ pub struct ActionReport {
     /// The result of `CertificateReissue`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reissued: Option<Reissued>,
+    /// The result of `CanariesInspect`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub canaries: Option<NodeInspection>,
 }
 
 /// kube-proxy's work since it started, from its own metrics.

@@ -4,6 +4,7 @@
 
 pub mod action;
 pub mod await_process;
+pub mod canary;
 pub mod figure;
 pub mod impairment;
 pub mod maintenance;

@@ -26,9 +26,17 @@ mod output;
 pub use library::{Cluster, Error, Experiment, Fault, Outcome, Proxied, Reaper, test_app, test_suites};
 pub use recoup_clusters::cluster::{k8s_openapi, kube};
 pub use recoup_model::{
-    faults::{self, Step},
+    faults::released::Step,
     result::{ExperimentResult, Measure, MilestoneResult, Verdict},
 };
+
+/// The settings of each [`Step`].
+pub mod faults {
+    pub use recoup_model::faults::{
+        released::{Step, counts},
+        *,
+    };
+}
 
 /// For the `recoup` binary, the macros and recoup's own tests. Any release may change it.
 #[doc(hidden)]

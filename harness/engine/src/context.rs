@@ -23,9 +23,10 @@ use tokio_util::sync::CancellationToken;
 use tracing::Instrument as _;
 
 use crate::{
+    canaries::Canaries,
     error::ExperimentError,
     interception::relays::Interception,
-    perform::{BRIEFLY, insist, perform},
+    perform::{BRIEFLY, perform, request_with_retries},
     probing::probes::Latest,
     record::recorder::Recorder,
     remote::RemoteControl,
@@ -73,6 +74,8 @@ pub struct Context {
     pub unmended: Arc<Mutex<Vec<EvidenceCheck>>>,
     /// The user's application, once the plan's manifests are read. A simulated cluster has none.
     pub application: Arc<OnceLock<Arc<dyn Application>>>,
+    /// The canaries, once their nodes are chosen.
+    pub(crate) canaries: Arc<OnceLock<Canaries>>,
     /// The set-up stays in place if the experiment does not pass.
     pub keeps_failed: bool,
     /// It is a job of a check.
@@ -126,6 +129,7 @@ impl Context {
             is_game: false,
             unmended: Arc::default(),
             application: Arc::default(),
+            canaries: Arc::default(),
             keeps_failed: false,
             is_check: false,
             has_kept: Arc::default(),
@@ -264,7 +268,9 @@ impl Context {
             let entry = undo_log.write_within_limit(register_undo).await?;
             if let Some(note) = entry.note(after).filter(|_| !is_secret) {
                 let answer = match &note {
-                    Action::Api(note) => insist(&*cluster, note, BRIEFLY).await.map(Outcome::from),
+                    Action::Api(note) => {
+                        request_with_retries(&*cluster, note, BRIEFLY).await.map(Outcome::from)
+                    }
                     Action::Node(_) | Action::Driver(_) => perform(&cluster, &to, &note).await,
                 };
                 in_flight.note_answer(&to, step, &answer);

@@ -51,6 +51,8 @@ pub enum ExperimentError {
     Flags(String),
     #[error("set-up: {0}")]
     Setup(String),
+    #[error("canaries: {0}")]
+    Canaries(String),
     /// The cluster lacks something, so the experiment is skipped.
     #[error("{0}")]
     Unmet(String),

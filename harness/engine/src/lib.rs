@@ -6,6 +6,7 @@ pub mod runtime;
 pub mod signals;
 
 mod await_process;
+mod canaries;
 mod context;
 mod error;
 mod experiment;

@@ -25,31 +25,33 @@ pub(crate) async fn perform(
 ) -> Result<Outcome, ClusterError> {
     match action {
         Action::Node(action) => cluster.act(node, action).await.map(Outcome::from),
-        Action::Api(action) => insist(&**cluster, action, Duration::ZERO).await.map(Outcome::from),
+        Action::Api(action) => {
+            request_with_retries(&**cluster, action, Duration::ZERO).await.map(Outcome::from)
+        }
         Action::Driver(action) => cluster.operate(action).await.map(Outcome::from),
     }
 }
 
 /// Carries out an action through the API, again and again for at most `limit`, until it succeeds or is refused. The
 /// action must be idempotent.
-pub(crate) async fn insist(
+pub(crate) async fn request_with_retries(
     api: &dyn Objects,
     action: &ApiAction,
     limit: Duration,
 ) -> Result<ApiReport, ClusterError> {
-    insist_since(api, action, limit, None).await
+    retry_since(api, action, limit, None).await
 }
 
-/// As [`insist`], if the API server may have started just now.
-pub(crate) async fn insist_after_outage(
+/// As [`request_with_retries`], if the API server may have started just now.
+pub(crate) async fn retry_after_outage(
     api: &dyn Objects,
     action: &ApiAction,
     limit: Duration,
 ) -> Result<ApiReport, ClusterError> {
-    insist_since(api, action, limit, Some(Instant::now())).await
+    retry_since(api, action, limit, Some(Instant::now())).await
 }
 
-async fn insist_since(
+async fn retry_since(
     api: &dyn Objects,
     action: &ApiAction,
     limit: Duration,
@@ -99,7 +101,7 @@ mod tests {
     async fn a_403_is_final_unless_the_api_has_just_come_back() {
         for (down, forbidden, expected) in [(30, 33, (true, 33)), (30, 99, (false, 45)), (0, 3, (false, 0))] {
             let api = Starting { began: Instant::now(), down, forbidden };
-            let answer = insist(&api, &ApiAction::Notes, PATIENTLY).await;
+            let answer = request_with_retries(&api, &ApiAction::Notes, PATIENTLY).await;
             assert_eq!((answer.is_ok(), api.began.elapsed().as_secs()), expected);
         }
     }
@@ -108,7 +110,7 @@ mod tests {
     async fn after_an_outage_even_the_first_403_is_not_final() {
         for (forbidden, succeeds) in [(2, true), (100, false)] {
             let api = Starting { began: Instant::now(), down: 0, forbidden };
-            let answer = insist_after_outage(&api, &ApiAction::Revision, Duration::from_secs(180)).await;
+            let answer = retry_after_outage(&api, &ApiAction::Revision, Duration::from_secs(180)).await;
             assert_eq!(answer.is_ok(), succeeds);
         }
     }

@@ -16,7 +16,7 @@ use crate::analysis::{outage::outages, timeline::Timeline};
 
 /// The results of all conditions, each with its party.
 struct Conditions {
-    /// The milestones and assertions of the plan.
+    /// The milestones, assertions and enforced rules of the plan.
     own: Vec<Reason>,
     steps: Vec<Reason>,
     invariants: Vec<Reason>,
@@ -25,7 +25,7 @@ struct Conditions {
 }
 
 impl Conditions {
-    fn of(result: &ExperimentResult, plan: &Plan) -> Conditions {
+    fn of(result: &ExperimentResult, plan: &Plan, state: Vec<Reason>) -> Conditions {
         let of_cluster = |reason: Reason| reason.against(parties::cluster(plan));
         let milestones = result.milestones.iter().filter(|one| one.milestone.decides());
         let milestones =
@@ -35,7 +35,7 @@ impl Conditions {
         let whole =
             result.application.iter().map(|one| one.whole.reason().against(parties::application(plan)));
         Conditions {
-            own: milestones.chain(assertions.by_ref().take(plan.assertions.len())).collect(),
+            own: milestones.chain(assertions.by_ref().take(plan.assertions.len())).chain(state).collect(),
             steps: assertions
                 .map(|one| match one.kind() {
                     Kind::Exercise => one.against(parties::application(plan)),
@@ -56,11 +56,12 @@ fn has_failed(reason: &&Reason) -> bool {
 pub(crate) fn decide(
     result: &mut ExperimentResult,
     timeline: &Timeline,
+    state: Vec<Reason>,
     mut doubts: Vec<Reason>,
     contention: Option<&Contention>,
 ) {
     let plan = &timeline.plan;
-    let conditions = Conditions::of(result, plan);
+    let conditions = Conditions::of(result, plan, state);
     let starved = contention.filter(|contention| contention.lasting);
     // An unsteady application may have kept the fault from the cluster.
     for doubt in doubts.iter_mut().filter(|_| timeline.fault().is_some()) {
@@ -150,7 +151,10 @@ fn findings(conditions: &Conditions, timeline: &Timeline) -> impl Iterator<Item 
     let mut causes = unsteady(timeline);
     nodes_changed(timeline, &mut causes);
     let is_real = timeline.aborted.is_none() && timeline.fault().is_some() && causes.is_empty();
-    let outages = conditions.own.iter().filter(move |one| is_real && one.kind() == Kind::Gap);
+    let outages = conditions
+        .own
+        .iter()
+        .filter(move |one| one.kind() == Kind::State || (is_real && one.kind() == Kind::Gap));
     conditions.others.iter().chain(outages).filter(has_failed).cloned().chain(unhealthy(timeline))
 }
 

@@ -232,6 +232,7 @@ impl LiveJudge {
         let windows = windows(timeline);
         let milestones = plan.milestones.iter().map(|one| judge_milestone(timeline, one));
         let assertions = plan.assertions.iter().map(|one| assertion::check(timeline, one, contention));
+        let state = crate::state::judge(timeline, contention);
         let notes = timeline.notes.iter().cloned();
         let membership = membership(timeline)
             .filter(|(_, matters)| !matters)
@@ -254,11 +255,12 @@ impl LiveJudge {
             milestones: milestones.map(|one| excuse_milestone(one, contention)).collect(),
             assertions: assertions.chain(super::steps::conditions(timeline, contention)).collect(),
             invariants: invariants(timeline),
+            state: state.result,
             bystanders: bystanders(timeline, contention),
             application: super::application::application(timeline, contention),
             diagnostics: None,
             streams: timeline.series.iter().map(|one| stream_result(timeline, one, &windows)).collect(),
-            states: state_rows(timeline),
+            states: [state.rows, state_rows(timeline)].concat(),
             requests: request_rows(timeline),
             metrics: metric_moves(timeline, &windows),
             loads: load_results(timeline),
@@ -278,7 +280,7 @@ impl LiveJudge {
                 .chain(readings::describe_silent(timeline))
                 .collect(),
         };
-        decide(&mut result, timeline, missing(timeline, &evidence), contention);
+        decide(&mut result, timeline, state.reasons, missing(timeline, &evidence), contention);
         plan.gameday.iter().for_each(|scenario| super::gameday::conclude(&mut result, timeline, scenario));
         let unmeasured = unmeasured(&result, timeline).filter(|_| result.verdict == Verdict::Pass);
         for reason in self.shortfall.iter().cloned().chain(unmeasured) {

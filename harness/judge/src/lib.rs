@@ -30,6 +30,7 @@ mod regression;
 mod requests;
 pub mod run;
 mod slowdown;
+pub mod state;
 mod steps;
 mod unchanged;
 

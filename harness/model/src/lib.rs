@@ -7,6 +7,7 @@ pub mod credentials;
 mod defaults;
 pub mod faults;
 pub mod hash;
+pub mod history;
 pub mod limits;
 pub mod objective;
 pub mod plan;
@@ -15,11 +16,12 @@ pub mod record;
 pub mod remedy;
 pub mod result;
 pub mod similar;
+pub mod state;
 pub mod stats;
 pub mod streams;
 pub mod suite;
 pub mod trials;
 
 pub use recoup_action::{
-    action, await_process, figure, impairment, maintenance, quantity, random, relay, snapshot, time,
+    action, await_process, canary, figure, impairment, maintenance, quantity, random, relay, snapshot, time,
 };

@@ -6,7 +6,7 @@
 //! containers. `ingress MODE` is a stand-in for an ingress controller, in the image of a proxy, into which
 //! `install PATH` copies this program. Answers are written to stdout as JSON; an error is a sentence on stderr with
 //! exit status 1. `exec` runs commands in pods, one for each line of stdin. `relay JSON` leads the
-//! connections of API clients to recoup's proxy.
+//! connections of API clients to recoup's proxy. `canary OPTIONS` is the process of a canary container.
 
 mod cgroup;
 mod delay;
@@ -36,8 +36,10 @@ fn main() -> ExitCode {
     let node = Node::this();
     let result = run(&node, &arguments);
     // These run while another agent process still needs the program.
-    let services =
-        ["delay", "hold", "relay", "try", "exec", "serve", "prober", "agent", "enter", "ingress", "install"];
+    let services = [
+        "delay", "hold", "relay", "try", "exec", "serve", "prober", "agent", "enter", "ingress", "install",
+        "canary",
+    ];
     if !arguments.first().is_some_and(|command| services.contains(command)) {
         node.clean_up();
     }
@@ -73,6 +75,7 @@ fn run(node: &Node, arguments: &[&str]) -> Result<String> {
         ["relay", settings] => relay::run(node, parse(settings)?)?,
         ["exec"] => exec::serve(node)?,
         ["serve"] => workload::serve_workload()?,
+        ["canary", options @ ..] => workload::canary::run(options)?,
         ["prober"] => workload::serve_prober()?,
         ["agent"] => workload::serve_agent()?,
         ["enter", program, arguments @ ..] => workload::enter(program, arguments)?,
@@ -80,7 +83,7 @@ fn run(node: &Node, arguments: &[&str]) -> Result<String> {
         ["ingress", mode] => ingress::serve(mode)?,
         _ => {
             let commands = "act|capabilities|settings|audit|lock|undo|try|delay|serve|prober|agent|enter|install|\
-                            ingress|exec|relay";
+                            ingress|exec|relay|canary";
             return Err(format!("usage: recoup-node {commands} [SETTINGS]"));
         }
     }

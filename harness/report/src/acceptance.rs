@@ -1,8 +1,11 @@
 //! The questions of an acceptance with their answers.
 
+use std::collections::BTreeSet;
+
 use maud::{Markup, html};
 use recoup_model::{
     acceptance::{AcceptanceFile, Answer, Answered, Level, Product, verdict},
+    figure::count,
     remedy::Remedy,
     result::{ExperimentResult, RunResult, Verdict},
     trials::repetition::{by_id, group},
@@ -11,6 +14,7 @@ use recoup_model::{
 use crate::{
     figures::{self, INCOMPLETE, SIMULATED},
     repetition::worst,
+    state::known_ids,
     summary::head,
     text::{clean, escape},
 };
@@ -61,8 +65,12 @@ pub fn answers_terminal(file: &AcceptanceFile, run: &RunResult) -> String {
     let answers = file.spec.answer(&run.experiments);
     let mut text = String::new();
     for one in &answers {
-        let needs = needs(one).map(|needs| format!(" {needs}")).unwrap_or_default();
-        text += &format!("{:<12}  {}\n", one.answer.to_string(), clean(&(question(one) + &needs)));
+        let missing = Some(skip_reasons(one).join("; "))
+            .filter(|text| !text.is_empty())
+            .map(|text| figures::sentence(&text));
+        let remark =
+            needs(one).or(missing).or(known_issues(one)).map(|text| format!(" {text}")).unwrap_or_default();
+        text += &format!("{:<12}  {}\n", one.answer.to_string(), clean(&(question(one) + &remark)));
     }
     let simulated = if figures::simulated(run) { format!("{SIMULATED}\n") } else { String::new() };
     format!("{text}{}\n{simulated}", conclusion(&answers))
@@ -88,13 +96,22 @@ pub(crate) fn answers_html(answers: &[Answered<'_>]) -> Markup {
     }
 }
 
-fn conclusion(answers: &[Answered<'_>]) -> &'static str {
-    match verdict(answers) {
-        Verdict::Pass => "The answer to every required question that could be tested is yes.",
+/// How many of the required questions were tested, and then their result.
+pub(crate) fn conclusion(answers: &[Answered<'_>]) -> String {
+    let required = answers.iter().filter(|one| one.question.level == Level::Must);
+    let (all, tested) =
+        (required.clone().count(), required.filter(|one| one.answer != Answer::NotTestable).count());
+    let result = match verdict(answers) {
+        Verdict::Pass if tested < all => {
+            "The answer to each tested one is yes; nothing is known about the others."
+        }
+        Verdict::Pass => "The answer to every required question is yes.",
         Verdict::Fail => "The answer to at least one required question is NO.",
         Verdict::Inconclusive => "The answer to at least one required question is unclear.",
-        Verdict::Skipped => "No required question could be tested.",
-    }
+        Verdict::Skipped => return "No required question could be tested.".to_owned(),
+    };
+    let only = if tested < all { "Only " } else { "" };
+    format!("{only}{tested} of {} could be tested. {result}", count(all, "required question"))
 }
 
 fn question(one: &Answered<'_>) -> String {
@@ -116,10 +133,32 @@ fn grounds(one: &Answered<'_>) -> Vec<String> {
         };
         Some(format!("{id} {}{of}: {}", worst.verdict, figures::summarize(worst)))
     });
-    worst.chain(needs(one)).collect()
+    worst.chain(needs(one)).chain(known_issues(one)).collect()
 }
 
+/// The reasons why the experiments of an untested question were skipped, without duplicates.
+fn skip_reasons<'a>(one: &Answered<'a>) -> Vec<&'a str> {
+    let reasons =
+        one.results.iter().filter(|_| one.answer == Answer::NotTestable).flat_map(|result| &result.reasons);
+    group(reasons.flat_map(|reason| reason.split("; ")).map(|reason| (reason, ())))
+        .into_iter()
+        .map(|(reason, _)| reason)
+        .collect()
+}
+
+/// The question's own `needs`, unless it asks for an option that the run did not lack.
 fn needs(one: &Answered<'_>) -> Option<String> {
     let needs = one.question.needs.as_ref().filter(|_| one.answer == Answer::NotTestable)?;
-    Some(format!("To test this, recoup needs {needs}."))
+    let reasons = skip_reasons(one).concat();
+    let is_needless = |option: &&str| needs.contains(option) && !reasons.contains(option);
+    let is_accurate =
+        !["--workload-image", "--node-agent", "--driver", "--upgrade-to"].iter().any(is_needless);
+    is_accurate.then(|| format!("To test this, recoup needs {needs}."))
+}
+
+/// The known issues behind an answer.
+fn known_issues(one: &Answered<'_>) -> Option<String> {
+    let ids: BTreeSet<&str> =
+        one.results.iter().flat_map(|result| known_ids(std::slice::from_ref(result))).collect();
+    (!ids.is_empty()).then(|| format!("Known issues: {}.", Vec::from_iter(ids).join(", ")))
 }

@@ -1,5 +1,7 @@
 //! The short text at the end of a run: what happened, and the cause of whatever did not pass.
 
+use std::collections::BTreeSet;
+
 use recoup_model::{
     figure::count,
     result::{ExperimentResult, RunResult, Verdict},
@@ -29,7 +31,7 @@ pub fn brief(run: &RunResult) -> String {
     if let Some(check) = &run.check {
         return crate::check::terminal(run, check);
     }
-    let mut blocks = Blocks { run, causes: Vec::new(), out: String::new() };
+    let mut blocks = Blocks { run, causes: Vec::new(), issues: BTreeSet::new(), out: String::new() };
     let groups = Group::all(run);
     // Experiments that never began for the same reasons are one entry, in the place of the first.
     let entries = groups.iter().map(|one| {
@@ -75,6 +77,8 @@ struct Blocks<'a> {
     run: &'a RunResult,
     /// The reasons that were printed for experiments that never began, each with its experiment.
     causes: Vec<(&'a str, &'a str)>,
+    /// The known issues whose details were printed.
+    issues: BTreeSet<String>,
     out: String,
 }
 
@@ -154,6 +158,7 @@ impl<'a> Blocks<'a> {
     }
 
     fn warnings(&mut self, experiment: &ExperimentResult) {
+        self.out += &crate::state::text(experiment, INDENT, WIDTH, &mut self.issues);
         self.out.extend(figures::warnings(experiment).iter().map(|text| wrap_at(text, INDENT, WIDTH)));
     }
 }

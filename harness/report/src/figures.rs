@@ -1,6 +1,6 @@
 //! The wording that all reports share.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use recoup_model::{
     cluster::topology::Fingerprint,
@@ -334,6 +334,12 @@ pub fn summarize(experiment: &ExperimentResult) -> String {
     // Lost data is worse than lost time.
     let invariants = experiment.invariants.iter().filter(|one| failed(one.verdict));
     let mut parts: Vec<String> = invariants.map(|one| one.detail.clone()).collect();
+    let broken: BTreeSet<String> =
+        experiment.violations().iter().filter(|one| one.fails).map(|one| one.rule.to_string()).collect();
+    parts.extend(
+        (!broken.is_empty())
+            .then(|| format!("the state of the cluster violates {}", Vec::from_iter(broken).join(", "))),
+    );
     parts.extend(missed.into_iter().take(2).map(describe_milestone));
     let slower = regressions(experiment);
     parts.extend((!slower.is_empty()).then(|| format!("slower than the baseline: {}", slower.join(", "))));
@@ -355,6 +361,9 @@ pub fn summarize(experiment: &ExperimentResult) -> String {
         let assertion = passed.find(|one| !is_repeated(one.topic()));
         parts.extend(assertion.map(|one| one.detail.clone()));
     }
+    let has_state =
+        experiment.state.as_ref().is_some_and(|state| state.enforced || !state.violations.is_empty());
+    parts.extend(crate::state::coverage(experiment).filter(|_| has_state && !failed(experiment.verdict)));
     let [api, workload] = user_outages(experiment);
     // The line of a passed experiment has room for its first clauses only, and the user's own outages matter most.
     let own =
@@ -388,6 +397,9 @@ pub(crate) fn further_reasons(experiment: &ExperimentResult) -> Vec<Reason> {
     let has = |text: &str| !text.is_empty() && summary.contains(&text.to_lowercase());
     let said = experiment.assertions.iter().chain(&experiment.invariants).filter(|one| has(&one.detail));
     let said: Vec<String> = said.map(|one| format!("{}: {}", one.name, one.detail)).collect();
+    // Each report has a section for the violations of rules.
+    let reasons =
+        reasons.filter(|reason| reason.kind() != Kind::State || reason.ground.verdict != Verdict::Fail);
     reasons.filter(|reason| !has(&reason.text) && !said.contains(&reason.text)).collect()
 }
 
@@ -530,7 +542,9 @@ pub(crate) fn cures(experiment: &ExperimentResult) -> impl Iterator<Item = Strin
 
 pub(crate) fn counts(run: &RunResult) -> String {
     let Verdicts { pass, fail, inconclusive, skipped } = Verdicts::of(&run.experiments);
-    format!("{pass} passed, {fail} failed, {inconclusive} inconclusive, {skipped} skipped")
+    let tolerated =
+        crate::state::tolerated(&run.experiments).map(|text| format!("; {text}")).unwrap_or_default();
+    format!("{pass} passed, {fail} failed, {inconclusive} inconclusive, {skipped} skipped{tolerated}")
 }
 
 /// A sign for a verdict, shown next to its name.

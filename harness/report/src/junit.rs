@@ -147,6 +147,14 @@ fn cases(experiment: &ExperimentResult, trial: &str, simulated: bool) -> Vec<Tes
     if let Some(worst) = experiment.bystanders.iter().map(|one| one.verdict).max() {
         cases.push(case("bystanders", worst, &bystanders));
     }
+    let coverage = crate::state::coverage(experiment).unwrap_or_default();
+    if experiment.state.as_ref().is_some_and(|state| state.enforced || !state.violations.is_empty()) {
+        let grounds =
+            experiment.grounds.iter().filter(|ground| ground.topic.kind == recoup_model::result::Kind::State);
+        let verdict = grounds.map(|ground| ground.verdict).max().unwrap_or(Verdict::Pass);
+        let observed = vec![crate::state::text(experiment, "", 120, &mut Default::default())];
+        cases.push(Case { observed, ..case("state", verdict, &coverage) });
+    }
     // Some verdicts follow from none of these cases, for example if the cluster was unhealthy.
     let worst = cases.iter().map(|c| c.verdict).max().unwrap_or(Verdict::Pass);
     if cases.is_empty() || (experiment.verdict != Verdict::Pass && worst < experiment.verdict) {

@@ -23,6 +23,7 @@ mod predicted;
 mod printable;
 mod redact;
 mod repetition;
+mod state;
 mod summary;
 mod terminal;
 mod text;

@@ -2,11 +2,11 @@
 
 use recoup_model::{
     figure,
-    result::{ExperimentResult, Outage, StreamResult},
+    result::{ExperimentResult, Outage, StreamResult, VIOLATING_OBJECT},
     time::Offset,
 };
 
-use crate::{figures::longest_outage, summary::section};
+use crate::{figures::longest_outage, state, summary::section};
 
 /// The largest number of changes that are printed; the report's timeline shows all.
 const CHANGES: usize = 30;
@@ -30,6 +30,13 @@ pub fn observation(result: &ExperimentResult) -> String {
     }
     out += &section("\nNew and keep-alive connections\n", connections(result), "");
     out += &section("\nMeanwhile\n", changes(result).into_iter(), "");
+    if let Some(coverage) = state::coverage(result) {
+        out += &format!(
+            "\nState of the objects\n  {coverage}\n{}",
+            state::text(result, "  ", 120, &mut Default::default())
+        );
+        out.extend(state::gaps(result).take(CHANGES).map(|gap| format!("  {gap}\n")));
+    }
     out + &section("\nNotes\n", result.notes.iter().map(|note| format!("  {note}\n")), "")
 }
 
@@ -52,10 +59,11 @@ fn connections(result: &ExperimentResult) -> impl Iterator<Item = String> {
 
 /// The state changes that the cluster reported, each with its time since the beginning.
 fn changes(result: &ExperimentResult) -> Vec<String> {
-    let changes = result.states.iter().flat_map(|row| {
-        let pairs = row.spans.iter().zip(row.spans.iter().skip(1));
-        pairs.map(move |(before, after)| (after.from, &row.name, &before.value, &after.value))
-    });
+    let changes =
+        result.states.iter().filter(|row| !row.name.starts_with(VIOLATING_OBJECT)).flat_map(|row| {
+            let pairs = row.spans.iter().zip(row.spans.iter().skip(1));
+            pairs.map(move |(before, after)| (after.from, &row.name, &before.value, &after.value))
+        });
     let mut changes: Vec<_> = changes.collect();
     changes.sort();
     let line = |(at, name, before, after): &(Offset, &String, &String, &String)| {

@@ -106,6 +106,7 @@ fn body(run: &RunResult) -> String {
     }
     for (title, text) in [
         ("Experiments that did not pass", open),
+        ("Known issues and other violations of rules", crate::state::markdown(run)),
         ("All repetitions", repetitions(run)),
         ("Request load", measured),
         ("Changes of bystanders, which no fault hit", bystanders),

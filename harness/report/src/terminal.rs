@@ -68,6 +68,8 @@ fn block(experiment: &ExperimentResult, trial: &str) -> String {
     others.for_each(|text| line(&format!("- {text}")));
     figures::warnings(experiment).iter().for_each(|text| line(text));
     predicted::missed(experiment).iter().for_each(|text| line(text));
+    crate::state::gaps(experiment).for_each(|text| line(&text));
+    out += &crate::state::text(experiment, INDENT, WIDTH, &mut Default::default());
     for one in load::measured(experiment) {
         // The summary of a conclusive experiment already includes the capacity.
         if one.capacity.is_none() || experiment.verdict == Verdict::Inconclusive {

@@ -7,7 +7,7 @@ use recoup_model::{
 
 use crate::{
     figures::{SIMULATED, sentence},
-    summary::head,
+    summary::{head, section},
     text::{clean, escape, wrap_at},
 };
 
@@ -15,6 +15,18 @@ use crate::{
 pub(crate) const LEGEND: &str = "A time is the median of the valid repetitions, with their range. ▲ is slower than the \
     version before it and ▼ is faster: every repetition is beyond the limit that a baseline of the other would have. \
     With a question mark, there are fewer than five repetitions, and it may be chance.";
+
+/// The heading of the rows of issues.
+pub(crate) const ISSUES: &str = "violations of rules";
+
+/// One line that explains each known issue of the table.
+fn issue_titles(table: &Versions) -> impl Iterator<Item = String> {
+    table
+        .issues
+        .iter()
+        .filter_map(|row| row.issue.as_ref())
+        .map(|issue| format!("{}: {}", issue.id, issue.title))
+}
 
 /// What a reader must know before the times.
 pub(crate) fn cautions(table: &Versions) -> Vec<String> {
@@ -49,6 +61,15 @@ pub(crate) fn verdicts(verdicts: Verdicts) -> String {
 /// The rows: whether it begins an experiment, its name, and its cells.
 fn rows(table: &Versions) -> Vec<(bool, &str, Vec<String>)> {
     let mut rows = Vec::new();
+    if !table.issues.is_empty() {
+        rows.push((true, ISSUES, vec![String::new(); table.versions.len()]));
+        rows.extend(
+            table
+                .issues
+                .iter()
+                .map(|row| (false, row.name.as_str(), row.cells.iter().map(ToString::to_string).collect())),
+        );
+    }
     for experiment in &table.experiments {
         rows.push((
             true,
@@ -74,6 +95,7 @@ pub(crate) fn markdown(table: &Versions) -> String {
         let cells: String = cells.iter().map(|cell| format!(" {} |", escape(cell))).collect();
         text += &format!("| {name} |{cells}\n");
     }
+    text += &section("\n", issue_titles(table).map(|line| format!("- {}\n", escape(&line))), "");
     format!("{text}\n{LEGEND}\n")
 }
 
@@ -93,6 +115,7 @@ pub fn versions_terminal(table: &Versions) -> String {
             line.iter().zip(&widths).map(|(cell, width)| format!("{cell:<width$}  ")).collect();
         text += &format!("{}\n", padded.trim_end());
     }
+    text += &section("\n", issue_titles(table).map(|line| clean(&line) + "\n"), "");
     text += &format!("\n{}", wrap_at(LEGEND, "", 120));
     text.extend(cautions(table).iter().map(|caution| format!("{}\n", clean(caution))));
     text

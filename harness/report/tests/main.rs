@@ -11,4 +11,5 @@ mod recorded;
 mod repeated;
 #[path = "../../model/tests/runs/mod.rs"]
 mod runs;
+mod state;
 mod text;

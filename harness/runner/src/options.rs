@@ -7,7 +7,7 @@ use std::{
 
 use recoup_clusters::select::ClusterOption;
 use recoup_engine::Settings;
-use recoup_model::{plan::Plan, suite::ApplicationFile};
+use recoup_model::{plan::Plan, state::known_issues::KnownIssue, suite::ApplicationFile};
 
 use crate::{consent::Consent, error::RunnerError, providers::Existing};
 
@@ -32,6 +32,10 @@ pub struct Options {
     pub app: Option<ApplicationFile>,
     /// A user's kind configuration gets the nodes that the experiments need.
     pub add_nodes: bool,
+    /// Every violation of a rule fails its experiment, even a known issue.
+    pub strict: bool,
+    /// The user's known issues, in addition to the built-in ones.
+    pub known_issues: Vec<KnownIssue>,
     /// The number of trials of each experiment in [`Options::schedule`]; one by default.
     pub repeat: Option<u32>,
     /// [`Run::all`](crate::Run::all) stops after the first experiment that does not pass.

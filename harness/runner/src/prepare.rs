@@ -63,6 +63,8 @@ impl Options {
                 None if self.add_nodes || !is_kind_config(&plan.profile) => {}
                 None => check_nodes(plan)?,
             }
+            plan.state.strict = self.strict;
+            plan.state.known_issues.clone_from(&self.known_issues);
             plan.setup.splice(..0, given[0].setup.clone());
             app.iter().try_for_each(|app| app.put_under(plan)).map_err(RunnerError::Unfit)?;
         }

@@ -11,7 +11,7 @@ use recoup_model::{
 };
 
 use crate::{
-    controls, reference,
+    controls, reference, rules,
     tables::{replace, table},
 };
 
@@ -29,6 +29,8 @@ pub fn run(root: &Path, check: bool) -> Result<()> {
         ("README.md", "experiments", areas(&plans)),
         ("docs/reference/experiments.md", "suites", suites(&plans)),
         ("docs/reference/experiments.md", "times", times(&plans)),
+        ("docs/reference/rules.md", "rules", rules::rules()),
+        ("docs/reference/rules.md", "canaries", rules::canaries()),
         ("docs/internals/controls.md", "controls", controls::rows(root)?),
         ("docs/reference/exit-codes.md", "exit codes", table(&["code", "meaning"], codes)),
     ];
@@ -131,6 +133,7 @@ mod tests {
     use recoup_model::{
         acceptance,
         plan::from_suite,
+        state::known_issues,
         suite::{ApplicationFile, yaml::SuiteError},
         trials::baseline::Baseline,
     };
@@ -149,6 +152,7 @@ mod tests {
         match text.lines().find_map(|line| line.strip_prefix("kind: ")) {
             Some("Application") => ApplicationFile::load(page, text).map(drop),
             Some("Acceptance") => acceptance::load(page, text).map(drop),
+            Some("KnownIssues") => known_issues::load(page, text, recoup_judge::state::symptoms).map(drop),
             Some("Baseline") => Baseline::parse(page, text).map(drop),
             _ => from_suite::load(page, text).map(drop),
         }

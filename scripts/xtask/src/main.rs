@@ -6,6 +6,7 @@ mod docs;
 mod files;
 mod providers;
 mod reference;
+mod rules;
 mod tables;
 mod unit_tests;
 mod versions;

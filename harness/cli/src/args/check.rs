@@ -7,7 +7,7 @@ use recoup_model::{plan::shard::Shard, time::Span};
 use super::options::{RunOptions, hidden};
 
 #[derive(Debug, clap::Args)]
-#[command(mut_args(hidden(["repeat", "retries", "fail_fast", "keep_failed", "app", "upgrade_to", "driver", "ingress_class"])))]
+#[command(mut_args(hidden(["repeat", "retries", "fail_fast", "strict", "known_issues", "keep_failed", "app", "upgrade_to", "driver", "ingress_class"])))]
 pub struct Args {
     /// The application: the folder of a kubebuilder or operator-sdk project; or files or folders of manifests, a kustomization
     /// or a chart, in the order of their installation; or one file of `kind: Application`. Naming a project, a chart or a

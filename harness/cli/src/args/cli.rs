@@ -291,6 +291,11 @@ pub struct Observe {
     /// A YAML file with streams of your own, written as under `streams` in a suite. May be repeated.
     #[arg(long, value_name = "FILE")]
     pub streams: Vec<PathBuf>,
+    #[command(flatten)]
+    pub state: super::options::StateOptions,
+    /// Measure only availability: do not watch pods, nodes and workloads, and check no rules about their state.
+    #[arg(long, conflicts_with = "strict")]
+    pub no_state: bool,
     /// Serve the current figures as Prometheus metrics at this address, for example 127.0.0.1:9300.
     #[arg(long, value_name = "ADDRESS:PORT")]
     pub listen: Option<SocketAddr>,
@@ -306,7 +311,8 @@ pub struct Permissions {
     /// The namespace that recoup may read and write ConfigMaps in.
     #[arg(long, value_name = "NAME", default_value = "recoup-observe")]
     pub namespace: String,
-    /// Also allow reading nodes, the control plane's Leases and pods, and the API servers' addresses.
+    /// Also allow watching nodes, pods, Services and workloads in all namespaces, and reading the control plane's Leases and
+    /// the API servers' addresses.
     #[arg(long)]
     pub cluster: bool,
 }

@@ -29,7 +29,7 @@ pub enum Command {
 }
 
 #[derive(Debug, Args)]
-#[command(mut_args(hidden(["repeat", "retries", "fail_fast", "app"])))]
+#[command(mut_args(hidden(["repeat", "retries", "fail_fast", "strict", "known_issues", "app"])))]
 pub struct Start {
     /// The scenarios to draw from by --seed: names of built-in ones, or suite files [default: all built-in ones].
     #[arg(value_name = "SCENARIO")]

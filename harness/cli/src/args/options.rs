@@ -68,6 +68,17 @@ impl KindConfig {
     }
 }
 
+/// What a violation of a rule about the state of objects means for the verdict.
+#[derive(Clone, Debug, Default, Args)]
+pub struct StateOptions {
+    /// Fail on every violation of a rule, including known issues of Kubernetes and violations in your own objects.
+    #[arg(long, env = "RECOUP_STRICT", value_parser = clap::builder::BoolishValueParser::new())]
+    pub strict: bool,
+    /// A file of `kind: KnownIssues`. Violations that match it are reported, and do not fail the run. May be repeated.
+    #[arg(long, value_name = "FILE", env = "RECOUP_KNOWN_ISSUES")]
+    pub known_issues: Vec<PathBuf>,
+}
+
 /// Where and how experiments run.
 #[derive(Clone, Debug, Args)]
 pub struct RunOptions {
@@ -77,6 +88,8 @@ pub struct RunOptions {
     pub creation: ClusterArgs,
     #[command(flatten)]
     pub kind_config: KindConfig,
+    #[command(flatten)]
+    pub state: StateOptions,
     /// Add the control planes and workers that the experiments need to your kind configuration. The file is not changed.
     #[arg(long, env = "RECOUP_ADD_NODES", value_parser = clap::builder::BoolishValueParser::new())]
     pub add_nodes: bool,

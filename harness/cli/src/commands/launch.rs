@@ -63,6 +63,8 @@ pub fn options(args: &args::RunOptions) -> Result<Options> {
         fail_fast: args.fail_fast,
         app: args.app.as_deref().map(user_file::application).transpose()?,
         add_nodes: args.add_nodes,
+        strict: args.state.strict,
+        known_issues: user_file::known_issues(&args.state.known_issues)?,
     })
 }
 

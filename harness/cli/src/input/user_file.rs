@@ -3,12 +3,13 @@
 use std::{
     fs::{self, File},
     io::{ErrorKind, Read, Write},
-    path::Path,
+    path::{Path, PathBuf},
 };
 
 use anyhow::{Context, Result};
 use recoup_model::{
     limits,
+    state::known_issues::{self, KnownIssue},
     suite::{
         ApplicationFile,
         yaml::{Problem, SuiteError, decode},
@@ -49,6 +50,19 @@ pub fn read(path: &Path) -> Result<String> {
 /// The application of a file.
 pub fn application(path: &Path) -> Result<ApplicationFile> {
     Ok(ApplicationFile::load(&path.display().to_string(), &read(path)?)?)
+}
+
+/// The known issues of some files.
+pub fn known_issues(paths: &[PathBuf]) -> Result<Vec<KnownIssue>> {
+    let mut all: Vec<KnownIssue> = Vec::new();
+    for path in paths {
+        all.extend(known_issues::load(
+            &path.display().to_string(),
+            &read(path)?,
+            recoup_judge::state::symptoms,
+        )?);
+    }
+    Ok(all)
 }
 
 #[cfg(unix)]

@@ -120,7 +120,20 @@ pub fn options(
     let app = read("RECOUP_APP").map(PathBuf::from).or_else(|| defaults.app.clone());
     let app = app.as_deref().map(user_file::application).transpose()?;
     let add_nodes = switch("RECOUP_ADD_NODES")? == Some(true);
-    Ok(Options { settings, cluster, existing, consent, upgrade_to, app, add_nodes, ..Options::default() })
+    let strict = switch("RECOUP_STRICT")? == Some(true);
+    let known_issues = user_file::known_issues(read("RECOUP_KNOWN_ISSUES").map(PathBuf::from).as_slice())?;
+    Ok(Options {
+        settings,
+        strict,
+        known_issues,
+        cluster,
+        existing,
+        consent,
+        upgrade_to,
+        app,
+        add_nodes,
+        ..Options::default()
+    })
 }
 
 /// An error of the runner, with advice that names variables instead of options.

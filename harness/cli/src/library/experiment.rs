@@ -1,7 +1,7 @@
 //! An experiment that a test puts together. It becomes the text of a suite, and is checked like any other.
 
 use recoup_model::{
-    faults::Step,
+    faults::{self, released::Step},
     plan::{Plan, from_suite::load},
     suite::API_VERSION,
 };
@@ -86,7 +86,7 @@ impl Experiment {
             text.extend(items.iter().map(|item| format!("        - {}\n", indented(item, 10).trim())));
         }
         let plans = load(FILE, &text).map_err(|error| Error::Invalid(error.to_string()))?;
-        let plan = plans.into_iter().next().filter(|plan| plan.steps.iter().any(Step::is_fault));
+        let plan = plans.into_iter().next().filter(|plan| plan.steps.iter().any(faults::Step::is_fault));
         plan.ok_or_else(|| Error::Invalid("the experiment has no fault: add a step that is one".to_owned()))
     }
 }
@@ -129,7 +129,8 @@ mod tests {
               for: 5s
         ";
         assert_eq!(plan(block).unwrap(), one_line);
-        assert_eq!(plan(one_line.steps[0].clone()).unwrap(), one_line);
+        let value: Step = serde_json::from_value(json!(one_line.steps[0])).unwrap();
+        assert_eq!(plan(value).unwrap(), one_line);
         assert_eq!(
             plan(Experiment::from(block).spec("  stable: 7s\n  observe: 9s")).unwrap().stable.0.as_secs(),
             7
@@ -138,8 +139,13 @@ mod tests {
 
     #[test]
     fn the_steps_of_every_built_in_experiment_can_be_given_as_values() {
-        for known in builtin().unwrap().iter().filter(|known| known.steps.iter().any(Step::is_fault)) {
-            let experiment = known.steps.iter().fold(Experiment::new(), Experiment::step_value);
+        for known in builtin().unwrap().iter().filter(|known| known.steps.iter().any(faults::Step::is_fault))
+        {
+            let experiment = known.steps.iter().fold(Experiment::new(), |experiment, step| match step {
+                faults::Step::Change(_) => experiment.step(&json!(step).to_string()),
+                _ => experiment.step_value(&serde_json::from_value(json!(step)).unwrap()),
+            });
+            let experiment = experiment.spec(&format!("canaries: {}", json!(known.state.canaries)));
             let experiment = experiment.spec(&format!("workload: {}", json!(known.workload)));
             assert_eq!(plan(experiment).unwrap().steps, known.steps, "{}", known.id);
         }

@@ -25,11 +25,13 @@ use super::{
     requirements::unobserved_stream,
 };
 use crate::{
+    canaries,
     context::Context,
     error::{EngineError, ExperimentError},
     interception,
     probing::{
-        application::Tracker, following::Following, objects, overhead, panics, probes, watchers::Watchers,
+        application::Tracker, following::Following, history, objects, overhead, panics, probes,
+        watchers::Watchers,
     },
     record::writer::FLUSH_PERIOD,
     setup,
@@ -84,12 +86,16 @@ pub(super) async fn measure(
     };
     leftovers::record(recorder, Stage::Before, snapshots)?;
     *is_surveyed = true;
+    let history = unless_cancelled(cancel, history::record_experiment(context)).await?;
+    let canaries = unless_cancelled(cancel, canaries::install(context, plan)).await??;
     let _observing = unless_cancelled(cancel, interception::observe(context, plan)).await??;
     unless_cancelled(cancel, interception::await_clients(context, plan)).await??;
     unless_cancelled(cancel, record_containers(context, Stage::Before)).await?;
     let tracker = unless_cancelled(cancel, Tracker::start(context, plan)).await?;
     let began = Timestamp::now();
     probe(context, plan).await?;
+    drop((history, canaries));
+    unless_cancelled(cancel, canaries::start_removal(context, plan)).await?;
     unless_cancelled(cancel, check_afterwards(context, plan, configuration, tracker)).await??;
     unless_cancelled(cancel, panics::record(context, plan, began)).await?;
     unless_cancelled(cancel, objects::record_after(context, plan)).await??;
@@ -179,7 +185,9 @@ async fn inject_and_recover(context: Context, plan: ResolvedPlan) -> Result<(), 
             .remote
             .as_ref()
             .map(|remote| remote.hand_over(context.reached.clone(), context.recorder.clone()));
-        recover(&context, &plan).await
+        recover(&context, &plan).await?;
+        history::await_convergence(&context, &plan).await;
+        Ok(())
     };
     task.spawn(running.in_current_span());
     let ended = task.join_next().await.unwrap_or(Ok(Ok(())));

@@ -2,6 +2,7 @@
 
 use recoup_clusters::{Cluster, Fixture, Profile};
 use recoup_model::{
+    action::Capability,
     cluster::{observation::Observation, topology::ProviderKind},
     plan::{Plan, ResolvedPlan, requirements::requirements},
     streams::StreamSpec,
@@ -9,6 +10,9 @@ use recoup_model::{
 
 /// No nodes are added for an experiment that needs more than this many of a role: all run on one machine.
 const MOST_NODES: usize = 9;
+
+/// The capabilities that the node agent provides on every node of an existing cluster.
+const AGENT: [Capability; 3] = [Capability::Signal, Capability::Systemd, Capability::PacketFilter];
 
 /// The profile with the nodes that these experiments need, if it is a user's kind configuration.
 pub fn with_needed_nodes<'a>(profile: &Profile, plans: impl IntoIterator<Item = &'a Plan>) -> Profile {
@@ -67,8 +71,14 @@ pub fn cluster_lacks(plan: &Plan, cluster: &dyn Cluster) -> Vec<String> {
     lacks.extend(missing.map(|needed| match cluster.fingerprint().provider {
         ProviderKind::Sim => format!("it needs {needed}, which the simulation does not have"),
         ProviderKind::Kind => format!("it needs {needed}, which this cluster does not have"),
+        ProviderKind::Existing
+            if AGENT.contains(needed) && !cluster.capabilities().contains(&Capability::Signal) =>
+        {
+            "it needs recoup's privileged pods on the nodes (--node-agent)".to_owned()
+        }
         ProviderKind::Existing => format!("it needs {needed}, which recoup does not have on this cluster"),
     }));
+    lacks.dedup();
     lacks
 }
 

@@ -11,6 +11,7 @@ use recoup_model::{
     },
     record::event::{Event, Phase},
     result::{Diagnostics, ExperimentResult, Verdict},
+    state::{canaries, known_issues},
     streams,
 };
 
@@ -126,6 +127,7 @@ fn resolve(
 ) -> ResolvedPlan {
     let fingerprint = cluster.fingerprint();
     plan.unload_setup();
+    resolve_state_checks(&mut plan, cluster);
     let control_planes = fingerprint.with_role(NodeRole::ControlPlane).count();
     let mut plan = ResolvedPlan::from(plan.for_control_planes(control_planes));
     if plan.screening.is_none() {
@@ -138,6 +140,21 @@ fn resolve(
     plan.grace = audit::grace(configuration);
     plan.lacks.clone_from(&configuration.lacks);
     plan
+}
+
+/// Adds the optional canaries and the built-in known issues, if the experiment records a history.
+fn resolve_state_checks(plan: &mut Plan, cluster: &dyn Cluster) {
+    let state = &mut plan.state;
+    if cluster.watches().is_none() || plan.screening.is_some() || plan.gameday.is_some() {
+        state.strict = false;
+        return;
+    }
+    state.known_issues.extend_from_slice(known_issues::builtin());
+    if cluster.fingerprint().provider.shares_machine()
+        && cluster.configuration().minor >= canaries::OLDEST_MINOR
+    {
+        state.canaries.append(&mut state.optional_canaries);
+    }
 }
 
 fn record_start(recorder: &Recorder, plan: &ResolvedPlan, configuration: &Configuration) {

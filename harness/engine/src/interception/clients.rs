@@ -10,7 +10,7 @@ use recoup_model::{action::Process, actions::ApiAction, cluster::client::Client,
 use recoup_proxy::{Admission, Admitted, Peer};
 
 use crate::{
-    perform::{BRIEFLY, insist},
+    perform::{BRIEFLY, request_with_retries},
     sync::lock,
 };
 
@@ -49,7 +49,9 @@ impl Clients {
         let mut found: BTreeMap<String, Peer> = BTreeMap::new();
         for client in &self.wanted {
             let Some(of) = client.pods() else { continue };
-            let pods = match insist(&*self.cluster, &ApiAction::Pods { of: Some(of) }, BRIEFLY).await {
+            let pods = match request_with_retries(&*self.cluster, &ApiAction::Pods { of: Some(of) }, BRIEFLY)
+                .await
+            {
                 // The set-up has yet to create their Deployment.
                 Err(ClusterError::Api { failure, .. }) if failure.status == Some(404) => continue,
                 listed => listed?.pods,

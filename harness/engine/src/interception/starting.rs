@@ -25,7 +25,7 @@ use super::{
 use crate::{
     context::Context,
     error::ExperimentError,
-    perform::{BRIEFLY, insist},
+    perform::{BRIEFLY, request_with_retries},
     setup::flags::{EXTEND_PERIOD, FLAGS_LIFE, extend_deadline},
     undo::undo_log::{Entry, SETUP},
 };
@@ -130,7 +130,9 @@ async fn start_relay(
 async fn api_service(context: &Context) -> Result<SocketAddr, ExperimentError> {
     let object = ObjectRef::namespaced("default", "Service", "kubernetes");
     let found =
-        insist(&*context.cluster, &ApiAction::Get { object, part: Part::Whole }, BRIEFLY).await?.found;
+        request_with_retries(&*context.cluster, &ApiAction::Get { object, part: Part::Whole }, BRIEFLY)
+            .await?
+            .found;
     let address = found.now.and_then(|service| {
         let port = u16::try_from(service["spec"]["ports"][0]["port"].as_u64()?).ok()?;
         Some(SocketAddr::new(service["spec"]["clusterIP"].as_str()?.parse().ok()?, port))

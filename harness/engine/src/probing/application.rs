@@ -35,7 +35,9 @@ struct Readings {
 impl Readings {
     /// Reads the state, and records it if it is new. Returns the pods that may have changed.
     async fn next(&mut self) -> Vec<ApplicationPod> {
-        let state = self.application.state().await;
+        // The first state must include what the set-up has just done.
+        let is_first = self.last.parts.is_empty();
+        let state = if is_first { self.application.state() } else { self.application.watched_state() }.await;
         let was_unseen = std::mem::replace(&mut self.is_unseen, state.is_err());
         match state {
             Ok(state) => {

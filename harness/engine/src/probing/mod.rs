@@ -2,6 +2,7 @@
 
 pub(crate) mod application;
 pub(crate) mod following;
+pub(crate) mod history;
 pub(crate) mod objects;
 pub mod observe;
 pub mod overhead;

@@ -16,9 +16,10 @@ use recoup_model::{
     plan::ResolvedPlan,
     record::event::{Event, Stage},
 };
+use serde_json::Value;
 
 use super::following::Following;
-use crate::{context::Context, error::ExperimentError, perform::insist_after_outage};
+use crate::{context::Context, error::ExperimentError, perform::retry_after_outage};
 
 /// An earlier step may have taken the API away, and an API server's restart has a back-off.
 const API_LIMIT: Duration = Duration::from_secs(180);
@@ -27,21 +28,43 @@ const PERIOD: Duration = Duration::from_millis(500);
 /// The key of the hashes that stand for texts. It ends with this process, so nobody can test a guess against a record.
 static KEY: LazyLock<RandomState> = LazyLock::new(RandomState::new);
 
+/// Where objects are read from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Source {
+    /// A consistent list, which includes every earlier write.
+    List,
+    /// The cache of a watch, or a list while the watch may be stale.
+    Watch,
+}
+
+async fn read(
+    context: &Context,
+    collection: &Collection,
+    source: Source,
+) -> Result<Vec<Value>, ExperimentError> {
+    if let (Source::Watch, Some(watches)) = (source, context.cluster.watches())
+        && let Some(objects) = watches.cached(collection).await
+    {
+        return Ok(objects);
+    }
+    Ok(retry_after_outage(&*context.cluster, &ApiAction::List { of: collection.clone() }, API_LIMIT)
+        .await?
+        .objects)
+}
+
 /// The objects as a record may have them. `pods` are the application's, and `actions` say what is expected.
 pub(crate) async fn list(
     context: &Context,
     collections: &BTreeSet<Collection>,
     pods: &[String],
     actions: &[ExerciseAction],
+    source: Source,
 ) -> Result<Listing, ExperimentError> {
-    let requests: Vec<ApiAction> = collections.iter().map(|of| ApiAction::List { of: of.clone() }).collect();
-    let answers = try_join_all(
-        requests.iter().map(|request| insist_after_outage(&*context.cluster, request, API_LIMIT)),
-    )
-    .await?;
+    let responses =
+        try_join_all(collections.iter().map(|collection| read(context, collection, source))).await?;
     let mut listing = Listing::new();
-    for (collection, answer) in collections.iter().zip(answers) {
-        for manifest in answer.objects {
+    for (collection, objects) in collections.iter().zip(responses) {
+        for manifest in objects {
             let object = ObjectRef {
                 namespace: collection.namespace.clone(),
                 kind: collection.kind.clone(),
@@ -58,7 +81,7 @@ pub(crate) async fn list(
 async fn list_unchanged(context: &Context, plan: &ResolvedPlan) -> Result<Listing, ExperimentError> {
     let collections = plan.unchanged().flat_map(|settings| settings.of.clone()).collect();
     let pods = Following::new(context, plan).judge().application().pod_names();
-    list(context, &collections, &pods, &[]).await
+    list(context, &collections, &pods, &[], Source::List).await
 }
 
 /// Records the objects that are to stay unchanged, if there are any.

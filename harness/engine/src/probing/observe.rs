@@ -9,6 +9,7 @@ use std::{
 use recoup_clusters::Observer;
 use recoup_judge::LiveJudge;
 use recoup_model::{
+    history::WatchTarget,
     plan::ResolvedPlan,
     record::event::{Event, Phase},
     result::RunResult,
@@ -37,6 +38,7 @@ const KEPT: Duration = Duration::from_secs(10);
 pub async fn observe(
     observer: Arc<dyn Observer>,
     plan: &ResolvedPlan,
+    watched: &[WatchTarget],
     notes: Vec<String>,
     runs: &Path,
     listener: Listener,
@@ -47,6 +49,7 @@ pub async fn observe(
     recorder.record(Event::ClusterReady { fingerprint, created: false, configuration: None });
     recorder.record(Event::ExperimentStarted { plan: Box::new(plan.clone()) });
     notes.into_iter().for_each(|note| recorder.note(note));
+    let history = super::history::record(&*observer, &recorder, watched).await;
     recorder.record(Event::PhaseStarted { phase: Phase::Baseline });
     let overhead = overhead::watch(&recorder);
     let mut probes = probes::start(&plan.streams, &observer, &recorder, Latest::default());
@@ -56,9 +59,10 @@ pub async fn observe(
         error = recorder.wait_for_write_error(KEPT, || recorder.begin_experiment()) => Err(error),
     };
     probes.shutdown().await;
-    drop(overhead);
+    drop((overhead, history));
     ended?;
     recorder.record(Event::PhaseStarted { phase: Phase::Cleanup });
+    recorder.begin_experiment();
     recorder.sync().await?;
     let mut live = LiveJudge::new(plan, observer.fingerprint());
     for record in Records::open(&dir)? {

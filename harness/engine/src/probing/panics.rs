@@ -15,7 +15,7 @@ use recoup_model::{
 use crate::{
     context::Context,
     go_panic::panic_in,
-    perform::{BRIEFLY, insist},
+    perform::{BRIEFLY, request_with_retries},
 };
 
 const PERIOD: Duration = Duration::from_millis(500);
@@ -33,7 +33,8 @@ pub(crate) async fn record(context: &Context, plan: &ResolvedPlan, since: Timest
     let Some(application) = context.application.get() else { return };
     let mut clients = BTreeSet::new();
     for selector in plan.proxied().into_iter().filter_map(|client| client.all_replicas().pods()) {
-        let Ok(listed) = insist(&*context.cluster, &ApiAction::Pods { of: Some(selector) }, BRIEFLY).await
+        let Ok(listed) =
+            request_with_retries(&*context.cluster, &ApiAction::Pods { of: Some(selector) }, BRIEFLY).await
         else {
             return;
         };

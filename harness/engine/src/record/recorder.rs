@@ -10,6 +10,7 @@ use std::{
 
 use recoup_model::{
     credentials::hide_in_urls,
+    history::HistoryEntry,
     record::event::{Event, Record, WatchEvent},
     time::Offset,
 };
@@ -66,12 +67,13 @@ struct Inner {
     lines: Lines,
 }
 
-/// True for the events of which there are thousands. Only a sample may have a URL.
+/// True for the events of which there are thousands. Only a sample or a gap in the history may have a URL.
 fn is_frequent(event: &Event) -> bool {
     matches!(
         event,
         Event::Sample(_)
             | Event::Watched { news: WatchEvent::Changed { .. }, .. }
+            | Event::History { .. }
             | Event::Requested(_)
             | Event::RuleHit(_)
             | Event::ClientWatchEnded { .. }
@@ -84,6 +86,12 @@ fn without_credentials(mut event: Event) -> Event {
         Event::Sample(sample) => {
             if let Some(failure) = &mut sample.failure {
                 failure.message = hide_in_urls(&failure.message).into_owned();
+            }
+            event
+        }
+        Event::History { entry } => {
+            if let HistoryEntry::Interrupted { reason, .. } = &mut **entry {
+                *reason = hide_in_urls(reason).into_owned();
             }
             event
         }

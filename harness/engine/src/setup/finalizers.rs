@@ -7,7 +7,7 @@ use recoup_model::{actions::ApiAction, cluster::objects::ObjectRef, faults::Step
 
 use crate::{
     context::Context,
-    perform::{BRIEFLY, insist},
+    perform::{BRIEFLY, request_with_retries},
     undo::controllers::{remove_finalizers, restart_for_finalizers, with_finalizers},
 };
 
@@ -32,7 +32,8 @@ pub(crate) async fn unblock(context: &Context, plan: &Plan) -> Result<(), Cluste
     let is_own_cluster = !context.cluster.fingerprint().profile.is_empty();
     for (object, found) in blocked.iter().filter(|(object, _)| is_own_cluster && exercised.contains(object)) {
         let uid = found["metadata"]["uid"].as_str().unwrap_or_default().to_owned();
-        insist(&*context.cluster, &ApiAction::Delete { object: object.clone(), uid }, BRIEFLY).await?;
+        request_with_retries(&*context.cluster, &ApiAction::Delete { object: object.clone(), uid }, BRIEFLY)
+            .await?;
         let poll = Poll::new(PERIOD, FINALIZED);
         while with_finalizers(&*context.cluster, object, BRIEFLY).await?.is_some() {
             if !poll.again().await {

@@ -48,8 +48,10 @@ pub(crate) fn extend_deadlines(context: &Context) -> JoinSet<()> {
             sleep(EXTEND_PERIOD).await;
             let _held = context.flag_deadlines.lock().await;
             let entries = context.undo_log.pending_in(Scope::Experiment..).into_iter();
-            // Relays outlive experiments, and extend their own.
-            let entries = entries.filter(|entry| entry.undo != Action::Node(NodeAction::RelayStop));
+            // Relays outlive experiments, and extend their own. The deadline of the canaries covers the whole experiment.
+            let entries = entries.filter(|entry| {
+                !matches!(entry.undo, Action::Node(NodeAction::RelayStop | NodeAction::CanariesRemove))
+            });
             join_all(entries.map(|entry| extend_deadline(&context, entry))).await;
         }
     });

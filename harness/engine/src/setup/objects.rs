@@ -4,6 +4,7 @@ use std::{pin::pin, time::Duration};
 
 use recoup_clusters::{ClusterError, Provider};
 use recoup_model::{
+    action::NodeAction,
     actions::{Action, ApiAction},
     faults::{Apply, KeepField},
     plan::{ImageNodes, Plan},
@@ -17,7 +18,7 @@ use crate::{
     context::Context,
     error::ExperimentError,
     interception,
-    perform::insist,
+    perform::request_with_retries,
     steps::put_in_place,
     undo::{
         order::in_order,
@@ -134,9 +135,12 @@ pub(crate) async fn remove(context: &Context) -> Result<(), ExperimentError> {
     restored.and(removed.map_err(|error| ExperimentError::from(error).in_setup()))
 }
 
-/// Undoes a change to an object. Pods that are restarted for that are waited for, unless the run is cancelled.
+/// Undoes a change to an object, or removes the files of the canaries. Pods that are restarted for that are waited for, unless the run is cancelled.
 async fn undo_change(context: &Context, entry: Entry, is_api_away: bool) -> Result<bool, ClusterError> {
     let Context { cluster, undo_log, in_flight, cancel, .. } = context;
+    if entry.undo == Action::Node(NodeAction::CanariesRemove) {
+        return in_flight.undo(cluster, undo_log, &entry, None).await;
+    }
     let (Action::Api(undo), false) = (&entry.undo, is_api_away) else { return Ok(false) };
     let undoing = in_flight.undo(cluster, undo_log, &entry, None);
     let changed = with_progress(context, || cluster.activity(), undoing).await?;
@@ -144,7 +148,10 @@ async fn undo_change(context: &Context, entry: Entry, is_api_away: bool) -> Resu
         && !change.after["spec"]["template"].is_null()
     {
         let ready = ApiAction::AwaitReady { objects: vec![object.clone()], within: ROLLOUT_LIMIT };
-        cancel.run_until_cancelled(insist(&**cluster, &ready, Duration::ZERO)).await.transpose()?;
+        cancel
+            .run_until_cancelled(request_with_retries(&**cluster, &ready, Duration::ZERO))
+            .await
+            .transpose()?;
     }
     Ok(changed)
 }

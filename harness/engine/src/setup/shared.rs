@@ -23,7 +23,7 @@ use super::{objects, stores};
 use crate::{
     context::Context,
     error::ExperimentError,
-    perform::{PATIENTLY, insist},
+    perform::{PATIENTLY, request_with_retries},
     sync::lock,
     undo::undo_log::{Entry, Scope, UndoLog},
 };
@@ -214,7 +214,7 @@ impl Installation {
         if self.damage.is_some() {
             return Ok(self.damage.clone());
         }
-        let notes = insist(&*context.cluster, &ApiAction::Notes, PATIENTLY).await?.notes;
+        let notes = request_with_retries(&*context.cluster, &ApiAction::Notes, PATIENTLY).await?.notes;
         let is_noted = |entry: &Entry| notes.iter().any(|(id, _)| entry.deadline.as_ref() == Some(id));
         if !self.entries.iter().all(is_noted) {
             return Ok(Some("it was removed, or its cluster was replaced".to_owned()));

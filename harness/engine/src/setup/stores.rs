@@ -11,7 +11,7 @@ use recoup_model::{
 
 use crate::{
     context::Context,
-    perform::{BRIEFLY, insist},
+    perform::{BRIEFLY, request_with_retries},
 };
 
 /// Deletes what it has created without an owner in the namespaces of its set-up. That is for a check alone, whose only
@@ -30,11 +30,11 @@ pub(super) async fn delete(context: &Context, setup: &[SetupStep]) -> Result<(),
     let api = &*context.cluster;
     for object in created.into_iter().filter(|object| namespaces.contains(&object.namespace)) {
         let read = ApiAction::Get { object: object.clone(), part: Part::Whole };
-        let found = insist(api, &read, BRIEFLY).await?.found.now.unwrap_or_default();
+        let found = request_with_retries(api, &read, BRIEFLY).await?.found.now.unwrap_or_default();
         if let Some(uid) = found["metadata"]["uid"].as_str()
             && found["metadata"]["ownerReferences"][0].is_null()
         {
-            insist(api, &ApiAction::Delete { object, uid: uid.to_owned() }, BRIEFLY).await?;
+            request_with_retries(api, &ApiAction::Delete { object, uid: uid.to_owned() }, BRIEFLY).await?;
         }
     }
     Ok(())

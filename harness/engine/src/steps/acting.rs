@@ -9,7 +9,7 @@ use recoup_model::{
 use serde_json::Value;
 
 use super::put_in_place;
-use crate::{context::Context, error::ExperimentError, perform::insist};
+use crate::{context::Context, error::ExperimentError, perform::request_with_retries};
 
 /// The user of the application during one exercise.
 pub(super) struct Actor<'a> {
@@ -53,15 +53,18 @@ impl<'a> Actor<'a> {
             }
             _ => return put_in_place(self.context, &Creation { object, action, within }).await,
         };
-        insist(&*self.context.cluster, &request, within.0).await?;
+        request_with_retries(&*self.context.cluster, &request, within.0).await?;
         Ok(())
     }
 
     /// Its finalizer may delete data, so it must be recoup's own.
     async fn delete_with_undo(&mut self, object: ObjectRef) -> Result<(), ExperimentError> {
         let read = ApiAction::Get { object: object.clone(), part: Part::Whole };
-        self.deleted =
-            insist(&*self.context.cluster, &read, self.within.0).await?.found.now.unwrap_or_default();
+        self.deleted = request_with_retries(&*self.context.cluster, &read, self.within.0)
+            .await?
+            .found
+            .now
+            .unwrap_or_default();
         if self.deleted["metadata"]["labels"][MARK].is_null() {
             return Err(ExperimentError::Setup(format!(
                 "recoup did not create {object}, so an exercise does not delete it"
@@ -74,7 +77,7 @@ impl<'a> Actor<'a> {
     /// A patch that only takes earlier ones back needs no undo.
     async fn patch_with_undo(&mut self, patch: &PatchObject) -> Result<(), ExperimentError> {
         let api = &*self.context.cluster;
-        let tried = insist(api, &patch.request(true), self.within.0).await?.found;
+        let tried = request_with_retries(api, &patch.request(true), self.within.0).await?.found;
         let after = tried.after.unwrap_or_default();
         let original = self.originals.iter().find(|(object, _)| *object == patch.object);
         // Controllers keep notes in the metadata, which the patch may not be about.
@@ -83,7 +86,7 @@ impl<'a> Actor<'a> {
             patch.with.as_object().is_some_and(|fields| fields.keys().all(|key| change.get(key).is_none()))
         };
         if original.is_some_and(|(_, original)| is_restored(original)) {
-            insist(api, &patch.request(false), self.within.0).await?;
+            request_with_retries(api, &patch.request(false), self.within.0).await?;
             return Ok(());
         }
         self.originals.push((patch.object.clone(), tried.now.unwrap_or_default()));

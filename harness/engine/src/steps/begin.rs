@@ -46,6 +46,7 @@ pub async fn begin(
 ) -> Result<Next, ExperimentError> {
     let context = &context.for_step(&plan.steps[..number as usize]);
     match step {
+        Step::Change(changes) => crate::canaries::change(context, plan, number, changes).await?,
         Step::Exercise(settings) => exercise::run(context, plan, number, settings).await?,
         Step::Load(settings) => load::run(context, number, settings).await?,
         Step::Requests(settings) => requests::run(context, plan, number, settings).await?,

@@ -10,7 +10,9 @@ use recoup_model::{
 };
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::{context::StepContext, error::ExperimentError, perform::insist, signals::unless_cancelled};
+use crate::{
+    context::StepContext, error::ExperimentError, perform::request_with_retries, signals::unless_cancelled,
+};
 
 /// The time between two requests.
 const REQUEST_PERIOD: Duration = Duration::from_secs(2);
@@ -56,7 +58,8 @@ async fn repeat(
     }
     if let Some(then) = &deletion.then
         && let Ok(done) =
-            unless_cancelled(&context.cancel, insist(&*context.cluster, then, Duration::ZERO)).await
+            unless_cancelled(&context.cancel, request_with_retries(&*context.cluster, then, Duration::ZERO))
+                .await
     {
         done?;
         context.recorder.note(format!("done: {}", then.name()));

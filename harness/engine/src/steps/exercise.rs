@@ -18,8 +18,11 @@ use super::acting::Actor;
 use crate::{
     context::Context,
     error::ExperimentError,
-    perform::insist,
-    probing::{following::Following, objects},
+    perform::request_with_retries,
+    probing::{
+        following::Following,
+        objects::{self, Source},
+    },
 };
 
 /// Objects that change all the time never come to rest.
@@ -127,7 +130,7 @@ impl Running<'_> {
 
     /// Carries out the actions, up to the first whose expectation is not met.
     async fn act(&mut self) -> Result<(), ExperimentError> {
-        let first = self.list().await?;
+        let first = self.list(Source::List).await?;
         self.record(self.now(), &Listing::new(), &first);
         let mut before = first.clone();
         let mut actor = Actor::new(self.context, self.exercise.within);
@@ -157,9 +160,9 @@ impl Running<'_> {
         Ok(())
     }
 
-    async fn list(&mut self) -> Result<Listing, ExperimentError> {
+    async fn list(&mut self, source: Source) -> Result<Listing, ExperimentError> {
         let pods = self.following.judge().application().pod_names();
-        objects::list(self.context, &self.collections, &pods, &self.exercise.actions).await
+        objects::list(self.context, &self.collections, &pods, &self.exercise.actions, source).await
     }
 
     fn record(&self, began: Offset, before: &Listing, now: &Listing) {
@@ -173,13 +176,15 @@ impl Running<'_> {
     async fn note_view(&mut self, action: u32) -> Result<(), ExperimentError> {
         let needs_view = |step: &Step| matches!(step, Step::Requests(rule) if rule.view.is_some() && rule.matching.from_action == Some(action));
         if self.steps.iter().any(needs_view) {
-            let answer = insist(&*self.context.cluster, &ApiAction::Revision, self.exercise.within.0).await?;
+            let answer =
+                request_with_retries(&*self.context.cluster, &ApiAction::Revision, self.exercise.within.0)
+                    .await?;
             self.context.proxy.set_view(action, answer.revision);
         }
         Ok(())
     }
 
-    /// Lists the objects until they are at rest and as expected, or the time is over.
+    /// Watches the objects until they are idle and as expected, or the time is over.
     async fn await_consequences(
         &mut self,
         action: &ExerciseAction,
@@ -194,11 +199,14 @@ impl Running<'_> {
         let mut last_change = began;
         let mut last_unfit = began;
         let mut excused = Duration::ZERO;
+        let mut source = Source::Watch;
         loop {
             // The longer nothing happens, the less a moment matters.
-            sleep((last_look.since(last_change) / 8).clamp(self.pace.period, Duration::from_millis(500)))
-                .await;
-            let objects = self.list().await?;
+            if source == Source::Watch {
+                sleep((last_look.since(last_change) / 8).clamp(self.pace.period, Duration::from_millis(500)))
+                    .await;
+            }
+            let objects = self.list(source).await?;
             let listings = Listings { first, before, now: &objects };
             let now = self.now();
             let judge = self.following.judge();
@@ -227,9 +235,12 @@ impl Running<'_> {
                 && !(may_be_lateness && judge.excuses_wait(began, now, within));
             // Every difference is reported as a harm, so the others get their time.
             let is_final = !differences.is_empty() && differences.iter().all(Difference::is_final);
-            if is_late || is_final || (is_at_rest && (is_done || is_wrong)) {
+            let is_over = is_late || is_final || (is_at_rest && (is_done || is_wrong));
+            if is_over && source == Source::List {
                 return Ok(objects);
             }
+            // A watch may lag behind the action, so a list confirms the state that is judged.
+            source = if is_over { Source::List } else { Source::Watch };
             last = objects;
             last_look = now;
         }

@@ -14,7 +14,7 @@ use super::{deletion, evidence::Expected, undo::PendingUndo};
 use crate::{
     context::{Context, StepContext},
     error::ExperimentError,
-    perform::{BRIEFLY, insist, is_unanswered, perform},
+    perform::{BRIEFLY, is_unanswered, perform, request_with_retries},
     undo::undo_log::SETUP,
 };
 
@@ -185,7 +185,7 @@ async fn prepare(
     for read in fault.reads(&site) {
         let earlier = context.answer_ahead(&read);
         let limit = if earlier.is_some() { Duration::ZERO } else { BRIEFLY };
-        let mut answer = match (insist(&*context.cluster, &read, limit).await, earlier) {
+        let mut answer = match (request_with_retries(&*context.cluster, &read, limit).await, earlier) {
             (Err(error), Some(earlier)) if is_unanswered(&error) => earlier,
             (answer, _) => answer?,
         };

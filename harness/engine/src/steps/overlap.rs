@@ -12,7 +12,7 @@ use recoup_model::{
 
 use crate::{
     context::Context,
-    perform::{PATIENTLY, insist},
+    perform::{PATIENTLY, request_with_retries},
     undo::undo_log::Entry,
 };
 
@@ -57,7 +57,7 @@ pub(super) async fn undo(context: &Context, entry: &Entry) -> Result<bool, Clust
     let mut lasted = true;
     if is_covered(entry, &undo_log.pending()) {
         let began = recorder.clock().now();
-        insist(&**cluster, action, PATIENTLY).await?;
+        request_with_retries(&**cluster, action, PATIENTLY).await?;
         let step = entry.step;
         let node = entry.node.clone();
         let action = entry.undo.redacted();

@@ -18,7 +18,7 @@ use super::shortcuts::hasten_restart;
 use crate::{
     context::Context,
     error::ExperimentError,
-    perform::{BRIEFLY, insist},
+    perform::{BRIEFLY, request_with_retries},
 };
 
 pub(super) async fn run(
@@ -35,7 +35,7 @@ pub(super) async fn run(
     }
     let pod = holder(context, &settings.of).await?;
     let revision = match settings.view {
-        Some(_) => insist(&*context.cluster, &ApiAction::Revision, BRIEFLY).await?.revision,
+        Some(_) => request_with_retries(&*context.cluster, &ApiAction::Revision, BRIEFLY).await?.revision,
         None => 0,
     };
     let chosen = pod.as_ref().map(|pod| format!(": {pod}")).unwrap_or_default();
@@ -75,7 +75,8 @@ async fn holder(context: &Context, client: &Client) -> Result<Option<String>, Ex
     let mut name = context.proxy.holder(&lock).map(|instance| instance.name);
     if name.is_none() && lock.is_lease() {
         let mut listed =
-            insist(&*context.cluster, &ApiAction::Pods { of: Some(of.clone()) }, BRIEFLY).await?;
+            request_with_retries(&*context.cluster, &ApiAction::Pods { of: Some(of.clone()) }, BRIEFLY)
+                .await?;
         name = listed.pods.pop().map(|pod| pod.state.name);
     }
     name.map(Some).ok_or_else(|| ExperimentError::NoTarget(format!("{of} was not found")))

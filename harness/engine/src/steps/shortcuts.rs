@@ -13,7 +13,7 @@ use tokio::time::sleep;
 
 use crate::{
     context::Context,
-    perform::{BRIEFLY, insist},
+    perform::{BRIEFLY, request_with_retries},
 };
 
 /// The relay has killed a container within this time.
@@ -34,10 +34,11 @@ pub(super) async fn hasten_restart(
     if *client == Client::LOCAL {
         return free_leases(context, killed).await;
     }
-    let mut pods = insist(api, &ApiAction::Pods { of: client.pods() }, BRIEFLY).await?.pods;
+    let mut pods = request_with_retries(api, &ApiAction::Pods { of: client.pods() }, BRIEFLY).await?.pods;
     free_leases(context, killed).await?;
     pods.retain(|pod| pod.state.name == killed.name && pod.state.restarts > 0 && pod.controller.is_some());
-    insist(api, &ApiAction::DeletePods { pods, grace: None, own_grace: false }, BRIEFLY).await?;
+    request_with_retries(api, &ApiAction::DeletePods { pods, grace: None, own_grace: false }, BRIEFLY)
+        .await?;
     hasten_readiness(context, client, killed).await
 }
 
@@ -51,7 +52,7 @@ async fn free_leases(context: &Context, killed: &Instance) -> Result<(), Cluster
             kind: PatchKind::Merge,
             dry_run: false,
         };
-        insist(&*context.cluster, &free, BRIEFLY).await?;
+        request_with_retries(&*context.cluster, &free, BRIEFLY).await?;
     }
     Ok(())
 }
@@ -61,7 +62,7 @@ async fn hasten_readiness(context: &Context, client: &Client, killed: &Instance)
     let api = &*context.cluster;
     let poll = Poll::new(PROBE_PERIOD, START);
     while poll.again().await {
-        let mut pods = insist(api, &ApiAction::Pods { of: client.pods() }, BRIEFLY).await?.pods;
+        let mut pods = request_with_retries(api, &ApiAction::Pods { of: client.pods() }, BRIEFLY).await?.pods;
         // A pod that had restarted before is being replaced.
         let is_noticed = pods.iter().all(|pod| pod.state.name != killed.name || pod.state.restarts > 0);
         if is_noticed && pods.iter().all(|pod| pod.state.serves()) {
@@ -76,7 +77,7 @@ async fn hasten_readiness(context: &Context, client: &Client, killed: &Instance)
                 kind: PatchKind::Merge,
                 dry_run: false,
             };
-            insist(api, &touch, BRIEFLY).await?;
+            request_with_retries(api, &touch, BRIEFLY).await?;
         }
     }
     Ok(())

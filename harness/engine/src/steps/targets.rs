@@ -17,7 +17,7 @@ use recoup_model::{
 use crate::{
     context::Context,
     error::ExperimentError,
-    perform::{BRIEFLY, insist},
+    perform::{BRIEFLY, request_with_retries},
 };
 
 /// The timeout of a query. While the API is down, the probes' last answer is used.
@@ -51,10 +51,13 @@ impl Context {
             Target::SameAs(step) => self.hit(*step),
             Target::NodeOf(pods) => {
                 let listing = ApiAction::Pods { of: Some(pods.clone()) };
-                let pods = insist(&*self.cluster, &listing, BRIEFLY).await?.pods;
+                let pods = request_with_retries(&*self.cluster, &listing, BRIEFLY).await?.pods;
                 self.nodes_of(pods.into_iter().map(|pod| pod.state))
             }
         };
+        if let (Target::Worker | Target::WorkloadNode, Some(canaries)) = (target, self.canaries.get()) {
+            found.sort_by_key(|node| *node != canaries.placement.node);
+        }
         let wanted = if target.is_all() { found.len() } else { count as usize };
         if found.len() < wanted || found.is_empty() {
             let wanted = wanted.max(1);

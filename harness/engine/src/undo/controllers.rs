@@ -10,7 +10,7 @@ use recoup_model::{
 use serde_json::{Value, json};
 
 use super::undo_log::Entry;
-use crate::perform::{BRIEFLY, insist, insist_after_outage};
+use crate::perform::{BRIEFLY, request_with_retries, retry_after_outage};
 
 /// An object that an undo removes.
 struct Removed<'e> {
@@ -82,7 +82,7 @@ pub(crate) async fn remove_finalizers(api: &dyn Objects, object: &ObjectRef) -> 
         kind: PatchKind::Merge,
         dry_run: false,
     };
-    insist(api, &patch, BRIEFLY).await.map(drop)
+    request_with_retries(api, &patch, BRIEFLY).await.map(drop)
 }
 
 async fn replace_pods(api: &dyn Objects, deployment: &Removed<'_>) -> Result<(), ClusterError> {
@@ -95,8 +95,8 @@ async fn replace_pods(api: &dyn Objects, deployment: &Removed<'_>) -> Result<(),
         deployment: Some(deployment.object.name.clone()),
         ..PodSelector::default()
     };
-    let pods = insist(api, &ApiAction::Pods { of: Some(of) }, BRIEFLY).await?.pods;
-    insist(api, &ApiAction::DeletePods { pods, grace: None, own_grace: true }, BRIEFLY).await?;
+    let pods = request_with_retries(api, &ApiAction::Pods { of: Some(of) }, BRIEFLY).await?.pods;
+    request_with_retries(api, &ApiAction::DeletePods { pods, grace: None, own_grace: true }, BRIEFLY).await?;
     Ok(())
 }
 
@@ -106,7 +106,7 @@ async fn read(
     patience: Duration,
 ) -> Result<Option<Value>, ClusterError> {
     let get = ApiAction::Get { object: object.clone(), part: Part::Whole };
-    Ok(insist_after_outage(api, &get, patience).await?.found.now)
+    Ok(retry_after_outage(api, &get, patience).await?.found.now)
 }
 
 /// The object, if it exists and has finalizers.

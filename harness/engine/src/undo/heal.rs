@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     error::EngineError,
-    perform::{PATIENTLY, insist},
+    perform::{PATIENTLY, request_with_retries},
 };
 
 /// If an undo log is unchanged for this long, its run has no commands in flight: Docker commands time out after 30 s.
@@ -212,7 +212,7 @@ async fn heal_locked(
         if healed.iter().any(|one| matches!(one.outcome, Ok(true))) { PATIENTLY } else { Duration::ZERO };
     let noted = async {
         let api = provider.objects(cluster).await?;
-        let listed = insist(&*api, &ApiAction::Notes, patience).await?;
+        let listed = request_with_retries(&*api, &ApiAction::Notes, patience).await?;
         Ok(heal_from_api(provider, cluster, listed.notes, own).await)
     };
     match noted.await {

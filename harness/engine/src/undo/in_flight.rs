@@ -27,7 +27,7 @@ use super::{
     undo_log::{Entry, UndoLog},
 };
 use crate::{
-    perform::{PATIENTLY, insist, is_unanswered, perform},
+    perform::{PATIENTLY, is_unanswered, perform, request_with_retries},
     record::recorder::Recorder,
     sync::{join, lock},
 };
@@ -270,7 +270,9 @@ impl Undo {
 
     async fn send(&self, action: &Action) -> Result<Outcome, ClusterError> {
         match action {
-            Action::Api(action) => insist(&*self.cluster, action, PATIENTLY).await.map(Outcome::from),
+            Action::Api(action) => {
+                request_with_retries(&*self.cluster, action, PATIENTLY).await.map(Outcome::from)
+            }
             Action::Node(_) | Action::Driver(_) => perform(&self.cluster, &self.entry.node, action).await,
         }
     }

@@ -21,7 +21,7 @@ use super::{
     controllers::prepare_removal,
     undo_log::{Entry, SETUP, UndoLog},
 };
-use crate::perform::{PATIENTLY, insist, is_unanswered};
+use crate::perform::{PATIENTLY, is_unanswered, request_with_retries};
 
 /// A command that a dead harness has sent may still be on its way to the node, so undos are repeated after this long.
 /// A `docker exec` takes 0.1 s, and seconds on a busy machine.
@@ -244,9 +244,13 @@ impl Access<'_> {
             }
             Action::Api(action) => {
                 let api = api.get_or_try_init(|| provider.objects(cluster)).await;
-                Ok(insist(&**api.map_err(|error| unreached("the API", error))?, action, patience)
-                    .await?
-                    .changed)
+                Ok(request_with_retries(
+                    &**api.map_err(|error| unreached("the API", error))?,
+                    action,
+                    patience,
+                )
+                .await?
+                .changed)
             }
             Action::Driver(action) => Ok(provider.drivers().operate(action).await?.changed),
         }

@@ -137,9 +137,9 @@ pub struct CreatedCluster {
 /// The time limit for a write. A disk that takes longer is treated as failed.
 pub(crate) const DISK_LIMIT: Duration = Duration::from_secs(30);
 
-/// The format that this version writes. Format 1 has no format line, format 2 no undos through the API, and format 3
-/// no Helm releases and no relays.
-const FORMAT: u32 = 4;
+/// The format that this version writes. Format 1 has no format line, format 2 no undos through the API, format 3
+/// no Helm releases and no relays, and format 4 no canaries.
+const FORMAT: u32 = 5;
 
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -3,6 +3,7 @@
 pub mod application;
 pub mod attempt;
 pub mod exercise;
+pub(crate) mod history;
 pub mod leftovers;
 pub mod metrics;
 pub(crate) mod milestone_time;
@@ -17,4 +18,5 @@ pub(crate) mod state_rows;
 pub(crate) mod states;
 pub(crate) mod switched_off;
 pub mod timeline;
+pub(crate) mod track;
 pub(crate) mod windows;

@@ -129,6 +129,10 @@ type ReadBack = BTreeMap<String, BTreeMap<u64, u64>>;
 #[derive(Clone, Debug, Default)]
 pub struct Timeline {
     pub(crate) plan: ResolvedPlan,
+    /// The version of the control plane.
+    pub(crate) kubernetes: String,
+    /// The history of objects.
+    pub(crate) history: super::history::History,
     pub(crate) nodes: Vec<String>,
     pub(crate) control_planes: Vec<String>,
     /// All nodes with their roles.
@@ -206,6 +210,7 @@ impl Timeline {
             plan: plan.clone(),
             nodes: fingerprint.nodes.iter().map(|node| node.name.clone()).collect(),
             control_planes: fingerprint.with_role(NodeRole::ControlPlane).map(|n| n.name.clone()).collect(),
+            kubernetes: fingerprint.kubernetes.clone(),
             topology: fingerprint.nodes.clone(),
             series: plan.streams.iter().cloned().map(Series::new).collect(),
             grace: plan.grace.clone(),
@@ -235,6 +240,7 @@ impl Timeline {
                     *self.resent.entry(series.stream.name.clone()).or_default() += 1;
                 }
             }
+            Event::History { entry } => self.history.push(at, entry),
             Event::RequirementUnmet { reason } => self.unmet = Some(reason.clone()),
             Event::PhaseStarted { phase } => {
                 let started = self.phases.entry(*phase).or_insert(at);

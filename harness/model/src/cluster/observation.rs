@@ -132,9 +132,9 @@ pub enum Observation {
     EtcdPut { member: String },
     /// Reads a component's Lease in kube-system, as in `kube-scheduler`, through a different API server each time.
     Lease { name: String },
-    /// Lists the nodes with their Ready condition and taints, through a different API server each time.
+    /// The nodes with their Ready condition and taints: from a watch, or else from a different API server each time.
     Nodes,
-    /// Lists the workload's pods, through a different API server each time.
+    /// The workload's pods, from the same sources.
     Pods,
     /// Lists the running containers of the control plane's pods.
     ControlPlane,

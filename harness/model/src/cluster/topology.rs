@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::figure;
 
 /// The names of all cluster profiles: a file in clusters/profiles each.
-pub const PROFILES: &[&str] = &["single", "ha", "ha-short-lease", "ha-hardened"];
+pub const PROFILES: &[&str] = &["single", "small", "ha", "ha-short-lease", "ha-hardened"];
 
 /// The provider of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]

@@ -18,6 +18,7 @@ macro_rules! target_and_duration {
 }
 
 mod apply;
+mod change;
 mod clone;
 mod container_down;
 mod cordon;
@@ -43,6 +44,7 @@ mod patch;
 mod pause;
 mod procedure;
 mod proxy_mode;
+mod released_methods;
 mod replace_member;
 mod requests;
 mod restore_etcd;
@@ -64,6 +66,7 @@ mod wait_for;
 pub use crate::actions::Helm;
 pub use crate::cluster::objects::PodSelector;
 pub use apply::Apply;
+pub use change::ChangeCanaries;
 pub use clone::CloneStep;
 pub use container_down::ContainerDown;
 pub use cordon::Cordon;
@@ -119,8 +122,8 @@ use crate::{
     time::Span,
 };
 
-/// The list of steps: key in YAML, variant, settings.
-macro_rules! steps {
+/// Defines `Step` from a list: key in YAML, variant, settings.
+macro_rules! step_enum {
     ($($(#[$doc:meta])* $key:ident: $variant:ident($settings:ty),)*) => {
         /// A step. Steps begin one after the other; `for:` continues in the background, `wait:` delays the next step.
         #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -144,6 +147,30 @@ macro_rules! steps {
             pub fn fault(&self) -> &dyn Fault {
                 match self {
                     $(Step::$variant(settings) => settings,)*
+                }
+            }
+        }
+    };
+}
+
+/// Defines `Step` with all steps, and `released::Step` without those after `@yaml_only`.
+macro_rules! steps {
+    ($($(#[$doc:meta])* $key:ident: $variant:ident($settings:ty),)* @yaml_only $($later:tt)*) => {
+        step_enum! { $($(#[$doc])* $key: $variant($settings),)* $($later)* }
+
+        /// The library's `Step`. Users may match it exhaustively, so it cannot get new variants.
+        #[doc(hidden)]
+        pub mod released {
+            pub use super::released_methods::counts;
+            use super::*;
+
+            step_enum! { $($(#[$doc])* $key: $variant($settings),)* }
+
+            impl From<&Step> for super::Step {
+                fn from(step: &Step) -> super::Step {
+                    match step.clone() {
+                        $(Step::$variant(settings) => super::Step::$variant(settings),)*
+                    }
                 }
             }
         }
@@ -225,6 +252,9 @@ steps! {
     wait: Wait(Wait),
     /// Delays the next step until a milestone is reached.
     waitFor: WaitFor(WaitFor),
+    @yaml_only
+    /// Changes canaries as a user would.
+    change: Change(ChangeCanaries),
 }
 
 /// The common interface of all steps.

@@ -24,7 +24,7 @@ pub enum Target {
     ControlPlane,
     /// All control-plane nodes.
     ControlPlanes,
-    /// A worker, chosen by the run's seed.
+    /// A worker, chosen by the run's seed. In an experiment with canaries, it is their node.
     Worker,
     /// A worker that runs a pod of the workload.
     WorkloadNode,

@@ -78,7 +78,9 @@ mod tests {
         // Controls are tests of the harness, and acceptance files have suites of their own. Those in `scale` take too
         // long for `--all`, and a game day needs people.
         let others = |name: &&str| {
-            ["controls/", "acceptance/", "scale/", "gameday/"].iter().any(|dir| name.starts_with(dir))
+            ["canaries/", "controls/", "acceptance/", "scale/", "gameday/"]
+                .iter()
+                .any(|dir| name.starts_with(dir))
         };
         let found: BTreeSet<&str> = found.filter(|name| !others(name)).collect();
         assert_eq!(found, SUITES.iter().map(|(name, _)| *name).collect());

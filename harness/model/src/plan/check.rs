@@ -116,14 +116,18 @@ fn awaited(
 
 /// Steps, milestones and assertions of a variant.
 pub(crate) fn variant(spec: &ExperimentSpec, variant: &Variant, at: &str, found: &mut Findings<'_>) {
-    // A variant with only `wait` and `exercise` steps observes the undisturbed cluster.
+    // A variant with only `wait`, `exercise` and `change` steps observes the undisturbed cluster.
     let observes = spec.milestones.is_empty()
         && variant.milestones.is_empty()
         && !variant.steps.is_empty()
-        && variant.steps.iter().all(|step| matches!(step, Step::Wait(_) | Step::Exercise(_)));
+        && variant
+            .steps
+            .iter()
+            .all(|step| matches!(step, Step::Wait(_) | Step::Exercise(_) | Step::Change(_)));
     if !observes && !variant.steps.iter().any(Step::is_fault) {
-        let keys =
-            Step::KEYS.iter().filter(|key| !["deletePods", "exercise", "wait", "waitFor"].contains(key));
+        let keys = Step::KEYS
+            .iter()
+            .filter(|key| !["change", "deletePods", "exercise", "wait", "waitFor"].contains(key));
         let keys = keys.copied().collect::<Vec<_>>().join(", ");
         found.add(format!("{at}.steps"), format!("a variant needs one of {keys}"));
     }
@@ -164,6 +168,7 @@ pub(crate) fn variant(spec: &ExperimentSpec, variant: &Variant, at: &str, found:
     let nothing = milestones.iter().all(|(list, _)| list.is_empty());
     let nothing = nothing && assertions.iter().all(|(list, _)| list.is_empty());
     let nothing = nothing && !variant.steps.iter().any(|step| matches!(step, Step::Exercise(_)));
+    let nothing = nothing && !super::state::merged(spec, variant).is_enforced();
     found.refuse(nothing, at, "has no milestone and no assertion: at least one is needed");
     for (list, at) in milestones {
         for (n, one) in list.iter().enumerate() {

@@ -102,6 +102,7 @@ fn plans_of(read: &ExperimentFile, document: &Document<'_>) -> Result<Vec<Plan>,
         check::flags(&variant.flags, &format!("{at}.flags"), &mut found);
         check::variant(spec, variant, &at, &mut found);
         suite::check(&spec.expects, &variant.expects, &format!("{at}.expects"), &mut found);
+        super::state::check(spec, variant, &at, &mut found);
         check_predicted(read, variant, &at, &mut found);
         variant.gameday.iter().for_each(|game| game.check(spec, variant, &at, &mut found));
     }
@@ -165,6 +166,7 @@ fn check_spec(read: &ExperimentFile, found: &mut Findings<'_>) {
     check::flags(&spec.flags, "spec.flags", found);
     suite::check(&[], &spec.expects, "spec.expects", found);
     super::clients::check(spec, found);
+    super::state::check_names(&spec.canaries, "spec.canaries", found);
     check::probes(spec, found);
     streams::check(&spec.streams, "spec.streams.", found);
     found.refuse(spec.variants.is_empty(), "spec.variants", "at least one variant is needed");
@@ -222,6 +224,7 @@ fn plan(read: &ExperimentFile, variant: &Variant) -> Plan {
         profile: spec.profile.clone(),
         setup: spec.setup.iter().chain(&variant.setup).cloned().collect(),
         workload: variant.workload.unwrap_or(spec.workload),
+        state: super::state::merged(spec, variant),
         probes: spec.probes,
         declared: spec.streams.clone(),
         clients: spec.clients.clone(),

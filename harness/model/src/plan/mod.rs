@@ -17,6 +17,7 @@ pub mod requirements;
 mod resolved;
 pub mod room;
 pub mod shard;
+mod state;
 
 pub use images::ImageNodes;
 pub use resolved::{EarlierTry, ResolvedPlan};
@@ -32,6 +33,7 @@ use crate::{
     faults::{Apply, Count, Helm, ManifestFault, Rebuild, RequestsStep, Step, Upgrade},
     plan::regression::RegressionCheck,
     probes::ProbeSpecs,
+    state::StateChecks,
     streams::Streams,
     suite::{
         Assertion, Expected, Flags, GameDay, LocalProcess, Milestone, Resumes, SetupStep, Unchanged,
@@ -59,6 +61,9 @@ pub struct Plan {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub app: Option<App>,
     pub workload: WorkloadSpec,
+    /// Canaries, rules and known issues.
+    #[serde(default, skip_serializing_if = "StateChecks::is_default")]
+    pub state: StateChecks,
     /// Changes to the default probes.
     #[serde(default)]
     pub probes: ProbeSpecs,

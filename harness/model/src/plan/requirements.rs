@@ -100,6 +100,13 @@ pub fn requirements(plan: &Plan) -> Requirements {
         // `internalTrafficPolicy` is on by default from this version on.
         needs.minor = 22;
     }
+    if !plan.state.canaries.is_empty() {
+        needs.real = Some("canaries");
+        needs.workload = true;
+        needs.minor = crate::state::canaries::OLDEST_MINOR;
+    } else if !plan.state.rules.is_empty() {
+        needs.real = Some("a history of objects");
+    }
     if plan.workload.ingress.is_some() {
         needs.capabilities.push(Capability::Ingress);
     }

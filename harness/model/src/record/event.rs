@@ -21,13 +21,14 @@ use crate::{
         observation::{ContainerState, Endpoint, Failure, Observed},
         topology::Fingerprint,
     },
+    history::HistoryEntry,
     plan::{ResolvedPlan, shard::Shard},
     result::{CheckResult, Diagnostics, ExperimentResult, RemarkKind},
     time::{Offset, Span},
 };
 
 /// The version of the record's format. A reader supports this one and all earlier ones.
-pub const FORMAT: u32 = 12;
+pub const FORMAT: u32 = 13;
 
 /// A line of a run's record.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -168,6 +169,8 @@ pub enum Event {
     PodsGone { step: u32, missing: Offset, seen: Offset },
     /// These pods had not ended when recoup gave up waiting for them.
     PodsStayed { step: u32 },
+    /// An entry of the history of objects.
+    History { entry: Box<HistoryEntry> },
     /// The state of the user's application has changed, or can be read again.
     ApplicationSeen { state: ApplicationState },
     /// That state cannot be read from now on. `forbidden` if recoup lacks the right.

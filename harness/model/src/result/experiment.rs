@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     AppVerdicts, ApplicationResult, AssertionResult, Bystander, Cause, Debrief, Diagnostics, Ground, Kind,
     LoadResult, MachineUse, MetricMove, MilestoneResult, Party, Reason, RequestRow, ServiceGrowth,
-    StreamResult, Topic, Verdict, WindowSpan, former_reasons,
+    StateResult, StreamResult, Topic, Verdict, WindowSpan, former_reasons,
 };
 use crate::{
     defaults::number,
@@ -120,6 +120,9 @@ pub struct ExperimentResult {
     /// lease holders act at once.
     #[serde(default, alias = "oracles")]
     pub invariants: Vec<AssertionResult>,
+    /// What the rules found in the history of objects. A simulated cluster has no history.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state: Option<StateResult>,
     /// Changes that no fault caused directly, in the order of time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub bystanders: Vec<Bystander>,
@@ -207,6 +210,11 @@ impl ExperimentResult {
             former_reasons::read(text, self.verdict, self.findings.contains(text), &conditions)
         };
         self.reasons.iter().map(read).collect()
+    }
+
+    /// The violations of rules about the state of objects, including known issues.
+    pub fn violations(&self) -> &[super::Violation] {
+        self.state.as_ref().map_or(&[], |state| &state.violations)
     }
 
     /// What has failed. Two experiments that have one of these in common have failed in the same way.

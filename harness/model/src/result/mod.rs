@@ -16,6 +16,7 @@ mod repetition;
 mod requests;
 mod run;
 mod services;
+mod state;
 mod stream;
 mod verdict;
 
@@ -33,5 +34,6 @@ pub use repetition::{Distribution, Drift, Length, Method, OtherInstance, Percent
 pub use requests::{RequestOutcome, RequestRow, RequestSpan};
 pub use run::{Overhead, RunResult};
 pub use services::{ProxyUse, ServiceGrowth, ServiceStage};
+pub use state::{HistoryGap, IssueRef, StateResult, Transition, VIOLATING_OBJECT, Violation};
 pub use stream::{Outage, StreamResult, WindowResult, WindowSpan};
 pub use verdict::{Cause, Measure, Verdict};

@@ -97,6 +97,8 @@ pub enum Kind {
     NotRun,
     /// A reason of an older version whose kind is not known.
     Other,
+    /// A rule about the state of objects. The subject is the name of the rule.
+    State,
 }
 
 impl Kind {
@@ -160,6 +162,7 @@ const KEYS: &[(Kind, &str)] = &[
     (Kind::MembersAgree, "members agree"),
     (Kind::LinearizableReads, "linearizable reads"),
     (Kind::Application, "application"),
+    (Kind::State, "state"),
 ];
 
 /// A kind and a subject, without measured values: two failures are the same if their topics are equal.

@@ -34,6 +34,7 @@ use crate::{
     defaults::{number, seconds},
     faults::Step,
     probes::ProbeSpecs,
+    state::RuleName,
     streams::Streams,
     time::Span,
 };
@@ -97,6 +98,13 @@ pub struct ExperimentSpec {
     /// The workload.
     #[serde(default, deserialize_with = "crate::defaults::if_empty")]
     pub workload: WorkloadSpec,
+    /// Canaries that run during the experiment, for example `[probes, job]`. Every rule is enforced on them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "crate::defaults::if_empty")]
+    pub canaries: Vec<String>,
+    /// Rules that are also enforced on your own objects, for example `[containers-keep-running]`. A violation of any other
+    /// rule is only reported.
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "crate::defaults::if_empty")]
+    pub rules: Vec<RuleName>,
     /// Changes to the default probes.
     #[serde(default, deserialize_with = "crate::defaults::if_empty")]
     pub probes: ProbeSpecs,
@@ -225,6 +233,15 @@ pub struct Variant {
     /// Its own workload, in place of the common one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workload: Option<WorkloadSpec>,
+    /// More canaries for this variant.
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "crate::defaults::if_empty")]
+    pub canaries: Vec<String>,
+    /// Canaries that run only on kind. On other clusters, the experiment runs without them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "crate::defaults::if_empty")]
+    pub optional_canaries: Vec<String>,
+    /// More rules for this variant.
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "crate::defaults::if_empty")]
+    pub rules: Vec<RuleName>,
     /// Its own flags, which have precedence over the common ones.
     #[serde(
         default,

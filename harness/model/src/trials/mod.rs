@@ -2,6 +2,7 @@
 
 pub mod baseline;
 pub mod compare;
+pub mod issues;
 pub mod merge;
 pub mod repetition;
 pub mod seed;

@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::{
     baseline::{LEAST_TRIALS, limit_if_ended, recoveries},
+    issues::{IssueRow, issue_rows},
     repetition::{counts, group},
     simulated,
 };
@@ -28,6 +29,8 @@ pub struct Versions {
     pub warnings: Vec<String>,
     /// The experiments, by id.
     pub experiments: Vec<Experiment>,
+    /// The known issues and other violations of rules that any version has shown.
+    pub issues: Vec<IssueRow>,
 }
 
 /// An experiment on every version.
@@ -94,6 +97,7 @@ pub fn versions(runs: &[RunResult], expected: &[String]) -> Versions {
         missing: missing(runs, &versions, expected),
         warnings: Vec::from_iter(machines(runs)),
         experiments: experiments.collect(),
+        issues: issue_rows(&columns),
         versions,
     }
 }

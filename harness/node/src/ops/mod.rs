@@ -2,6 +2,7 @@
 
 pub mod audit;
 mod await_process;
+mod canaries;
 pub mod capabilities;
 mod certificate;
 mod container;
@@ -81,6 +82,10 @@ pub fn act(node: &Node, action: &NodeAction) -> Result<ActionReport> {
         NodeAction::CertificateReissue(wanted) => reissue::sign(node, wanted),
         NodeAction::RelayStart(settings) => relay::start(node, settings),
         NodeAction::RelayStop => relay::stop(node),
+        NodeAction::CanariesPrepare => canaries::prepare(node),
+        NodeAction::CanaryStaticPod { manifest } => canaries::set_static_pod(node, manifest.as_deref()),
+        NodeAction::CanariesInspect { skip } => canaries::inspect(node, *skip),
+        NodeAction::CanariesRemove => canaries::remove(node),
         NodeAction::ReadProxyStatus => proxy_work::read(node, proxy_work::PORT),
         NodeAction::SignalContainers { containers, signal, .. } => {
             Ok(container::signal(node, containers, *signal))

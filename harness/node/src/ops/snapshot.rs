@@ -213,6 +213,9 @@ fn add_files(node: &Node, snapshot: &mut Vec<String>) {
     ];
     let files = folders.into_iter().flat_map(|folder| list(&node.path(folder)));
     let ours = files.filter(|path| file_name(path).starts_with("recoup"));
+    // If a canary container starts just after the undo, the container runtime recreates its empty hostPath directory.
+    let ours =
+        ours.filter(|path| *path != node.path(recoup_action::canary::DIRECTORY) || !list(path).is_empty());
     ours.chain(list(&node.path(NOTED_UNDOS))).for_each(|path| add_tree(&path, snapshot));
 }
 
@@ -276,6 +279,7 @@ mod tests {
         );
         lab.write("/run/systemd/system/kubelet.service.d/90-recoup.conf", "");
         lab.write("/run/recoup/limit-etcd", "");
+        std::fs::create_dir_all(lab.node.path(recoup_action::canary::DIRECTORY)).unwrap();
         lab.write(&static_pod::held_manifest(Process::Etcd), "");
         lab.write(&format!("{NOTED_UNDOS}/run-1.json"), "{}");
         let unit = "recoup-run-1.timer loaded active waiting x";

@@ -6,6 +6,7 @@
 //! only requests with the token of the run that started them.
 
 mod agent;
+pub mod canary;
 mod dns;
 mod fetch;
 mod http;

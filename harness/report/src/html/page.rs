@@ -22,7 +22,7 @@ use super::{
     waterfall::waterfall,
 };
 use crate::{
-    acceptance::answers_html,
+    acceptance::{answers_html, conclusion},
     debrief::{debrief_html, headline},
     figures::{self, INCOMPLETE, SIMULATED},
     parties,
@@ -53,7 +53,7 @@ pub(super) fn page(run: &RunResult, answers: &[Answered<'_>]) -> Markup {
                     div.watermark aria-hidden="true" { "SIMULATED" }
                 }
                 main {
-                    (head(run, &names))
+                    (head(run, answers, &names))
                     @if !answers.is_empty() { (answers_html(answers)) }
                     @for debrief in run.experiments.iter().filter_map(|one| one.debrief.as_ref()) { (debrief_html(debrief)) }
                     @if let Some(check) = &run.check {
@@ -103,7 +103,7 @@ pub(super) fn document_head(title: &str) -> Markup {
 }
 
 /// The first screen: the verdict, and a table of the experiments if there are several.
-fn head(run: &RunResult, names: &Names) -> Markup {
+fn head(run: &RunResult, answers: &[Answered<'_>], names: &Names) -> Markup {
     let total = run.experiments.len();
     if let Some(check) = &run.check {
         return html! { (super::check::head(run, check)) @if total > 1 { (about(run)) } };
@@ -118,6 +118,9 @@ fn head(run: &RunResult, names: &Names) -> Markup {
     let summary = match run.verdict() {
         Verdict::Fail if has_app && !has_failed(0) => "the application did not behave as expected",
         Verdict::Fail if has_failed(1) => "the cluster and the application did not behave as expected",
+        Verdict::Pass if crate::state::tolerated(&run.experiments).is_some() => {
+            "the cluster recovered, but some objects violated rules"
+        }
         Verdict::Pass => "the cluster behaved as expected",
         Verdict::Fail => "the cluster did not behave as expected",
         Verdict::Inconclusive => "some experiments were inconclusive",
@@ -127,6 +130,7 @@ fn head(run: &RunResult, names: &Names) -> Markup {
     let summary = debrief.map_or(summary, |debrief| headline(run.verdict(), debrief));
     html! {
         header {
+            @if !answers.is_empty() { p.warning { (conclusion(answers)) } }
             h1 { (chip(run.verdict())) " " (figures::sentence(summary)) }
             p.counts { (total) (of_experiments) " " (noun) ": " (figures::counts(run)) "." }
             @if run.incomplete { p.warning { (INCOMPLETE) } }
@@ -312,6 +316,7 @@ fn section(number: usize, experiment: &ExperimentResult, trial: &str, names: &Na
                     h3 { "Timeline: faults, states and outages" }
                     (timeline(experiment, &scale, names))
                 }
+                (crate::state::html(experiment))
                 (application::pods(experiment, names))
                 (application::logs(experiment, &scale, names))
                 (mesh(experiment, names))

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use recoup_model::{
-    result::{APPLICATION_POD, ExperimentResult, RunResult, StateRow, StreamResult},
+    result::{APPLICATION_POD, ExperimentResult, RunResult, StateRow, StreamResult, VIOLATING_OBJECT},
     suite::When,
 };
 
 /// The groups, in the order in which they are drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Group {
+    Violations,
     Declared,
     Application,
     LoadBalancer,
@@ -26,6 +27,7 @@ pub(super) enum Group {
 impl Group {
     pub(super) fn title(self) -> &'static str {
         match self {
+            Group::Violations => "Objects that violated a rule",
             Group::Declared => "Your streams",
             Group::Application => "Your pods, as the API showed them",
             Group::LoadBalancer => "API through the load balancer",
@@ -108,7 +110,9 @@ pub(super) fn place(stream: &str, names: &Names) -> (Group, String) {
 fn place_state(row: &StateRow) -> Group {
     let name = row.name.to_lowercase();
     let has = |word: &str| name.contains(word);
-    if name.starts_with(APPLICATION_POD) {
+    if name.starts_with(VIOLATING_OBJECT) {
+        Group::Violations
+    } else if name.starts_with(APPLICATION_POD) {
         Group::Application
     } else if has("instance of apiserver") || has("container kube-apiserver") || has("certificate") {
         Group::Server
@@ -143,6 +147,7 @@ pub(super) fn is_drawn(row: &StateRow, experiment: &ExperimentResult) -> bool {
     let came_or_went =
         row.spans.iter().any(|span| span.from > experiment.started || span.to < experiment.ended);
     row.spans.len() > 1
+        || place_state(row) == Group::Violations
         || (came_or_went && place_state(row) == Group::Application)
         || (!row.spans.is_empty() && experiment.milestones.iter().any(|i| awaited(&i.milestone.when)))
 }

@@ -3,7 +3,10 @@
 use maud::{DOCTYPE, Markup, html};
 use recoup_model::{
     result::Length,
-    trials::versions::{Cell, Difference, Experiment, Versions},
+    trials::{
+        issues::IssueStatus,
+        versions::{Cell, Difference, Experiment, Versions},
+    },
 };
 
 use super::{
@@ -12,7 +15,10 @@ use super::{
     svg::{Axis, fit, line, n, text},
     tables::table,
 };
-use crate::versions::{LEGEND, cautions, cell, mark, time, verdicts};
+use crate::{
+    state::anchor,
+    versions::{ISSUES, LEGEND, cautions, cell, mark, time, verdicts},
+};
 
 const TITLE: &str = "Recovery times by version of Kubernetes";
 /// The edges of the plot. Names of milestones are left of it, and those of versions right.
@@ -29,6 +35,13 @@ const COLOURS: usize = 6;
 pub(super) fn page(all: &Versions) -> Markup {
     let columns = ["experiment, milestone"].into_iter().chain(all.versions.iter().map(String::as_str));
     let rows = html! {
+        @if !all.issues.is_empty() { tr.group { td colspan=(all.versions.len() + 1) { (ISSUES) } } }
+        @for row in &all.issues {
+            tr {
+                td { @if let Some(issue) = &row.issue { (anchor(&issue.link, &issue.id)) " " (issue.title) } @else { (row.name) } }
+                @for status in &row.cells { td { span.fail[*status == IssueStatus::Violated] { (status) } } }
+            }
+        }
         @for experiment in &all.experiments {
             tr.group {
                 td { (experiment.id) }

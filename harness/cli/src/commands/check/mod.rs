@@ -50,6 +50,8 @@ pub fn check(args: &Args) -> Result<Exit> {
     let began = Instant::now();
     validate(args)?;
     let mut options = launch::options(&args.options.without_repeats()?)?;
+    // A bug of Kubernetes is not a finding about the application.
+    options.strict = false;
     let mut file = application(args, &mut options)?;
     let first = first_plan(&file);
     let ownership = if options.settings.adopt { Ownership::Foreign } else { Ownership::Own };

@@ -14,6 +14,7 @@ use recoup_model::{
     probes::{Rate, Stream},
     record::event::Event,
     result::Verdict,
+    state::{StateChecks, known_issues},
     streams::{self, Streams},
     suite::{Assertion, Gap, Pattern, yaml},
     time::Span,
@@ -85,12 +86,15 @@ pub fn observe(args: &args::Observe) -> Result<Exit> {
 }
 
 async fn observe_until_over(args: &args::Observe, declared: Streams, budgets: &[Budget]) -> Result<Exit> {
+    let known_issues =
+        [&user_file::known_issues(&args.state.known_issues)?, known_issues::builtin()].concat();
     // Bind before creating anything on the cluster: the address may be in use.
     let requests = metrics::listen(args.listen).await?;
     let rate = Rate { period: args.period, timeout: args.timeout, slow: None };
     let options = ObservationOptions {
         kubeconfig: KubeconfigOptions { file: args.kubeconfig.clone(), context: args.context.clone() },
         namespace: args.namespace.clone(),
+        checks_state: !args.no_state,
         read_only: args.read_only,
         urls: args.url.clone(),
         declared,
@@ -111,7 +115,11 @@ async fn observe_until_over(args: &args::Observe, declared: Streams, budgets: &[
     }
     let mut notes = found.notes.clone();
     notes.extend(found.not_testable.iter().map(|missing| format!("not testable: {missing}")));
-    let plan = plan(found.streams.clone(), options.declared, budgets);
+    let mut plan = plan(found.streams.clone(), options.declared, budgets);
+    plan.state = StateChecks { strict: args.state.strict, known_issues, ..StateChecks::default() };
+    if args.state.strict {
+        "No outage exceeds its budget, and no object violates a rule.".clone_into(&mut plan.hypothesis);
+    }
     // Skip this check after an interruption, which may leave the list of streams incomplete.
     let unmeasured = unmeasured_url(&plan, &args.url).or_else(|| unmatched_budget(&plan));
     if let Some(error) = unmeasured.filter(|_| !interrupted.is_cancelled()) {
@@ -136,7 +144,9 @@ async fn observe_until_over(args: &args::Observe, declared: Streams, budgets: &[
             next(record);
         });
     }
-    let observed = observe::observe(found.observer(), &plan, notes, &args.runs.dir, listener, until).await;
+    let observed =
+        observe::observe(found.observer(), &plan, &found.watched, notes, &args.runs.dir, listener, until)
+            .await;
     terminal().finish();
     clean_up(&found, &signals).await;
     let (dir, run) = observed?;
@@ -149,9 +159,11 @@ async fn observe_until_over(args: &args::Observe, declared: Streams, budgets: &[
         text += &format!("\n{} {}: {}\n", checked.verdict, checked.name, checked.detail);
     }
     for result in run.experiments.iter().filter(|result| result.verdict != Verdict::Pass) {
-        let shown = |reason: &&String| result.assertions.iter().any(|one| reason.ends_with(&one.detail));
-        let others = result.reasons.iter().filter(|reason| !shown(reason));
-        text.extend(others.map(|reason| format!("\n{}: {reason}\n", Verdict::Inconclusive)));
+        let shown = |reason: &str| result.assertions.iter().any(|one| reason.ends_with(&one.detail));
+        let others = result.typed_reasons().into_iter().filter(|reason| !shown(&reason.text));
+        text.extend(others.map(|reason| {
+            format!("\n{}: {}\n", reason.ground.verdict.max(Verdict::Inconclusive), reason.text)
+        }));
     }
     print(&text)?;
     // An exceeded budget counts, whatever else happened.

@@ -1,13 +1,26 @@
 ---
 # Read access to nodes, the API servers' addresses, and the control plane's Leases and pods, to report their changes.
+# Read access to pods, Services and workloads in all namespaces, to check their state.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: recoup-observe
 rules:
 - apiGroups: ['']
-  resources: [nodes]
-  verbs: [list]
+  resources: [nodes, pods, services, resourcequotas]
+  verbs: [list, watch]
+- apiGroups: [apps]
+  resources: [deployments, replicasets, statefulsets, daemonsets]
+  verbs: [list, watch]
+- apiGroups: [batch]
+  resources: [jobs, cronjobs]
+  verbs: [list, watch]
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices]
+  verbs: [list, watch]
+- apiGroups: [policy]
+  resources: [poddisruptionbudgets]
+  verbs: [list, watch]
 - apiGroups: ['']
   resources: [namespaces]
   resourceNames: [kube-system]

@@ -170,14 +170,18 @@ impl Document<'_> {
         if !is_name || !similar(kind, [expected]).is_empty() {
             return Ok(());
         }
-        let article = if kind.starts_with(['A', 'E', 'I', 'O', 'U']) { "an" } else { "a" };
+        let article = |kind: &str| if kind.starts_with(['A', 'E', 'I', 'O', 'U']) { "an" } else { "a" };
         let cure = match kind.as_str() {
             "Acceptance" => format!(": `{}` takes it", Remedy::Accept(self.file.into())),
             "Experiment" => format!(": `{}` takes it", Remedy::RunFile(self.file.into())),
             "Application" => ": name it with --app, and name experiments beside it".to_owned(),
+            "KnownIssues" => ": pass it with --known-issues".to_owned(),
             _ => String::new(),
         };
-        Err(self.problem("kind", format!("this is {article} {kind}, not an {expected}{cure}")))
+        Err(self.problem(
+            "kind",
+            format!("this is {} {kind}, not {} {expected}{cure}", article(kind), article(expected)),
+        ))
     }
 
     /// Reads the document, up to the first problem.

@@ -1,0 +1,208 @@
+//! Installs the canaries. Their undos have the scope of the experiment.
+
+use std::{sync::Arc, time::Duration};
+
+use futures::future::try_join_all;
+use recoup_clusters::{Cluster, Poll, kubernetes::Subscription};
+use recoup_model::{
+    action::{Capability, NodeAction},
+    actions::{ApiAction, MARK, PatchKind},
+    cluster::objects::ObjectRef,
+    faults::{Patch, Target},
+    history::{Node, Resource, WatchTarget},
+    plan::ResolvedPlan,
+    state::canaries::{self, Canary, NAMESPACES, Operation},
+    time::Span,
+};
+use serde_json::{Value, json};
+use tokio::task::JoinSet;
+
+use super::{
+    Canaries, Inspector,
+    manifest::Placement,
+    operations::{self, TIMEOUT},
+};
+use crate::{
+    context::Context,
+    error::ExperimentError,
+    perform::{BRIEFLY, request_with_retries},
+    probing::{following::Following, history},
+    steps::put_in_place,
+    undo::undo_log::SETUP,
+};
+
+/// If recoup is killed, a node removes the canaries' files by itself this long after the planned end of the steps.
+const NODE_DEADLINE: Duration = Duration::from_secs(1800);
+
+/// Records the history of the canaries until it is dropped.
+pub(crate) struct Recording {
+    cluster: Arc<dyn Cluster>,
+    _subscription: Option<Subscription>,
+    inspections: JoinSet<()>,
+}
+
+impl Drop for Recording {
+    fn drop(&mut self) {
+        if let Some(watches) = self.cluster.watches() {
+            NAMESPACES.into_iter().for_each(|namespace| watches.stop(namespace));
+        }
+    }
+}
+
+/// Installs the plan's canaries, and waits until every rule holds for them. The nodes must be in the history already.
+pub(crate) async fn install(
+    context: &Context,
+    plan: &ResolvedPlan,
+) -> Result<Option<Recording>, ExperimentError> {
+    let selected: Vec<&Canary> = canaries::named(&plan.state.canaries).collect();
+    if selected.is_empty() {
+        return Ok(None);
+    }
+    context.recorder.progress(format!("{}: starting the canaries", plan.id));
+    let placement = place(context, plan).await?;
+    let mut nodes = vec![placement.node.clone(), placement.other_node.clone()];
+    nodes.dedup();
+    nodes.retain(|_| placement.has_journal);
+    let canaries = context.canaries.get_or_init(|| Canaries { placement, inspector: Inspector::new(&nodes) });
+    try_join_all(nodes.iter().map(|node| prepare_node(context, plan, node))).await?;
+    let targets = create_cluster_objects(context, &selected, &canaries.placement.node).await?;
+    let mut recording = Recording {
+        cluster: Arc::clone(&context.cluster),
+        _subscription: history::record(&*context.cluster, &context.recorder, &targets).await,
+        inspections: JoinSet::new(),
+    };
+    try_join_all(selected.iter().map(|canary| operations::run(context, plan, &canary.install))).await?;
+    await_healthy(context, plan).await?;
+    if let Some(node) = canaries.inspector.inspect(context).await.first() {
+        return Err(ExperimentError::Canaries(format!("the node agent cannot inspect them on {node}")));
+    }
+    let context = context.clone();
+    recording.inspections.spawn(async move {
+        if let Some(canaries) = context.canaries.get() {
+            canaries.inspector.run(&context).await;
+        }
+    });
+    Ok(Some(recording))
+}
+
+/// Chooses nodes on which recoup's workload runs, because they are known to accept its pods.
+async fn place(context: &Context, plan: &ResolvedPlan) -> Result<Placement, ExperimentError> {
+    let nodes = match context.targets(&Target::WorkloadNode, 2).await {
+        Ok(nodes) => nodes,
+        Err(_) => context.targets(&Target::WorkloadNode, 1).await?,
+    };
+    let mut following = Following::new(context, plan);
+    let mut known = following.judge().history().all::<Node>(Resource::Node, context.recorder.clock().now());
+    let [.., storage] =
+        known.find(|node| node.meta.name == nodes[0]).map(|node| node.allocatable.0).unwrap_or_default();
+    Ok(Placement {
+        node: nodes[0].clone(),
+        other_node: nodes[nodes.len() - 1].clone(),
+        template: context.cluster.pod_template(),
+        has_journal: context.cluster.capabilities().contains(&Capability::Signal),
+        most_storage: storage / 1000 * 6 / 10,
+    })
+}
+
+async fn prepare_node(context: &Context, plan: &ResolvedPlan, node: &str) -> Result<(), ExperimentError> {
+    let steps = plan
+        .steps
+        .iter()
+        .map(|step| step.longest().0 + step.fault().delays_next().0 + step.fault().set_up().0);
+    let deadline = steps.sum::<Duration>() + plan.baseline.0 + plan.observed().0 + NODE_DEADLINE;
+    context.register_undo(SETUP, node, NodeAction::CanariesRemove, deadline).await?;
+    context.in_flight.act(&context.cluster, SETUP, node, NodeAction::CanariesPrepare).await?;
+    Ok(())
+}
+
+/// Creates everything that needs an undo of its own, and returns the watches that the canaries need.
+async fn create_cluster_objects(
+    context: &Context,
+    selected: &[&Canary],
+    node: &str,
+) -> Result<Vec<WatchTarget>, ExperimentError> {
+    for canary in selected.iter().filter(|canary| !canary.node_labels.is_empty()) {
+        let patch = Patch {
+            object: ObjectRef::global("Node", node),
+            with: json!({"metadata": {"labels": canary.node_labels}}),
+            kind: PatchKind::Merge,
+            duration: None,
+            may_destroy_data: true,
+            effects: Vec::new(),
+        };
+        put_in_place(context, &patch).await?;
+    }
+    let manifests =
+        selected.iter().flat_map(|canary| &canary.install).filter_map(|operation| match operation {
+            Operation::Create(manifest) => Some(manifest),
+            _ => None,
+        });
+    let manifests: Vec<&Value> = manifests.collect();
+    let has_custom_resources =
+        manifests.iter().any(|manifest| manifest["kind"] == Resource::Canary.names().1);
+    let resources = Resource::ALL
+        .iter()
+        .filter(|one| one.is_namespaced() && (**one != Resource::Canary || has_custom_resources));
+    let mut targets: Vec<WatchTarget> =
+        resources.map(|resource| resource.in_namespace(NAMESPACES[0])).collect();
+    targets.push(Resource::Pod.in_namespace("kube-system"));
+    let mut objects: Vec<Value> = selected.iter().flat_map(|canary| canary.cluster_objects.clone()).collect();
+    objects.push(namespace(NAMESPACES[0]));
+    if manifests.iter().any(|manifest| manifest["metadata"]["namespace"] == NAMESPACES[1]) {
+        objects.push(namespace(NAMESPACES[1]));
+        targets.extend(
+            [Resource::Pod, Resource::ConfigMap].map(|resource| resource.in_namespace(NAMESPACES[1])),
+        );
+        targets.push(Resource::Namespace.in_cluster());
+    }
+    for manifest in objects {
+        create_with_undo(context, manifest).await?;
+    }
+    Ok(targets)
+}
+
+fn namespace(name: &str) -> Value {
+    // The journal is a hostPath volume.
+    let labels =
+        json!({"app.kubernetes.io/managed-by": "recoup", "pod-security.kubernetes.io/enforce": "privileged"});
+    json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": labels}})
+}
+
+/// Creates a cluster-scoped object. If somebody else's object has its name, the creation fails and the undo spares it.
+async fn create_with_undo(context: &Context, mut manifest: Value) -> Result<(), ExperimentError> {
+    let mark = context.undo_log.mark(SETUP);
+    let object = ObjectRef::of_manifest(&manifest, None);
+    manifest["metadata"]["labels"][MARK] = json!(mark);
+    let is_definition = manifest["kind"] == "CustomResourceDefinition";
+    let undo = ApiAction::Remove { object: object.clone(), mark: Some(mark), with_dependents: false };
+    context.register_undo(SETUP, "", undo, Duration::ZERO).await?;
+    let creation = ApiAction::Create { object: object.clone(), manifest, within: Span(BRIEFLY) };
+    crate::context::StepContext { context: context.clone(), step: SETUP }.inject("", creation.into()).await?;
+    if is_definition {
+        request_with_retries(
+            &*context.cluster,
+            &ApiAction::AwaitReady { objects: vec![object], within: Span(TIMEOUT) },
+            BRIEFLY,
+        )
+        .await?;
+    }
+    Ok(())
+}
+
+async fn await_healthy(context: &Context, plan: &ResolvedPlan) -> Result<(), ExperimentError> {
+    let mut following = Following::new(context, plan);
+    let poll = Poll::new(Duration::from_millis(500), TIMEOUT);
+    let mut problem = None;
+    // The first pause lets the watches deliver the last creation.
+    while poll.again().await {
+        problem = following.judge().canary_problem(context.recorder.clock().now());
+        if problem.is_none() {
+            return Ok(());
+        }
+    }
+    Err(ExperimentError::Canaries(format!(
+        "they were not healthy after {}: {}",
+        Span(TIMEOUT),
+        problem.unwrap_or_default()
+    )))
+}

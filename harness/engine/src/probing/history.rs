@@ -1,0 +1,88 @@
+//! Records the history of objects during an experiment, and waits until their state has converged.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use recoup_clusters::{
+    Observer, Poll,
+    kubernetes::{Subscription, WORKLOAD_NAMESPACE},
+};
+use recoup_model::{
+    history::{HistoryEntry, Resource, WatchTarget},
+    plan::ResolvedPlan,
+    record::event::Event,
+    state::canaries::NAMESPACES,
+};
+
+use super::following::Following;
+use crate::{context::Context, record::recorder::Recorder};
+
+/// Longer than the time limit of any rule, including the informers' back-off after an API outage.
+const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(300);
+const PROGRESS_PERIOD: Duration = Duration::from_secs(15);
+
+/// Adds an entry to the record.
+pub(crate) fn record_entry(recorder: &Recorder, entry: HistoryEntry) {
+    recorder.record(Event::History { entry: Box::new(entry) });
+}
+
+/// Records the history of the targets until the result is dropped. A simulated cluster has no history.
+pub(crate) async fn record(
+    observer: &dyn Observer,
+    recorder: &Recorder,
+    targets: &[WatchTarget],
+) -> Option<Subscription> {
+    let recorder = recorder.clone();
+    let sink = move |entry: HistoryEntry| match &entry {
+        // Records are published in bundles, so they must not list the namespaces of other people.
+        HistoryEntry::Changed(object) | HistoryEntry::Removed(object)
+            if object.resource == Resource::Namespace && !NAMESPACES.contains(&&*object.name) => {}
+        _ => record_entry(&recorder, entry),
+    };
+    Some(observer.watches()?.subscribe(targets, Arc::new(sink)).await)
+}
+
+/// Records the nodes, recoup's workload and the namespaces of the user's application.
+pub(crate) async fn record_experiment(context: &Context) -> Option<Subscription> {
+    // The players of a game day may change anything.
+    if context.is_game {
+        return None;
+    }
+    let mut targets: BTreeSet<WatchTarget> =
+        [Resource::Node.in_cluster(), Resource::Pod.in_namespace(WORKLOAD_NAMESPACE)].into();
+    if let Some(application) = context.application.get() {
+        for namespace in application.namespaces().await {
+            if namespace != "kube-system" && !NAMESPACES.contains(&&*namespace) {
+                targets.extend(
+                    Resource::OF_APPLICATIONS.iter().map(|resource| resource.in_namespace(&namespace)),
+                );
+            }
+        }
+    }
+    record(&*context.cluster, &context.recorder, &Vec::from_iter(targets)).await
+}
+
+/// Waits until every difference on which the verdict depends has converged or is overdue.
+pub(crate) async fn await_convergence(context: &Context, plan: &ResolvedPlan) {
+    if !plan.state.is_enforced() || context.cluster.watches().is_none() {
+        return;
+    }
+    let poll = Poll::new(Duration::from_secs(1), CONVERGENCE_TIMEOUT);
+    let mut following = Following::new(context, plan);
+    let mut awaited = || following.judge().awaited_state(context.recorder.clock().now());
+    let mut next_report = PROGRESS_PERIOD;
+    loop {
+        let mut reason = awaited();
+        if let (None, Some(canaries)) = (&reason, context.canaries.get()) {
+            canaries.inspector.inspect(context).await;
+            reason = awaited();
+        }
+        let Some(reason) = reason else { return };
+        if poll.elapsed() >= next_report {
+            next_report *= 2;
+            context.recorder.progress(format!("waiting for the state to converge: {reason}"));
+        }
+        if !poll.again().await {
+            return;
+        }
+    }
+}

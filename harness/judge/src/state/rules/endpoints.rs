@@ -1,0 +1,154 @@
+use super::prelude::*;
+
+pub(super) const RULE: Rule = Rule {
+    name: RuleName::Endpoints,
+    level: Level::Guaranteed,
+    source: "https://kubernetes.io/docs/concepts/services-networking/endpoint-slices/#conditions",
+    statement: "The ready endpoints of a Service converge to its ready pods, and a pod that stays ready is \
+        never dropped. Without a selector, the EndpointSlices converge to the Endpoints object.",
+    exceptions: "Duplicate endpoints, and the second family of a dual-stack Service. Endpoints objects are \
+        watched only for canaries.",
+    symptoms: &["slices-differ", "endpoints-differ", "mirror-differs", "dropped"],
+    reads: &[Resource::Service, Resource::EndpointSlice, Resource::Pod, Resource::Node],
+    requires: Requires::Nothing,
+    checks: &[
+        Check::Never(violations),
+        Check::Converges(Convergence {
+            within: 20,
+            components: &[Process::KubeControllerManager],
+            differences,
+        }),
+    ],
+    #[cfg(test)]
+    control,
+};
+
+type ByService<'h> = HashMap<(&'h str, &'h str), Vec<Object<'h, Endpoints>>>;
+
+/// The EndpointSlices or Endpoints objects, by the namespace and the name of their Service.
+pub(super) fn by_service<'h>(cx: &Context<'h>, resource: Resource, now: Offset) -> ByService<'h> {
+    let mut all = ByService::new();
+    for object in cx.all::<Endpoints>(resource, now) {
+        all.entry((&object.meta.namespace, &object.fields.service)).or_default().push(object);
+    }
+    all
+}
+
+/// Whether the Service should list the pod as a ready endpoint.
+pub(super) fn is_backend(service: Object<'_, Service>, pod: Object<'_, Pod>) -> bool {
+    pod.meta.namespace == service.meta.namespace
+        && service.selector.as_ref().is_some_and(|selector| pod.meta.labels.matches(selector))
+        && !pod.ip.is_empty()
+        && (pod.is_serving() || (service.publishes_not_ready && !pod.is_terminal()))
+}
+
+fn ready_addresses<'h>(service: &Service, objects: &[Object<'h, Endpoints>]) -> BTreeSet<&'h String> {
+    objects
+        .iter()
+        .flat_map(|one| &one.fields.ready)
+        .filter(|ip| ip.contains(':') == service.is_ipv6)
+        .collect()
+}
+
+fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
+    let mut found: Vec<Finding<'h>> = Vec::new();
+    let [slices, endpoints] =
+        [Resource::EndpointSlice, Resource::Endpoints].map(|resource| by_service(cx, resource, now));
+    let mut by_label: HashMap<u64, Vec<Object<'h, Pod>>> = HashMap::new();
+    for pod in cx.pods(now).filter(|pod| !pod.ip.is_empty()) {
+        pod.meta.labels.0.iter().for_each(|label| by_label.entry(*label).or_default().push(pod));
+    }
+    for service in cx.all::<Service>(Resource::Service, now).filter(|service| !service.is_deleting()) {
+        let key = (service.meta.namespace.as_str(), service.meta.name.as_str());
+        let [slices, endpoints] =
+            [&slices, &endpoints].map(|all| all.get(&key).map_or(&[][..], Vec::as_slice));
+        let has_endpoints = service.is_canary() && cx.is_synced(Resource::Endpoints, key.0, now, now);
+        let mut compare = |symptom: &'static str,
+                           expected: &BTreeSet<&'h String>,
+                           objects: &[Object<'h, Endpoints>]| {
+            for address in expected.symmetric_difference(&ready_addresses(&service, objects)) {
+                let problem =
+                    if expected.contains(address) { "should be ready, but is not" } else { "is still ready" };
+                let finding = service.finding(symptom, format!("the endpoint {address} {problem}"));
+                let track = objects.first().map_or(service.track, |object| object.track);
+                found.push(Finding { key: (*address).clone(), track, ..finding });
+            }
+        };
+        let Some(selector) = &service.selector else {
+            if has_endpoints {
+                compare("mirror-differs", &ready_addresses(&service, endpoints), slices);
+            }
+            continue;
+        };
+        let candidates =
+            selector.0.iter().filter_map(|label| by_label.get(label)).min_by_key(|pods| pods.len());
+        let pods = candidates.into_iter().flatten().filter(|pod| is_backend(service, **pod));
+        // The history has only a pod's primary address, and the controller skips a pod whose node is gone.
+        if pods
+            .clone()
+            .all(|pod| pod.ip.contains(':') == service.is_ipv6 && cx.node(&pod.node, now).is_some())
+        {
+            let expected: BTreeSet<&String> = pods.map(|pod| &pod.fields.ip).collect();
+            compare("slices-differ", &expected, slices);
+            if has_endpoints {
+                compare("endpoints-differ", &expected, endpoints);
+            }
+        }
+    }
+    found
+}
+
+fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
+    let mut found: Vec<Finding<'h>> = Vec::new();
+    // An endpoint may move between the slices of a large Service. A canary Service needs only one slice.
+    for (before, slice) in
+        cx.changes::<Endpoints>(Resource::EndpointSlice).into_iter().filter(|(_, one)| one.is_canary())
+    {
+        let (since, until) = (cx.oldest_cache(slice.at), slice.at.plus(SKEW));
+        let mut services = cx.all::<Service>(Resource::Service, until).filter(Object::is_canary);
+        let Some(service) = services.find(|one| one.meta.name == slice.service && one.at <= since) else {
+            continue;
+        };
+        for pod in cx.pods(until).filter(|pod| pod.at <= since && is_backend(service, *pod)) {
+            let is_listed = |other: Object<'_, Endpoints>| {
+                other.service == slice.service && other.ready.contains(&pod.ip)
+            };
+            if is_listed(before)
+                && !cx.all(Resource::EndpointSlice, slice.at).any(is_listed)
+                && cx.is_synced(Resource::Pod, &pod.meta.namespace, since, until)
+            {
+                found.push(
+                    slice.finding(
+                        "dropped",
+                        format!("it dropped the pod {}, which stayed ready", pod.meta.name),
+                    ),
+                );
+            }
+        }
+    }
+    found
+}
+
+#[cfg(test)]
+fn control(cluster: &mut Control, symptom: &str) {
+    cluster.service().pod(0, "a", json!({"status": {"podIP": "10.1.0.1"}}));
+    cluster.add(0, Resource::EndpointSlice, "slice", slice(&["10.1.0.1"]));
+    cluster.add(
+        0,
+        Resource::Endpoints,
+        "service#e",
+        json!({"subsets": [{"addresses": [{"ip": "10.1.0.1"}]}]}),
+    );
+    match symptom {
+        "dropped" => cluster.patch(20, "slice", slice(&[])).patch(21, "slice", slice(&["10.1.0.1"])),
+        "mirror-differs" => cluster.patch(0, "service", json!({"spec": {"selector": null}})),
+        _ => cluster,
+    };
+    cluster.patch(50, "a", ready("False"));
+    cluster.patch(if symptom == "endpoints-differ" { 99 } else { 55 }, "service#e", json!({"subsets": []}));
+    cluster.patch(
+        if ["slices-differ", "mirror-differs"].contains(&symptom) { 99 } else { 55 },
+        "slice",
+        slice(&[]),
+    );
+}

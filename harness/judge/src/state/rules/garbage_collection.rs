@@ -1,0 +1,71 @@
+use super::prelude::*;
+
+pub(super) const RULE: Rule = Rule {
+    name: RuleName::GarbageCollection,
+    level: Level::Guaranteed,
+    source: "https://kubernetes.io/docs/concepts/architecture/garbage-collection/#owners-dependents",
+    statement: "A dependent is deleted if, and only if, all its owners are gone.",
+    exceptions: "Orphaned dependents, foreground deletion, finalizers, and owners of a kind that recoup does \
+        not watch. Early deletion is judged only for the ConfigMaps of canaries.",
+    symptoms: &["not-collected", "collected-early"],
+    reads: &[Resource::Pod],
+    requires: Requires::Nothing,
+    checks: &[
+        Check::Never(violations),
+        // The garbage collector looks for new kinds every 30 s, and waits for up to 30 s for their caches.
+        Check::Converges(Convergence {
+            within: 65,
+            components: &[Process::KubeControllerManager],
+            differences,
+        }),
+    ],
+    #[cfg(test)]
+    control,
+};
+
+fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
+    let mut found: Vec<Finding<'h>> = Vec::new();
+    for object in cx.tracks.iter().filter_map(|track| track.at::<()>(now)) {
+        let is_synced = |resource: Resource| cx.is_synced(resource, &object.meta.namespace, now, now);
+        let is_gone =
+            |owner: &Owner| cx.get::<()>(&owner.uid, now).is_none() && owner.resource.is_some_and(is_synced);
+        let owners = &object.meta.owners;
+        if !owners.is_empty()
+            && !object.is_deleting()
+            && owners.iter().all(is_gone)
+            && is_synced(object.meta.resource)
+        {
+            found.push(object.finding("not-collected", "it still exists, although its owners are gone"));
+        }
+    }
+    found
+}
+
+fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
+    let mut found: Vec<Finding<'h>> = Vec::new();
+    for track in cx.tracks_of(Resource::ConfigMap).filter(|track| track.removed.is_some()) {
+        let Some(object) = track.all::<()>().next_back().filter(Object::is_canary) else { continue };
+        // An owner that exists at the end has existed all the time, even during a gap.
+        let end = cx.timeline.ended();
+        let mut owners = object.meta.owners.iter().filter_map(|owner| cx.get::<()>(&owner.uid, end));
+        if let Some(owner) = owners.find(|owner| !owner.is_deleting())
+            && object.at.plus(SKEW) < end
+            && cx.is_synced(owner.meta.resource, &owner.meta.namespace, end, end)
+        {
+            found.push(object.finding(
+                "collected-early",
+                format!("it was deleted, although its owner {} exists", owner.meta.title()),
+            ));
+        }
+    }
+    found
+}
+
+#[cfg(test)]
+fn control(cluster: &mut Control, symptom: &str) {
+    cluster.pod(0, "owner", json!({})).add(0, Resource::ConfigMap, "child", owned_by(Resource::Pod, "owner"));
+    if symptom != "collected-early" {
+        cluster.remove(10, "owner");
+    }
+    cluster.remove(if symptom == "not-collected" { 200 } else { 50 }, "child");
+}

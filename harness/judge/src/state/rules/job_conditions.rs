@@ -1,0 +1,66 @@
+use super::prelude::*;
+
+pub(super) const RULE: Rule = Rule {
+    name: RuleName::JobConditions,
+    level: Level::Guaranteed,
+    source: "https://kubernetes.io/docs/concepts/workloads/controllers/job/#terminal-job-conditions",
+    statement: "A Job with enough succeeded pods becomes Complete. The conditions Complete and Failed are \
+        final and exclusive.",
+    exceptions: "Jobs that another controller manages.",
+    symptoms: &["changed", "not-complete"],
+    reads: &[Resource::Job],
+    requires: Requires::Nothing,
+    checks: &[
+        Check::Never(violations),
+        Check::Converges(Convergence {
+            within: 60,
+            components: &[Process::KubeControllerManager, Process::Kubelet],
+            differences,
+        }),
+    ],
+    #[cfg(test)]
+    control,
+};
+
+fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
+    let mut found: Vec<Finding<'h>> = Vec::new();
+    for (before, job) in cx.changes::<Job>(Resource::Job) {
+        let has_changed = before.is_finished()
+            && (before.is_complete, before.is_failed) != (job.is_complete, job.is_failed);
+        if !job.is_external && (has_changed || (job.is_complete && job.is_failed)) {
+            let message = format!(
+                "its conditions changed to Complete={} and Failed={}",
+                job.is_complete, job.is_failed
+            );
+            found.push(job.finding("changed", message));
+        }
+    }
+    found
+}
+
+fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
+    let mut found: Vec<Finding<'h>> = Vec::new();
+    for job in cx
+        .all::<Job>(Resource::Job, now)
+        .filter(|job| !job.is_finished() && !job.is_external && !job.is_deleting())
+    {
+        let has_enough =
+            job.completions.is_some_and(|completions| completions > 0 && job.succeeded >= completions);
+        // Nothing suspends a canary Job or rejects its pods, so it must always have a pod or be finished.
+        if (has_enough || job.is_canary()) && cx.dependents::<Pod>(job.meta, now).all(|pod| pod.is_terminal())
+        {
+            found.push(
+                job.finding("not-complete", "it has no running pod, and is neither Complete nor Failed"),
+            );
+        }
+    }
+    found
+}
+
+#[cfg(test)]
+fn control(cluster: &mut Control, symptom: &str) {
+    let condition = |name: &str| json!({"status": {"conditions": [{"type": name, "status": "True"}]}});
+    cluster.add(0, Resource::Job, "job", json!({"spec": {"completions": 1}, "status": {"succeeded": 1}}));
+    cluster.patch(if symptom == "not-complete" { 100 } else { 10 }, "job", condition("Complete"));
+    cluster.patch(110, "job", condition(if symptom == "changed" { "Failed" } else { "Complete" }));
+}

@@ -1,0 +1,42 @@
+use super::prelude::*;
+
+pub(super) const RULE: Rule = Rule {
+    name: RuleName::JobPods,
+    level: Level::Expected,
+    source: "https://kubernetes.io/docs/concepts/workloads/controllers/job/#handling-pod-and-container-failures",
+    statement: "A Job creates no pod after it has finished or enough of its pods have succeeded. The \
+        documentation warns that the same program may start twice.",
+    exceptions: "Indexed Jobs, and Jobs that another controller manages.",
+    symptoms: &["extra-pod"],
+    reads: &[Resource::Job, Resource::Pod],
+    requires: Requires::Nothing,
+    checks: &[Check::Never(violations)],
+    #[cfg(test)]
+    control,
+};
+
+fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
+    let mut found: Vec<Finding<'h>> = Vec::new();
+    for pod in cx.creations::<Pod>(Resource::Pod) {
+        let job = cx.owner::<Job>(pod.meta, Resource::Job, pod.at);
+        let Some(job) = job.filter(|job| !job.is_indexed && !job.is_external) else { continue };
+        let was_finished = job.track.at::<Job>(pod.at.minus(SKEW)).is_some_and(|job| job.is_finished());
+        let succeeded = super::job_counters::succeeded_pods(cx, job, pod.at);
+        if was_finished || job.completions.is_some_and(|completions| succeeded >= completions) {
+            let message = format!("it created the pod {} after its work was done", pod.meta.name);
+            found.push(Finding { at: pod.at, ..job.finding("extra-pod", message) });
+        }
+    }
+    found
+}
+
+#[cfg(test)]
+fn control(cluster: &mut Control, symptom: &str) {
+    cluster.add(0, Resource::Job, "job", json!({"spec": {"completions": 1}})).pod(
+        0,
+        "a",
+        owned_by(Resource::Job, "job"),
+    );
+    cluster.patch(10, "a", phase(if symptom.is_empty() { "Failed" } else { "Succeeded" }));
+    cluster.pod(11, "b", owned_by(Resource::Job, "job"));
+}

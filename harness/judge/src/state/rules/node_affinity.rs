@@ -1,0 +1,49 @@
+use super::prelude::*;
+
+pub(super) const RULE: Rule = Rule {
+    name: RuleName::NodeAffinity,
+    level: Level::Expected,
+    source: "https://kubernetes.io/docs/concepts/scheduling-eviction/assign-pod-node/#node-affinity",
+    statement: "A running pod keeps running when the labels of its node change. The concept page promises \
+        this, but the API reference allows an eviction.",
+    exceptions: "A kubelet may reject a pod that has not started yet.",
+    symptoms: &["failed", "stopped"],
+    reads: &[Resource::Pod],
+    requires: Requires::Nothing,
+    checks: &[Check::Never(violations)],
+    #[cfg(test)]
+    control,
+};
+
+/// Whether the pod's node has lost a label that its `nodeSelector` requires.
+pub(super) fn has_lost_label(cx: &Context<'_>, pod: Object<'_, Pod>) -> bool {
+    cx.node(&pod.node, pod.at).is_some_and(|node| !node.meta.labels.matches(&pod.node_selector))
+}
+
+fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
+    let mut found: Vec<Finding<'h>> = Vec::new();
+    for (before, after) in cx.changes::<Pod>(Resource::Pod) {
+        if before.phase != PodPhase::Running || !matches!(after.phase, PodPhase::Failed | PodPhase::Succeeded)
+        {
+            continue;
+        }
+        let must_restart = after.with_role(ContainerRole::App).all(|app| app.restart_policy == "Always");
+        // The kubelet may overwrite its rejection with a phase that follows from the exit codes, and has no reason.
+        if after.reason.is_empty() && must_restart && !after.is_deleting() && has_lost_label(cx, after) {
+            found.push(after.finding("stopped", "it was stopped after its node had lost a required label"));
+        } else if after.reason == "NodeAffinity" {
+            found.push(
+                after.finding("failed", "it was running, and then failed with the reason NodeAffinity"),
+            );
+        }
+    }
+    found
+}
+
+#[cfg(test)]
+fn control(cluster: &mut Control, symptom: &str) {
+    cluster.pod(0, "a", phase(if symptom.is_empty() { "Pending" } else { "Running" }));
+    cluster.patch(0, "a", json!({"spec": {"nodeSelector": {"removed": "true"}}}));
+    let rejection = json!({"status": {"phase": "Failed", "reason": "NodeAffinity"}});
+    cluster.patch(10, "a", if symptom == "stopped" { phase("Succeeded") } else { rejection });
+}

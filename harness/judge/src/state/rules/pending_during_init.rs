@@ -1,0 +1,48 @@
+use super::prelude::*;
+
+pub(super) const RULE: Rule = Rule {
+    name: RuleName::PendingDuringInit,
+    level: Level::Guaranteed,
+    source: "https://kubernetes.io/docs/concepts/workloads/pods/init-containers/#detailed-behavior",
+    statement: "A pod is Pending while one of its init containers runs and none of its app containers does.",
+    exceptions: "Pods with `restartPolicyRules`.",
+    symptoms: &["without-sidecar", "with-sidecar"],
+    reads: &[Resource::Pod],
+    requires: Requires::Nothing,
+    checks: &[Check::Never(violations)],
+    #[cfg(test)]
+    control,
+};
+
+fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
+    let mut found: Vec<Finding<'h>> = Vec::new();
+    for (_, pod) in cx.changes::<Pod>(Resource::Pod) {
+        let Some(init) = pod.with_role(ContainerRole::Init).find(|init| init.is_running()) else { continue };
+        let has_running_app = pod.with_role(ContainerRole::App).any(Container::is_running);
+        if pod.phase == PodPhase::Running && !has_running_app && !init.restart_policy.is_empty() {
+            let symptom =
+                pod.with_role(ContainerRole::Sidecar).next().map_or("without-sidecar", |_| "with-sidecar");
+            found.push(
+                pod.finding(symptom, format!("its phase is Running while init container {} runs", init.name)),
+            );
+        }
+    }
+    found
+}
+
+#[cfg(test)]
+fn control(cluster: &mut Control, symptom: &str) {
+    let policy = (symptom == "with-sidecar").then_some("Always");
+    cluster.pod(
+        0,
+        "a",
+        json!({"spec": {"initContainers": [{"name": "init"}, {"name": "b", "restartPolicy": policy}]}}),
+    );
+    cluster.patch(10, "a", app("terminated", 0, false));
+    cluster.patch(10, "a", phase(if symptom.is_empty() { "Pending" } else { "Running" }));
+    cluster.patch(
+        11,
+        "a",
+        json!({"status": {"initContainerStatuses": [{"name": "init", "state": {"running": {}}}]}}),
+    );
+}

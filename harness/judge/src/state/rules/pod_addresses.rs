@@ -1,0 +1,41 @@
+use super::prelude::*;
+
+pub(super) const RULE: Rule = Rule {
+    name: RuleName::PodAddresses,
+    level: Level::Guaranteed,
+    source: "https://kubernetes.io/docs/concepts/services-networking/#the-kubernetes-network-model",
+    statement: "Ready pods have distinct IP addresses.",
+    exceptions: "Pods with `hostNetwork`, terminating pods, and pods on a node that is not ready.",
+    symptoms: &["duplicate"],
+    reads: &[Resource::Pod, Resource::Node],
+    requires: Requires::Nothing,
+    checks: &[Check::Converges(Convergence { within: 30, components: &[Process::Kubelet], differences })],
+    #[cfg(test)]
+    control,
+};
+
+fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
+    let mut found: Vec<Finding<'h>> = Vec::new();
+    let mut owners: HashMap<&str, &ObjectState> = HashMap::new();
+    for pod in cx.pods(now).filter(|pod| pod.is_serving() && !pod.host_network && !pod.ip.is_empty()) {
+        if cx.is_node_ready(&pod.node, now, now)
+            && let Some(other) = owners.insert(&pod.fields.ip, pod.meta)
+        {
+            found.push(
+                pod.finding("duplicate", format!("it has the same address {} as {}", pod.ip, other.title())),
+            );
+        }
+    }
+    found
+}
+
+#[cfg(test)]
+fn control(cluster: &mut Control, symptom: &str) {
+    for name in ["a", "b"] {
+        cluster.pod(
+            0,
+            name,
+            json!({"spec": {"hostNetwork": symptom.is_empty()}, "status": {"podIP": "10.1.0.1"}}),
+        );
+    }
+}

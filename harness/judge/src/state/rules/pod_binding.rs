@@ -1,0 +1,38 @@
+use super::prelude::*;
+
+pub(super) const RULE: Rule = Rule {
+    name: RuleName::PodBinding,
+    level: Level::Guaranteed,
+    source: "https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#pod-lifetime",
+    statement: "A pod is bound to one node, once.",
+    exceptions: "A new pod may have the name of an earlier one.",
+    symptoms: &["moved"],
+    reads: &[Resource::Pod],
+    requires: Requires::Nothing,
+    checks: &[Check::Never(violations)],
+    #[cfg(test)]
+    control,
+};
+
+fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
+    let mut found: Vec<Finding<'h>> = Vec::new();
+    for (before, after) in cx.changes::<Pod>(Resource::Pod) {
+        if !before.node.is_empty() && before.node != after.node {
+            found.push(
+                after
+                    .finding("moved", format!("its node changed from {:?} to {:?}", before.node, after.node)),
+            );
+        }
+    }
+    found
+}
+
+#[cfg(test)]
+fn control(cluster: &mut Control, symptom: &str) {
+    let node = if symptom == "moved" { "n1" } else { "" };
+    cluster.pod(0, "a", json!({"spec": {"nodeName": node}})).patch(
+        10,
+        "a",
+        json!({"spec": {"nodeName": "n2"}}),
+    );
+}

@@ -1,0 +1,66 @@
+use super::prelude::*;
+
+pub(super) const RULE: Rule = Rule {
+    name: RuleName::PodProgress,
+    level: Level::Expected,
+    source: "https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/",
+    statement: "A canary pod is scheduled and becomes ready or succeeds, and it disappears after its \
+        deletion.",
+    exceptions: "Pods that do not fit on a node, and pods on a node that is not ready. The kubelet's back-off \
+        is added to the time limit.",
+    symptoms: &["not-scheduled", "not-ready", "not-removed"],
+    reads: &[Resource::Pod, Resource::Node],
+    requires: Requires::Canaries,
+    checks: &[Check::Converges(Convergence {
+        within: 60,
+        components: &[Process::Kubelet, Process::KubeScheduler, Process::KubeControllerManager],
+        differences,
+    })],
+    #[cfg(test)]
+    control,
+};
+
+fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
+    let mut found: Vec<Finding<'h>> = Vec::new();
+    let is_closed =
+        |node: Object<'_, Node>| node.taints.iter().any(|taint| taint.starts_with("node.kubernetes.io/"));
+    for pod in cx.pods(now).filter(Object::is_canary) {
+        if pod.node.is_empty() {
+            let may_wait =
+                pod.meta.labels.has(MAY_STAY_PENDING, "true") || cx.all(Resource::Node, now).any(is_closed);
+            if !(may_wait && pod.reason == "Unschedulable") {
+                found.push(pod.finding("not-scheduled", "it is not scheduled"));
+            }
+        } else if !cx.is_node_ready(&pod.node, now, now) {
+            continue;
+        } else if pod.is_deleting() {
+            found.push(pod.finding("not-removed", "it is still terminating"));
+        } else if !pod.ready && !pod.is_terminal() && !super::restart_policy::awaits_restart(&pod) {
+            let waiting = pod.containers.iter().find_map(|container| match &container.state {
+                RunState::Waiting(reason) => {
+                    Some(format!(": container {} is waiting ({reason})", container.name))
+                }
+                _ => None,
+            });
+            let extra_time =
+                pod.containers.iter().map(super::restart_policy::restart_backoff).max().unwrap_or_default();
+            found.push(Finding {
+                extra_time,
+                ..pod.finding("not-ready", format!("it is not ready{}", waiting.unwrap_or_default()))
+            });
+        }
+    }
+    found
+}
+
+#[cfg(test)]
+fn control(cluster: &mut Control, symptom: &str) {
+    let delay = |own: &str| if symptom == own { 90 } else { 5 };
+    cluster.pod(0, "a", json!({"spec": {"nodeName": ""}})).patch(
+        delay("not-scheduled"),
+        "a",
+        json!({"spec": {"nodeName": "n1"}}),
+    );
+    cluster.patch(100, "a", ready("False")).patch(100 + delay("not-ready"), "a", ready("True"));
+    cluster.patch(200, "a", deleted(30)).remove(200 + delay("not-removed"), "a");
+}

@@ -1,0 +1,51 @@
+use super::prelude::*;
+
+pub(super) const RULE: Rule = Rule {
+    name: RuleName::PodsStayReady,
+    level: Level::Expected,
+    source: "https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#kubelet-restarts",
+    statement: "A restart of a Kubernetes component does not make a healthy pod not ready. Kubernetes \
+        guarantees this for the kubelet from 1.35.",
+    exceptions: "The same as for `containers-keep-running`, and pods that the controller-manager marks as not ready \
+        because of their node.",
+    symptoms: &["with-probe", "without-probe"],
+    reads: &[Resource::Pod, Resource::Node],
+    requires: Requires::Faults,
+    checks: &[Check::Never(violations)],
+    #[cfg(test)]
+    control,
+};
+
+/// The controller-manager marks pods as not ready within this time after their node.
+const MARKING: Duration = Duration::from_secs(20);
+
+fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
+    let mut found: Vec<Finding<'h>> = Vec::new();
+    for (before, after) in cx.changes::<Pod>(Resource::Pod) {
+        let mut containers = before.containers.iter().zip(&after.containers);
+        // Only the kubelet changes the readiness of a container, whatever the state of its node.
+        let has_unready_container =
+            containers.clone().any(|(old, new)| old.is_running() && old.ready && !new.ready);
+        let has_flipped =
+            before.ready && cx.is_node_ready(&after.node, after.at.minus(MARKING), after.at.plus(SKEW));
+        if !after.ready
+            && (has_flipped || has_unready_container)
+            && containers.all(|(old, new)| (&old.id, &old.state) == (&new.id, &new.state))
+            && must_be_unaffected(cx, after)
+        {
+            let has_probe =
+                after.containers.iter().any(|one| one.has_readiness_probe || one.has_startup_probe);
+            let symptom = if has_probe { "with-probe" } else { "without-probe" };
+            found.push(after.finding(symptom, "it became not ready, although its containers kept running"));
+        }
+    }
+    found
+}
+
+#[cfg(test)]
+fn control(cluster: &mut Control, symptom: &str) {
+    let probe = (symptom == "with-probe").then(|| json!({}));
+    cluster.pod(0, "a", json!({"spec": {"containers": [{"name": "app", "readinessProbe": probe}]}}));
+    cluster.stop_kubelet(10, 80).patch(60, "a", ready("False"));
+    cluster.patch(61, "n1", ready(if symptom.is_empty() { "Unknown" } else { "True" }));
+}

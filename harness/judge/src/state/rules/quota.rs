@@ -1,0 +1,99 @@
+use super::prelude::*;
+
+pub(super) const RULE: Rule = Rule {
+    name: RuleName::Quota,
+    level: Level::Guaranteed,
+    source: "https://kubernetes.io/docs/concepts/policy/resource-quotas/",
+    statement: "A ResourceQuota admits no object above its `hard` count, and `used` converges after a \
+        deletion.",
+    exceptions: "Quotas with scopes, compute resources, and a quota that was lowered. A failed creation stays \
+        charged until the next resync.",
+    symptoms: &["exceeded", "used-differs"],
+    reads: &[Resource::ResourceQuota],
+    requires: Requires::Nothing,
+    checks: &[
+        Check::Never(violations),
+        Check::Converges(Convergence {
+            within: 45,
+            components: &[Process::KubeControllerManager],
+            differences,
+        }),
+    ],
+    #[cfg(test)]
+    control,
+};
+
+/// The least and the most objects that the quota may count. A terminating pod counts only during its grace period.
+fn count(cx: &Context<'_>, resource: Resource, namespace: &str, at: Offset) -> (u64, u64) {
+    let objects = cx.all::<()>(resource, at).filter(|object| object.meta.namespace == namespace);
+    let counted = objects.filter(|object| !Pod::of(object.meta).is_some_and(Pod::is_terminal));
+    counted.fold((0, 0), |(least, most), object| (least + u64::from(!object.is_deleting()), most + 1))
+}
+
+fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
+    let mut found: Vec<Finding<'h>> = Vec::new();
+    for track in cx.tracks_of(Resource::ResourceQuota) {
+        let namespace = &track.meta().namespace;
+        let limited: BTreeSet<&Resource> =
+            track.all::<Quota>().flat_map(|quota| quota.fields.hard.keys()).collect();
+        let created = limited.into_iter().flat_map(|resource| cx.creations::<()>(*resource));
+        for object in created.filter(|object| object.meta.namespace == *namespace) {
+            let (resource, from, to) = (object.meta.resource, object.at.minus(SKEW), object.at.plus(SKEW));
+            let Some((quota, later)) = track.at::<Quota>(from).zip(track.at::<Quota>(to)) else { continue };
+            let (count, _) = count(cx, resource, namespace, object.at);
+            if let Some(hard) =
+                quota.hard.get(&resource).filter(|hard| count > **hard && quota.hard == later.hard)
+                && cx.is_synced(Resource::ResourceQuota, namespace, from, to)
+            {
+                let message = format!("it admitted {count} {}, but allows {hard}", resource.names().2);
+                found.push(Finding { at: object.at, ..quota.finding("exceeded", message) });
+            }
+        }
+    }
+    found
+}
+
+fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
+    let mut found: Vec<Finding<'h>> = Vec::new();
+    for quota in cx.all::<Quota>(Resource::ResourceQuota, now) {
+        let namespace = &quota.meta.namespace;
+        for (resource, used) in
+            quota.used.iter().filter(|(resource, _)| cx.is_synced(**resource, namespace, now, now))
+        {
+            // A deletion makes the controller count again. After a later charge, only the resync does.
+            let tracks = cx.tracks_of(*resource).filter(|track| track.meta().namespace == *namespace);
+            let Some(deleted) = tracks.filter_map(|track| track.removed).filter(|at| *at <= now).max() else {
+                continue;
+            };
+            let usage = quota
+                .track
+                .during::<Quota>(deleted.minus(SKEW), now)
+                .map(|one| one.fields.used.get(resource));
+            let was_charged = !usage.is_sorted_by(|earlier, later| earlier >= later);
+            let (least, most) = count(cx, *resource, namespace, now);
+            if !was_charged && !(least..=most).contains(used) {
+                let name = resource.names().2;
+                let finding =
+                    quota.finding("used-differs", format!("it counts {used} {name}, but there are {most}"));
+                found.push(Finding { key: name.to_owned(), ..finding });
+            }
+        }
+    }
+    found
+}
+
+#[cfg(test)]
+fn control(cluster: &mut Control, symptom: &str) {
+    let used = |used: &str| json!({"status": {"hard": {"pods": "1"}, "used": {"pods": used}}});
+    cluster.add(0, Resource::ResourceQuota, "quota", used("1"));
+    cluster.pod(0, "a", phase(if symptom == "exceeded" { "Running" } else { "Succeeded" })).pod(
+        10,
+        "b",
+        json!({}),
+    );
+    cluster.remove(20, "a").remove(20, "b").patch(
+        if symptom == "used-differs" { 100 } else { 21 },
+        "quota",
+        used("0"),
+    );
+}

@@ -1,0 +1,118 @@
+//! Describes the versions of an object for people.
+
+use std::collections::BTreeSet;
+
+use recoup_model::{
+    history::{Container, Fields, ObjectState, RunState},
+    result::{StateRow, StateSpan, Transition, VIOLATING_OBJECT},
+    time::Offset,
+};
+
+use super::{
+    rule::{Context, Finding},
+    track::Track,
+};
+
+/// The number of transitions that are shown up to a violation, and after it.
+const SHOWN: (usize, usize) = (4, 3);
+
+/// A flag as a word, for example `not ready`.
+fn flag(is_set: bool, word: &str) -> String {
+    if is_set { word.to_owned() } else { format!("not {word}") }
+}
+
+fn describe_container(container: &Container) -> String {
+    let state = match &container.state {
+        RunState::Unreported => return String::new(),
+        RunState::Waiting(reason) => format!("waiting ({reason})"),
+        RunState::Running if container.started || !container.has_startup_probe => "running".to_owned(),
+        RunState::Running => "running (started: false)".to_owned(),
+        RunState::Terminated(code) => format!("exited with {code}"),
+    };
+    let restarts =
+        if container.restarts > 0 { format!(" (restart {})", container.restarts) } else { String::new() };
+    format!("container {} {state}{restarts}", container.name)
+}
+
+/// The state as short phrases, the most important first.
+fn phrases(state: &ObjectState) -> Vec<String> {
+    let list =
+        |all: &BTreeSet<String>| format!("[{}]", Vec::from_iter(all.iter().take(8).cloned()).join(" "));
+    let mut phrases = match &state.fields {
+        Fields::None | Fields::CronJob(_) => vec!["exists".to_owned()],
+        Fields::Pod(pod) => {
+            let node =
+                if pod.node.is_empty() { "unscheduled".to_owned() } else { format!("on {}", pod.node) };
+            let own = [format!("{:?}", pod.phase), flag(pod.ready, "ready"), pod.reason.clone(), node];
+            own.into_iter().chain(pod.containers.iter().map(describe_container)).collect()
+        }
+        Fields::Node(node) => {
+            vec![format!("Ready={}", node.ready), format!("taints [{}]", node.taints.join(" "))]
+        }
+        Fields::Service(service) => vec![format!("ClusterIP {:?}", service.cluster_ip)],
+        Fields::Endpoints(all) => {
+            vec![format!("ready {}", list(&all.ready)), format!("not ready {}", list(&all.not_ready))]
+        }
+        Fields::Controller(one) => {
+            vec![format!("{} replicas", one.replicas), format!("{} ready", one.ready_replicas)]
+        }
+        Fields::Job(job) => {
+            let counters = format!("{} succeeded, {} failed", job.succeeded, job.failed);
+            vec![flag(job.is_complete, "Complete"), flag(job.is_failed, "Failed"), counters]
+        }
+        Fields::Budget(budget) => vec![format!("{} disruptions allowed", budget.disruptions_allowed)],
+        Fields::Quota(quota) => {
+            quota.used.iter().map(|(of, used)| format!("{used} {} used", of.names().2)).collect()
+        }
+    };
+    phrases.extend(state.deletion.map(|_| "terminating".to_owned()));
+    phrases.retain(|phrase| !phrase.is_empty());
+    phrases
+}
+
+/// The states of an object since `start`, without consecutive duplicates.
+fn states(track: &Track, start: Offset) -> Vec<(Offset, Vec<String>)> {
+    let versions = track.during::<()>(start, Offset(u64::MAX));
+    let mut states: Vec<(Offset, Vec<String>)> =
+        versions.map(|one| (one.at.max(start), phrases(one.meta))).collect();
+    states.dedup_by(|later, earlier| later.1 == earlier.1);
+    states.extend(track.removed.map(|at| (at, vec!["removed".to_owned()])));
+    states
+}
+
+/// The transitions of the object around a finding, merged with the experiment's steps.
+pub(super) fn around(cx: &Context<'_>, finding: &Finding<'_>) -> Vec<Transition> {
+    let states = states(finding.track, cx.timeline.started().min(finding.at));
+    let index = states.partition_point(|(at, _)| *at <= finding.at);
+    let mut all: Vec<Transition> = Vec::new();
+    let mut previous: &[String] = &[];
+    for (at, phrases) in &states[index.saturating_sub(SHOWN.0)..states.len().min(index + SHOWN.1)] {
+        let new: Vec<String> = phrases.iter().filter(|phrase| !previous.contains(phrase)).cloned().collect();
+        all.push(Transition { at: *at, text: if new.is_empty() { phrases } else { &new }.join(", ") });
+        previous = phrases;
+    }
+    for (number, trace) in &cx.timeline.steps {
+        all.push(Transition { at: trace.started, text: format!("step {number}: {}", trace.description) });
+        let undone =
+            trace.undone.iter().map(|(.., ended)| *ended).max().filter(|at| *at < cx.timeline.ended());
+        all.extend(undone.map(|at| Transition { at, text: format!("step {number} is undone") }));
+    }
+    if all.iter().all(|transition| transition.at != finding.at) {
+        all.push(Transition { at: finding.at, text: "the violation begins".to_owned() });
+    }
+    all.sort_by_key(|transition| transition.at);
+    all
+}
+
+/// The object's row in the timeline of the HTML report.
+pub(super) fn timeline_row(cx: &Context<'_>, track: &Track) -> StateRow {
+    let states = states(track, cx.timeline.started());
+    let ends = states.iter().skip(1).map(|(at, _)| *at).chain([cx.timeline.ended()]);
+    let spans = states.iter().zip(ends).map(|((from, phrases), to)| StateSpan {
+        from: *from,
+        to: to.max(*from),
+        value: phrases.join(", "),
+    });
+    let ObjectState { resource, name, .. } = track.meta();
+    StateRow { name: format!("{VIOLATING_OBJECT}{resource:?} {name}"), spans: spans.collect() }
+}

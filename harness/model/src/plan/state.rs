@@ -1,0 +1,68 @@
+//! Validates and merges the fields `canaries`, `optionalCanaries` and `rules` of a suite.
+
+use crate::{
+    faults::Step,
+    similar::choices,
+    state::{StateChecks, canaries},
+    suite::{ExperimentSpec, Variant, yaml::Findings},
+};
+
+/// The state checks of a variant.
+pub(super) fn merged(spec: &ExperimentSpec, variant: &Variant) -> StateChecks {
+    StateChecks {
+        canaries: [&spec.canaries[..], &variant.canaries].concat(),
+        optional_canaries: variant.optional_canaries.clone(),
+        rules: [&spec.rules[..], &variant.rules].concat(),
+        ..StateChecks::default()
+    }
+}
+
+/// Checks that the canaries in the list at `at` exist.
+pub(super) fn check_names(names: &[String], at: &str, found: &mut Findings<'_>) {
+    for (index, name) in names.iter().enumerate().filter(|(_, name)| !canaries::all().contains_key(*name)) {
+        let valid: Vec<&str> = canaries::all().keys().map(String::as_str).collect();
+        found.add(format!("{at}[{index}]"), format!("unknown canary {name:?}; {}", choices(name, &valid)));
+    }
+}
+
+/// Checks the canaries of a variant, and that its steps change only those.
+pub(super) fn check(spec: &ExperimentSpec, variant: &Variant, at: &str, found: &mut Findings<'_>) {
+    check_names(&variant.canaries, &format!("{at}.canaries"), found);
+    check_names(&variant.optional_canaries, &format!("{at}.optionalCanaries"), found);
+    let installed = merged(spec, variant).canaries;
+    for (number, step) in variant.steps.iter().enumerate() {
+        let Step::Change(changes) = step else { continue };
+        for (index, change) in
+            changes.0.iter().enumerate().filter(|(_, name)| canaries::change(name).is_some())
+        {
+            let canary = change.split('/').next().unwrap_or_default();
+            found.refuse(
+                !installed.iter().any(|name| name == canary),
+                format!("{at}.steps[{number}].change[{index}]"),
+                format!("the canary {canary:?} is not installed: add it to `canaries`"),
+            );
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::plan::from_suite::load;
+
+    #[test]
+    fn a_wrong_name_is_reported_with_its_line_and_a_fix() {
+        let suite = "apiVersion: recoup/v1\nkind: Experiment\nmetadata: {name: a/b}\nspec:\n  hypothesis: h\n  \
+                     canaries: [sidecar]\n  rules: [quota]\n  steps:\n  - change: [sidecar/crash]\n  \
+                     - pause: {on: worker, for: 5s}\n";
+        assert_eq!(load("s.yaml", suite).unwrap()[0].state.canaries, ["sidecar"]);
+        for (right, wrong, line, fix) in [
+            ("[sidecar]", "[sidecar, jobs]", 6, "job"),
+            ("quota", "qouta", 7, "quota"),
+            ("/crash", "/crsh", 9, "sidecar/crash"),
+            ("sidecar/crash", "job/create", 9, "add it to `canaries`"),
+        ] {
+            let error = load("s.yaml", &suite.replace(right, wrong)).unwrap_err().to_string();
+            assert!(error.contains(&format!("s.yaml:{line}")) && error.contains(fix), "{error}");
+        }
+    }
+}

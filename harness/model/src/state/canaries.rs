@@ -1,0 +1,96 @@
+//! Canaries: small workloads whose correct state is known, and the changes that experiments make to them.
+//!
+//! suites/canaries/canaries.yaml defines them.
+
+use std::{collections::BTreeMap, sync::LazyLock};
+
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::{suite::yaml, time::Span};
+
+/// The namespace of the canaries, and a second one that a change may delete.
+pub const NAMESPACES: [&str; 2] = ["recoup-canaries", "recoup-canaries-2"];
+/// The label of a canary pod that does not have to find room on a node. Its value is `true`.
+pub const MAY_STAY_PENDING: &str = "recoup.dev/may-stay-pending";
+/// The oldest minor version of Kubernetes that runs the canaries, because it enables sidecar containers.
+pub const OLDEST_MINOR: u32 = 29;
+
+/// A canary.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default, deny_unknown_fields)]
+pub struct Canary {
+    /// A description for the manual.
+    pub description: String,
+    /// Cluster-scoped objects. They are created before the namespace, and deleted after it.
+    pub cluster_objects: Vec<Value>,
+    /// Labels that the canaries' node has during the experiment.
+    pub node_labels: BTreeMap<String, String>,
+    /// The operations that install the canary.
+    pub install: Vec<Operation>,
+    /// The operations of each change, by the name of the change.
+    pub changes: BTreeMap<String, Vec<Operation>>,
+}
+
+/// An operation on a canary. An object is written as `KIND/NAME`, and pods are selected by the value of their label `app`.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub enum Operation {
+    /// Creates an object.
+    Create(Value),
+    /// Tries to create an object that a quota may reject.
+    TryCreate(Value),
+    /// Applies a JSON merge patch to an object.
+    Patch(String, Value),
+    /// Deletes an object, and does not wait until it is gone.
+    Delete(String),
+    /// Tries to evict each pod. A PodDisruptionBudget may reject the eviction.
+    Evict(String),
+    /// Kills the app containers of pods, without the API server or the kubelet.
+    Crash(String),
+    /// Writes the manifest of the static pod, or removes it.
+    StaticPod(Option<Value>),
+    /// Waits until the history shows a pod that is ready or has succeeded.
+    AwaitPod(String),
+    /// Waits until an object is gone.
+    AwaitRemoval(String),
+    /// Pauses.
+    Wait(Span),
+}
+
+impl Operation {
+    /// Whether the operation needs the node agent.
+    pub fn needs_node_access(&self) -> bool {
+        matches!(self, Operation::Crash(_) | Operation::StaticPod(_))
+    }
+}
+
+/// All canaries by name. A test validates the file.
+pub fn all() -> &'static BTreeMap<String, Canary> {
+    static ALL: LazyLock<BTreeMap<String, Canary>> =
+        LazyLock::new(|| yaml::parse("canaries.yaml", recoup_suites::CANARIES).unwrap_or_default());
+    &ALL
+}
+
+/// The canaries with these names.
+pub fn named(names: &[String]) -> impl Iterator<Item = &'static Canary> + Clone {
+    all().iter().filter(|(name, _)| names.contains(name)).map(|(_, canary)| canary)
+}
+
+/// The operations of a change, which is written as `CANARY/CHANGE`.
+pub fn change(name: &str) -> Option<&'static [Operation]> {
+    let (canary, change) = name.split_once('/')?;
+    all().get(canary)?.changes.get(change).map(Vec::as_slice)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_canaries_are_valid() {
+        let parsed: BTreeMap<String, Canary> =
+            yaml::parse("canaries.yaml", recoup_suites::CANARIES).unwrap_or_else(|error| panic!("{error}"));
+        assert!(parsed.values().all(|canary| !canary.description.is_empty() && !canary.install.is_empty()));
+    }
+}

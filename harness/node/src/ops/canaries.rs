@@ -1,0 +1,117 @@
+//! The files of the canaries on a node, and the inspection of their processes and UDP flows.
+
+use std::{collections::BTreeSet, fs};
+
+use recoup_action::{
+    action::ActionReport,
+    canary::{ConntrackEntry, ContainerRef, DIRECTORY, JournalEntry, NodeInspection, UDP_PORT},
+};
+use recoup_node::WORKLOAD_PROGRAM;
+
+use crate::node::{Node, Result, now, remove_file, with_path, write};
+
+const STATIC_POD: &str = "/etc/kubernetes/manifests/recoup-canary.json";
+
+fn journal_path() -> String {
+    format!("{DIRECTORY}/journal")
+}
+
+/// Creates an empty journal.
+pub fn prepare(node: &Node) -> Result<ActionReport> {
+    write(&node.path(&journal_path()), "")?;
+    Ok(ActionReport { changed: true, ..ActionReport::default() })
+}
+
+/// Writes the manifest of the static canary pod, or removes it.
+pub fn set_static_pod(node: &Node, manifest: Option<&str>) -> Result<ActionReport> {
+    let path = node.path(STATIC_POD);
+    let Some(manifest) = manifest else {
+        return Ok(ActionReport { changed: remove_file(&path)?, ..ActionReport::default() });
+    };
+    // The kubelet ignores files whose names begin with a dot.
+    let temporary = path.with_file_name(".recoup-canary");
+    write(&temporary, manifest)?;
+    fs::rename(&temporary, &path).map_err(with_path(&path))?;
+    Ok(ActionReport { changed: true, ..ActionReport::default() })
+}
+
+/// Removes the static pod and the journal.
+pub fn remove(node: &Node) -> Result<ActionReport> {
+    let mut report = set_static_pod(node, None)?;
+    let directory = node.path(DIRECTORY);
+    if directory.exists() {
+        fs::remove_dir_all(&directory).map_err(with_path(&directory))?;
+        report.changed = true;
+    }
+    Ok(report)
+}
+
+/// Inspects the canaries. The first `skip` entries of the journal are omitted.
+pub fn inspect(node: &Node, skip: usize) -> Result<ActionReport> {
+    let conntrack =
+        node.text("/proc/net/nf_conntrack").or_else(|| node.run("conntrack", &["-L", "-p", "udp"]).ok());
+    let processes = node.find_program(WORKLOAD_PROGRAM);
+    let running = processes.iter().filter_map(|process| container_of(node, process.id.pid)).collect();
+    let text = node.text(&journal_path()).ok_or_else(|| format!("{} does not exist", journal_path()))?;
+    let entries = text.lines().filter_map(|line| serde_json::from_str::<JournalEntry>(line).ok());
+    let inspection = NodeInspection {
+        time: now().as_micros() as u64,
+        journal: entries.skip(skip).collect(),
+        running,
+        conntrack: conntrack.as_deref().map(parse_conntrack),
+    };
+    Ok(ActionReport { canaries: Some(inspection), ..ActionReport::default() })
+}
+
+fn container_of(node: &Node, pid: u32) -> Option<ContainerRef> {
+    let environment = node.list_items(pid, "environ");
+    let variable =
+        |name: &str| environment.iter().find_map(|entry| Some(entry.strip_prefix(name)?.to_owned()));
+    Some(ContainerRef {
+        pod: variable("POD_NAME=")?,
+        uid: variable("POD_UID=")?,
+        container: variable("CANARY_CONTAINER=")?,
+    })
+}
+
+/// Returns the entries to the canaries' port whose destination is translated. A line lists the addresses of the request
+/// first, and then those of the response.
+fn parse_conntrack(table: &str) -> Vec<ConntrackEntry> {
+    let parse = |line: &str| -> Option<ConntrackEntry> {
+        let field = |key: &str, index: usize| {
+            line.split_whitespace().filter_map(|word| word.strip_prefix(key)).nth(index)
+        };
+        let address =
+            |key: &str, index: usize| Some(field(key, index)?.parse::<std::net::IpAddr>().ok()?.to_string());
+        let entry = ConntrackEntry { service: address("dst=", 0)?, backend: address("src=", 1)? };
+        (field("dport=", 0)?.parse() == Ok(UDP_PORT) && entry.service != entry.backend).then_some(entry)
+    };
+    table.lines().filter_map(parse).collect::<BTreeSet<ConntrackEntry>>().into_iter().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::node::tests::Lab;
+
+    #[test]
+    fn only_translated_flows_to_the_canary_port_are_reported() {
+        let table = "udp 17 29 src=10.1.0.5 dst=10.96.0.7 sport=4 dport=10903 [UNREPLIED] src=10.1.0.9 dst=10.1.0.5 sport=10903 dport=4\n\
+                     udp 17 29 src=10.1.0.5 dst=10.1.0.9 sport=4 dport=10903 src=10.1.0.9 dst=10.1.0.5 sport=10903 dport=4\n\
+                     udp 17 29 src=10.1.0.5 dst=10.96.0.10 sport=4 dport=53 src=10.1.0.2 dst=10.1.0.5 sport=53 dport=4\n";
+        assert_eq!(
+            parse_conntrack(table),
+            [ConntrackEntry { service: "10.96.0.7".into(), backend: "10.1.0.9".into() }]
+        );
+    }
+
+    #[test]
+    fn the_undo_removes_every_file_and_is_idempotent() {
+        let lab = Lab::new();
+        prepare(&lab.node).unwrap();
+        set_static_pod(&lab.node, Some("{}")).unwrap();
+        assert_eq!(lab.node.text(STATIC_POD).unwrap(), "{}");
+        assert_eq!([(); 2].map(|()| remove(&lab.node).unwrap().changed), [true, false]);
+        assert!(!lab.node.path(DIRECTORY).exists() && !lab.node.path(STATIC_POD).exists());
+    }
+}

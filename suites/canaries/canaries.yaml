@@ -1,0 +1,392 @@
+# The canaries, and the changes that the step `change` can make to them. `Operation` in
+# harness/model/src/state/canaries.rs describes the operations.
+#
+# recoup adds the namespace, the image, the command and the journal to each manifest. A pod runs on ${NODE}, unless its
+# spec lists other `nodes`. ${KIND/NAME#POINTER} is a field of an object that already exists.
+
+probes:
+  description: A pod with a readiness probe behind a Service, and a pod whose startup probe passes only during startup.
+  install:
+    - create:
+        apiVersion: v1
+        kind: Pod
+        metadata: {name: readiness, labels: {app: readiness, serves: "true"}}
+        spec:
+          containers:
+            - &server
+              name: app
+              args: [--http=8080]
+              readinessProbe: {httpGet: {path: /ready, port: 8080}, periodSeconds: 2, timeoutSeconds: 10}
+    - create:
+        apiVersion: v1
+        kind: Pod
+        metadata: {name: startup, labels: {app: startup}}
+        spec:
+          containers:
+            - <<: *server
+              startupProbe: {httpGet: {path: /startup, port: 8080}, periodSeconds: 1, timeoutSeconds: 10, failureThreshold: 4}
+    - create:
+        apiVersion: v1
+        kind: Service
+        metadata: {name: readiness}
+        spec: {selector: {app: readiness, serves: "true"}, ports: [{port: 8080}]}
+  changes:
+    crash: [{crash: readiness}]
+    leave-and-rejoin:
+      - patch: [Pod/readiness, {metadata: {labels: {serves: "false"}}}]
+      - wait: 2s
+      - patch: [Pod/readiness, {metadata: {labels: {serves: "true"}}}]
+
+init-containers:
+  description: A pod with two init containers.
+  install:
+    - create:
+        apiVersion: v1
+        kind: Pod
+        metadata: {name: init, labels: {app: init}}
+        spec:
+          initContainers: [{name: first, args: [--run-for=3s]}, {name: second, args: [--run-for=100ms]}]
+          containers: [{name: app}]
+  changes:
+    crash: [{crash: init}]
+    delete: [{delete: Pod/init}]
+
+sidecar:
+  description: A pod with an init container and two sidecars, one of which has a startup probe.
+  install:
+    - create:
+        apiVersion: v1
+        kind: Pod
+        metadata: {name: sidecar, labels: {app: sidecar}}
+        spec:
+          initContainers:
+            - {name: logger, restartPolicy: Always}
+            - {name: setup, args: [--run-for=3s]}
+            - name: proxy
+              restartPolicy: Always
+              args: [--http=8081]
+              startupProbe: {httpGet: {path: /startup, port: 8081}, periodSeconds: 1, timeoutSeconds: 10, failureThreshold: 30}
+          containers: [{name: app}]
+  changes:
+    crash: [{crash: sidecar}]
+    delete: [{delete: Pod/sidecar}]
+
+finished-pod:
+  description: A pod that has succeeded, and an older pod that has since taken its room on the node.
+  install:
+    - create:
+        apiVersion: v1
+        kind: Pod
+        metadata: {name: successor, labels: {app: successor}}
+        spec:
+          schedulingGates: [{name: recoup.dev/queue}]
+          containers: [{name: app, ports: &exclusive [{containerPort: 10904, hostPort: 10904}]}]
+    # Creation timestamps have a resolution of one second.
+    - wait: 1s
+    - create:
+        apiVersion: v1
+        kind: Pod
+        metadata: {name: finished, labels: {app: finished}}
+        spec: {restartPolicy: Never, containers: [{name: app, args: [--run-for=100ms], ports: *exclusive}]}
+    - awaitPod: finished
+    - patch: [Pod/successor, {spec: {schedulingGates: null}}]
+
+node-affinity:
+  description: A pod that requires a label of its node.
+  nodeLabels: &label {recoup.dev/canaries: "true"}
+  install:
+    # The kubelet rejects the pod if it has not seen the label yet.
+    - wait: 1s
+    - create:
+        apiVersion: v1
+        kind: Pod
+        metadata: {name: affinity, labels: {app: affinity}}
+        spec: {nodeSelector: *label, containers: [{name: app}]}
+  changes:
+    remove-label:
+      - patch: ["Node/${NODE}", {metadata: {labels: {recoup.dev/canaries: null}}}]
+
+static-pod:
+  description: A static pod. It runs only on kind.
+  install:
+    - staticPod:
+        apiVersion: v1
+        kind: Pod
+        metadata: {name: static, labels: {app: static}, annotations: {recoup.dev/created: "${NOW}"}}
+        spec: {containers: [{name: app}]}
+    - awaitPod: static
+  changes:
+    crash: [{crash: static}]
+    remove: [{staticPod: null}]
+
+pod:
+  description: A pod without a controller, which tolerates an unreachable node for 50 s.
+  install:
+    - create: &bare
+        apiVersion: v1
+        kind: Pod
+        metadata: {name: bare, labels: {app: bare}}
+        spec:
+          containers: [{name: app}]
+          tolerations: [{key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 50}]
+  changes:
+    delete: [{delete: Pod/bare}]
+    move:
+      - delete: Pod/bare
+      - awaitRemoval: Pod/bare
+      - create:
+          <<: *bare
+          spec: {nodeName: "${OTHER_NODE}", nodes: ["${OTHER_NODE}"], containers: [{name: app}]}
+    # Only one of these pods fits on the node. They request ephemeral storage, which other pods rarely do.
+    compete:
+      - create: &large
+          apiVersion: v1
+          kind: Pod
+          metadata: {name: large-1, labels: &competing {app: large, recoup.dev/may-stay-pending: "true"}}
+          spec:
+            containers: [{name: app, resources: {requests: {cpu: 10m, memory: 16Mi, ephemeral-storage: "${MOST_STORAGE}"}}}]
+      - create: {<<: *large, metadata: {name: large-2, labels: *competing}}
+
+deployment:
+  description: A Deployment of two pods with a Service and a PodDisruptionBudget.
+  install:
+    - create:
+        apiVersion: apps/v1
+        kind: Deployment
+        metadata: {name: web}
+        spec:
+          replicas: 2
+          selector: {matchLabels: {app: web}}
+          strategy: {rollingUpdate: {maxSurge: 1, maxUnavailable: 0}}
+          template:
+            metadata: {labels: {app: web}}
+            spec: {nodes: &both ["${NODE}", "${OTHER_NODE}"], containers: [*server]}
+    - create: &web-service
+        apiVersion: v1
+        kind: Service
+        metadata: {name: web}
+        spec: {selector: {app: web}, ports: [{port: 8080}]}
+    - create:
+        apiVersion: policy/v1
+        kind: PodDisruptionBudget
+        metadata: {name: web}
+        spec: {minAvailable: 1, selector: {matchLabels: {app: web}}}
+  changes:
+    roll-out:
+      - patch: [Deployment/web, &rollout {spec: {template: {metadata: {annotations: {recoup.dev/revision: "${NOW}"}}}}}]
+    scale-up:
+      - patch: [Deployment/web, {spec: {replicas: 3}}]
+    evict: [{evict: web}]
+    add-service:
+      - create: {<<: *web-service, metadata: {name: "web-${NOW}"}}
+
+statefulset:
+  description: A StatefulSet of two pods, each with a PVC.
+  # The volumes need no provisioner, and nothing is written to them.
+  clusterObjects:
+    - apiVersion: v1
+      kind: PersistentVolume
+      metadata: {name: recoup-canaries-0}
+      spec: &volume
+        capacity: {storage: 1Mi}
+        accessModes: [ReadWriteOnce]
+        hostPath: {path: /tmp, type: Directory}
+        claimRef: {namespace: recoup-canaries, name: data-db-0}
+    - apiVersion: v1
+      kind: PersistentVolume
+      metadata: {name: recoup-canaries-1}
+      spec: {<<: *volume, claimRef: {namespace: recoup-canaries, name: data-db-1}}
+  install:
+    - create:
+        apiVersion: apps/v1
+        kind: StatefulSet
+        metadata: {name: db}
+        spec:
+          replicas: 2
+          serviceName: db
+          selector: {matchLabels: {app: db}}
+          template:
+            metadata: {labels: {app: db}}
+            spec: {nodes: *both, containers: [{name: app, volumeMounts: [{name: data, mountPath: /data, readOnly: true}]}]}
+          volumeClaimTemplates:
+            - metadata: {name: data}
+              spec: {storageClassName: "", accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}
+  changes:
+    roll-out:
+      - patch: [StatefulSet/db, *rollout]
+    delete-pods: [{delete: Pod/db-1}, {delete: Pod/db-0}]
+    scale-down:
+      - patch: [StatefulSet/db, {spec: {replicas: 0}}]
+
+daemonset:
+  description: A DaemonSet on two nodes.
+  install:
+    - create:
+        apiVersion: apps/v1
+        kind: DaemonSet
+        metadata: {name: daemon}
+        spec:
+          selector: {matchLabels: {app: daemon}}
+          template:
+            metadata: {labels: {app: daemon}}
+            spec: {nodes: *both, containers: [{name: app}]}
+  changes:
+    roll-out:
+      - patch: [DaemonSet/daemon, *rollout]
+
+job:
+  description: A Job that has completed.
+  install:
+    - create: &job
+        apiVersion: batch/v1
+        kind: Job
+        metadata: {name: "job-${NOW}"}
+        spec:
+          completions: 1
+          template:
+            metadata: {labels: {app: job}}
+            spec: {restartPolicy: Never, containers: [{name: app, args: [--run-for=1s]}]}
+  changes:
+    create: [{create: *job}]
+
+cronjob:
+  description: A CronJob that forbids concurrency, and whose Job runs for longer than its period of one minute.
+  install:
+    - create:
+        apiVersion: batch/v1
+        kind: CronJob
+        metadata: {name: cron}
+        spec:
+          schedule: "* * * * *"
+          concurrencyPolicy: Forbid
+          jobTemplate:
+            spec:
+              template:
+                metadata: {labels: {app: cron}}
+                spec: {nodes: ["${OTHER_NODE}"], restartPolicy: OnFailure, containers: [{name: app, args: [--run-for=150s]}]}
+
+quota:
+  description: A ResourceQuota that allows two PodTemplates, of which one exists.
+  install:
+    - create: &template
+        apiVersion: v1
+        kind: PodTemplate
+        metadata: {name: first}
+        template: {spec: {containers: [{name: app}]}}
+    # The quota controller counts from its cache.
+    - wait: 1s
+    - create:
+        apiVersion: v1
+        kind: ResourceQuota
+        metadata: {name: quota}
+        spec: {hard: {count/podtemplates: "2"}}
+  changes:
+    exceed:
+      - tryCreate: {<<: *template, metadata: {name: second}}
+      - tryCreate: {<<: *template, metadata: {name: third}}
+    release: [{delete: PodTemplate/first}]
+
+owners:
+  description: A ConfigMap with one owner, and a ConfigMap with two owners.
+  install:
+    - create: &owner {apiVersion: v1, kind: ConfigMap, metadata: {name: owner}}
+    - create: {apiVersion: v1, kind: ConfigMap, metadata: {name: co-owner}}
+    - create:
+        apiVersion: v1
+        kind: ConfigMap
+        metadata:
+          name: dependent
+          ownerReferences:
+            - &reference {apiVersion: v1, kind: ConfigMap, name: owner, uid: "${ConfigMap/owner#/metadata/uid}"}
+    - create:
+        apiVersion: v1
+        kind: ConfigMap
+        metadata:
+          name: shared
+          ownerReferences:
+            - *reference
+            - {apiVersion: v1, kind: ConfigMap, name: co-owner, uid: "${ConfigMap/co-owner#/metadata/uid}"}
+  changes:
+    delete: [{delete: ConfigMap/owner}]
+    recreate: [{delete: ConfigMap/owner}, {create: *owner}]
+
+custom-resource:
+  description: A CRD with one object, which owns a ConfigMap.
+  clusterObjects:
+    - apiVersion: apiextensions.k8s.io/v1
+      kind: CustomResourceDefinition
+      metadata: {name: canaries.canaries.recoup.dev}
+      spec:
+        group: canaries.recoup.dev
+        scope: Namespaced
+        names: {plural: canaries, kind: Canary}
+        versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object}}}]
+  install:
+    - create: {apiVersion: canaries.recoup.dev/v1, kind: Canary, metadata: {name: custom}}
+    - create:
+        apiVersion: v1
+        kind: ConfigMap
+        metadata:
+          name: custom
+          ownerReferences:
+            - {apiVersion: canaries.recoup.dev/v1, kind: Canary, name: custom, uid: "${Canary/custom#/metadata/uid}"}
+  changes:
+    delete: [{delete: Canary/custom}]
+
+manual-endpoints:
+  description: A Service without a selector. Its endpoint is a documentation address, to which nothing is sent.
+  install:
+    - create: {apiVersion: v1, kind: Service, metadata: {name: manual}, spec: {ports: [{port: 80}]}}
+    - create:
+        apiVersion: v1
+        kind: Endpoints
+        metadata: {name: manual}
+        subsets: [{addresses: [{ip: 192.0.2.1}], ports: [{port: 80}]}]
+  changes:
+    update:
+      - patch: [Endpoints/manual, {subsets: [{addresses: [{ip: 192.0.2.2}], ports: [{port: 80}]}]}]
+    delete: [{delete: Endpoints/manual}]
+
+udp:
+  description: A client with twelve steady UDP flows to a Service that has two pods.
+  install:
+    - create:
+        apiVersion: v1
+        kind: Service
+        metadata: {name: udp}
+        spec: {selector: {app: udp}, ports: [{port: 10903, protocol: UDP}]}
+    - create:
+        apiVersion: apps/v1
+        kind: Deployment
+        metadata: {name: udp}
+        spec:
+          replicas: 2
+          selector: {matchLabels: {app: udp}}
+          template:
+            metadata: {labels: {app: udp}}
+            spec: {nodes: ["${OTHER_NODE}"], containers: [{name: app, args: [--udp-server]}]}
+    - awaitPod: udp
+    - create:
+        apiVersion: v1
+        kind: Pod
+        metadata: {name: udp-client, labels: {app: udp-client}}
+        spec: {containers: [{name: app, args: ["--udp-client=${Service/udp#/spec/clusterIP}"]}]}
+  changes:
+    roll-out:
+      - patch: [Deployment/udp, *rollout]
+    scale-to-zero:
+      - patch: [Deployment/udp, {spec: {replicas: 0}}]
+    scale-up:
+      - patch: [Deployment/udp, {spec: {replicas: 3}}]
+
+namespace:
+  description: A second namespace with a ConfigMap, and a pod that takes 5 s to shut down.
+  install:
+    - create: {apiVersion: v1, kind: ConfigMap, metadata: {name: settings, namespace: recoup-canaries-2}}
+    - create:
+        apiVersion: v1
+        kind: Pod
+        metadata: {name: tenant, namespace: recoup-canaries-2, labels: {app: tenant}}
+        spec: {terminationGracePeriodSeconds: 8, containers: [{name: app, args: [--shutdown=5s]}]}
+  changes:
+    delete: [{delete: Namespace/recoup-canaries-2}]

@@ -1,0 +1,130 @@
+# Known bugs of upstream Kubernetes. docs/guides/state.md describes the fields.
+#
+# A range without `from` may begin later than the oldest version that runs the canaries. `fixedIn` lists a backport only if
+# its version is known, so a range may include a few versions that already have the fix.
+apiVersion: recoup/v1
+kind: KnownIssues
+issues:
+  - id: kubernetes#100277
+    title: A restarted kubelet reports healthy pods with probes as not ready.
+    link: https://github.com/kubernetes/kubernetes/issues/100277
+    rule: pods-stay-ready
+    symptom: with-probe
+    trigger: [{restart: kubelet}]
+    versions: {fixedIn: ["1.35"]}
+    reproducedBy: [state/kubelet/restart, kubelet/crash-patterns/one]
+  - id: kubernetes#133579
+    title: A restarted kubelet runs startup probes again, and kills a healthy container if its probe fails.
+    link: https://github.com/kubernetes/kubernetes/issues/133579
+    rule: containers-keep-running
+    symptom: startup-probe-repeated
+    trigger: [{restart: kubelet}]
+    versions: {fixedIn: ["1.35"]}
+    reproducedBy: [state/kubelet/restart, kubelet/crash-patterns/one]
+  - id: kubernetes#124586
+    title: A restarted kubelet fails a running pod whose node has lost a required label.
+    link: https://github.com/kubernetes/kubernetes/issues/124586
+    rule: node-affinity
+    trigger: [{restart: kubelet}]
+    reproducedBy: [state/kubelet/changes-while-down]
+  - id: kubernetes#126341
+    title: A restarted kubelet admits finished pods again, and fails those that do not fit.
+    link: https://github.com/kubernetes/kubernetes/issues/126341
+    rule: terminal-phase
+    symptom: changed
+    trigger: [{restart: kubelet}]
+    versions: {fixedIn: ["1.29.9", "1.30.5", "1.31.1"]}
+    reproducedBy: [state/kubelet/restart]
+  - id: kubernetes#124397
+    title: A restarted kubelet reports its node as not ready once.
+    link: https://github.com/kubernetes/kubernetes/issues/124397
+    rule: node-stays-ready
+    symptom: reported-not-ready
+    trigger: [{restart: kubelet}]
+    versions: {fixedIn: ["1.31"]}
+  - id: kubernetes#136910
+    title: After a kubelet restart, a crashed container is never restarted if its pod has a sidecar with a startup probe.
+    link: https://github.com/kubernetes/kubernetes/issues/136910
+    rule: restart-policy
+    symptom: not-restarted-with-sidecar
+    trigger: [{restart: kubelet}]
+    versions: {from: "1.35", fixedIn: ["1.36"]}
+  - id: kubernetes#126650
+    title: After a node reboot, a pod is Running while its init containers run again.
+    link: https://github.com/kubernetes/kubernetes/issues/126650
+    rule: pending-during-init
+    symptom: without-sidecar
+    trigger: [nodeReboot]
+    versions: {fixedIn: ["1.32"]}
+    reproducedBy: [state/node/restart]
+  - id: kubernetes#127793
+    title: After a node reboot, a pod with a sidecar is Running while its init containers run again.
+    link: https://github.com/kubernetes/kubernetes/issues/127793
+    rule: pending-during-init
+    symptom: with-sidecar
+    trigger: [nodeReboot]
+    versions: {fixedIn: ["1.33"]}
+    reproducedBy: [state/node/restart]
+  - id: kubernetes#112733
+    title: The pods of a node stay ready if the node goes from Ready=False to Unknown.
+    link: https://github.com/kubernetes/kubernetes/issues/112733
+    rule: lost-node-pods
+    symptom: after-not-ready
+    trigger: [{restart: kubelet}]
+    reproducedBy: [state/containerd/second-fault]
+  - id: kubernetes#108268
+    title: A restarted controller-manager counts tolerationSeconds from the beginning.
+    link: https://github.com/kubernetes/kubernetes/issues/108268
+    rule: taint-eviction
+    symptom: late
+    trigger: [{restart: kube-controller-manager}]
+    reproducedBy: [state/node/second-fault]
+  - id: kubernetes#101078
+    title: The garbage collector does not start if one kind cannot be listed.
+    link: https://github.com/kubernetes/kubernetes/issues/101078
+    rule: garbage-collection
+    symptom: not-collected
+    trigger: [{restart: kube-controller-manager}]
+    versions: {fixedIn: ["1.32"]}
+    reproducedBy: [state/controller-manager/second-fault]
+  - id: kubernetes#130103
+    title: A Job controller with a stale cache runs a finished Job again.
+    link: https://github.com/kubernetes/kubernetes/issues/130103
+    rule: job-pods
+    trigger: [{staleCache: kube-controller-manager}]
+    versions: {fixedIn: ["1.34"]}
+    reproducedBy: [state/controller-manager/delayed-watch]
+  - id: kubernetes#125638
+    title: An Endpoints controller with a stale cache leaves an Endpoints object out of sync.
+    link: https://github.com/kubernetes/kubernetes/issues/125638
+    rule: endpoints
+    symptom: endpoints-differ
+    trigger: [{staleCache: kube-controller-manager}]
+    versions: {fixedIn: ["1.30.3"]}
+    reproducedBy: [state/controller-manager/delayed-watch]
+  - id: kubernetes#139628
+    title: kube-proxy keeps the conntrack entries of a UDP Service that has lost its last endpoint.
+    link: https://github.com/kubernetes/kubernetes/issues/139628
+    rule: conntrack
+    symptom: stale-without-endpoints
+    versions: {from: "1.32"}
+    reproducedBy: [state/kube-proxy/second-fault]
+  - id: kubernetes#122740
+    title: A restarted kube-proxy moves established UDP flows to other pods.
+    link: https://github.com/kubernetes/kubernetes/issues/122740
+    rule: udp-flows
+    symptom: moved
+    trigger: [{restart: kube-proxy}]
+    versions: {fixedIn: ["1.32"]}
+    reproducedBy: [state/kube-proxy/restart]
+  - id: kubernetes#141255
+    title: The scheduler exits if a pod is recreated on another node while its watch is down.
+    link: https://github.com/kubernetes/kubernetes/issues/141255
+    rule: components-keep-running
+    trigger: [{staleCache: kube-scheduler}]
+    reproducedBy: [state/scheduler/expired-watch]
+  - id: kubernetes#137308
+    title: A scheduler that takes over with a stale cache overcommits a node.
+    link: https://github.com/kubernetes/kubernetes/issues/137308
+    rule: node-capacity
+    trigger: [{staleCache: kube-scheduler}, {restart: kube-scheduler}]
