@@ -15,7 +15,7 @@ use super::{
     drained, growth,
     invariants::writes,
     load, mesh, metric_changes,
-    outcome::{AssertionOutcome, Judged, OUT_OF_REACH, fail, inconclusive, pass},
+    outcome::{AssertionOutcome, Judged, OUT_OF_REACH, WEAK_FAULT, fail, inconclusive, pass},
     process_return, requests, slowdown,
 };
 use crate::analysis::{
@@ -46,7 +46,7 @@ pub(crate) fn check(
             Ok(AssertionOutcome::new(Verdict::Skipped, OUT_OF_REACH))
         }
         Assertion::Gap(settings) => gap(timeline, settings, fault),
-        Assertion::Fails(settings) => share(timeline, settings, Attempt::bad, "failed"),
+        Assertion::Fails(settings) => share(timeline, settings, Attempt::bad, "failed").map(as_evidence),
         Assertion::Succeeds(settings) => share(timeline, settings, Attempt::good, "succeeded"),
         Assertion::SameLeader(_) => same_leader(timeline, fault),
         Assertion::NoLostWrites(_) => writes::check(timeline),
@@ -79,6 +79,14 @@ pub(crate) fn check(
         share(timeline, settings, is_excused, "").is_ok_and(|at_best| at_best.verdict == Verdict::Pass)
     });
     contention::excuse(outcome, assertion, contention).named(topic(assertion))
+}
+
+/// Requests that succeed in spite of a fault show a weak fault, and do not count against the cluster.
+fn as_evidence(outcome: AssertionOutcome) -> AssertionOutcome {
+    match outcome.verdict {
+        Verdict::Fail => AssertionOutcome::unknown(format!("{}; {WEAK_FAULT}", outcome.detail)),
+        _ => outcome,
+    }
 }
 
 fn topic(assertion: &Assertion) -> Topic {

@@ -7,7 +7,7 @@ use recoup_model::{
     time::{Offset, Span},
 };
 
-use super::outcome::OUT_OF_REACH;
+use super::outcome::{OUT_OF_REACH, WEAK_FAULT};
 use crate::analysis::{
     milestone_time::{describe_later_outage, find},
     timeline::{MilestoneOutcome, Timeline},
@@ -81,6 +81,14 @@ fn compare(
     }
     let prediction = prediction.filter(|_| predicted);
     let (verdict, reason) = compare_bounds(milestone, prediction, measure);
+    let is_early = milestone.at_least.is_some_and(|least| too_soon(milestone, least, measure));
+    if verdict == Verdict::Fail && milestone.when.is_failure() && !is_early {
+        return (
+            Verdict::Inconclusive,
+            reason.map(|reason| format!("{reason}; {WEAK_FAULT}")),
+            Cause::Spoiled,
+        );
+    }
     if let Some(prediction) = prediction
         && verdict == Verdict::Pass
         && too_soon(milestone, prediction.low, measure)

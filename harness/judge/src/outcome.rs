@@ -8,6 +8,9 @@ use recoup_model::{
 /// The reason for skipping a condition that depends on requests from recoup's pods on the nodes.
 pub(crate) const OUT_OF_REACH: &str = "not testable: recoup could not reach its pods on the nodes";
 
+/// The reason for an inconclusive result if requests were expected to fail, and did not.
+pub(crate) const WEAK_FAULT: &str = "the fault was too weak to test the cluster";
+
 /// The result of an assertion or invariant, or why the record does not show it.
 pub(crate) type Judged = Result<AssertionOutcome, String>;
 

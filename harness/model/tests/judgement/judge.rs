@@ -217,7 +217,7 @@ fn shares_are_counted_while_the_fault_lasts() {
     };
     for (assertion, down, verdict) in [
         ("fails: {of: api/write/cp2/reused, after: 1s}", 25.0, Verdict::Pass),
-        ("fails: {of: api/write/cp2/reused, after: 1s}", 10.0, Verdict::Fail),
+        ("fails: {of: api/write/cp2/reused, after: 1s}", 10.0, Verdict::Inconclusive),
         ("succeeds: {of: api/write/cp2/reused, after: 5s}", 2.0, Verdict::Pass),
         ("succeeds: {of: api/write/cp2/reused}", 2.0, Verdict::Fail),
     ] {

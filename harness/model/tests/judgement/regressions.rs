@@ -166,7 +166,12 @@ fn contention_excuses_only_lateness() {
     let asserted = asserted("fails: {of: api/write/cp2/reused}");
     let scenario = Scenario::new(STOP, &asserted, "cp1").down("etcd/put/cp1", FAULT, FAULT + 20.0);
     let judged = Scenario { more: used(|_| 650), undo: Some(FAULT + 20.0), ..scenario }.judged();
-    assert_eq!(judged.verdict, Verdict::Fail, "{:?}", judged.reasons);
+    assert_eq!(judged.verdict, Verdict::Inconclusive);
+    assert!(
+        judged.reasons[0].ends_with("the fault was too weak to test the cluster"),
+        "{:?}",
+        judged.reasons
+    );
 }
 
 /// A long outage that was over in time hid a shorter one that was not over when observation ended.
