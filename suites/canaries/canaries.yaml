@@ -37,6 +37,20 @@ probes:
       - wait: 2s
       - patch: [Pod/readiness, {metadata: {labels: {serves: "true"}}}]
 
+failing-probes:
+  description: A pod whose readiness probe never passes, and a pod whose startup probe never passes.
+  install:
+    - create:
+        apiVersion: v1
+        kind: Pod
+        metadata: {name: never-ready, labels: &never-ready {app: never-ready, recoup.dev/never-ready: "true"}}
+        spec: {containers: [{name: app, readinessProbe: {tcpSocket: {port: 1}}}]}
+    - create:
+        apiVersion: v1
+        kind: Pod
+        metadata: {name: never-started, labels: *never-ready}
+        spec: {containers: [{name: app, startupProbe: {tcpSocket: {port: 1}, failureThreshold: 100000}}]}
+
 init-containers:
   description: A pod with two init containers.
   install:

@@ -13,6 +13,25 @@ issues:
     trigger: [{restart: kubelet}]
     versions: {fixedIn: ["1.35"]}
     reproducedBy: [state/kubelet/restart, kubelet/crash-patterns/one]
+  # The fix in 1.35 does not cover this case, for which no separate report is known.
+  - id: kubernetes#100277-sidecar
+    title: A restarted kubelet reports a healthy pod as not ready if its sidecar has a probe.
+    link: https://github.com/kubernetes/kubernetes/issues/100277
+    rule: pods-stay-ready
+    symptom: with-sidecar-probe
+    trigger: [{restart: kubelet}]
+  - id: kubernetes#142305
+    title: A restarted kubelet reports a pod as ready whose startup probe has never passed.
+    link: https://github.com/kubernetes/kubernetes/issues/142305
+    rule: pods-stay-unready
+    symptom: startup-probe-ignored
+    trigger: [{restart: kubelet}]
+  - id: kubernetes#135795
+    title: A restarted kubelet briefly reports a pod as ready whose readiness probe has never passed.
+    link: https://github.com/kubernetes/kubernetes/issues/135795
+    rule: pods-stay-unready
+    symptom: readiness-probe-ignored
+    trigger: [{restart: kubelet}]
   - id: kubernetes#133579
     title: A restarted kubelet runs startup probes again, and kills a healthy container if its probe fails.
     link: https://github.com/kubernetes/kubernetes/issues/133579
@@ -101,7 +120,6 @@ issues:
     symptom: endpoints-differ
     trigger: [{staleCache: kube-controller-manager}]
     versions: {fixedIn: ["1.30.3"]}
-    reproducedBy: [state/controller-manager/delayed-watch]
   - id: kubernetes#139628
     title: kube-proxy keeps the conntrack entries of a UDP Service that has lost its last endpoint.
     link: https://github.com/kubernetes/kubernetes/issues/139628

@@ -11,7 +11,7 @@ spec:
     metrics: {enabled: false}
   variants:
     - name: restart
-      canaries: [probes, init-containers, sidecar, finished-pod, static-pod, job, udp]
+      canaries: [probes, failing-probes, init-containers, sidecar, finished-pod, static-pod, job, udp]
       steps:
         - signal: {process: kubelet, on: worker, signal: TERM}
     - name: changes-while-down

@@ -127,6 +127,10 @@ fn every_recovery_has_a_prediction() {
             assert!(plan.milestones.is_empty() && !plan.assertions.is_empty());
             continue;
         }
+        if plan.id.starts_with("state/") {
+            assert!(plan.milestones.is_empty() && plan.state.is_enforced(), "{}", plan.id);
+            continue;
+        }
         if is_incident || plan.id == "certificates/expiry/apiserver" {
             assert!(plan.milestones.iter().any(Milestone::decides), "{}", plan.id);
             continue;

@@ -167,7 +167,8 @@ pub(crate) fn variant(spec: &ExperimentSpec, variant: &Variant, at: &str, found:
     let assertions = [(&spec.assertions, "spec"), (&variant.assertions, at)];
     let nothing = milestones.iter().all(|(list, _)| list.is_empty());
     let nothing = nothing && assertions.iter().all(|(list, _)| list.is_empty());
-    let nothing = nothing && !variant.steps.iter().any(|step| matches!(step, Step::Exercise(_)));
+    let nothing =
+        nothing && !variant.steps.iter().any(|step| matches!(step, Step::Exercise(_) | Step::Change(_)));
     let nothing = nothing && !super::state::merged(spec, variant).is_enforced();
     found.refuse(nothing, at, "has no milestone and no assertion: at least one is needed");
     for (list, at) in milestones {

@@ -52,8 +52,8 @@ mod tests {
     #[test]
     fn a_wrong_name_is_reported_with_its_line_and_a_fix() {
         let suite = "apiVersion: recoup/v1\nkind: Experiment\nmetadata: {name: a/b}\nspec:\n  hypothesis: h\n  \
-                     canaries: [sidecar]\n  rules: [quota]\n  steps:\n  - change: [sidecar/crash]\n  \
-                     - pause: {on: worker, for: 5s}\n";
+                     canaries: [sidecar]\n  rules: [quota]\n  variants:\n  - {name: v, steps: [{change: [sidecar/crash]}, \
+                     {pause: {on: worker, for: 5s}}]}\n";
         assert_eq!(load("s.yaml", suite).unwrap()[0].state.canaries, ["sidecar"]);
         for (right, wrong, line, fix) in [
             ("[sidecar]", "[sidecar, jobs]", 6, "job"),

@@ -13,6 +13,8 @@ use crate::{suite::yaml, time::Span};
 pub const NAMESPACES: [&str; 2] = ["recoup-canaries", "recoup-canaries-2"];
 /// The label of a canary pod that does not have to find room on a node. Its value is `true`.
 pub const MAY_STAY_PENDING: &str = "recoup.dev/may-stay-pending";
+/// The label of a canary pod that has a probe which never passes. Its value is `true`.
+pub const NEVER_READY: &str = "recoup.dev/never-ready";
 /// The oldest minor version of Kubernetes that runs the canaries, because it enables sidecar containers.
 pub const OLDEST_MINOR: u32 = 29;
 

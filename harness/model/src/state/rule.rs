@@ -20,6 +20,7 @@ pub enum RuleName {
     ProbeOrder,
     ContainersKeepRunning,
     PodsStayReady,
+    PodsStayUnready,
     NodeStaysReady,
     NodeAffinity,
     NodeCapacity,

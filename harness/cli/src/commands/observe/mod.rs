@@ -182,7 +182,7 @@ async fn clean_up(cluster: &Observed, signals: &Signals) {
 /// An experiment that breaks nothing.
 fn plan(streams: Vec<Stream>, declared: Streams, budgets: &[Budget]) -> ResolvedPlan {
     let hypothesis = if budgets.is_empty() {
-        "No budget was given (--max-outage, --budgets): the figures are for information, and nothing was judged."
+        "No budget was given (--max-outage, --budgets): the figures are for information."
     } else {
         "The cluster keeps answering within the budgets."
     };

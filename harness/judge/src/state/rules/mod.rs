@@ -22,6 +22,7 @@ mod pod_addresses;
 mod pod_binding;
 mod pod_progress;
 mod pods_stay_ready;
+mod pods_stay_unready;
 mod prelude;
 mod probe_order;
 mod quota;
@@ -54,6 +55,7 @@ pub const RULES: &[Rule] = &[
     probe_order::RULE,
     containers_keep_running::RULE,
     pods_stay_ready::RULE,
+    pods_stay_unready::RULE,
     node_stays_ready::RULE,
     node_affinity::RULE,
     node_capacity::RULE,

@@ -25,6 +25,7 @@ fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
     let is_closed =
         |node: Object<'_, Node>| node.taints.iter().any(|taint| taint.starts_with("node.kubernetes.io/"));
     for pod in cx.pods(now).filter(Object::is_canary) {
+        let is_up = pod.ready || (pod.meta.labels.has(NEVER_READY, "true") && pod.phase == PodPhase::Running);
         if pod.node.is_empty() {
             let may_wait =
                 pod.meta.labels.has(MAY_STAY_PENDING, "true") || cx.all(Resource::Node, now).any(is_closed);
@@ -35,7 +36,7 @@ fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
             continue;
         } else if pod.is_deleting() {
             found.push(pod.finding("not-removed", "it is still terminating"));
-        } else if !pod.ready && !pod.is_terminal() && !super::restart_policy::awaits_restart(&pod) {
+        } else if !is_up && !pod.is_terminal() && !super::restart_policy::awaits_restart(&pod) {
             let waiting = pod.containers.iter().find_map(|container| match &container.state {
                 RunState::Waiting(reason) => {
                     Some(format!(": container {} is waiting ({reason})", container.name))

@@ -8,7 +8,7 @@ pub(super) const RULE: Rule = Rule {
         guarantees this for the kubelet from 1.35.",
     exceptions: "The same as for `containers-keep-running`, and pods that the controller-manager marks as not ready \
         because of their node.",
-    symptoms: &["with-probe", "without-probe"],
+    symptoms: &["with-probe", "with-sidecar-probe", "without-probe"],
     reads: &[Resource::Pod, Resource::Node],
     requires: Requires::Faults,
     checks: &[Check::Never(violations)],
@@ -23,19 +23,29 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
     let mut found: Vec<Finding<'h>> = Vec::new();
     for (before, after) in cx.changes::<Pod>(Resource::Pod) {
         let mut containers = before.containers.iter().zip(&after.containers);
-        // Only the kubelet changes the readiness of a container, whatever the state of its node.
+        // Only the kubelet changes the readiness of a container. It may do so if its node was unreachable.
+        let was_unreachable = || {
+            cx.node(&after.node, after.at).is_none_or(|node| {
+                node.track.during::<Node>(Offset(0), after.at).any(|then| then.ready == "Unknown")
+            })
+        };
         let has_unready_container =
             containers.clone().any(|(old, new)| old.is_running() && old.ready && !new.ready);
         let has_flipped =
             before.ready && cx.is_node_ready(&after.node, after.at.minus(MARKING), after.at.plus(SKEW));
         if !after.ready
-            && (has_flipped || has_unready_container)
+            && (has_flipped || (before.ready && has_unready_container && !was_unreachable()))
             && containers.all(|(old, new)| (&old.id, &old.state) == (&new.id, &new.state))
             && must_be_unaffected(cx, after)
         {
-            let has_probe =
-                after.containers.iter().any(|one| one.has_readiness_probe || one.has_startup_probe);
-            let symptom = if has_probe { "with-probe" } else { "without-probe" };
+            let has_probe = |one: &Container| one.has_readiness_probe || one.has_startup_probe;
+            let symptom = if after.with_role(ContainerRole::Sidecar).any(has_probe) {
+                "with-sidecar-probe"
+            } else if after.containers.iter().any(has_probe) {
+                "with-probe"
+            } else {
+                "without-probe"
+            };
             found.push(after.finding(symptom, "it became not ready, although its containers kept running"));
         }
     }
@@ -46,6 +56,10 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
 fn control(cluster: &mut Control, symptom: &str) {
     let probe = (symptom == "with-probe").then(|| json!({}));
     cluster.pod(0, "a", json!({"spec": {"containers": [{"name": "app", "readinessProbe": probe}]}}));
+    if symptom == "with-sidecar-probe" {
+        let sidecar = json!({"name": "proxy", "restartPolicy": "Always", "startupProbe": {}});
+        cluster.patch(0, "a", json!({"spec": {"initContainers": [sidecar]}}));
+    }
     cluster.stop_kubelet(10, 80).patch(60, "a", ready("False"));
     cluster.patch(61, "n1", ready(if symptom.is_empty() { "Unknown" } else { "True" }));
 }

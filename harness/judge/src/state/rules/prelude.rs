@@ -10,7 +10,11 @@ pub(super) use recoup_model::{
     canary::*,
     faults::Effect,
     history::*,
-    state::{Level, RuleName, canaries::MAY_STAY_PENDING, version::Version},
+    state::{
+        Level, RuleName,
+        canaries::{MAY_STAY_PENDING, NEVER_READY},
+        version::Version,
+    },
     time::{Offset, Span},
 };
 
