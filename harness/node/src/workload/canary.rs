@@ -104,6 +104,9 @@ impl Probes {
                 return message(503, "the process is not at the end of its startup");
             }
             log(ContainerEvent::StartupProbePassed);
+        } else if path != "/ready" {
+            // After a reboot, the pod may have the former address of another pod, and receive requests for that one.
+            return message(404, "this canary serves only its probes");
         } else {
             if !self.is_serving.swap(true, Relaxed) {
                 log(ContainerEvent::ReadinessProbed);
@@ -144,6 +147,20 @@ fn send_flow(service: IpAddr, number: u16) -> Result<()> {
         if (lost == 0 || lost >= LOST_PACKETS) && logged.as_ref() != Some(&backend) {
             logged = Some(backend.clone());
             log(ContainerEvent::Flow { service: service.to_string(), number, backend });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_request_for_another_pod_does_not_count_as_a_readiness_probe() {
+        let probes = Probes::default();
+        for (path, is_probe) in [("/", false), ("/healthz", false), ("/ready", true)] {
+            probes.respond(path, STARTUP_TIME);
+            assert_eq!(probes.is_serving.load(Relaxed), is_probe, "{path}");
         }
     }
 }
