@@ -131,7 +131,12 @@ impl Operator<'_> {
     }
 
     async fn request(&self, action: ApiAction) -> Result<ApiReport, ClusterError> {
-        retry_after_outage(&*self.context.cluster, &action, TIMEOUT).await
+        let attempt = || retry_after_outage(&*self.context.cluster, &action, TIMEOUT);
+        match attempt().await {
+            // A creation waits for the API by itself. It may then reach a server that has not loaded the RBAC rules yet.
+            Err(ClusterError::Api { failure, .. }) if failure.status == Some(403) => attempt().await,
+            result => result,
+        }
     }
 
     fn resource(name: &str) -> Resource {
