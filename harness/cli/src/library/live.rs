@@ -121,7 +121,8 @@ impl Live {
     pub fn finish(self) -> Result<()> {
         let Some(active_run) = self.active_run else { return Ok(()) };
         active_run.finish(|run| {
-            if !self.built_in {
+            // A passed test would hide its known issues.
+            if !self.built_in || run.experiments.iter().any(|one| !one.violations().is_empty()) {
                 terminal().say(recoup_report::brief(run).trim_end());
             }
         })?;
