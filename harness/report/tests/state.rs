@@ -24,7 +24,7 @@ fn restart(verdict: Verdict, relation: Option<&str>) -> ExperimentResult {
         "enforced": true, "objects": 3, "checked": ["pods-stay-ready"], "violations": violations, "notReproduced": [], "gaps": [],
     });
     ExperimentResult {
-        state: serde_json::from_value(state).unwrap(),
+        state: serde_json::from_value(state).ok(),
         ..fixtures::bare("state/kubelet/restart", "", verdict, 0.0, 9.0)
     }
 }

@@ -56,8 +56,9 @@ pub(super) fn unobserved(cx: &Context<'_>, at: Offset) -> Option<String> {
         Some(format!("recoup cannot watch {target}: {}", gap.reason))
     });
     let silent = cx.inspections.iter().filter_map(|(node, all)| {
-        (at.since(all.last()?.0) > INSPECTION_LIFETIME)
-            .then(|| format!("recoup cannot inspect the canaries on {node}"))
+        all.last()
+            .filter(|(latest, _)| at.since(*latest) > INSPECTION_LIFETIME)
+            .map(|_| format!("recoup cannot inspect the canaries on {node}"))
     });
     open.chain(silent).next()
 }
