@@ -361,8 +361,9 @@ pub fn summarize(experiment: &ExperimentResult) -> String {
         let assertion = passed.find(|one| !is_repeated(one.topic()));
         parts.extend(assertion.map(|one| one.detail.clone()));
     }
-    let has_state =
-        experiment.state.as_ref().is_some_and(|state| state.enforced || !state.violations.is_empty());
+    // The line is short, and recovery times come first.
+    let has_state = experiment.milestones.is_empty()
+        && experiment.state.as_ref().is_some_and(|state| state.enforced || !state.violations.is_empty());
     parts.extend(crate::state::coverage(experiment).filter(|_| has_state && !failed(experiment.verdict)));
     let [api, workload] = user_outages(experiment);
     // The line of a passed experiment has room for its first clauses only, and the user's own outages matter most.
