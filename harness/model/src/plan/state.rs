@@ -51,15 +51,15 @@ mod tests {
 
     #[test]
     fn a_wrong_name_is_reported_with_its_line_and_a_fix() {
-        let suite = "apiVersion: recoup/v1\nkind: Experiment\nmetadata: {name: a/b}\nspec:\n  hypothesis: h\n  \
+        let suite = "apiVersion: recoup/v1\nkind: Experiment\nmetadata: {name: a/b}\nspec:\n  hypothesis: h\n  profile: small\n  \
                      canaries: [sidecar]\n  rules: [quota]\n  variants:\n  - {name: v, steps: [{change: [sidecar/crash]}, \
                      {pause: {on: worker, for: 5s}}]}\n";
         assert_eq!(load("s.yaml", suite).unwrap()[0].state.canaries, ["sidecar"]);
         for (right, wrong, line, fix) in [
-            ("[sidecar]", "[sidecar, jobs]", 6, "job"),
-            ("quota", "qouta", 7, "quota"),
-            ("/crash", "/crsh", 9, "sidecar/crash"),
-            ("sidecar/crash", "job/create", 9, "add it to `canaries`"),
+            ("[sidecar]", "[sidecar, jobs]", 7, "job"),
+            ("quota", "qouta", 8, "quota"),
+            ("/crash", "/crsh", 10, "sidecar/crash"),
+            ("sidecar/crash", "job/create", 10, "add it to `canaries`"),
         ] {
             let error = load("s.yaml", &suite.replace(right, wrong)).unwrap_err().to_string();
             assert!(error.contains(&format!("s.yaml:{line}")) && error.contains(fix), "{error}");
