@@ -7,7 +7,7 @@
 probes:
   description: A pod with a readiness probe behind a Service, and a pod whose startup probe passes only during startup.
   install:
-    - create:
+    - create: &readiness
         apiVersion: v1
         kind: Pod
         metadata: {name: readiness, labels: {app: readiness, serves: "true"}}
@@ -25,13 +25,17 @@ probes:
           containers:
             - <<: *server
               startupProbe: {httpGet: {path: /startup, port: 8080}, periodSeconds: 1, timeoutSeconds: 10, failureThreshold: 4}
-    - create:
+    - create: &readiness-service
         apiVersion: v1
         kind: Service
         metadata: {name: readiness}
         spec: {selector: {app: readiness, serves: "true"}, ports: [{port: 8080}]}
   changes:
     crash: [{crash: readiness}]
+    recreate: [{recreate: *readiness}]
+    recreate-service: [{recreate: *readiness-service}]
+    relabel:
+      - patch: [Pod/readiness, {metadata: {labels: {serves: "false"}}}]
     leave-and-rejoin:
       - patch: [Pod/readiness, {metadata: {labels: {serves: "false"}}}]
       - wait: 2s
@@ -54,7 +58,7 @@ failing-probes:
 init-containers:
   description: A pod with two init containers.
   install:
-    - create:
+    - create: &init
         apiVersion: v1
         kind: Pod
         metadata: {name: init, labels: {app: init}}
@@ -64,11 +68,12 @@ init-containers:
   changes:
     crash: [{crash: init}]
     delete: [{delete: Pod/init}]
+    recreate: [{recreate: *init}]
 
 sidecar:
   description: A pod with an init container and two sidecars, one of which has a startup probe.
   install:
-    - create:
+    - create: &sidecar
         apiVersion: v1
         kind: Pod
         metadata: {name: sidecar, labels: {app: sidecar}}
@@ -83,7 +88,9 @@ sidecar:
           containers: [{name: app}]
   changes:
     crash: [{crash: sidecar}]
+    crash-sidecars: [{crashSidecars: sidecar}]
     delete: [{delete: Pod/sidecar}]
+    recreate: [{recreate: *sidecar}]
 
 finished-pod:
   description: A pod that has succeeded, and an older pod that has since taken its room on the node.
@@ -123,7 +130,7 @@ node-affinity:
 static-pod:
   description: A static pod. It runs only on kind.
   install:
-    - staticPod:
+    - staticPod: &static
         apiVersion: v1
         kind: Pod
         metadata: {name: static, labels: {app: static}, annotations: {recoup.dev/created: "${NOW}"}}
@@ -132,6 +139,7 @@ static-pod:
   changes:
     crash: [{crash: static}]
     remove: [{staticPod: null}]
+    update: [{staticPod: *static}]
 
 pod:
   description: A pod without a controller, which tolerates an unreachable node for 50 s.
@@ -145,10 +153,9 @@ pod:
           tolerations: [{key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 50}]
   changes:
     delete: [{delete: Pod/bare}]
+    recreate: [{recreate: *bare}]
     move:
-      - delete: Pod/bare
-      - awaitRemoval: Pod/bare
-      - create:
+      - recreate:
           <<: *bare
           spec: {nodeName: "${OTHER_NODE}", nodes: ["${OTHER_NODE}"], containers: [{name: app}]}
     # Only one of these pods fits on the node. They request ephemeral storage, which other pods rarely do.
@@ -164,7 +171,7 @@ pod:
 deployment:
   description: A Deployment of two pods with a Service and a PodDisruptionBudget.
   install:
-    - create:
+    - create: &web
         apiVersion: apps/v1
         kind: Deployment
         metadata: {name: web}
@@ -190,7 +197,17 @@ deployment:
       - patch: [Deployment/web, &rollout {spec: {template: {metadata: {annotations: {recoup.dev/revision: "${NOW}"}}}}}]
     scale-up:
       - patch: [Deployment/web, {spec: {replicas: 3}}]
+    scale-down:
+      - patch: [Deployment/web, {spec: {replicas: 1}}]
     evict: [{evict: web}]
+    relabel-pod:
+      - patchPod: [web, &released {metadata: {labels: {app: released}}}]
+    orphan-pod:
+      - patchPod: [web, &orphaned {metadata: {ownerReferences: null}}]
+    delete: [{delete: Deployment/web}]
+    recreate: [{recreate: *web}]
+    recreate-service: [{recreate: *web-service}]
+    delete-service: [{delete: Service/web}]
     add-service:
       - create: {<<: *web-service, metadata: {name: "web-${NOW}"}}
 
@@ -211,7 +228,7 @@ statefulset:
       metadata: {name: recoup-canaries-1}
       spec: {<<: *volume, claimRef: {namespace: recoup-canaries, name: data-db-1}}
   install:
-    - create:
+    - create: &db
         apiVersion: apps/v1
         kind: StatefulSet
         metadata: {name: db}
@@ -231,11 +248,14 @@ statefulset:
     delete-pods: [{delete: Pod/db-1}, {delete: Pod/db-0}]
     scale-down:
       - patch: [StatefulSet/db, {spec: {replicas: 0}}]
+    orphan-pod:
+      - patchPod: [db, *orphaned]
+    recreate: [{recreate: *db}]
 
 daemonset:
   description: A DaemonSet on two nodes.
   install:
-    - create:
+    - create: &daemon
         apiVersion: apps/v1
         kind: DaemonSet
         metadata: {name: daemon}
@@ -247,6 +267,12 @@ daemonset:
   changes:
     roll-out:
       - patch: [DaemonSet/daemon, *rollout]
+    evict: [{evict: daemon}]
+    relabel-pod:
+      - patchPod: [daemon, *released]
+    orphan-pod:
+      - patchPod: [daemon, *orphaned]
+    recreate: [{recreate: *daemon}]
 
 job:
   description: A Job that has completed.
@@ -254,14 +280,20 @@ job:
     - create: &job
         apiVersion: batch/v1
         kind: Job
-        metadata: {name: "job-${NOW}"}
+        metadata: {name: job}
         spec:
           completions: 1
-          template:
+          template: &job-pod
             metadata: {labels: {app: job}}
             spec: {restartPolicy: Never, containers: [{name: app, args: [--run-for=1s]}]}
   changes:
-    create: [{create: *job}]
+    create:
+      - create: {<<: *job, metadata: {name: "job-${NOW}"}}
+    create-parallel:
+      - create: {<<: *job, metadata: {name: "job-parallel-${NOW}"}, spec: {completions: 3, parallelism: 2, template: *job-pod}}
+    recreate: [{recreate: *job}]
+    # The second deletion interrupts a running Job.
+    recreate-twice: [{recreate: *job}, {wait: 1s}, {recreate: *job}]
 
 cronjob:
   description: A CronJob that forbids concurrency, and whose Job runs for longer than its period of one minute.
@@ -319,10 +351,14 @@ owners:
           name: shared
           ownerReferences:
             - *reference
-            - {apiVersion: v1, kind: ConfigMap, name: co-owner, uid: "${ConfigMap/co-owner#/metadata/uid}"}
+            - &co-reference {apiVersion: v1, kind: ConfigMap, name: co-owner, uid: "${ConfigMap/co-owner#/metadata/uid}"}
   changes:
     delete: [{delete: ConfigMap/owner}]
-    recreate: [{delete: ConfigMap/owner}, {create: *owner}]
+    delete-both: [{delete: ConfigMap/owner}, {delete: ConfigMap/co-owner}]
+    recreate: [{recreate: *owner}]
+    transfer:
+      - patch: [ConfigMap/dependent, {metadata: {ownerReferences: [*co-reference]}}]
+      - delete: ConfigMap/owner
 
 custom-resource:
   description: A CRD with one object, which owns a ConfigMap.
@@ -351,7 +387,7 @@ manual-endpoints:
   description: A Service without a selector. Its endpoint is a documentation address, to which nothing is sent.
   install:
     - create: {apiVersion: v1, kind: Service, metadata: {name: manual}, spec: {ports: [{port: 80}]}}
-    - create:
+    - create: &manual
         apiVersion: v1
         kind: Endpoints
         metadata: {name: manual}
@@ -360,6 +396,8 @@ manual-endpoints:
     update:
       - patch: [Endpoints/manual, {subsets: [{addresses: [{ip: 192.0.2.2}], ports: [{port: 80}]}]}]
     delete: [{delete: Endpoints/manual}]
+    recreate:
+      - recreate: {<<: *manual, subsets: [{addresses: [{ip: 192.0.2.3}], ports: [{port: 80}]}]}
 
 udp:
   description: A client with twelve steady UDP flows to a Service that has two pods.
@@ -392,6 +430,11 @@ udp:
       - patch: [Deployment/udp, {spec: {replicas: 0}}]
     scale-up:
       - patch: [Deployment/udp, {spec: {replicas: 3}}]
+    scale-down:
+      - patch: [Deployment/udp, {spec: {replicas: 1}}]
+    evict: [{evict: udp}]
+    relabel-pod:
+      - patchPod: [udp, *released]
 
 namespace:
   description: A second namespace with a ConfigMap, and a pod that takes 5 s to shut down.

@@ -95,6 +95,7 @@ impl Objects for ObjectApi {
             }
             ApiAction::Recreate { object, manifest } => self.recreate(object, manifest).await,
             ApiAction::RemoveLoad => removal::remove(self).await,
+            ApiAction::RemoveCanaries => self.remove_canaries().await,
             ApiAction::Note(note) => self.note(note).await,
             ApiAction::ClearNote { id } => self.clear_note(id).await,
             ApiAction::ReuseAddress { .. } => Err(refusal(400, "that needs access to the nodes")),
@@ -262,7 +263,7 @@ fn contains(object: &Value, manifest: &Value) -> bool {
     }
 }
 
-fn what_keeps(object: &Value) -> String {
+pub(super) fn what_keeps(object: &Value) -> String {
     let conditions = object["status"]["conditions"].as_array().into_iter().flatten();
     let raised = conditions.filter(|one| object["kind"] == "Namespace" && one["status"] == "True");
     let why: Vec<&str> = raised.filter_map(|one| one["message"].as_str()).collect();

@@ -2,6 +2,7 @@
 
 pub(super) mod actions;
 pub mod api;
+mod canaries;
 mod changes;
 mod claims;
 pub mod diagnosis;

@@ -6,12 +6,15 @@ use futures::future::try_join_all;
 use recoup_clusters::{Cluster, Poll, kubernetes::Subscription};
 use recoup_model::{
     action::{Capability, NodeAction},
-    actions::{ApiAction, MARK, PatchKind},
+    actions::{ApiAction, MARK, Part, PatchKind},
     cluster::objects::ObjectRef,
     faults::{Patch, Target},
     history::{Node, Resource, WatchTarget},
     plan::ResolvedPlan,
-    state::canaries::{self, Canary, NAMESPACES, Operation},
+    state::{
+        canaries::{self, Canary, NAMESPACES, Operation, REUSED},
+        placement::Placement,
+    },
     time::Span,
 };
 use serde_json::{Value, json};
@@ -19,7 +22,6 @@ use tokio::task::JoinSet;
 
 use super::{
     Canaries, Inspector,
-    manifest::Placement,
     operations::{self, TIMEOUT},
 };
 use crate::{
@@ -147,7 +149,8 @@ async fn create_cluster_objects(
         resources.map(|resource| resource.in_namespace(NAMESPACES[0])).collect();
     targets.push(Resource::Pod.in_namespace("kube-system"));
     let mut objects: Vec<Value> = selected.iter().flat_map(|canary| canary.cluster_objects.clone()).collect();
-    objects.push(namespace(NAMESPACES[0]));
+    let is_reused = provide_reusable_namespace(context).await?;
+    objects.extend((!is_reused).then(|| namespace(NAMESPACES[0])));
     if manifests.iter().any(|manifest| manifest["metadata"]["namespace"] == NAMESPACES[1]) {
         objects.push(namespace(NAMESPACES[1]));
         targets.extend(
@@ -158,7 +161,32 @@ async fn create_cluster_objects(
     for manifest in objects {
         create_with_undo(context, manifest).await?;
     }
+    if is_reused {
+        // Undos run in reverse order, and a PV can be removed only after its PVC.
+        context.register_undo(SETUP, "", ApiAction::RemoveCanaries, Duration::ZERO).await?;
+    }
     Ok(targets)
+}
+
+/// Creates a namespace that outlasts the experiment if recoup created the cluster, because the deletion of a namespace
+/// takes up to 10 s. Returns whether the cluster has such a namespace.
+async fn provide_reusable_namespace(context: &Context) -> Result<bool, ExperimentError> {
+    let cluster = &*context.cluster;
+    let object = ObjectRef::global("Namespace", NAMESPACES[0]);
+    let read = ApiAction::Get { object: object.clone(), part: Part::Whole };
+    if let Some(existing) = request_with_retries(cluster, &read, BRIEFLY).await?.found.now {
+        let metadata = &existing["metadata"];
+        return Ok(metadata["labels"][REUSED] == "true" && metadata["deletionTimestamp"].is_null());
+    }
+    let fingerprint = cluster.fingerprint();
+    if fingerprint.provider.needs_context() || fingerprint.profile.is_empty() {
+        return Ok(false);
+    }
+    let mut manifest = namespace(NAMESPACES[0]);
+    manifest["metadata"]["labels"][REUSED] = json!("true");
+    request_with_retries(cluster, &ApiAction::Create { object, manifest, within: Span(BRIEFLY) }, BRIEFLY)
+        .await?;
+    Ok(true)
 }
 
 fn namespace(name: &str) -> Value {

@@ -2,17 +2,18 @@
 
 mod inspector;
 mod install;
-mod manifest;
 mod operations;
 mod removal;
+
+use recoup_model::state::placement::Placement;
 
 pub(crate) use inspector::Inspector;
 pub(crate) use install::install;
 pub(crate) use operations::change;
-pub(crate) use removal::start_removal;
+pub(crate) use removal::remove_early;
 
 /// The canaries of a running experiment.
 pub(crate) struct Canaries {
-    pub placement: manifest::Placement,
+    pub placement: Placement,
     pub inspector: Inspector,
 }

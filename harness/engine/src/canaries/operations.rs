@@ -16,13 +16,15 @@ use recoup_model::{
     faults::{ChangeCanaries, Fault as _},
     history::{ContainerRole, HistoryEntry, Pod, PodPhase, Resource},
     plan::ResolvedPlan,
-    state::canaries::{self, NAMESPACES, Operation},
+    state::{
+        canaries::{self, NAMESPACES, Operation},
+        placement::Placement,
+    },
     time::Span,
 };
 use serde_json::Value;
 use tokio::time::sleep;
 
-use super::manifest::Placement;
 use crate::{
     context::Context,
     error::ExperimentError,
@@ -88,25 +90,23 @@ impl Operator<'_> {
                     result => drop(result?),
                 }
             }
-            Operation::Patch(name, patch) => {
-                let (object, patch) = (self.object(name), self.render(patch).await?);
-                self.request(ApiAction::Patch {
-                    object,
-                    part: Part::Whole,
-                    patch,
-                    kind: PatchKind::Merge,
-                    dry_run: false,
-                })
-                .await?;
+            Operation::Patch(name, patch) => self.patch(name, patch).await?,
+            Operation::PatchPod(app, patch) => {
+                let name = self.pods(app).find(|pod| pod.meta.deletion.is_none()).map(|pod| format!("Pod/{}", pod.meta.name));
+                let missing = || ExperimentError::Canaries(format!("{app} has no pod to patch"));
+                self.patch(&name.ok_or_else(missing)?, patch).await?;
             }
-            Operation::Delete(name) => {
-                if let Some(existing) = self.get(name).await? {
-                    let uid = text(&existing["metadata"]["uid"]).to_owned();
-                    self.request(ApiAction::Delete { object: self.object(name), uid }).await?;
-                }
+            Operation::Delete(name) => self.delete(name).await?,
+            Operation::Recreate(manifest) => {
+                let name = format!("{}/{}", text(&manifest["kind"]), text(&manifest["metadata"]["name"]));
+                self.delete(&name).await?;
+                let is_gone = |this: &mut Self| !this.exists(&name);
+                self.wait_until(&format!("{name} was not removed"), is_gone).await?;
+                self.request(self.creation(manifest).await?).await?;
             }
             Operation::Evict(app) => self.evict(app).await?,
-            Operation::Crash(app) => self.crash(app).await?,
+            Operation::Crash(app) => self.crash(app, ContainerRole::App).await?,
+            Operation::CrashSidecars(app) => self.crash(app, ContainerRole::Sidecar).await?,
             Operation::StaticPod(manifest) => {
                 let manifest = match manifest {
                     Some(manifest) => Some(self.complete(manifest).await?.to_string()),
@@ -121,10 +121,6 @@ impl Operator<'_> {
                     |this: &mut Self| this.pods(app).any(|pod| pod.ready || pod.phase == PodPhase::Succeeded);
                 self.wait_until(&format!("the pod {app} did not start"), is_up).await?;
             }
-            Operation::AwaitRemoval(name) => {
-                let is_gone = |this: &mut Self| !this.exists(name);
-                self.wait_until(&format!("{name} was not removed"), is_gone).await?;
-            }
             Operation::Wait(span) => sleep(span.0).await,
         }
         Ok(())
@@ -137,6 +133,27 @@ impl Operator<'_> {
             Err(ClusterError::Api { failure, .. }) if failure.status == Some(403) => attempt().await,
             result => result,
         }
+    }
+
+    async fn patch(&self, name: &str, patch: &Value) -> Result<(), ExperimentError> {
+        let (object, patch) = (self.object(name), self.render(patch).await?);
+        self.request(ApiAction::Patch {
+            object,
+            part: Part::Whole,
+            patch,
+            kind: PatchKind::Merge,
+            dry_run: false,
+        })
+        .await?;
+        Ok(())
+    }
+
+    async fn delete(&self, name: &str) -> Result<(), ClusterError> {
+        if let Some(existing) = self.get(name).await? {
+            let uid = text(&existing["metadata"]["uid"]).to_owned();
+            self.request(ApiAction::Delete { object: self.object(name), uid }).await?;
+        }
+        Ok(())
     }
 
     fn resource(name: &str) -> Resource {
@@ -248,14 +265,13 @@ impl Operator<'_> {
         Ok(())
     }
 
-    async fn crash(&mut self, app: &str) -> Result<(), ExperimentError> {
+    async fn crash(&mut self, app: &str, role: ContainerRole) -> Result<(), ExperimentError> {
         let Context { cluster, recorder, .. } = self.context;
         let poll = Poll::new(PERIOD * 5, TIMEOUT);
         // The containers may be restarting because of an earlier fault.
         loop {
             let signals = self.pods(app).filter(|pod| !pod.node.is_empty()).map(|pod| {
-                let containers =
-                    pod.with_role(ContainerRole::App).map(|container| container.id.clone()).collect();
+                let containers = pod.with_role(role).map(|container| container.id.clone()).collect();
                 let signal = NodeAction::SignalContainers {
                     pod: pod.meta.name.clone(),
                     containers,

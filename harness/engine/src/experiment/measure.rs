@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use futures::future::join;
 use jiff::Timestamp;
 use recoup_clusters::{Fixture, Observer};
 use recoup_model::{
@@ -95,8 +96,8 @@ pub(super) async fn measure(
     let began = Timestamp::now();
     probe(context, plan).await?;
     drop((history, canaries));
-    unless_cancelled(cancel, canaries::start_removal(context, plan)).await?;
-    unless_cancelled(cancel, check_afterwards(context, plan, configuration, tracker)).await??;
+    let checks = check_afterwards(context, plan, configuration, tracker);
+    unless_cancelled(cancel, join(checks, canaries::remove_early(context))).await?.0?;
     unless_cancelled(cancel, panics::record(context, plan, began)).await?;
     unless_cancelled(cancel, objects::record_after(context, plan)).await??;
     interception::stop_unless_kept(context).await

@@ -131,7 +131,9 @@ impl ActiveFault<'_> {
 
     /// Whether the fault kills or stops this component, but not its node.
     pub fn restarts(&self, component: Process) -> bool {
-        matches!(self.effect, Effect::Ends { process, .. } | Effect::StaysDown { process, .. } if process == component)
+        let kills_client = matches!(self.step, Step::Requests(rule) if rule.kill.is_some());
+        (kills_client || matches!(self.effect, Effect::Ends { .. } | Effect::StaysDown { .. }))
+            && self.effect.process() == Some(component)
     }
 
     /// Whether the fault only delays or interrupts watches.

@@ -65,10 +65,10 @@ impl LiveJudge {
             }
             _ => fault.to,
         });
-        let recovered =
-            faults.chain(cx.leaderless.iter().map(|(.., to)| *to)).fold(cx.last_change, Offset::max);
+        let recovered = faults.chain(cx.leaderless.iter().map(|(.., to)| *to)).max().unwrap_or_default();
         let canaries = cx.tracks.iter().filter(|track| track.meta().ownership() == Ownership::Canary);
-        let changed = canaries.filter_map(|track| Some(track.versions.last()?.at)).max().unwrap_or_default();
+        let changed =
+            canaries.filter_map(|track| Some(track.versions.last()?.at)).fold(cx.last_change, Offset::max);
         (now.since(recovered) < AFTER_RECOVERY || now.since(changed) < QUIET)
             .then(|| "all components must work and the state must stay correct for a few seconds".to_owned())
     }

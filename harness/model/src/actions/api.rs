@@ -74,6 +74,8 @@ pub enum ApiAction {
     Recreate { object: ObjectRef, manifest: Value },
     /// Removes everything that a request load created.
     RemoveLoad,
+    /// Empties the namespace of the canaries if recoup created it, and waits until its objects are gone.
+    RemoveCanaries,
     /// Notes on the cluster that an undo is pending.
     Note(Box<ApiNote>),
     /// Removes that note.
@@ -235,6 +237,7 @@ impl ApiAction {
             ApiAction::Restore { object, .. } => format!("restoring {object}"),
             ApiAction::Recreate { object, .. } => format!("creating {object} again"),
             ApiAction::RemoveLoad => "removing what a request load created".into(),
+            ApiAction::RemoveCanaries => "removing the canaries".into(),
             ApiAction::Note(note) => format!("noting the undo for {}", note.undo.name()),
             ApiAction::ClearNote { id } => format!("clearing note {id}"),
             ApiAction::Notes => "reading the notes of pending undos".into(),
@@ -264,10 +267,15 @@ impl ApiAction {
 
     /// True for the actions that recoup writes down as undos. No other is carried out for an undo log or a note.
     pub fn is_undo(&self) -> bool {
-        use ApiAction::{Recreate, Remove, RemoveLoad, Restore, Uninstall};
+        use ApiAction::{Recreate, Remove, RemoveCanaries, RemoveLoad, Restore, Uninstall};
         matches!(
             self,
-            Remove { mark: Some(_), .. } | Restore { .. } | Recreate { .. } | RemoveLoad | Uninstall { .. }
+            Remove { mark: Some(_), .. }
+                | Restore { .. }
+                | Recreate { .. }
+                | RemoveLoad
+                | RemoveCanaries
+                | Uninstall { .. }
         )
     }
 

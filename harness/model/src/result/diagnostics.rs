@@ -74,6 +74,10 @@ impl ExperimentResult {
             self.application.as_ref().filter(|one| one.whole.cause.is_some()).and_then(|one| one.harmed);
         longest(true)
             .or_else(|| Some((harmed?, "the API showed that the application was not healthy".to_owned())))
+            .or_else(|| {
+                let violation = self.violations().iter().find(|one| one.fails)?;
+                Some((violation.at, format!("{} violated the rule {}", violation.object, violation.rule)))
+            })
             .or_else(|| longest(false))
             .or_else(|| Some((self.faults.first()?.from, "the fault began".to_owned())))
             .unwrap_or_else(|| (self.ended, "the experiment ended".to_owned()))

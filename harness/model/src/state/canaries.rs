@@ -11,6 +11,8 @@ use crate::{suite::yaml, time::Span};
 
 /// The namespace of the canaries, and a second one that a change may delete.
 pub const NAMESPACES: [&str; 2] = ["recoup-canaries", "recoup-canaries-2"];
+/// The label of a namespace of canaries that stays from one experiment to the next. Its value is `true`.
+pub const REUSED: &str = "recoup.dev/reused";
 /// The label of a canary pod that does not have to find room on a node. Its value is `true`.
 pub const MAY_STAY_PENDING: &str = "recoup.dev/may-stay-pending";
 /// The label of a canary pod that has a probe which never passes. Its value is `true`.
@@ -46,16 +48,20 @@ pub enum Operation {
     Patch(String, Value),
     /// Deletes an object, and does not wait until it is gone.
     Delete(String),
+    /// Deletes an object, waits until it is gone, and creates this manifest under the same name.
+    Recreate(Value),
+    /// Applies a JSON merge patch to one running pod.
+    PatchPod(String, Value),
     /// Tries to evict each pod. A PodDisruptionBudget may reject the eviction.
     Evict(String),
     /// Kills the app containers of pods, without the API server or the kubelet.
     Crash(String),
+    /// Kills the sidecar containers of pods in the same way.
+    CrashSidecars(String),
     /// Writes the manifest of the static pod, or removes it.
     StaticPod(Option<Value>),
     /// Waits until the history shows a pod that is ready or has succeeded.
     AwaitPod(String),
-    /// Waits until an object is gone.
-    AwaitRemoval(String),
     /// Pauses.
     Wait(Span),
 }
@@ -63,7 +69,7 @@ pub enum Operation {
 impl Operation {
     /// Whether the operation needs the node agent.
     pub fn needs_node_access(&self) -> bool {
-        matches!(self, Operation::Crash(_) | Operation::StaticPod(_))
+        matches!(self, Operation::Crash(_) | Operation::CrashSidecars(_) | Operation::StaticPod(_))
     }
 }
 

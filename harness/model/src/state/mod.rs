@@ -2,6 +2,7 @@
 
 pub mod canaries;
 pub mod known_issues;
+pub mod placement;
 mod rule;
 pub mod version;
 

@@ -1,10 +1,12 @@
 //! Completes the manifests of the canaries for a cluster.
 
-use recoup_model::{canary::DIRECTORY, cluster::json::items, state::canaries::NAMESPACES};
 use serde_json::{Value, json};
 
+use super::canaries::NAMESPACES;
+use crate::{canary::DIRECTORY, cluster::json::items};
+
 /// Where and how the canary pods run.
-pub(crate) struct Placement {
+pub struct Placement {
     /// The node of most canary pods, which the target `worker` selects.
     pub node: String,
     /// A second worker, or the same one if there is only one.
