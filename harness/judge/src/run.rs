@@ -147,6 +147,7 @@ impl ResultCollector {
                 }
             }
             Event::Checked { check } => run.check = Some((**check).clone()),
+            Event::Explored { exploration } => run.exploration = Some((**exploration).clone()),
             Event::Sharded { shard } => run.shard = Some(*shard),
             Event::PhaseStarted { .. } | Event::Overhead { .. } => self.used.push(record.clone()),
             Event::ExperimentAborted { reason, .. } if self.live.is_none() => {

@@ -28,6 +28,9 @@ const SHORTEST_CAUSE: usize = 20;
 /// A summary for stdout in which a passed experiment takes two lines and an inconclusive one four, and in which a cause
 /// that many have in common stands once. Warnings are never left out. [`terminal`](crate::terminal()) has all details.
 pub fn brief(run: &RunResult) -> String {
+    if let Some(search) = &run.exploration {
+        return crate::exploration::terminal(run, search);
+    }
     if let Some(check) = &run.check {
         return crate::check::terminal(run, check);
     }

@@ -18,10 +18,11 @@ use crate::{ReportError, distributions, figures, metrics, repetition};
 pub fn junit(run: &RunResult) -> Result<String, ReportError> {
     let simulated = figures::simulated(run);
     let named = |name: &str| if simulated { format!("SIMULATED {name}") } else { name.to_owned() };
-    let experiments = run.experiments.iter().filter(|_| run.check.is_none());
+    let experiments = run.experiments.iter().filter(|_| run.check.is_none() && run.exploration.is_none());
     let areas = group(experiments.map(|one| (one.id.split('/').next().unwrap_or_default(), one)));
     let mut report = Report::new(named("recoup"));
     report.add_test_suites(run.check.iter().map(|check| crate::check::junit(run, check)));
+    report.add_test_suites(run.exploration.iter().map(|search| crate::exploration::junit(run, search)));
     for (area, experiments) in areas {
         let mut suite = TestSuite::new(named(area));
         for (name, value) in [

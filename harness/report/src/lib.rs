@@ -9,6 +9,7 @@ mod check;
 mod comparison;
 mod debrief;
 mod distributions;
+mod exploration;
 mod figures;
 mod files;
 mod html;

@@ -63,6 +63,9 @@ fn shorten(body: &str, room: usize, run: &RunResult) -> String {
 
 /// Everything that grows with the number of experiments.
 fn body(run: &RunResult) -> String {
+    if let Some(search) = &run.exploration {
+        return crate::exploration::markdown(run, search);
+    }
     if let Some(check) = &run.check {
         return crate::check::markdown(run, check);
     }

@@ -37,6 +37,9 @@ pub fn terminal(run: &RunResult) -> String {
     out.extend(parties::lines(run, WIDTH).iter().map(|line| clean(line) + "\n"));
     out.extend(run.clusters.iter().map(|cluster| wrap(&figures::describe_cluster(cluster), "")));
     out.extend(figures::overhead(run).map(|overhead| wrap(&figures::sentence(&overhead), "")));
+    if let Some(search) = &run.exploration {
+        return format!("{out}\n{}", crate::exploration::terminal(run, search));
+    }
     if let Some(check) = &run.check {
         return format!("{out}\n{}", crate::check::terminal(run, check));
     }

@@ -58,6 +58,11 @@ impl Run {
         self.session.cluster(&plan.profile).await
     }
 
+    /// Deletes the cluster that was used last, so that the next experiment gets a new one.
+    pub async fn delete_cluster(&mut self) -> Result<(), EngineError> {
+        self.session.delete_cluster().await
+    }
+
     /// Runs one experiment, or skips it and returns what is missing. An error is also recorded.
     pub async fn experiment(
         &mut self,

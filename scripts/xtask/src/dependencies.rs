@@ -50,6 +50,12 @@ const RULES: &[Rule] = &[
         why: "a check writes plans for the one runner, and cannot reach a cluster by itself",
     },
     Rule {
+        package: "recoup-explore",
+        direct: false,
+        forbidden: &["recoup-clusters", "recoup-engine", "tokio", "reqwest"],
+        why: "a search writes suites for the one runner, and cannot reach a cluster by itself",
+    },
+    Rule {
         package: "recoup-clusters",
         direct: false,
         forbidden: &["recoup-engine", "recoup-judge", "recoup-report"],
@@ -76,8 +82,8 @@ const RULES: &[Rule] = &[
 ];
 
 /// What a user of the library does not compile.
-const OF_THE_COMMAND: [&str; 5] =
-    ["clap_complete", "clap_mangen", "prometheus", "recoup-check", "recoup-import"];
+const OF_THE_COMMAND: [&str; 6] =
+    ["clap_complete", "clap_mangen", "prometheus", "recoup-check", "recoup-explore", "recoup-import"];
 
 /// The crates of the node agent, each with its allowed dependencies.
 const ON_NODES: &[(&str, &[&str])] = &[

@@ -58,6 +58,12 @@ pub enum Command {
     /// to harm it. Each finding is repeated on a fresh installation, and comes with a suite file that `recoup run` fails.
     #[command(after_help = include_str!("check-help.txt"))]
     Check(Box<check::Args>),
+    /// Search for bugs in Kubernetes with generated scenarios.
+    ///
+    /// Each scenario mixes user operations with faults on a kind cluster. recoup shrinks every failure to a small suite file,
+    /// and writes a bug report for it.
+    #[command(after_help = super::explore::HELP)]
+    Explore(Box<super::explore::Args>),
     /// Measure how an existing cluster answers, without breaking anything. Needs only a kubeconfig.
     #[command(after_help = OBSERVE_HELP)]
     Observe(Observe),

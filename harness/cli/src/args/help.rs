@@ -10,7 +10,7 @@ use super::Command;
 const GROUPS: &[(&str, &[&str])] = &[
     ("Start", &["doctor", "list", "plan", "run", "check", "report", "judge", "heal", "cluster"]),
     ("Write experiments", &["init", "import"]),
-    ("Catch regressions", &["baseline", "compare", "merge"]),
+    ("Catch regressions", &["explore", "baseline", "compare", "merge"]),
     ("Test an existing cluster", &["observe", "watch", "permissions", "image"]),
     ("Test a team or a product", &["gameday", "accept", "verify"]),
     ("Help", &["help", "completions", "man"]),

@@ -2,6 +2,7 @@
 
 pub mod check;
 mod cli;
+pub mod explore;
 pub mod former;
 pub mod gameday;
 mod help;

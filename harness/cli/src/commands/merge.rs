@@ -21,7 +21,9 @@ pub fn merge(args: &args::Merge) -> Result<Exit> {
     merged.incomplete |= !table.missing.is_empty();
     let mut written = write_all(&args.out, &merged)?;
     written.extend(write_versions(&args.out, &table)?);
-    if table.versions.len() > 1 {
+    if table.versions.len() > 1 && merged.exploration.is_some() {
+        print(&format!("{}{}", versions_terminal(&table), results_text(&merged)))?;
+    } else if table.versions.len() > 1 {
         let verdict = merged.verdict();
         let counts = Verdicts::of(&merged.experiments);
         print(&format!("{}{verdict}: {counts}\n", versions_terminal(&table)))?;

@@ -7,6 +7,7 @@ mod cluster;
 mod compare;
 mod container;
 mod doctor;
+mod explore;
 mod gameday;
 mod heal;
 mod image;
@@ -86,6 +87,7 @@ fn run_command(command: Command) -> Result<Exit> {
     match command {
         Command::Run(args) => return run::run(&args),
         Command::Check(args) => return check::check(&args),
+        Command::Explore(args) => return explore::explore(&args),
         Command::Observe(args) => return observe::observe(&args),
         Command::Watch(args) => return watch::watch(&args),
         Command::Import(args) => return import::import(&args),

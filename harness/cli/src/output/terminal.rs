@@ -20,6 +20,8 @@ use crate::output::bars::{Bars, Status};
 
 /// The maximum number of queued lines: about 1 MB.
 const LINES: usize = 4096;
+/// The terminal is lagging if this number of messages is queued.
+const LAGGING: usize = 8;
 /// How long to wait at exit for queued lines.
 const END_LIMIT: Duration = Duration::from_secs(2);
 
@@ -100,7 +102,7 @@ impl Terminal {
 
     /// Draws the progress bars, unless stderr is not a terminal or is lagging.
     pub fn show(&self, status: Status) {
-        if self.waiting() == 0 {
+        if self.waiting() < LAGGING {
             self.send(Job::Status(status));
         }
     }

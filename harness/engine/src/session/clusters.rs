@@ -70,6 +70,47 @@ impl Session {
         Ok(cluster)
     }
 
+    /// Deletes the cluster that was used last, so that the next experiment gets a new one.
+    ///
+    /// # Errors
+    /// If recoup did not create the cluster, or another run has locked it.
+    pub async fn delete_cluster(&mut self) -> Result<(), EngineError> {
+        let Some((profile, known)) =
+            self.current.as_ref().and_then(|profile| self.clusters.get_key_value(profile))
+        else {
+            return Ok(());
+        };
+        let (profile, name) = (profile.clone(), known.handle.fingerprint().cluster.clone());
+        // A broken node may be unable to hold the lock.
+        if let Err(error @ EngineError::Cluster(ClusterError::InUse { .. })) = self.lock(&name).await {
+            return Err(error);
+        }
+        self.stop_relays().await;
+        let recorder = self.recorder.clone();
+        match self.provider.delete(&name, &move |message| recorder.progress(message)).await {
+            Ok(()) | Err(ClusterError::NoSuchCluster(_)) => {}
+            Err(error) => return Err(error.into()),
+        }
+        self.current = None;
+        self.clusters.remove(&profile);
+        self.set_up_failures.remove(&profile);
+        self.locks.remove(&name);
+        self.shared.forget();
+        self.stand_ins.set_scope(Scope::Experiment);
+        self.stand_ins.end();
+        let settle = move |log: &UndoLog| {
+            log.pending()
+                .iter()
+                .filter(|entry| entry.cluster == name)
+                .try_for_each(|entry| log.done(entry.id))?;
+            log.clusters()
+                .iter()
+                .filter(|created| created.cluster == name)
+                .try_for_each(|_| log.settled(&name))
+        };
+        Ok(self.undo_log.write_within_limit(settle).await?)
+    }
+
     /// The profile that is used where a suite names this one.
     pub(super) fn profile(&mut self, named: &str) -> Result<Profile, ClusterError> {
         let name = self.settings.profile(named);

@@ -63,7 +63,7 @@ pub struct Session {
     pub(super) shared: SharedSetup,
     pub(super) proxy: Proxy,
     interception: Interception,
-    stand_ins: StandIns,
+    pub(super) stand_ins: StandIns,
     pub(super) overhead: JoinSet<()>,
     pub(super) reaper: Option<Reaper>,
     pub(super) in_flight: AbortOnDrop,

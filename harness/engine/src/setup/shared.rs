@@ -72,6 +72,11 @@ impl SharedSetup {
         }
     }
 
+    /// Forgets the installation, because its cluster was deleted.
+    pub(crate) fn forget(&self) {
+        *lock(&self.0) = None;
+    }
+
     /// The nodes whose kubelets would delay its next restart, each with the reason. The caller must restart them.
     pub(crate) fn take_restarted(&self) -> Vec<(String, String)> {
         let restarted = lock(&self.0).as_mut().map(|installed| std::mem::take(&mut installed.restarted));

@@ -23,7 +23,7 @@ use crate::{
     },
     history::HistoryEntry,
     plan::{ResolvedPlan, shard::Shard},
-    result::{CheckResult, Diagnostics, ExperimentResult, RemarkKind},
+    result::{CheckResult, Diagnostics, ExperimentResult, ExplorationResult, RemarkKind},
     time::{Offset, Span},
 };
 
@@ -239,6 +239,8 @@ pub enum Event {
     Exercised { step: u32, began: Offset, changed: Listing, gone: Vec<ObjectRef> },
     /// The result of `recoup check`, whose trials are the experiments before this line.
     Checked { check: Box<CheckResult> },
+    /// The result of `recoup explore` so far. The last such line counts.
+    Explored { exploration: Box<ExplorationResult> },
     /// The ingress controller has given up on requests, or has answered them.
     SlowRequestsSent { step: u32, requests: SlowRequests },
     /// kube-proxy's work so far on each node that reported it. It is read before the first Service, and after the

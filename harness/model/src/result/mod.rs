@@ -6,6 +6,7 @@ mod conditions;
 mod debrief;
 mod diagnostics;
 mod experiment;
+mod exploration;
 pub mod former_keys;
 pub mod former_reasons;
 mod load;
@@ -26,6 +27,7 @@ pub use conditions::{AssertionResult, BYSTANDER, Bystander, Change, MilestoneRes
 pub use debrief::{Debrief, Remark, RemarkKind};
 pub use diagnostics::{Diagnostics, Excerpt};
 pub use experiment::{Cure, ExperimentResult, FaultWindow, StateRow, StateSpan};
+pub use exploration::{ControlRun, ExplorationFinding, ExplorationResult};
 pub use load::{Capacity, LoadResult, LoadSecond, LoadStage, StageState, VerbTimes};
 pub use machine::MachineUse;
 pub use metric::{MetricMove, Statistic};

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{CheckResult, ExperimentResult, Repetition, Verdict};
+use super::{CheckResult, ExperimentResult, ExplorationResult, Repetition, Verdict};
 use crate::{
     cluster::{configuration::Certificate, topology::Fingerprint},
     plan::shard::Shard,
@@ -42,6 +42,9 @@ pub struct RunResult {
     /// The result of `recoup check`. It decides the run's verdict, because a failed experiment is only a suspect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check: Option<CheckResult>,
+    /// The result of `recoup explore`. It decides the run's verdict.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exploration: Option<ExplorationResult>,
     /// The run was interrupted, its record is incomplete, or a merge lacks a shard or a version.
     pub incomplete: bool,
     /// The resources that recoup itself used.
@@ -59,10 +62,18 @@ pub struct Overhead {
 }
 
 impl RunResult {
-    /// The verdict of its check, or the worst one; Skipped if no experiment ran. An incomplete run does not pass.
+    /// The verdict of its check or search, or the worst one; Skipped if no experiment ran. An incomplete run does not pass.
     pub fn verdict(&self) -> Verdict {
         let ran = self.experiments.iter().map(|e| e.verdict).filter(|v| *v != Verdict::Skipped);
-        match self.check.as_ref().map(CheckResult::verdict).or(ran.max()).unwrap_or(Verdict::Skipped) {
+        let explored = self.exploration.as_ref().map(ExplorationResult::verdict);
+        match self
+            .check
+            .as_ref()
+            .map(CheckResult::verdict)
+            .or(explored)
+            .or(ran.max())
+            .unwrap_or(Verdict::Skipped)
+        {
             Verdict::Pass if self.incomplete => Verdict::Inconclusive,
             worst => worst,
         }

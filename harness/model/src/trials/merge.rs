@@ -42,8 +42,12 @@ pub fn merge(runs: Vec<RunResult>) -> Option<RunResult> {
         merged.clusters.extend(new);
         merged.add_certificates(&run.certificates);
         merged.experiments.extend(run.experiments);
-        // The verdict of a check must not hide the failures of a plain run.
+        // The verdict of a check or a search must not hide the failures of a plain run.
         merged.check = merged.check.zip(run.check).map(|(mut one, other)| {
+            one.merge(other);
+            one
+        });
+        merged.exploration = merged.exploration.zip(run.exploration).map(|(mut one, other)| {
             one.merge(other);
             one
         });

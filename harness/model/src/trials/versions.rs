@@ -85,8 +85,9 @@ pub fn versions(runs: &[RunResult], expected: &[String]) -> Versions {
     let mut columns = group(trials);
     columns.sort_by_key(|(version, _)| (numbers(version), *version));
     let versions: Vec<String> = columns.iter().map(|(version, _)| (*version).to_owned()).collect();
-    let ids: BTreeSet<&str> =
-        columns.iter().flat_map(|(_, trials)| trials).map(|one| one.id.as_str()).collect();
+    // The hundreds of scenarios of a search get no rows. Their violations are among the issues.
+    let written = runs.iter().filter(|run| run.exploration.is_none() && !run.clusters.is_empty());
+    let ids: BTreeSet<&str> = written.flat_map(|run| &run.experiments).map(|one| one.id.as_str()).collect();
     let experiments = ids.into_iter().map(|id| {
         let by_version =
             columns.iter().map(|(_, all)| all.iter().copied().filter(|one| one.id == id).collect());

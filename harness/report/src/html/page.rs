@@ -43,6 +43,7 @@ pub(super) fn page(run: &RunResult, answers: &[Answered<'_>]) -> Markup {
     let names = Names::of(run);
     let prefix = if simulated { "SIMULATED " } else { "" };
     let counts = run.check.as_ref().map_or_else(|| figures::counts(run), crate::check::counts);
+    let counts = run.exploration.as_ref().map_or(counts, crate::exploration::counts);
     html! {
         (DOCTYPE)
         html lang="en" {
@@ -58,6 +59,10 @@ pub(super) fn page(run: &RunResult, answers: &[Answered<'_>]) -> Markup {
                     @for debrief in run.experiments.iter().filter_map(|one| one.debrief.as_ref()) { (debrief_html(debrief)) }
                     @if let Some(check) = &run.check {
                         @for place in super::check::detailed(run, check) {
+                            div.experiment { (section(place + 1, &run.experiments[place], "", &names)) }
+                        }
+                    } @else if let Some(search) = &run.exploration {
+                        @for place in crate::exploration::detailed(run, search) {
                             div.experiment { (section(place + 1, &run.experiments[place], "", &names)) }
                         }
                     } @else {
@@ -105,6 +110,9 @@ pub(super) fn document_head(title: &str) -> Markup {
 /// The first screen: the verdict, and a table of the experiments if there are several.
 fn head(run: &RunResult, answers: &[Answered<'_>], names: &Names) -> Markup {
     let total = run.experiments.len();
+    if let Some(search) = &run.exploration {
+        return html! { (crate::exploration::html(run, search)) @if total > 1 { (about(run)) } };
+    }
     if let Some(check) = &run.check {
         return html! { (super::check::head(run, check)) @if total > 1 { (about(run)) } };
     }

@@ -22,7 +22,7 @@ pub(super) fn table(class: &str, columns: &[&str], rows: &Markup) -> Markup {
     }
 }
 
-pub(super) fn chip(verdict: Verdict) -> Markup {
+pub(crate) fn chip(verdict: Verdict) -> Markup {
     html! {
         span class=(format!("chip {}", class(verdict))) {
             span aria-hidden="true" { (figures::sign(verdict)) } " " (verdict)

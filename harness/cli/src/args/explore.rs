@@ -1,0 +1,52 @@
+//! The options of `recoup explore`.
+
+use recoup_model::{plan::shard::Shard, time::Span};
+
+use super::options::{RunOptions, hidden};
+
+pub const HELP: &str = "\
+Examples:
+  recoup explore --for 1h --kubernetes 1.34
+  recoup explore --for 20m --focus kubelet --strict
+
+Exit codes:
+  0    No finding.
+  1    At least one finding.
+  3    No finding, but half of the scenarios or more were inconclusive.
+  The other codes are those of `recoup run`.";
+
+#[derive(Debug, clap::Args)]
+#[command(mut_args(hidden([
+    "repeat", "retries", "fail_fast", "keep_failed", "upgrade_to", "driver", "ingress_class", "adopt", "disrupt",
+    "kubeconfig", "workload_image", "node_agent", "add_nodes", "allow_host_access", "cluster",
+])))]
+pub struct Args {
+    /// How long to search, including the creation of the cluster. Shrinking the findings may take 10 more minutes.
+    #[arg(long = "for", value_name = "DURATION", default_value = "1h")]
+    pub time: Span,
+    /// Stop after this number of scenarios, even if there is time left.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    pub scenarios: Option<u32>,
+    /// Start every scenario with a fault of this component: kubelet, containerd, node, kube-proxy, kube-scheduler,
+    /// kube-controller-manager, kube-apiserver or etcd. May be repeated [default: all].
+    #[arg(long, value_name = "COMPONENT", value_delimiter = ',', value_parser = component)]
+    pub focus: Vec<String>,
+    /// Run every Nth scenario, beginning with scenario K. Give all shards the same --seed.
+    #[arg(long, value_name = "K/N")]
+    pub shard: Option<Shard>,
+    #[command(flatten)]
+    pub options: RunOptions,
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("the components are {}", recoup_explore::component_names().join(", "))]
+struct UnknownComponent;
+
+/// Also accepts the names of the built-in experiments, such as `scheduler` for `kube-scheduler`.
+fn component(text: &str) -> Result<String, UnknownComponent> {
+    let mut names = recoup_explore::component_names().into_iter();
+    names
+        .find(|name| *name == text || name.strip_prefix("kube-") == Some(text))
+        .map(str::to_owned)
+        .ok_or(UnknownComponent)
+}

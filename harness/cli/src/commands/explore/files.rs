@@ -1,0 +1,114 @@
+//! Writes the suite files and the bug report of each finding.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Context as _, Result};
+use recoup_clusters::Cluster;
+use recoup_explore::{Investigation, ReportContext, SuiteSettings, bug_report};
+use recoup_model::{
+    remedy::{Remedy, quoted},
+    result::ExplorationFinding,
+};
+use recoup_report::{printable, replace_file};
+
+use crate::args::RunOptions;
+
+const SUITE: &str = "suite.yaml";
+const REPORT: &str = "bug-report.md";
+
+pub(super) struct FindingFiles {
+    run_dir: PathBuf,
+    pub suite: SuiteSettings,
+    /// The version of the cluster.
+    pub kubernetes: String,
+    /// The options of a replay, each after a space.
+    flags: String,
+}
+
+impl FindingFiles {
+    pub fn new(run_dir: &Path, suite: SuiteSettings, options: &RunOptions) -> FindingFiles {
+        FindingFiles {
+            run_dir: run_dir.to_owned(),
+            suite,
+            kubernetes: String::new(),
+            flags: replay_flags(options),
+        }
+    }
+
+    fn folder(&self, investigation: &Investigation) -> PathBuf {
+        self.run_dir.join("findings").join(&investigation.name)
+    }
+
+    /// The finding, with the paths of its files.
+    pub fn finding(&self, investigation: &Investigation) -> ExplorationFinding {
+        let folder = self.folder(investigation);
+        ExplorationFinding {
+            kubernetes: self.kubernetes.clone(),
+            replay: format!("{}{}", Remedy::RunFile(folder.join(SUITE)), self.flags),
+            report: folder.join(REPORT).display().to_string(),
+            ..investigation.finding()
+        }
+    }
+
+    /// Writes or updates the files of a finding.
+    pub fn write(&self, investigation: &Investigation, cluster: &dyn Cluster) -> Result<()> {
+        let folder = self.folder(investigation);
+        fs::create_dir_all(&folder).with_context(|| folder.display().to_string())?;
+        let id = format!("explore/{}", investigation.name);
+        let suite = investigation.smallest.suite(&id, &self.suite);
+        let context = ReportContext {
+            finding: &self.finding(investigation),
+            cluster: cluster.fingerprint(),
+            container: &cluster.pod_template()["spec"]["containers"][0],
+            suite: &suite,
+            logs: &self.read_logs(investigation),
+        };
+        replace_file(&folder, SUITE, &suite)?;
+        replace_file(
+            &folder,
+            "original.yaml",
+            &investigation.original.suite(&format!("{id}-original"), &self.suite),
+        )?;
+        replace_file(&folder, REPORT, &printable(&bug_report(investigation, &context)))?;
+        Ok(())
+    }
+
+    /// The logs of the failed run. A log that cannot be read is omitted from the report.
+    fn read_logs(&self, investigation: &Investigation) -> Vec<(String, String)> {
+        let Some(diagnostics) = &investigation.failure.diagnostics else { return Vec::new() };
+        let entries = fs::read_dir(self.run_dir.join(&diagnostics.folder)).into_iter().flatten().flatten();
+        let mut logs: Vec<(String, String)> = entries
+            .filter_map(|entry| {
+                Some((entry.file_name().into_string().ok()?, fs::read_to_string(entry.path()).ok()?))
+            })
+            .filter(|(name, _)| name.ends_with(".log"))
+            .collect();
+        logs.sort();
+        logs
+    }
+}
+
+/// The options of the search that a suite file cannot hold.
+fn replay_flags(options: &RunOptions) -> String {
+    let creation = &options.creation;
+    let mut flags = String::new();
+    for (flag, value) in
+        [("--kubernetes", &creation.kubernetes), ("--image", &creation.image), ("--name", &creation.name)]
+    {
+        flags.extend(value.iter().map(|value| format!(" {flag} {}", quoted(value))));
+    }
+    for (flag, paths) in [
+        ("--kind-config", options.kind_config.file.as_slice()),
+        ("--app", options.app.as_slice()),
+        ("--setup", &options.setup),
+        ("--known-issues", &options.state.known_issues),
+    ] {
+        flags.extend(paths.iter().map(|path| format!(" {flag} {}", quoted(&path.to_string_lossy()))));
+    }
+    flags.extend(options.allow_programs.then_some(" --allow-programs"));
+    flags.extend(options.state.strict.then_some(" --strict"));
+    flags
+}

@@ -1,0 +1,92 @@
+//! `recoup explore`: searches for bugs in Kubernetes with generated scenarios.
+
+mod explorer;
+mod files;
+mod progress;
+
+use std::time::Duration;
+
+use anyhow::Result;
+use recoup_engine::profile_of_file;
+use recoup_explore::{Search, SearchSettings, SuiteSettings};
+use recoup_model::{cluster::topology::NodeRole, plan::Plan, record::event::Event};
+use recoup_runner::Options;
+
+use self::{explorer::Explorer, files::FindingFiles, progress::Progress};
+use super::{launch, run::finish_and_show};
+use crate::{
+    args::explore::Args,
+    exit::{CliError, Exit},
+    output::terminal::{say, terminal},
+};
+
+/// The smallest cluster on which all changes of the canaries are possible.
+const PROFILE: &str = "small";
+const LONGEST: Duration = Duration::from_hours(24);
+
+pub fn explore(args: &Args) -> Result<Exit> {
+    validate(args)?;
+    let options = launch::options(&args.options.without_repeats()?)?;
+    let suite = SuiteSettings {
+        profile: options.profile.clone().unwrap_or(PROFILE.to_owned()),
+        has_app: options.app.is_some(),
+    };
+    require_workers(&options, &suite.profile)?;
+    let first = Plan { id: "explore".to_owned(), profile: suite.profile.clone(), ..Plan::default() };
+    let (runner, _) = launch::prepare_real("a search", &args.options, options, vec![first])?;
+    let seed = runner.options().settings.seed;
+    let search = Search::new(SearchSettings {
+        time: args.time.0,
+        max_scenarios: args.scenarios,
+        seed,
+        focus: args.focus.clone(),
+        shard: args.shard,
+    });
+    let ended = runner.block_on(say, async |signals| {
+        let progress = Progress::start(args.time.0, seed);
+        let run = runner.start(&[], progress.listener(), Some(&signals))?;
+        if let Some(shard) = args.shard {
+            run.recorder().record(Event::Sharded { shard });
+        }
+        let files = FindingFiles::new(run.dir(), suite, &args.options);
+        let mut explorer = Explorer { run, options: runner.options().clone(), search, files, progress };
+        let outcome = explorer.run().await;
+        finish_and_show(explorer.run, outcome, &signals).await
+    });
+    terminal().finish();
+    Ok(Exit::of_verdict(ended??.1.verdict()))
+}
+
+fn validate(args: &Args) -> Result<(), CliError> {
+    let usage = |message: &str, help: &str| Err(CliError::new(Exit::Usage, message, help));
+    let options = &args.options;
+    if options.adopt.is_some() || options.disrupt.is_some() {
+        return usage(
+            "explore runs only on clusters that recoup creates, because it deletes a cluster that a scenario has broken",
+            "remove --adopt and --disrupt; use --image or --kind-config to test your own build or configuration",
+        );
+    }
+    if options.keep_failed || options.fail_fast {
+        return usage(
+            "explore has neither --keep-failed nor --fail-fast",
+            "use them when you replay a finding",
+        );
+    }
+    if args.time.0.is_zero() || args.time.0 > LONGEST {
+        return usage("--for must be longer than 0 s, and at most 24h", "for example, write --for 1h");
+    }
+    Ok(())
+}
+
+fn require_workers(options: &Options, profile: &str) -> Result<()> {
+    let nodes = options.settings.load_profile(profile)?.nodes;
+    let workers = nodes.iter().filter(|node| node.role == NodeRole::Worker).count();
+    if workers >= 2 {
+        return Ok(());
+    }
+    let name =
+        options.settings.kind_config.as_deref().map_or(format!("the profile {profile}"), profile_of_file);
+    let message = format!("explore needs two worker nodes, but {name} has {workers}");
+    Err(CliError::new(Exit::Usage, message, "use --profile small, or add workers to your kind configuration")
+        .into())
+}

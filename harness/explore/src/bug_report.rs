@@ -1,0 +1,199 @@
+//! The Markdown report of a finding, with the headings of a Kubernetes bug report.
+
+use recoup_judge::state::RULES;
+use recoup_model::{
+    cluster::{
+        json::text,
+        topology::{Fingerprint, NodeRole},
+    },
+    result::ExplorationFinding,
+    state::canaries::{self, NAMESPACES},
+};
+use serde_json::Value;
+
+use crate::{
+    commands::{CLUSTER, Shell, sleep},
+    failure::Failure,
+    investigation::Investigation,
+    scenario::{Scenario, ScenarioStep},
+};
+
+const LOG_LINES: usize = 20;
+const LOG_WIDTH: usize = 400;
+
+/// What a bug report needs in addition to the investigation.
+pub struct ReportContext<'a> {
+    /// The finding, with its replay command.
+    pub finding: &'a ExplorationFinding,
+    /// The cluster on which the failure occurred.
+    pub cluster: &'a Fingerprint,
+    /// A container of recoup's workload, which has the image and the command of the canaries.
+    pub container: &'a Value,
+    /// The text of the suite file.
+    pub suite: &'a str,
+    /// The name and the text of each log of the failed run.
+    pub logs: &'a [(String, String)],
+}
+
+/// A code block. Its fence is longer than any run of backticks in the text.
+fn block(language: &str, text: &str) -> String {
+    let fence = "`".repeat(text.split(|c| c != '`').map(str::len).fold(2, usize::max) + 1);
+    format!("{fence}{language}\n{}\n{fence}\n\n", text.trim_end())
+}
+
+/// Writes the report.
+pub fn bug_report(investigation: &Investigation, context: &ReportContext<'_>) -> String {
+    let Investigation { failure, smallest, name, .. } = investigation;
+    let ReportContext { finding, cluster, .. } = context;
+    let title =
+        failure.violation.as_ref().map_or(name.clone(), |one| format!("{}: {}", one.object, one.message));
+    let title = title.split(" (for at least").next().unwrap_or_default();
+    let mut out = format!(
+        "# {title} ({})\n\n## What happened?\n\n{}.\n\n{}\n\n",
+        smallest.title(),
+        failure.message,
+        finding.evidence()
+    );
+    if let Some(violation) = &failure.violation {
+        if let Some(issue) = violation.known_issue.as_ref().or(violation.regression_of.as_ref()) {
+            out += &format!("The symptom matches [{}]({}) ({}).\n\n", issue.id, issue.link, issue.versions);
+        }
+        let lines = violation
+            .transitions
+            .iter()
+            .map(|one| format!("{:+7.1} s  {}\n", one.at.seconds() - failure.origin.seconds(), one.text));
+        out += &format!(
+            "The history of {}, with the steps of the suite below:\n\n{}",
+            violation.object,
+            block("text", &lines.collect::<String>())
+        );
+    }
+    out += "## What did you expect to happen?\n\n";
+    out += &match RULES
+        .iter()
+        .find(|rule| failure.violation.as_ref().is_some_and(|one| one.rule == rule.name))
+    {
+        Some(rule) => format!("{} See <{}>.\n\n", rule.statement, rule.source),
+        None => "The cluster and its workloads recover, and meet the condition above.\n\n".to_owned(),
+    };
+    out += "## How can we reproduce it?\n\n### With kubectl and docker\n\n";
+    out += "Run the steps as one bash script, because their timing matters.\n\n";
+    for (number, (description, commands)) in (1..).zip(manual_steps(smallest, failure, context)) {
+        out += &format!("**{number}.** {description}\n\n");
+        out.extend((!commands.is_empty()).then(|| block("sh", &commands.join("\n"))));
+    }
+    out +=
+        &format!("### With recoup\n\n{}{}", block("yaml", context.suite), block("console", &finding.replay));
+    out += &format!("## Logs\n\n{}", logs(failure, context.logs));
+    out + &format!(
+        "## Versions\n\n- Kubernetes {}\n- kind node image `{}`\n- {} nodes on a host with {} CPUs\n- recoup {}\n",
+        cluster.kubernetes,
+        cluster.image,
+        cluster.nodes.len(),
+        cluster.cpus,
+        env!("CARGO_PKG_VERSION")
+    )
+}
+
+fn create_cluster(scenario: &Scenario, cluster: &Fingerprint) -> Vec<String> {
+    let role = |role: NodeRole| {
+        if role == NodeRole::ControlPlane { "{role: control-plane}" } else { "{role: worker}" }
+    };
+    let nodes: Vec<&str> = cluster.nodes.iter().map(|node| role(node.role)).collect();
+    let mut commands = vec![
+        format!(
+            "kind create cluster --name {CLUSTER} --image {} --wait 3m --config - <<EOF\nkind: Cluster\n\
+             apiVersion: kind.x-k8s.io/v1alpha4\nnodes: [{}]\nEOF",
+            cluster.image,
+            nodes.join(", ")
+        ),
+        format!("kubectl create namespace {}", NAMESPACES[0]),
+        format!("kubectl config set-context kind-{CLUSTER} --namespace {}", NAMESPACES[0]),
+    ];
+    if scenario.canaries.iter().any(|name| name == "namespace") {
+        commands.push(format!("kubectl create namespace {}", NAMESPACES[1]));
+    }
+    commands
+}
+
+/// A description and the commands of each step.
+fn manual_steps(
+    scenario: &Scenario,
+    failure: &Failure,
+    context: &ReportContext<'_>,
+) -> Vec<(String, Vec<String>)> {
+    let shell = Shell::new(context.container);
+    let mut steps = vec![("Create a cluster.".to_owned(), create_cluster(scenario, context.cluster))];
+    for canary in canaries::named(&scenario.canaries) {
+        steps.push((format!("Create these objects. {}", canary.description), shell.install(canary)));
+    }
+    if steps
+        .iter()
+        .flat_map(|(_, commands)| commands)
+        .any(|command| command.contains(text(&context.container["image"])))
+    {
+        let load =
+            format!("recoup image save canary.tar\nkind load image-archive canary.tar --name {CLUSTER}");
+        let description = "Load the image of the test pods. Its process responds to probes, and exits on SIGTERM or after `--run-for`.";
+        steps.insert(1, (description.to_owned(), vec![load]));
+    }
+    steps.push(("Wait until the objects have settled.".to_owned(), vec!["sleep 30".to_owned()]));
+    if let Some((kind, name)) = failure.violation.as_ref().and_then(|one| one.object.split_once(' ')) {
+        let namespace = name
+            .split_once('/')
+            .map(|(namespace, _)| format!(" --namespace {namespace}"))
+            .unwrap_or_default();
+        let watch = format!("kubectl get {kind}{namespace} --watch --output-watch-events &\nsleep 1");
+        steps.push((
+            "Watch the objects. Their output shows the result of the next steps.".to_owned(),
+            vec![watch],
+        ));
+    }
+    for step in &scenario.steps {
+        steps.push(match step {
+            ScenarioStep::Wait(span) => ("Wait.".to_owned(), vec![sleep(span.0)]),
+            ScenarioStep::Change(changes) => {
+                let operations = changes.iter().filter_map(|name| canaries::change(name)).flatten();
+                (
+                    format!("Change the objects: {}.", changes.join(", ")),
+                    operations.map(|one| shell.operation(one)).collect(),
+                )
+            }
+            ScenarioStep::Fault(fault) => {
+                let description =
+                    format!("Inject a fault: {}.", fault.step.fault().describe(&shell.node_of(fault)));
+                match shell.fault(fault) {
+                    Some(command) => (description, vec![command]),
+                    None => (
+                        description
+                            + " **No `kubectl` or `docker` command does this**, so use the suite below.",
+                        Vec::new(),
+                    ),
+                }
+            }
+        });
+    }
+    steps
+}
+
+/// The lines that name the object or, if there are none, the lines around the time of the failure.
+fn logs(failure: &Failure, logs: &[(String, String)]) -> String {
+    let mut out = String::new();
+    if let Some((_, name)) = failure.violation.as_ref().and_then(|one| one.object.split_once(' ')) {
+        for (file, log) in logs {
+            let lines = log.lines().filter(|line| line.contains(name));
+            let lines: Vec<String> = lines.map(|line| line.chars().take(LOG_WIDTH).collect()).collect();
+            if !lines.is_empty() {
+                let last = lines[lines.len().saturating_sub(LOG_LINES)..].join("\n");
+                out += &format!("The last lines of `{file}` that name {name}:\n\n{}", block("text", &last));
+            }
+        }
+    }
+    if let Some(diagnostics) = failure.diagnostics.as_ref().filter(|_| out.is_empty()) {
+        for excerpt in &diagnostics.excerpts {
+            let lines: String = excerpt.lines.iter().map(|(_, line)| format!("{line}\n")).collect();
+            out += &format!("{}, when {}:\n\n{}", excerpt.of, diagnostics.moment, block("text", &lines));
+        }
+    }
+    if out.is_empty() { "No log lines were collected.\n\n".to_owned() } else { out }
+}

@@ -1,0 +1,179 @@
+//! Translates canaries and faults into `kubectl` and `docker` commands for a kind cluster.
+
+use std::time::Duration;
+
+use recoup_model::{
+    cluster::json::text,
+    faults::{Step, Target},
+    state::{
+        canaries::{Canary, Operation},
+        placement::Placement,
+    },
+    suite::yaml,
+};
+use serde_json::{Value, json};
+
+use crate::scenario::InjectedFault;
+
+/// The name of the cluster that the commands create and use.
+pub(crate) const CLUSTER: &str = "repro";
+const MANIFESTS: &str = "/etc/kubernetes/manifests";
+/// Sixty percent of the node's ephemeral storage.
+const MOST_STORAGE: &str = "$(kubectl get node ${NODE} -o jsonpath={.status.capacity.ephemeral-storage} | awk '{print int($1 * 0.6)}')Ki";
+
+/// Writes shell commands.
+pub(crate) struct Shell {
+    placement: Placement,
+}
+
+impl Shell {
+    /// `container` has the image and the command of the canaries.
+    pub fn new(container: &Value) -> Shell {
+        let placement = Placement {
+            node: format!("{CLUSTER}-worker"),
+            other_node: format!("{CLUSTER}-worker2"),
+            template: json!({"spec": {"containers": [container]}}),
+            has_journal: false,
+            most_storage: 0,
+        };
+        Shell { placement }
+    }
+
+    /// Replaces the variables of canaries.yaml with names and command substitutions.
+    fn expand(&self, template: &str) -> String {
+        let template = template.replace("${MOST_STORAGE}", MOST_STORAGE).replace("${NOW}", "t$(date +%s)");
+        let mut script = self.placement.substitute(&template);
+        while let Some((variable, _)) = script.split_once("${").and_then(|(_, rest)| rest.split_once('}')) {
+            let (object, pointer) = variable.split_once('#').unwrap_or((variable, ""));
+            let command = format!("$(kubectl get {object} -o jsonpath={{{}}})", pointer.replace('/', "."));
+            script = script.replace(&format!("${{{variable}}}"), &command);
+        }
+        script
+    }
+
+    fn with_input(&self, command: &str, input: &Value) -> String {
+        let mut lines = String::new();
+        write_block(input, "", &mut lines);
+        self.expand(&format!("{command} <<EOF\n{lines}EOF"))
+    }
+
+    fn with_manifest(&self, command: &str, manifest: &Value) -> String {
+        let mut manifest = manifest.clone();
+        self.placement.complete(&mut manifest);
+        self.with_input(command, &manifest)
+    }
+
+    /// The commands that install a canary.
+    pub fn install(&self, canary: &Canary) -> Vec<String> {
+        let node = &self.placement.node;
+        let labels =
+            canary.node_labels.iter().map(|(key, value)| format!("kubectl label node {node} {key}={value}"));
+        let objects =
+            canary.cluster_objects.iter().map(|object| self.with_input("kubectl create -f -", object));
+        labels
+            .chain(objects)
+            .chain(canary.install.iter().map(|operation| self.operation(operation)))
+            .collect()
+    }
+
+    /// The command of an operation on a canary.
+    pub fn operation(&self, operation: &Operation) -> String {
+        let node = &self.placement.node;
+        let patch = |object: &str, patch: &Value| {
+            self.with_input(&format!("kubectl patch {object} --type merge --patch-file /dev/stdin"), patch)
+        };
+        // Every canary process has the name of its pod and of its container in its environment.
+        let crash = |app: &str, filter: &str| {
+            format!(
+                "docker exec {node} sh -c 'grep -lsz ^POD_NAME={app} /proc/*/environ | xargs grep {filter} \
+                 ^CANARY_CONTAINER=app | cut -d/ -f3 | xargs kill -KILL'"
+            )
+        };
+        match operation {
+            Operation::Create(manifest) | Operation::TryCreate(manifest) => {
+                self.with_manifest("kubectl create -f -", manifest)
+            }
+            Operation::Recreate(manifest) => {
+                let (kind, name) = (text(&manifest["kind"]), text(&manifest["metadata"]["name"]));
+                self.with_manifest(&format!("kubectl delete {kind}/{name}\nkubectl create -f -"), manifest)
+            }
+            Operation::Patch(object, body) => patch(object, body),
+            Operation::PatchPod(app, body) => {
+                patch(&format!("$(kubectl get pods -l app={app} -o name | head -n 1)"), body)
+            }
+            Operation::Delete(object) => format!("kubectl delete {object} --wait=false"),
+            Operation::Evict(app) => format!(
+                "for pod in $(kubectl get pods -l app={app} -o jsonpath='{{.items[*].metadata.name}}'); do\n  \
+                 printf '{{\"apiVersion\": \"policy/v1\", \"kind\": \"Eviction\", \"metadata\": {{\"name\": \"%s\"}}}}' $pod |\n    \
+                 kubectl create --raw /api/v1/namespaces/recoup-canaries/pods/$pod/eviction -f -\ndone"
+            ),
+            Operation::Crash(app) => crash(app, "-lz"),
+            Operation::CrashSidecars(app) => crash(app, "-Lz"),
+            Operation::StaticPod(Some(manifest)) => self.with_manifest(
+                &format!("docker exec -i {node} cp /dev/stdin {MANIFESTS}/canary.yaml"),
+                manifest,
+            ),
+            Operation::StaticPod(None) => format!("docker exec {node} rm {MANIFESTS}/canary.yaml"),
+            Operation::AwaitPod(app) => {
+                format!("until kubectl get pods -l app={app} | grep -E '1/1|Completed'; do sleep 1; done")
+            }
+            Operation::Wait(span) => sleep(span.0),
+        }
+    }
+
+    /// The node of a fault.
+    pub fn node_of(&self, fault: &InjectedFault) -> String {
+        match fault.step.on() {
+            Some(Target::Worker) => self.placement.node.clone(),
+            _ => format!("{CLUSTER}-control-plane"),
+        }
+    }
+
+    /// The commands that inject a fault and undo it in the background. `None` if only recoup can inject the fault.
+    pub fn fault(&self, fault: &InjectedFault) -> Option<String> {
+        let (node, component) = (self.node_of(fault), fault.component);
+        let settings = &json!(fault.step)[fault.step.key()];
+        let exec = |command: String| format!("docker exec {node} {command}");
+        let signal = |name: &str| exec(format!("sh -c 'kill -{name} $(pidof {component})'"));
+        let [inject, undo]: [String; 2] = match *fault.step {
+            Step::Signal(_) => [text(&settings["signal"]), "CONT"].map(signal),
+            Step::Unit(_) => ["stop", "start"].map(|verb| exec(format!("systemctl {verb} {component}"))),
+            Step::StaticPod(_) => [(MANIFESTS, "/root"), ("/root", MANIFESTS)]
+                .map(|(from, to)| exec(format!("mv {from}/{component}.yaml {to}/"))),
+            Step::StopNode(_) => ["kill", "start"].map(|verb| format!("docker {verb} {node}")),
+            Step::Pause(_) => ["pause", "unpause"].map(|verb| format!("docker {verb} {node}")),
+            Step::Cordon(_) => ["cordon", "uncordon"].map(|verb| format!("kubectl {verb} {node}")),
+            Step::Drop(_) => ["-I", "-D"].map(|verb| {
+                exec(format!("iptables {verb} OUTPUT -p tcp --dport {} -j DROP", settings["ports"][0]))
+            }),
+            _ => return None,
+        };
+        Some(match fault.step.duration() {
+            Some(duration) => format!("{inject}\n({}; {undo}) &", sleep(duration.0)),
+            None => inject,
+        })
+    }
+}
+
+pub(crate) fn sleep(duration: Duration) -> String {
+    format!("sleep {}", duration.as_secs_f64())
+}
+
+/// Writes a mapping as YAML. Only values that are too long for one line are split.
+fn write_block(mapping: &Value, indent: &str, out: &mut String) {
+    for (key, value) in mapping.as_object().into_iter().flatten() {
+        let line = format!("{indent}{key}: {}\n", yaml::flow(value));
+        if line.len() <= 100 || !(value.is_object() || value[0].is_object()) {
+            *out += &line;
+            continue;
+        }
+        *out += &format!("{indent}{key}:\n");
+        let deeper = format!("{indent}  ");
+        write_block(value, &deeper, out);
+        for item in value.as_array().into_iter().flatten() {
+            let mut lines = String::new();
+            write_block(item, &deeper, &mut lines);
+            *out += &format!("{indent}- {}", lines.trim_start());
+        }
+    }
+}

@@ -1,0 +1,202 @@
+//! Reproduces a failure, shrinks its scenario, and checks whether it needs a fault.
+
+use std::time::Duration;
+
+use recoup_model::result::{ControlRun, ExplorationFinding};
+
+use crate::{failure::Failure, scenario::Scenario};
+
+/// The time for all runs of one investigation.
+pub(crate) const TIME_LIMIT: Duration = Duration::from_mins(10);
+/// The number of runs from which the rate is computed, if all of them fail.
+const RUNS_IF_RELIABLE: u32 = 2;
+/// The number of runs from which the rate is computed otherwise.
+const RUNS_IF_FLAKY: u32 = 5;
+
+/// Why an investigation runs a scenario.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// To measure how often the failure occurs.
+    Repeat,
+    /// To see whether a smaller scenario fails too.
+    Shrink,
+    /// To see whether the failure occurs without faults.
+    Control,
+}
+
+/// What is known about one cause.
+#[derive(Clone, Debug)]
+pub struct Investigation {
+    /// The name of the finding, which is unique within a search.
+    pub name: String,
+    /// The scenario in which the failure first occurred.
+    pub original: Scenario,
+    /// The smallest scenario in which it has occurred.
+    pub smallest: Scenario,
+    /// Its latest occurrence in the smallest scenario.
+    pub failure: Failure,
+    /// The number of generated scenarios in which it has occurred.
+    pub(crate) scenarios: u32,
+    /// Each run, and whether the failure occurred. `None` stands for an inconclusive run.
+    runs: Vec<(Scenario, Option<bool>)>,
+    spent: Duration,
+    /// The duration of the latest run in which the failure occurred.
+    run_time: Duration,
+}
+
+impl Investigation {
+    pub(crate) fn new(
+        name: String,
+        scenario: &Scenario,
+        failure: Failure,
+        run_time: Duration,
+    ) -> Investigation {
+        Investigation {
+            name,
+            original: scenario.clone(),
+            smallest: scenario.clone(),
+            failure,
+            scenarios: 0,
+            runs: vec![(scenario.clone(), Some(true))],
+            spent: Duration::ZERO,
+            run_time,
+        }
+    }
+
+    /// Whether a failure has the same cause: it is the same known issue, or the same symptom after a fault of the same
+    /// component.
+    pub(crate) fn explains(&self, failure: &Failure, scenario: &Scenario) -> bool {
+        let components = self.smallest.components();
+        let shares_component = components.is_empty() || !components.is_disjoint(&scenario.components());
+        self.failure.signature() == failure.signature()
+            && (failure.known_issue().is_some() || shares_component)
+    }
+
+    fn count(&self, scenario: &Scenario, outcome: Option<bool>) -> u32 {
+        self.runs.iter().filter(|(other, own)| other == scenario && *own == outcome).count() as u32
+    }
+
+    fn attempts(&self, scenario: &Scenario) -> u32 {
+        self.runs.iter().filter(|(other, _)| other == scenario).count() as u32
+    }
+
+    fn is_flaky(&self) -> bool {
+        self.runs
+            .iter()
+            .any(|(scenario, outcome)| *outcome == Some(true) && self.count(scenario, Some(false)) > 0)
+    }
+
+    /// Whether a scenario should run (again) before it counts as free of the failure.
+    fn needs_run(&self, scenario: &Scenario) -> bool {
+        let required = if self.is_flaky() { 2 } else { 1 };
+        self.count(scenario, Some(false)) < required && self.attempts(scenario) < 2
+    }
+
+    /// The scenarios that are smaller than the smallest one, beginning with the largest reductions.
+    fn candidates(&self) -> Vec<Scenario> {
+        let current = &self.smallest;
+        let mut all: Vec<Scenario> = Vec::new();
+        all.extend(self.failure.canary().map(|canary| current.with_canaries(|name| name == canary)));
+        all.push(current.with_steps(|index, _| !self.failure.ineffective_steps.contains(&index)));
+        all.push(current.with_steps(|_, step| step.is_fault()));
+        for size in [current.canaries.len().div_ceil(2), 1] {
+            all.extend(
+                current
+                    .canaries
+                    .chunks(size)
+                    .map(|chunk| current.with_canaries(|name| !chunk.contains(name))),
+            );
+        }
+        all.extend(
+            (0..current.steps.len()).rev().map(|removed| current.with_steps(|index, _| index != removed)),
+        );
+        all.extend(current.changes().map(|change| current.without_change(change)));
+        // Only the control run removes the last fault.
+        all.retain(|one| {
+            one != current
+                && !one.canaries.is_empty()
+                && one.components().is_empty() == current.components().is_empty()
+        });
+        all
+    }
+
+    fn control(&self) -> Scenario {
+        self.smallest.with_steps(|_, step| !step.is_fault())
+    }
+
+    fn is_reproduced(&self) -> bool {
+        self.runs.iter().filter(|(_, outcome)| *outcome == Some(true)).count() > 1
+    }
+
+    /// The next scenario to run, or `None` if the investigation is complete or out of time.
+    pub(crate) fn next_run(&self) -> Option<(Purpose, Scenario)> {
+        let has_time_for = |runs: u32| self.spent + self.run_time * runs <= TIME_LIMIT;
+        let attempts = self.attempts(&self.smallest);
+        // The first candidate usually reproduces and shrinks at once. If it does not, the failure may be rare.
+        if (self.runs.len() == 1 || (self.is_reproduced() && has_time_for(3)))
+            && let Some(candidate) = self.candidates().into_iter().find(|one| self.needs_run(one))
+        {
+            return Some((Purpose::Shrink, candidate));
+        }
+        let control =
+            Some(self.control()).filter(|control| *control != self.smallest && self.needs_run(control));
+        let control = control.map(|control| (Purpose::Control, control));
+        let required =
+            if self.count(&self.smallest, Some(true)) == attempts { RUNS_IF_RELIABLE } else { RUNS_IF_FLAKY };
+        let repeat = (attempts < required).then(|| (Purpose::Repeat, self.smallest.clone()));
+        let next = if self.is_reproduced() { control.or(repeat) } else { repeat.or(control) };
+        next.filter(|_| has_time_for(1))
+    }
+
+    /// Takes in a run of [`Investigation::next_run`].
+    pub(crate) fn record(
+        &mut self,
+        scenario: &Scenario,
+        failures: &[Failure],
+        is_conclusive: bool,
+        took: Duration,
+    ) {
+        self.spent += took;
+        let failure = failures.iter().find(|one| one.signature() == self.failure.signature());
+        // A known issue needs its trigger to be recognized. Its symptom without the trigger is another finding, and does
+        // not show that the run was free of this one.
+        let is_clean = is_conclusive && failures.iter().all(|one| one.symptom != self.failure.symptom);
+        self.runs.push((scenario.clone(), failure.map(|_| true).or(is_clean.then_some(false))));
+        if let Some(failure) = failure {
+            self.smallest = scenario.clone();
+            self.failure = failure.clone();
+            self.run_time = took;
+        }
+    }
+
+    /// The finding as it stands. The caller adds the version and the files.
+    pub fn finding(&self) -> ExplorationFinding {
+        let failed_runs = self.count(&self.smallest, Some(true));
+        let control = if self.smallest.components().is_empty() {
+            ControlRun::Failed
+        } else if self.count(&self.control(), Some(false)) > 0 {
+            ControlRun::Passed
+        } else {
+            ControlRun::Missing
+        };
+        let components =
+            self.smallest.components().into_iter().filter(|_| self.failure.known_issue().is_none());
+        ExplorationFinding {
+            name: self.name.clone(),
+            cause: components
+                .fold(self.failure.signature(), |cause, component| format!("{cause} {component}")),
+            message: self.failure.message.clone(),
+            known_issue: self.failure.violation.as_ref().and_then(|one| one.known_issue.clone()),
+            experiment: self.failure.experiment.clone(),
+            canaries: self.smallest.canaries.clone(),
+            steps: self.smallest.step_lines(),
+            scenarios: self.scenarios,
+            runs: failed_runs + self.count(&self.smallest, Some(false)),
+            failed_runs,
+            minimal: self.candidates().iter().all(|one| !self.needs_run(one)),
+            control,
+            took: recoup_model::time::Span(self.spent),
+            ..ExplorationFinding::default()
+        }
+    }
+}

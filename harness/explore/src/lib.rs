@@ -1,0 +1,22 @@
+//! The search of `recoup explore`: it generates scenarios, groups their failures by cause, and shrinks them.
+//!
+//! This crate does no I/O. The caller asks [`Search::next_task`] for a scenario, runs it as an ordinary experiment, and
+//! passes the result to [`Search::record`].
+
+mod bug_report;
+mod catalog;
+mod commands;
+mod failure;
+mod generator;
+mod investigation;
+mod scenario;
+mod search;
+#[cfg(test)]
+mod tests;
+
+pub use bug_report::{ReportContext, bug_report};
+pub use catalog::component_names;
+pub use failure::Failure;
+pub use investigation::{Investigation, Purpose};
+pub use scenario::{Scenario, SuiteSettings};
+pub use search::{Search, SearchSettings, Task};

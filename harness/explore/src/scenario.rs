@@ -1,0 +1,191 @@
+//! A scenario, and its suite file.
+
+use std::collections::BTreeSet;
+
+use recoup_model::{
+    faults::{ChangeCanaries, Step, Wait},
+    suite::{
+        API_VERSION,
+        yaml::{entry, flow, scalar},
+    },
+    time::Span,
+};
+use serde_json::{Value, json};
+
+use crate::catalog::catalog;
+
+/// Canaries, and a sequence of changes and faults.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Scenario {
+    pub(crate) canaries: Vec<String>,
+    pub(crate) steps: Vec<ScenarioStep>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum ScenarioStep {
+    Fault(InjectedFault),
+    /// Changes that run in parallel, each written as `CANARY/CHANGE`.
+    Change(Vec<String>),
+    Wait(Span),
+}
+
+/// A fault of the catalog, with values for its variables.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct InjectedFault {
+    pub component: &'static str,
+    pub name: &'static str,
+    pub step: Box<Step>,
+}
+
+/// The fields that all suite files of a search share.
+#[derive(Clone, Debug)]
+pub struct SuiteSettings {
+    /// The profile of the cluster.
+    pub profile: String,
+    /// Whether the user's application is added. Its assertions need a full baseline.
+    pub has_app: bool,
+}
+
+impl ScenarioStep {
+    pub fn is_fault(&self) -> bool {
+        matches!(self, ScenarioStep::Fault(_))
+    }
+
+    pub fn to_step(&self) -> Step {
+        match self {
+            ScenarioStep::Fault(fault) => (*fault.step).clone(),
+            ScenarioStep::Change(changes) => Step::Change(ChangeCanaries(changes.clone())),
+            ScenarioStep::Wait(span) => Step::Wait(Wait(*span)),
+        }
+    }
+}
+
+/// The canary of a change.
+pub(crate) fn canary_of(change: &str) -> &str {
+    change.split('/').next().unwrap_or_default()
+}
+
+/// The name of a combination of a component, a fault and a change, which is the unit of coverage.
+pub(crate) fn combination(component: &str, fault: &str, change: &str) -> String {
+    format!("{component} {fault} {change}")
+}
+
+impl Scenario {
+    /// Drops the changes of canaries that are not installed, and the waits that separate no steps.
+    pub(crate) fn new(canaries: Vec<String>, mut steps: Vec<ScenarioStep>) -> Scenario {
+        steps.retain_mut(|step| {
+            let ScenarioStep::Change(changes) = step else { return true };
+            changes.retain(|change| canaries.iter().any(|canary| canary == canary_of(change)));
+            !changes.is_empty()
+        });
+        steps.dedup_by(|later, earlier| {
+            let (ScenarioStep::Wait(later), ScenarioStep::Wait(earlier)) = (later, earlier) else {
+                return false;
+            };
+            earlier.0 += later.0;
+            true
+        });
+        steps.pop_if(|step| matches!(step, ScenarioStep::Wait(_)));
+        match steps.first() {
+            Some(ScenarioStep::Wait(_)) => drop(steps.remove(0)),
+            Some(_) => {}
+            // A control run without changes only watches the canaries.
+            None => steps.push(ScenarioStep::Wait(Span::seconds(10))),
+        }
+        Scenario { canaries, steps }
+    }
+
+    pub(crate) fn faults(&self) -> impl Iterator<Item = &InjectedFault> {
+        self.steps
+            .iter()
+            .filter_map(|step| if let ScenarioStep::Fault(fault) = step { Some(fault) } else { None })
+    }
+
+    pub(crate) fn changes(&self) -> impl Iterator<Item = &String> {
+        self.steps
+            .iter()
+            .flat_map(|step| if let ScenarioStep::Change(changes) = step { &changes[..] } else { &[] })
+    }
+
+    pub(crate) fn components(&self) -> BTreeSet<&'static str> {
+        self.faults().map(|fault| fault.component).collect()
+    }
+
+    /// The combinations that the scenario covers.
+    pub(crate) fn combinations(&self) -> impl Iterator<Item = String> {
+        self.faults()
+            .flat_map(|fault| self.changes().map(|change| combination(fault.component, fault.name, change)))
+    }
+
+    pub(crate) fn with_canaries(&self, keep: impl Fn(&String) -> bool) -> Scenario {
+        Scenario::new(self.canaries.iter().filter(|name| keep(name)).cloned().collect(), self.steps.clone())
+    }
+
+    pub(crate) fn with_steps(&self, keep: impl Fn(usize, &ScenarioStep) -> bool) -> Scenario {
+        let steps = self.steps.iter().enumerate().filter(|(index, step)| keep(*index, step));
+        Scenario::new(self.canaries.clone(), steps.map(|(_, step)| step.clone()).collect())
+    }
+
+    pub(crate) fn without_change(&self, change: &str) -> Scenario {
+        let mut steps = self.steps.clone();
+        for step in &mut steps {
+            if let ScenarioStep::Change(changes) = step {
+                changes.retain(|other| other != change);
+            }
+        }
+        Scenario::new(self.canaries.clone(), steps)
+    }
+
+    /// Each step as it is written in a suite.
+    pub(crate) fn step_lines(&self) -> Vec<String> {
+        self.steps.iter().map(|step| entry(&json!(step.to_step()))).collect()
+    }
+
+    /// The faults in a few words, for example `kubelet restart, then containerd restart`.
+    pub fn title(&self) -> String {
+        let faults: Vec<String> =
+            self.faults().map(|fault| format!("{} {}", fault.component, fault.name)).collect();
+        if faults.is_empty() { "no fault".to_owned() } else { faults.join(", then ") }
+    }
+
+    /// The side effects that the faults have by design.
+    fn expects(&self) -> Vec<Value> {
+        let of_components =
+            self.components().into_iter().flat_map(|name| &catalog().components[name].expects);
+        let mut all: Vec<Value> = of_components.map(|expected| json!(expected)).collect();
+        if self.faults().any(|fault| matches!(*fault.step, Step::StopNode(_))) {
+            all.push(json!({"containerRestarts": {"on": "target"}}));
+        }
+        all
+    }
+
+    /// The suite file. The search runs exactly this text, so a replay is the same experiment.
+    pub fn suite(&self, id: &str, settings: &SuiteSettings) -> String {
+        let expects = self.expects();
+        let expects = if expects.is_empty() {
+            String::new()
+        } else {
+            format!("  expects: {}\n", flow(&json!(expects)))
+        };
+        let steps: String = self.step_lines().iter().map(|line| format!("        - {line}\n")).collect();
+        format!(
+            "\
+apiVersion: {API_VERSION}
+kind: Experiment
+metadata: {{name: {id}}}
+spec:
+  hypothesis: No object violates a rule during or after these steps.
+  profile: {profile}
+  baseline: {baseline}
+  probes: {{metrics: {{enabled: false}}, newConnections: {{enabled: false}}, workload: {{period: 60ms}}}}
+  canaries: {canaries}
+{expects}  variants:
+    - name: default
+      steps:
+{steps}",
+            profile = scalar(&settings.profile),
+            baseline = if settings.has_app { "10s" } else { "2s" },
+            canaries = flow(&json!(self.canaries)),
+        )
+    }
+}

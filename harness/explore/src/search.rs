@@ -1,0 +1,161 @@
+//! Divides the time between new scenarios and investigations, and groups failures by cause.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    hash::{DefaultHasher, Hash as _, Hasher as _},
+    time::Duration,
+};
+
+use recoup_model::{
+    plan::shard::Shard,
+    result::{ExperimentResult, ExplorationResult, Verdict},
+};
+
+use crate::{
+    failure::Failure,
+    generator::Generator,
+    investigation::{Investigation, Purpose, TIME_LIMIT},
+    scenario::Scenario,
+};
+
+/// The options of a search.
+#[derive(Clone, Debug, Default)]
+pub struct SearchSettings {
+    /// No new scenario starts after this time.
+    pub time: Duration,
+    /// The search also ends after this number of scenarios.
+    pub max_scenarios: Option<u32>,
+    /// The seed of the scenarios.
+    pub seed: u64,
+    /// The components of the first faults. If it is empty, all components get faults.
+    pub focus: Vec<String>,
+    /// The part of the scenarios that this search runs.
+    pub shard: Option<Shard>,
+}
+
+/// A scenario to run.
+#[derive(Clone, Debug)]
+pub struct Task {
+    /// The id of the experiment. Equal scenarios have equal ids, also on other shards and versions.
+    pub id: String,
+    /// The number of this run of the scenario, from 1.
+    pub trial: u32,
+    /// The scenario.
+    pub scenario: Scenario,
+    /// The index of the investigation that needs the run, and why. `None` for a new scenario.
+    pub investigation: Option<(usize, Purpose)>,
+}
+
+/// A search in progress.
+pub struct Search {
+    settings: SearchSettings,
+    scenarios: Box<dyn Iterator<Item = Scenario>>,
+    possible_combinations: BTreeSet<String>,
+    trials: BTreeMap<String, u32>,
+    investigations: Vec<Investigation>,
+    totals: ExplorationResult,
+}
+
+impl Search {
+    /// Starts a search.
+    pub fn new(settings: SearchSettings) -> Search {
+        let generator = Generator::new(settings.seed, &settings.focus);
+        let possible_combinations = generator.possible_combinations();
+        let Shard { number, of } = settings.shard.unwrap_or(Shard { number: 1, of: 1 });
+        let scenarios = generator.skip(number as usize - 1).step_by(of as usize);
+        let mut totals = ExplorationResult::default();
+        for component in possible_combinations.iter().filter_map(|name| name.split(' ').next()) {
+            *totals.possible.entry(component.to_owned()).or_default() += 1;
+        }
+        Search {
+            settings,
+            scenarios: Box::new(scenarios),
+            possible_combinations,
+            trials: BTreeMap::new(),
+            investigations: Vec::new(),
+            totals,
+        }
+    }
+
+    /// The investigations, in the order in which their failures first occurred.
+    pub fn investigations(&self) -> &[Investigation] {
+        &self.investigations
+    }
+
+    /// The result so far, without the findings.
+    pub fn totals(&self) -> &ExplorationResult {
+        &self.totals
+    }
+
+    /// The next scenario to run, or `None` if the search is over.
+    ///
+    /// Investigations get a third of the time, so that many findings cannot stop the search. After the last scenario,
+    /// they may take another ten minutes.
+    pub fn next_task(&mut self, elapsed: Duration) -> Option<Task> {
+        if Some(self.totals.scenarios) == self.settings.max_scenarios {
+            self.settings.time = self.settings.time.min(elapsed);
+        }
+        let is_searching = elapsed < self.settings.time;
+        let may_investigate = match is_searching {
+            true => self.totals.investigation_time.0 * 2 <= self.totals.search_time.0,
+            false => elapsed < self.settings.time + TIME_LIMIT,
+        };
+        let open =
+            self.investigations.iter().enumerate().filter_map(|(index, one)| Some((index, one.next_run()?)));
+        let next = open.min_by_key(|(index, _)| self.investigations[*index].failure.known_issue().is_some());
+        let (scenario, investigation) = match next.filter(|_| may_investigate) {
+            Some((index, (purpose, scenario))) => (scenario, Some((index, purpose))),
+            None if is_searching => (self.scenarios.next()?, None),
+            None => return None,
+        };
+        let mut hasher = DefaultHasher::new();
+        (&scenario.canaries, scenario.step_lines()).hash(&mut hasher);
+        let id = format!("explore/{:08x}", hasher.finish() as u32);
+        let trial = *self.trials.entry(id.clone()).and_modify(|trial| *trial += 1).or_insert(1);
+        Some(Task { id, trial, scenario, investigation })
+    }
+
+    /// Takes in the result of a task. Returns the indices of the investigations whose failures occurred.
+    pub fn record(&mut self, task: &Task, result: &ExperimentResult, took: Duration) -> BTreeSet<usize> {
+        let failures = Failure::all_in(result);
+        let is_conclusive = matches!(result.verdict, Verdict::Pass | Verdict::Fail);
+        let totals = &mut self.totals;
+        if let Some((index, _)) = task.investigation {
+            totals.investigation_time.0 += took;
+            self.investigations[index].record(&task.scenario, &failures, is_conclusive, took);
+        } else {
+            totals.search_time.0 += took;
+            totals.scenarios += 1;
+            totals.inconclusive += u32::from(!is_conclusive);
+            let combinations = task.scenario.combinations();
+            totals.covered.extend(
+                combinations.filter(|name| is_conclusive && self.possible_combinations.contains(name)),
+            );
+        }
+        let occurred: BTreeSet<usize> =
+            failures.into_iter().map(|failure| self.assign(failure, task, took)).collect();
+        for index in occurred.iter().filter(|_| task.investigation.is_none()) {
+            self.investigations[*index].scenarios += 1;
+        }
+        occurred
+    }
+
+    /// Finds the investigation of a failure, or starts one.
+    fn assign(&mut self, failure: Failure, task: &Task, took: Duration) -> usize {
+        let mut indices =
+            task.investigation.map(|(index, _)| index).into_iter().chain(0..self.investigations.len());
+        if let Some(index) =
+            indices.find(|index| self.investigations[*index].explains(&failure, &task.scenario))
+        {
+            return index;
+        }
+        let signature = failure.signature();
+        let name = match self.investigations.iter().filter(|one| one.failure.signature() == signature).count()
+        {
+            0 => signature,
+            others => format!("{signature}-{}", others + 1),
+        };
+        self.investigations.push(Investigation::new(name, &task.scenario, failure, took));
+        self.investigations.len() - 1
+    }
+}

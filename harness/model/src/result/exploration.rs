@@ -1,0 +1,146 @@
+//! The result of `recoup explore`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{IssueRef, Verdict};
+use crate::{figure::count, time::Span};
+
+/// What a search has run and found.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ExplorationResult {
+    /// The number of generated scenarios that ran. The runs that reproduce and shrink findings are not counted.
+    pub scenarios: u32,
+    /// How many of these scenarios were inconclusive.
+    pub inconclusive: u32,
+    /// The combinations of a component, a fault and a change that ran in a scenario with a verdict.
+    pub covered: BTreeSet<String>,
+    /// The number of possible combinations, by component.
+    pub possible: BTreeMap<String, u32>,
+    /// The time spent on generated scenarios.
+    pub search_time: Span,
+    /// The time spent on reproducing and shrinking findings.
+    pub investigation_time: Span,
+    /// The failures, grouped by cause.
+    pub findings: Vec<ExplorationFinding>,
+    /// The error that ended the search early.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+}
+
+/// A failure, with the smallest scenario in which it has occurred.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ExplorationFinding {
+    /// The name, which is also the name of its folder.
+    pub name: String,
+    /// The known issue, or else the symptom and the disrupted components. `recoup merge` groups by it.
+    pub cause: String,
+    /// The Kubernetes version.
+    pub kubernetes: String,
+    /// What has failed.
+    pub message: String,
+    /// The known issue that it matches. Only `--strict` makes a known issue a finding.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub known_issue: Option<IssueRef>,
+    /// The id of the smallest scenario.
+    pub experiment: String,
+    /// The canaries of the smallest scenario.
+    pub canaries: Vec<String>,
+    /// The steps of the smallest scenario, as YAML.
+    pub steps: Vec<String>,
+    /// The number of generated scenarios in which the failure occurred.
+    pub scenarios: u32,
+    /// The number of runs of the smallest scenario that had the failure or a verdict.
+    pub runs: u32,
+    /// How many of these runs had the failure.
+    pub failed_runs: u32,
+    /// Whether the removal of each single step, change and canary was tried.
+    pub minimal: bool,
+    /// The result of the same scenario without faults.
+    pub control: ControlRun,
+    /// The time spent on reproducing and shrinking it.
+    pub took: Span,
+    /// The command that runs the smallest scenario.
+    pub replay: String,
+    /// The path of the bug report.
+    pub report: String,
+}
+
+/// The result of a finding's scenario without its faults.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum ControlRun {
+    /// It did not run, or was inconclusive.
+    #[default]
+    Missing,
+    /// The failure did not occur.
+    Passed,
+    /// The failure occurred, so it needs no fault.
+    Failed,
+}
+
+impl ExplorationFinding {
+    /// The rate, the result of the control run and the state of the shrinking, as sentences.
+    pub fn evidence(&self) -> String {
+        let control = match self.control {
+            ControlRun::Missing => "It has not been checked without the fault.",
+            ControlRun::Passed => "It did not occur without the fault.",
+            ControlRun::Failed => "It needs no fault.",
+        };
+        let shrinking =
+            if self.minimal { "" } else { " The scenario may have unnecessary steps or canaries." };
+        format!(
+            "The failure occurred in {} of {}. {control}{shrinking}",
+            self.failed_runs,
+            count(self.runs as usize, "run")
+        )
+    }
+}
+
+impl ExplorationResult {
+    /// A search fails if it has a finding. It passes if it was not stopped, and most of its scenarios have a verdict.
+    pub fn verdict(&self) -> Verdict {
+        if !self.findings.is_empty() {
+            Verdict::Fail
+        } else if self.error.is_some() || self.inconclusive.saturating_mul(2) >= self.scenarios {
+            Verdict::Inconclusive
+        } else {
+            Verdict::Pass
+        }
+    }
+
+    /// The coverage, for example `120 of 1500 combinations covered`.
+    pub fn coverage(&self) -> String {
+        let possible: u64 = self.possible.values().copied().map(u64::from).sum();
+        format!("{} of {possible} combinations covered", self.covered.len())
+    }
+
+    /// Adds another search. Of two findings with the same cause and version, the better reproduction stays.
+    pub fn merge(&mut self, other: ExplorationResult) {
+        self.scenarios = self.scenarios.saturating_add(other.scenarios);
+        self.inconclusive = self.inconclusive.saturating_add(other.inconclusive);
+        self.covered.extend(other.covered);
+        self.possible.extend(other.possible);
+        self.search_time.0 = self.search_time.0.saturating_add(other.search_time.0);
+        self.investigation_time.0 = self.investigation_time.0.saturating_add(other.investigation_time.0);
+        self.error = self.error.take().or(other.error);
+        for finding in other.findings {
+            let is_same = |own: &&mut ExplorationFinding| {
+                own.cause == finding.cause && own.kubernetes == finding.kubernetes
+            };
+            let Some(own) = self.findings.iter_mut().find(is_same) else {
+                self.findings.push(finding);
+                continue;
+            };
+            own.scenarios = own.scenarios.saturating_add(finding.scenarios);
+            let rank = |one: &ExplorationFinding| (one.failed_runs < 2, one.steps.len() + one.canaries.len());
+            if rank(&finding) < rank(own) {
+                *own = ExplorationFinding { scenarios: own.scenarios, ..finding };
+            }
+        }
+    }
+}
