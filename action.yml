@@ -20,6 +20,9 @@ inputs:
   check:
     description: The arguments of `recoup check`, as in `deploy/ --load-image shop:dev`. It then runs in place of `recoup run`.
     default: ""
+  explore:
+    description: The arguments of `recoup explore`, for example `--for 1h`. It then runs in place of `recoup run`.
+    default: ""
   kind-version:
     description: The kind release, as in v0.33.0. Without one, that of clusters/versions.yaml.
     default: ""
@@ -83,6 +86,7 @@ runs:
         ADD_NODES: ${{ inputs.add-nodes }}
         APP: ${{ inputs.app }}
         CHECK: ${{ inputs.check }}
+        EXPLORE: ${{ inputs.explore }}
         BASELINE: ${{ inputs.baseline }}
         SHARD: ${{ inputs.shard }}
         FAIL_ON: ${{ inputs.fail-on }}

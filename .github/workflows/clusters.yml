@@ -4,8 +4,12 @@ name: clusters
 on:
   workflow_call:
     inputs:
+      explore:
+        description: Run `recoup explore` instead of `recoup run`.
+        type: boolean
+        default: false
       arguments:
-        description: Arguments of `recoup run`, separated by spaces.
+        description: Arguments of `recoup run` or `recoup explore`, separated by spaces.
         type: string
         required: true
       minutes:
@@ -39,6 +43,8 @@ permissions:
 env:
   CARGO_TERM_COLOR: always
   RUSTUP_TOOLCHAIN: "1.95"
+  # One run may call this workflow for experiments and for a search, and the names of its artifacts must be unique.
+  PREFIX: ${{ inputs.explore && 'explore-' || '' }}
 
 jobs:
   # versions.yaml is the one list; building recoup here too saves every job of the matrix that time.
@@ -77,7 +83,7 @@ jobs:
       - run: cargo build --locked --package recoup --features etcd-client
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
-          name: recoup
+          name: ${{ env.PREFIX }}recoup
           path: target/debug/recoup
           if-no-files-found: error
           retention-days: 1
@@ -104,19 +110,20 @@ jobs:
           persist-credentials: false
       - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with:
-          name: recoup
+          name: ${{ env.PREFIX }}recoup
           path: ${{ runner.temp }}/bin
       - run: |
           chmod +x "$RUNNER_TEMP/bin/recoup"
           echo "$RUNNER_TEMP/bin" >> "$GITHUB_PATH"
       - uses: ./.recoup/
         with:
-          suites: ${{ inputs.arguments }}
+          suites: ${{ !inputs.explore && inputs.arguments || '' }}
+          explore: ${{ inputs.explore && (inputs.arguments || '--for 1h') || '' }}
           kubernetes: ${{ matrix.version.kubernetes }}
           kind-version: ${{ matrix.version.kind }}
           baseline: ${{ inputs.baseline }}
           shard: ${{ matrix.shard.number }}/${{ matrix.shard.of }}
-          name: run-${{ matrix.version.kubernetes }}-${{ matrix.shard.number }}
+          name: ${{ env.PREFIX }}run-${{ matrix.version.kubernetes }}-${{ matrix.shard.number }}
 
   table:
     needs: [build, run]
@@ -126,11 +133,11 @@ jobs:
     steps:
       - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with:
-          name: recoup
+          name: ${{ env.PREFIX }}recoup
           path: bin
       - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with:
-          pattern: run-*
+          pattern: ${{ env.PREFIX }}run-*
           path: runs
       - name: merge
         shell: bash
@@ -148,6 +155,6 @@ jobs:
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         if: always()
         with:
-          name: report
+          name: ${{ env.PREFIX }}report
           path: report
           if-no-files-found: warn

@@ -1,5 +1,5 @@
-# Every experiment on a real cluster of every Kubernetes version of clusters/versions.yaml, and a build of the library
-# with the newest dependencies.
+# Every experiment and a search for new bugs on every Kubernetes version of clusters/versions.yaml, and a build of the
+# library with the newest dependencies.
 name: nightly
 on:
   schedule:
@@ -20,6 +20,14 @@ jobs:
       arguments: --all
       shards: 8
       minutes: 75
+
+  explore:
+    uses: ./.github/workflows/clusters.yml
+    with:
+      explore: true
+      arguments: --for 50m --seed ${{ github.run_id }}
+      shards: 2
+      minutes: 80
 
   # A user's crate does not have our lock file.
   newest-dependencies:

@@ -109,6 +109,11 @@ fn every_line_of_an_input_counts() {
     let check = step(&[("CHECK", "deploy/\n--for 5m")], 0, &["pass"]).1;
     assert_eq!(check, "check|--cluster|kind|--runs|recoup-runs|deploy/|--for|5m|");
     assert_eq!(step(&[("CHECK", "deploy/"), ("SUITES", "etcd")], 0, &["pass"]), (Some(2), String::new()));
+    let local = step(&[("CHECK", ". -- ./manager -v"), ("SHARD", "1/2")], 0, &["pass"]).1;
+    assert_eq!(local, "check|--cluster|kind|--runs|recoup-runs|.|--shard|1/2|--|./manager|-v|");
+    let search = step(&[("EXPLORE", "--for 1h"), ("SHARD", "1/2")], 0, &["pass"]).1;
+    assert_eq!(search, "explore|--cluster|kind|--runs|recoup-runs|--for|1h|--shard|1/2|");
+    assert_eq!(step(&[("EXPLORE", "--for 1h"), ("SUITES", "etcd")], 0, &["pass"]), (Some(2), String::new()));
     for several in [("ADD_NODES", "yes"), ("KUBERNETES", "1.35\n1.36\n"), ("FAIL_ON", "fail\ninconclusive")] {
         assert_eq!(step(&[several], 0, &["pass"]), (Some(2), String::new()), "{several:?}");
     }
