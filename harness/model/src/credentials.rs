@@ -101,12 +101,17 @@ pub fn hide_in_urls(text: &str) -> Cow<'_, str> {
             hidden += HIDDEN;
             url = &url[at..];
         }
-        match url.find(['?', '#']).filter(|at| at + 1 < url.len()) {
+        match url.find(['?', '#']).filter(|at| at + 1 < url.len() && !is_documentation(url)) {
             Some(at) => hidden.extend([&url[..=at], HIDDEN]),
             None => hidden += url,
         }
     }
     Cow::Owned(hidden + rest)
+}
+
+/// Whether a URL without its scheme links to a section of the Kubernetes documentation, as the sources of rules do.
+fn is_documentation(url: &str) -> bool {
+    url.starts_with("kubernetes.io/docs/") && !url.contains(['?', '='])
 }
 
 /// The place of the `@` after user and password, in a URL without its scheme.
@@ -129,6 +134,7 @@ mod tests {
             ("clone https://ghp_token@git.example/r.git.", "clone https://***@git.example/r.git."),
             ("postgres://me:p@ss@db/x and redis://:a/b+c@db", "postgres://***@db/x and redis://***@db"),
             ("for url (http://h/p?sig=abc&to=a@b): timed out", "for url (http://h/p?***): timed out"),
+            ("https://kubernetes.io/docs/a/#owners", "https://kubernetes.io/docs/a/#owners"),
             ("http://h:80/#access_token=abc", "http://h:80/#***"),
             ("http://h/?next=https://other/&token=abc", "http://h/?***"),
             ("https://a:b@h1:2379,https://c:d@h2:2379", "https://***@h1:2379,https://***@h2:2379"),
