@@ -146,3 +146,19 @@ issues:
     link: https://github.com/kubernetes/kubernetes/issues/137308
     rule: node-capacity
     trigger: [{staleCache: kube-scheduler}, {restart: kube-scheduler}]
+
+  - id: kubernetes#118321
+    title: A pod with restartPolicy Never stays Pending if its node reboots before its container has started.
+    link: https://github.com/kubernetes/kubernetes/issues/118321
+    rule: pod-progress
+    symptom: never-started
+    trigger: [nodeReboot]
+
+  # No upstream report is known, so the link leads to the code. docs/reference/track-record.md describes the bug.
+  - id: gc-recreated-owner
+    title: The garbage collector keeps the dependents of an owner that was recreated while its watch was down.
+    link: https://github.com/kubernetes/kubernetes/blob/v1.34.3/pkg/controller/garbagecollector/graph_builder.go
+    rule: garbage-collection
+    symptom: owner-recreated
+    trigger: [{staleCache: kube-controller-manager}]
+    reproducedBy: [state/controller-manager/recreated-owner]

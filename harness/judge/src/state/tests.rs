@@ -79,6 +79,14 @@ fn a_known_symptom_after_another_trigger_fails() {
 }
 
 #[test]
+fn a_crash_after_a_write_is_a_restart_for_known_issues() {
+    let mut control = readiness_flip("recoup-canaries", "v1.34.3");
+    let crash = json!({"requests": {"of": "kubelet", "kill": "afterWrite"}});
+    control.timeline.plan.steps[1] = serde_json::from_value(crash).unwrap();
+    assert!(violations(&mut control, RuleName::PodsStayReady)[0].known_issue.is_some());
+}
+
+#[test]
 fn a_violation_in_an_application_fails_only_if_the_suite_names_the_rule() {
     let mut control = readiness_flip("shop", "v1.36.0");
     assert_eq!(

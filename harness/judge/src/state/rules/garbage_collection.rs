@@ -7,7 +7,7 @@ pub(super) const RULE: Rule = Rule {
     statement: "A dependent is deleted if, and only if, all its owners are gone.",
     exceptions: "Orphaned dependents, foreground deletion, finalizers, and owners of a kind that recoup does \
         not watch. Early deletion is judged only for the ConfigMaps of canaries.",
-    symptoms: &["not-collected", "collected-early"],
+    symptoms: &["not-collected", "owner-recreated", "collected-early"],
     reads: &[Resource::Pod],
     requires: Requires::Nothing,
     checks: &[
@@ -35,10 +35,30 @@ fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
             && owners.iter().all(is_gone)
             && is_synced(object.meta.resource)
         {
-            found.push(object.finding("not-collected", "it still exists, although its owners are gone"));
+            found.push(match owners.iter().any(|owner| is_recreated(cx, owner, now)) {
+                true => object.finding(
+                    "owner-recreated",
+                    "it still exists, although its owner was deleted and recreated",
+                ),
+                false => object.finding("not-collected", "it still exists, although its owners are gone"),
+            });
         }
     }
     found
+}
+
+/// Whether another object has had the name of a deleted owner.
+fn is_recreated(cx: &Context<'_>, owner: &Owner, now: Offset) -> bool {
+    let tracks = || cx.tracks_of(owner.resource.unwrap_or_default());
+    tracks().find(|track| track.meta().uid == owner.uid).is_some_and(|old| {
+        let lifetime = old.versions[0].at..=now;
+        tracks().any(|new| {
+            let (own, other) = (old.meta(), new.meta());
+            (&own.namespace, &own.name) == (&other.namespace, &other.name)
+                && own.uid != other.uid
+                && lifetime.contains(&new.versions[0].at)
+        })
+    })
 }
 
 fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
@@ -67,5 +87,8 @@ fn control(cluster: &mut Control, symptom: &str) {
     if symptom != "collected-early" {
         cluster.remove(10, "owner");
     }
-    cluster.remove(if symptom == "not-collected" { 200 } else { 50 }, "child");
+    if symptom == "owner-recreated" {
+        cluster.pod(11, "owner#2", json!({}));
+    }
+    cluster.remove(if ["not-collected", "owner-recreated"].contains(&symptom) { 200 } else { 50 }, "child");
 }

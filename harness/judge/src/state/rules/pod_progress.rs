@@ -8,7 +8,7 @@ pub(super) const RULE: Rule = Rule {
         deletion.",
     exceptions: "Pods that do not fit on a node, and pods on a node that is not ready. The kubelet's back-off \
         is added to the time limit.",
-    symptoms: &["not-scheduled", "not-ready", "not-removed"],
+    symptoms: &["not-scheduled", "not-ready", "never-started", "not-removed"],
     reads: &[Resource::Pod, Resource::Node],
     requires: Requires::Canaries,
     checks: &[Check::Converges(Convergence {
@@ -19,6 +19,13 @@ pub(super) const RULE: Rule = Rule {
     #[cfg(test)]
     control,
 };
+
+/// The kubelet reports a container in the CRI state Created as waiting, without a reason.
+fn is_only_created(container: &Container) -> bool {
+    container.restart_policy == "Never"
+        && container.state == RunState::Waiting(String::new())
+        && !container.id.is_empty()
+}
 
 fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
     let mut found: Vec<Finding<'h>> = Vec::new();
@@ -36,6 +43,11 @@ fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
             continue;
         } else if pod.is_deleting() {
             found.push(pod.finding("not-removed", "it is still terminating"));
+        } else if pod.phase == PodPhase::Pending && pod.containers.iter().any(is_only_created) {
+            found.push(pod.finding(
+                "never-started",
+                "it has restartPolicy Never, and its container was created but never started",
+            ));
         } else if !is_up && !pod.is_terminal() && !super::restart_policy::awaits_restart(&pod) {
             let waiting = pod.containers.iter().find_map(|container| match &container.state {
                 RunState::Waiting(reason) => {
@@ -63,5 +75,7 @@ fn control(cluster: &mut Control, symptom: &str) {
         json!({"spec": {"nodeName": "n1"}}),
     );
     cluster.patch(100, "a", ready("False")).patch(100 + delay("not-ready"), "a", ready("True"));
+    cluster.pod(0, "b", json!({"spec": {"restartPolicy": "Never"}})).patch(1, "b", phase("Pending"));
+    cluster.patch(1, "b", app("waiting", 0, false)).remove(delay("never-started"), "b");
     cluster.patch(200, "a", deleted(30)).remove(200 + delay("not-removed"), "a");
 }
