@@ -22,7 +22,7 @@ components:
     canaries: *pods
     followedBy: [kubelet]
   node:
-    weight: 9
+    weight: 7
     target: worker
     canaries: [probes, init-containers, sidecar, finished-pod, static-pod, statefulset, job, udp]
     followedBy: [kube-controller-manager]
@@ -77,6 +77,9 @@ components:
     expects: *lost-leases
 
 canaryWeights: {cronjob: 2, custom-resource: 1, namespace: 1, static-pod: 5}
+
+# These have no pods and take no time, so every scenario of their component has them.
+freeCanaries: [owners, quota, manual-endpoints]
 
 # Another change of the same canary may follow these. The other changes remove something that it could need.
 chainable:
@@ -200,7 +203,6 @@ faults:
 
   - name: crash-after-write
     components: &writers [kubelet, kube-controller-manager, kube-scheduler]
-    weight: 15
     step: {requests: {of: $COMPONENT, on: $TARGET, match: $WRITE, kill: afterWrite, within: 15s}}
   - name: lost-responses
     components: *writers

@@ -138,15 +138,14 @@ fn manual_steps(
         steps.insert(1, (description.to_owned(), vec![load]));
     }
     steps.push(("Wait until the objects have settled.".to_owned(), vec!["sleep 30".to_owned()]));
-    if let Some((kind, name)) = failure.violation.as_ref().and_then(|one| one.object.split_once(' ')) {
-        let namespace = name
-            .split_once('/')
-            .map(|(namespace, _)| format!(" --namespace {namespace}"))
-            .unwrap_or_default();
-        let watch = format!("kubectl get {kind}{namespace} --watch --output-watch-events &\nsleep 1");
+    let list = failure.violation.as_ref().and_then(|one| one.object.split_once(' ')).map(|(kind, name)| {
+        let namespace = name.split_once('/').map(|(namespace, _)| format!(" --namespace {namespace}"));
+        format!("kubectl get {kind}{}", namespace.unwrap_or_default())
+    });
+    if let Some(list) = &list {
         steps.push((
-            "Watch the objects. Their output shows the result of the next steps.".to_owned(),
-            vec![watch],
+            "Watch the objects.".to_owned(),
+            vec![format!("{list} --watch --output-watch-events &\nsleep 1")],
         ));
     }
     for step in &scenario.steps {
@@ -173,6 +172,8 @@ fn manual_steps(
             }
         });
     }
+    let description = "Compare the output of the watch and the final state with the history above.";
+    steps.extend(list.map(|list| (description.to_owned(), vec![format!("sleep 90\n{list}")])));
     steps
 }
 

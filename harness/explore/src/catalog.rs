@@ -13,6 +13,8 @@ pub(crate) const SOURCE: &str = include_str!("../catalog.yaml");
 pub(crate) struct Catalog {
     pub components: BTreeMap<String, Component>,
     pub canary_weights: BTreeMap<String, u32>,
+    /// The canaries that do not count towards the size of a scenario.
+    pub free_canaries: Vec<String>,
     /// The changes after which their canary may be changed again.
     pub chainable: Vec<String>,
     /// The possible values of each variable.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use recoup_model::{
     cluster::json::text,
-    faults::{Step, Target},
+    faults::{Step, Target, WatchFault},
     state::{
         canaries::{Canary, Operation},
         placement::Placement,
@@ -146,6 +146,17 @@ impl Shell {
             Step::Drop(_) => ["-I", "-D"].map(|verb| {
                 exec(format!("iptables {verb} OUTPUT -p tcp --dport {} -j DROP", settings["ports"][0]))
             }),
+            Step::Requests(ref rule)
+                if rule.watches == Some(WatchFault::Expired) && rule.matching.is_empty() =>
+            {
+                let script = format!(
+                    "# A restarted API server cannot resume the watches of the frozen process, and responds with 410 Gone.\n{}\n\
+                     docker exec {CLUSTER}-control-plane sh -c 'sleep 2; kill -KILL $(pidof kube-apiserver)'\n\
+                     until kubectl get --raw /readyz; do sleep 1; done",
+                    signal("STOP")
+                );
+                [script, signal("CONT")]
+            }
             _ => return None,
         };
         Some(match fault.step.duration() {

@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// More canaries test more per fault, but each adds about a second to the installation.
-const CANARIES: usize = 6;
+const CANARIES: usize = 5;
 const SECOND_FAULT_PROBABILITY: f64 = 0.3;
 /// A restarted process runs again within this time, so that a second signal finds it.
 const RESTART_TIME: Duration = Duration::from_secs(3);
@@ -200,11 +200,15 @@ impl Iterator for Generator {
         let mut canaries: Vec<String> = trigger.iter().map(|change| canary_of(change).to_owned()).collect();
         let mut changes: Vec<(Timing, String)> =
             trigger.into_iter().map(|change| (Timing::During, change)).collect();
-        while canaries.len() < CANARIES.min(component.canaries.len()) {
+        let free: Vec<&String> =
+            component.canaries.iter().filter(|name| catalog().free_canaries.contains(name)).collect();
+        while canaries.len() < (CANARIES + free.len()).min(component.canaries.len()) {
             let weight = |canary: &String| {
                 catalog().canary_weights.get(canary).copied().unwrap_or_else(default_weight)
             };
-            let canary = component.canaries.choose_weighted(&mut self.rng, weight).ok()?;
+            let missing = free.iter().copied().find(|name| !canaries.contains(name));
+            let canary =
+                missing.or_else(|| component.canaries.choose_weighted(&mut self.rng, weight).ok())?;
             if !canaries.contains(canary) {
                 changes.extend(self.plan_changes(canary, &first));
                 canaries.push(canary.clone());

@@ -72,6 +72,11 @@ impl Investigation {
             && (failure.known_issue().is_some() || shares_component)
     }
 
+    /// Lower values run first. The first run of an investigation removes the most, so it precedes the later runs of others.
+    pub(crate) fn priority(&self) -> (bool, bool) {
+        (self.failure.known_issue().is_some(), self.runs.len() > 1)
+    }
+
     fn count(&self, scenario: &Scenario, outcome: Option<bool>) -> u32 {
         self.runs.iter().filter(|(other, own)| other == scenario && *own == outcome).count() as u32
     }

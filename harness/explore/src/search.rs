@@ -53,6 +53,9 @@ pub struct Search {
     possible_combinations: BTreeSet<String>,
     trials: BTreeMap<String, u32>,
     investigations: Vec<Investigation>,
+    /// The indices of the investigations that have a task in progress.
+    running: BTreeSet<usize>,
+    started_scenarios: u32,
     totals: ExplorationResult,
 }
 
@@ -73,6 +76,8 @@ impl Search {
             possible_combinations,
             trials: BTreeMap::new(),
             investigations: Vec::new(),
+            running: BTreeSet::new(),
+            started_scenarios: 0,
             totals,
         }
     }
@@ -87,12 +92,12 @@ impl Search {
         &self.totals
     }
 
-    /// The next scenario to run, or `None` if the search is over.
+    /// The next scenario to run, or `None` if the search is over. Several tasks may be in progress at once.
     ///
     /// Investigations get a third of the time, so that many findings cannot stop the search. After the last scenario,
     /// they may take another ten minutes.
     pub fn next_task(&mut self, elapsed: Duration) -> Option<Task> {
-        if Some(self.totals.scenarios) == self.settings.max_scenarios {
+        if Some(self.started_scenarios) == self.settings.max_scenarios {
             self.settings.time = self.settings.time.min(elapsed);
         }
         let is_searching = elapsed < self.settings.time;
@@ -102,12 +107,18 @@ impl Search {
         };
         let open =
             self.investigations.iter().enumerate().filter_map(|(index, one)| Some((index, one.next_run()?)));
-        let next = open.min_by_key(|(index, _)| self.investigations[*index].failure.known_issue().is_some());
+        let next = open
+            .filter(|(index, _)| !self.running.contains(index))
+            .min_by_key(|(index, _)| self.investigations[*index].priority());
         let (scenario, investigation) = match next.filter(|_| may_investigate) {
             Some((index, (purpose, scenario))) => (scenario, Some((index, purpose))),
             None if is_searching => (self.scenarios.next()?, None),
             None => return None,
         };
+        match investigation {
+            Some((index, _)) => drop(self.running.insert(index)),
+            None => self.started_scenarios += 1,
+        }
         let mut hasher = DefaultHasher::new();
         (&scenario.canaries, scenario.step_lines()).hash(&mut hasher);
         let id = format!("explore/{:08x}", hasher.finish() as u32);
@@ -121,6 +132,7 @@ impl Search {
         let is_conclusive = matches!(result.verdict, Verdict::Pass | Verdict::Fail);
         let totals = &mut self.totals;
         if let Some((index, _)) = task.investigation {
+            self.running.remove(&index);
             totals.investigation_time.0 += took;
             self.investigations[index].record(&task.scenario, &failures, is_conclusive, took);
         } else {

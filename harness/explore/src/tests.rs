@@ -4,7 +4,10 @@ use std::{collections::BTreeSet, process::Command, time::Duration};
 
 use recoup_model::{
     plan::{from_suite, shard::Shard},
-    result::{ControlRun, ExperimentResult, ExplorationFinding, ExplorationResult, Kind, StateResult, Verdict, Violation},
+    result::{
+        ControlRun, ExperimentResult, ExplorationFinding, ExplorationResult, Kind, StateResult, Verdict,
+        Violation,
+    },
     state::{Level, RuleName, canaries},
     suite::yaml,
     time::Offset,
@@ -40,13 +43,17 @@ fn violated(object: &str, occurs: bool) -> ExperimentResult {
         regression_of: None,
         transitions: Vec::new(),
     };
-    let state = StateResult { violations: Vec::from_iter(occurs.then_some(violation)), ..StateResult::default() };
+    let state =
+        StateResult { violations: Vec::from_iter(occurs.then_some(violation)), ..StateResult::default() };
     let verdict = if occurs { Verdict::Fail } else { Verdict::Pass };
     ExperimentResult { verdict, state: Some(state), ..ExperimentResult::default() }
 }
 
 /// Runs a search to its end.
-fn explore(settings: SearchSettings, mut cluster: impl FnMut(&Task) -> ExperimentResult) -> ExplorationResult {
+fn explore(
+    settings: SearchSettings,
+    mut cluster: impl FnMut(&Task) -> ExperimentResult,
+) -> ExplorationResult {
     let mut search = Search::new(settings);
     let mut elapsed = Duration::ZERO;
     while let Some(task) = search.next_task(elapsed) {
@@ -79,7 +86,8 @@ fn every_fault_of_the_catalog_is_generated_as_a_valid_suite() {
     for scenario in Generator::new(1, &[]).take(1500).filter(|one| titles.insert(one.title())) {
         faults.extend(scenario.faults().map(|fault| (fault.component, fault.name)));
         for variant in [scenario.with_steps(|_, step| !step.is_fault()), scenario] {
-            let text = variant.suite("explore/0a", &SuiteSettings { profile: "small".into(), has_app: false });
+            let text =
+                variant.suite("explore/0a", &SuiteSettings { profile: "small".into(), has_app: false });
             let plans = from_suite::load("s.yaml", &text).unwrap_or_else(|error| panic!("{error}\n{text}"));
             assert_eq!(plans[0].steps, Vec::from_iter(variant.steps.iter().map(|step| step.to_step())));
         }
@@ -118,7 +126,10 @@ fn a_failure_is_shrunk_to_the_steps_that_it_needs() {
         let finding = only_finding(|task| violated(object, has(&task.scenario, "kubelet", "sidecar/crash")));
         assert_eq!((&finding.canaries[..], finding.steps.len()), (&["sidecar".to_owned()][..], 2));
         assert!(finding.steps.contains(&"change: [sidecar/crash]".to_owned()), "{finding:?}");
-        assert_eq!(finding.evidence(), "The failure occurred in 2 of 2 runs. It did not occur without the fault.");
+        assert_eq!(
+            finding.evidence(),
+            "The failure occurred in 2 of 2 runs. It did not occur without the fault."
+        );
         assert!(finding.scenarios > 1, "later occurrences are grouped with the first");
     }
 }
@@ -138,7 +149,10 @@ fn a_failure_that_needs_no_fault_says_so() {
     let finding = only_finding(|task| {
         violated("Pod recoup-canaries/udp-1", task.scenario.changes().any(|one| one == "udp/scale-to-zero"))
     });
-    assert_eq!((finding.control, finding.steps), (ControlRun::Failed, vec!["change: [udp/scale-to-zero]".to_owned()]));
+    assert_eq!(
+        (finding.control, finding.steps),
+        (ControlRun::Failed, vec!["change: [udp/scale-to-zero]".to_owned()])
+    );
 }
 
 #[test]
@@ -155,7 +169,10 @@ fn one_symptom_of_two_components_is_two_findings_which_shards_share() {
     let run = |number| {
         explore(SearchSettings { shard: Some(Shard { number, of: 2 }), ..settings() }, |task| {
             let components = task.scenario.components();
-            violated("Node worker", components.contains("kube-proxy") || components.contains("kube-scheduler"))
+            violated(
+                "Node worker",
+                components.contains("kube-proxy") || components.contains("kube-scheduler"),
+            )
         })
     };
     let (mut merged, second) = (run(1), run(2));
@@ -176,6 +193,15 @@ fn a_failed_assertion_of_the_application_is_a_finding() {
 }
 
 #[test]
+fn two_jobs_do_not_work_on_the_same_finding() {
+    let mut search = Search::new(settings());
+    let first = search.next_task(Duration::ZERO).unwrap();
+    search.record(&first, &violated("Node worker", true), RUN_TIME);
+    let tasks = [(); 2].map(|()| search.next_task(RUN_TIME).unwrap().investigation.is_some());
+    assert_eq!(tasks, [true, false]);
+}
+
+#[test]
 fn a_tolerated_violation_takes_no_time() {
     let result = explore(settings(), |_| {
         let mut result = ExperimentResult { verdict: Verdict::Pass, ..violated("Node worker", true) };
@@ -187,7 +213,8 @@ fn a_tolerated_violation_takes_no_time() {
 
 #[test]
 fn a_search_without_verdicts_does_not_pass_and_covers_nothing() {
-    let result = explore(settings(), |_| ExperimentResult::because(Kind::NoEffect.of("").spoiled("no effect")));
+    let result =
+        explore(settings(), |_| ExperimentResult::because(Kind::NoEffect.of("").spoiled("no effect")));
     assert_eq!((result.verdict(), result.covered.len()), (Verdict::Inconclusive, 0));
     assert_eq!(ExplorationResult::default().verdict(), Verdict::Inconclusive);
 }
@@ -205,8 +232,11 @@ fn the_commands_of_every_canary_are_valid_shell_and_yaml() {
     for (name, canary) in canaries::all() {
         let mut commands = shell.install(canary);
         commands.extend(canary.changes.values().flatten().map(|operation| shell.operation(operation)));
-        for (_, input) in commands.iter().filter_map(|command| command.strip_suffix("EOF")?.split_once("<<EOF\n")) {
-            let parsed: serde_json::Value = yaml::parse(name, input).unwrap_or_else(|error| panic!("{error}"));
+        for (_, input) in
+            commands.iter().filter_map(|command| command.strip_suffix("EOF")?.split_once("<<EOF\n"))
+        {
+            let parsed: serde_json::Value =
+                yaml::parse(name, input).unwrap_or_else(|error| panic!("{error}"));
             assert!(parsed.is_object() && !input.contains("${"), "{input}");
         }
         let syntax = Command::new("bash").args(["-n", "-c", &commands.join("\n")]).output().unwrap();

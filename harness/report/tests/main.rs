@@ -3,6 +3,7 @@
 mod brief;
 mod check;
 mod degraded;
+mod exploration;
 mod files;
 mod fixtures;
 mod html;

@@ -31,6 +31,10 @@ pub struct Args {
     /// kube-controller-manager, kube-apiserver or etcd. May be repeated [default: all].
     #[arg(long, value_name = "COMPONENT", value_delimiter = ',', value_parser = component)]
     pub focus: Vec<String>,
+    /// Run scenarios on this number of clusters at once [default: one for every two CPU cores, up to 4; 1 with --app,
+    /// --name or --kind-config].
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=16))]
+    pub jobs: Option<u8>,
     /// Run every Nth scenario, beginning with scenario K. Give all shards the same --seed.
     #[arg(long, value_name = "K/N")]
     pub shard: Option<Shard>,

@@ -9,7 +9,7 @@ use recoup_model::{
     plan::Plan,
     remedy::{Remedy, RunOn},
 };
-use recoup_runner::{Consent, Existing, Options, Prepared, Runner, new_seed};
+use recoup_runner::{Consent, Existing, Options, Prepared, Run, Runner, new_seed};
 
 use super::reap;
 use crate::{
@@ -118,6 +118,12 @@ pub fn refuse_real_options(
     }
     let message = "--adopt, --image and --kubernetes need a real cluster";
     Err(CliError::new(Exit::Usage, message, format!("leave them out, or use `{instead}`")))
+}
+
+/// Completes the record of a job other than the first, and cleans up. The reports of the first job include its results.
+pub async fn finish_further_job(run: Run) -> Result<()> {
+    run.finish().await.tear_down(say, name_kept).await?;
+    Ok(())
 }
 
 /// Names a cluster that the run has created, if it is kept.

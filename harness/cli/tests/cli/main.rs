@@ -8,6 +8,7 @@ mod bundles;
 mod command;
 mod consent;
 mod exit_zero;
+mod explore;
 mod fallback;
 mod files;
 mod image;

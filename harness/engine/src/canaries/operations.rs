@@ -92,7 +92,10 @@ impl Operator<'_> {
             }
             Operation::Patch(name, patch) => self.patch(name, patch).await?,
             Operation::PatchPod(app, patch) => {
-                let name = self.pods(app).find(|pod| pod.meta.deletion.is_none()).map(|pod| format!("Pod/{}", pod.meta.name));
+                let name = self
+                    .pods(app)
+                    .find(|pod| pod.meta.deletion.is_none())
+                    .map(|pod| format!("Pod/{}", pod.meta.name));
                 let missing = || ExperimentError::Canaries(format!("{app} has no pod to patch"));
                 self.patch(&name.ok_or_else(missing)?, patch).await?;
             }

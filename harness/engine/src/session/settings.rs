@@ -18,7 +18,7 @@ pub const TRIES: u32 = 2;
 /// Builds the command that starts the reaper for a run's directory.
 pub type ReaperCommand = Arc<dyn Fn(&Path) -> Command + Send + Sync>;
 
-/// One of the sessions of a check. They run at once, each on a cluster of its own, and have one result.
+/// One of the sessions of a check or a search. They run at once, each on a cluster of its own, and have one result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Job {
     /// Its directory is that of the run.
@@ -37,6 +37,8 @@ pub struct Settings {
     pub runs: PathBuf,
     /// Its part, if the run uses several clusters at once.
     pub job: Option<Job>,
+    /// Whether this is `recoup check`, whose time limits allow for the CPU use of its other jobs.
+    pub is_check: bool,
     /// The seed of all random choices.
     pub seed: u64,
     /// The cluster's name; by default [`Profile::cluster_name`].

@@ -159,7 +159,7 @@ impl Session {
             self.in_flight.0.clone(),
             seed,
         );
-        context.is_check = self.settings.job.is_some();
+        context.is_check = self.settings.is_check;
         context.proxy = self.proxy.clone();
         context.interception = self.interception.clone();
         context.stand_ins = self.stand_ins.clone();

@@ -111,17 +111,11 @@ impl Jobs {
 
     /// Ends the further jobs. Returns the run of the first, and the first error of the others.
     pub async fn finish(self) -> (Run, Result<()>) {
-        let finishing = self.further.into_iter().map(finish_further);
+        let finishing = self.further.into_iter().map(|lab| launch::finish_further_job(lab.run));
         let (ended, ()) = join(join_all(finishing), self.first.run.uninstall()).await;
         let error = ended.into_iter().find_map(Result::err);
         (self.first.run, error.map_or(Ok(()), Err))
     }
-}
-
-/// As an async closure, this makes incremental builds of rustc 1.95 crash.
-async fn finish_further(lab: RunningLab) -> Result<()> {
-    lab.run.finish().await.tear_down(say, launch::name_kept).await?;
-    Ok(())
 }
 
 pub(super) fn is_interruption(error: &anyhow::Error) -> bool {

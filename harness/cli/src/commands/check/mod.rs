@@ -68,6 +68,7 @@ pub fn check(args: &Args) -> Result<Exit> {
     options.setup.clear();
     // The check itself retries, on a fresh installation.
     options.settings.tries = 1;
+    options.settings.is_check = true;
     options.app = Some(file);
     let first = Plan { profile: known.profile().to_owned(), ..first };
     let (runner, plans) = launch::prepare_real("a check", &args.options, options, vec![first])?;

@@ -1,30 +1,40 @@
-//! Runs the scenarios of a search, and replaces the clusters that they break.
+//! Runs the scenarios of a search on one or several clusters, and replaces the clusters that they break.
 
-use std::time::Instant;
+use std::{cell::RefCell, time::Instant};
 
 use anyhow::{Context as _, Result};
-use recoup_clusters::ClusterError;
-use recoup_engine::{Conducted, EngineError};
+use futures::future::join_all;
+use recoup_clusters::{Cluster, ClusterError};
+use recoup_engine::{Conducted, EngineError, recorder::Recorder};
 use recoup_explore::{Search, Task};
 use recoup_model::{
+    faults::Step,
     plan::from_suite,
     record::event::Event,
     result::{ExperimentResult, ExplorationResult, Kind},
 };
 use recoup_runner::{Options, Prepared, Run};
+use tokio::sync::Mutex;
 
 use super::{files::FindingFiles, progress::Progress};
 use crate::exit::{CliError, Exit};
 
-/// The search stops if this number of scenarios in a row cannot start. A new cluster has not helped then.
+/// A job stops if this number of scenarios in a row cannot start. A new cluster has not helped then.
 const FAILED_STARTS: u32 = 3;
 
+/// What the jobs of a search share.
 pub(super) struct Explorer {
-    pub run: Run,
+    pub search: RefCell<Search>,
     pub options: Options,
-    pub search: Search,
+    /// A plan that has only the profile of the clusters.
+    pub cluster_plan: Prepared,
+    /// The recorder of the first job.
+    pub recorder: Recorder,
     pub files: FindingFiles,
     pub progress: Progress,
+    /// Held while a job stops or creates nodes. Docker gives the IP address of a stopped node to the next container that
+    /// starts, even if that belongs to another cluster.
+    pub addresses: Mutex<()>,
 }
 
 /// Whether an error means that an earlier scenario has broken the cluster.
@@ -35,35 +45,58 @@ fn is_broken_cluster(error: &EngineError) -> bool {
     }
 }
 
+/// The first line of an error, unless it is an interruption.
+fn summarize(outcome: &Result<()>) -> Option<String> {
+    let error = outcome.as_ref().err().filter(|error| Exit::of_error(error) != Exit::Interrupted)?;
+    error.to_string().lines().next().map(str::to_owned)
+}
+
 impl Explorer {
-    /// Searches until the time is over, and records the result however the search ends.
-    pub async fn run(&mut self) -> Result<()> {
+    /// Searches with one job for each run, and records the result however the search ends.
+    pub async fn run(&self, runs: &mut [Run]) -> Result<()> {
         self.record(None);
-        let outcome = self.run_tasks().await;
-        let error = outcome.as_ref().err().filter(|error| Exit::of_error(error) != Exit::Interrupted);
-        self.record(error.and_then(|error| Some(error.to_string().lines().next()?.to_owned())));
+        let has_several_jobs = runs.len() > 1;
+        let jobs = runs.iter_mut().map(|run| async move {
+            let outcome = self.run_job(run).await;
+            if let Some(error) = summarize(&outcome).filter(|_| has_several_jobs) {
+                self.progress.say(&format!("one job has stopped: {error}"));
+            }
+            outcome
+        });
+        let outcome: Result<()> = join_all(jobs).await.into_iter().collect();
+        self.record(summarize(&outcome));
         outcome
     }
 
     /// Records the result so far, so that the findings survive a crash of this process.
     fn record(&self, error: Option<String>) {
-        let findings = self.search.investigations().iter().map(|one| self.files.finding(one)).collect();
-        let exploration = Box::new(ExplorationResult { findings, error, ..self.search.totals().clone() });
-        self.run.recorder().record(Event::Explored { exploration });
+        let search = self.search.borrow();
+        let findings = search.investigations().iter().map(|one| self.files.finding(one)).collect();
+        let exploration = Box::new(ExplorationResult { findings, error, ..search.totals().clone() });
+        self.recorder.record(Event::Explored { exploration });
     }
 
-    async fn run_tasks(&mut self) -> Result<()> {
+    fn next_task(&self) -> Option<Task> {
+        let mut search = self.search.borrow_mut();
+        let task = search.next_task(self.progress.elapsed())?;
+        self.progress.show_task(&task, &search);
+        Some(task)
+    }
+
+    async fn run_job(&self, run: &mut Run) -> Result<()> {
+        self.provide_cluster(run, None).await?;
         let mut failed_starts: u32 = 0;
-        while let Some(task) = self.search.next_task(self.progress.elapsed()) {
-            self.progress.show_task(&task, &self.search);
+        let mut damage: Option<String> = None;
+        while let Some(task) = self.next_task() {
+            if let Some(reason) = damage.take() {
+                self.provide_cluster(run, Some(&reason)).await?;
+            }
             let plan = self.prepare(&task).await?;
-            let result = match self.run_task(&task, &plan).await {
-                Err(error)
-                    if self.search.totals().scenarios > 0
-                        && error.downcast_ref().is_some_and(is_broken_cluster) =>
-                {
-                    self.replace_cluster(&error.to_string()).await?;
-                    self.run_task(&task, &plan).await?
+            let result = match self.run_task(run, &task, &plan).await {
+                Err(error) if error.downcast_ref().is_some_and(is_broken_cluster) => {
+                    // The rest of the message is advice on how to repair the cluster.
+                    self.provide_cluster(run, error.to_string().split("; ").next()).await?;
+                    self.run_task(run, &task, &plan).await?
                 }
                 result => result?,
             };
@@ -78,12 +111,21 @@ impl Explorer {
                 )
                 .into());
             }
-            if failed_starts == FAILED_STARTS - 1
-                || result.grounds.iter().any(|one| one.topic.kind == Kind::Health)
-            {
-                self.replace_cluster(&reasons).await?;
-            }
+            let is_unhealthy = result.grounds.iter().any(|one| one.topic.kind == Kind::Health);
+            damage = (is_unhealthy || failed_starts == FAILED_STARTS - 1).then_some(reasons);
         }
+        Ok(())
+    }
+
+    /// Connects to the job's cluster, or creates it. With `damage`, the current cluster is deleted first.
+    async fn provide_cluster(&self, run: &mut Run, damage: Option<&str>) -> Result<(), EngineError> {
+        let _addresses = self.addresses.lock().await;
+        if let Some(reason) = damage {
+            self.progress.say(&format!("replacing a broken cluster: {reason}"));
+            run.delete_cluster().await?;
+        }
+        let cluster = run.cluster(&self.cluster_plan).await?;
+        self.files.kubernetes.get_or_init(|| cluster.fingerprint().kubernetes.clone());
         Ok(())
     }
 
@@ -97,32 +139,45 @@ impl Explorer {
             .context("a scenario has no plan")
     }
 
-    async fn run_task(&mut self, task: &Task, plan: &Prepared) -> Result<ExperimentResult> {
-        let cluster = self.run.cluster(plan).await?;
+    async fn run_task(&self, run: &mut Run, task: &Task, plan: &Prepared) -> Result<ExperimentResult> {
+        let stops_node = plan.steps.iter().any(|step| matches!(step, Step::StopNode(_)));
+        let _addresses = if stops_node { Some(self.addresses.lock().await) } else { None };
+        let cluster = run.cluster(plan).await?;
         let began = Instant::now();
-        let result = match self.run.experiment(plan, None).await? {
+        let mut result = match run.experiment(plan, None).await? {
             Conducted::Ran(result) => *result,
             Conducted::Skipped { why } => ExperimentResult::because(Kind::Unmet.of("").spoiled(why)),
         };
-        let known = self.search.investigations().len();
-        let occurred = self.search.record(task, &result, began.elapsed());
-        self.progress.show_result(task, &result, &occurred, &self.search);
-        self.files.kubernetes.clone_from(&cluster.fingerprint().kubernetes);
+        if let Some(diagnostics) = &mut result.diagnostics {
+            // Each job has its own directory.
+            diagnostics.folder = run.dir().join(&diagnostics.folder).display().to_string();
+        }
+        self.finish_task(task, &result, began, &*cluster)?;
+        Ok(result)
+    }
+
+    /// Passes a result to the search, and updates the findings that it has changed.
+    fn finish_task(
+        &self,
+        task: &Task,
+        result: &ExperimentResult,
+        began: Instant,
+        cluster: &dyn Cluster,
+    ) -> Result<()> {
+        let known = self.search.borrow().investigations().len();
+        let occurred = self.search.borrow_mut().record(task, result, began.elapsed());
         self.record(None);
-        for (index, investigation) in self.search.investigations().iter().enumerate() {
+        let search = self.search.borrow();
+        self.progress.show_result(task, result, &occurred, &search);
+        for (index, investigation) in search.investigations().iter().enumerate() {
             if index >= known || task.investigation.is_some_and(|(own, _)| own == index) {
-                self.files.write(investigation, &*cluster)?;
+                self.files.write(investigation, cluster)?;
             }
             if index >= known {
                 self.progress
                     .say(&format!("new finding {}: {}", investigation.name, investigation.failure.message));
             }
         }
-        Ok(result)
-    }
-
-    async fn replace_cluster(&mut self, reason: &str) -> Result<(), EngineError> {
-        self.progress.say(&format!("replacing the cluster, which is broken: {reason}"));
-        self.run.delete_cluster().await
+        Ok(())
     }
 }

@@ -1,6 +1,7 @@
 //! Writes the suite files and the bug report of each finding.
 
 use std::{
+    cell::OnceCell,
     fs,
     path::{Path, PathBuf},
 };
@@ -23,7 +24,7 @@ pub(super) struct FindingFiles {
     run_dir: PathBuf,
     pub suite: SuiteSettings,
     /// The version of the cluster.
-    pub kubernetes: String,
+    pub kubernetes: OnceCell<String>,
     /// The options of a replay, each after a space.
     flags: String,
 }
@@ -33,7 +34,7 @@ impl FindingFiles {
         FindingFiles {
             run_dir: run_dir.to_owned(),
             suite,
-            kubernetes: String::new(),
+            kubernetes: OnceCell::new(),
             flags: replay_flags(options),
         }
     }
@@ -46,7 +47,7 @@ impl FindingFiles {
     pub fn finding(&self, investigation: &Investigation) -> ExplorationFinding {
         let folder = self.folder(investigation);
         ExplorationFinding {
-            kubernetes: self.kubernetes.clone(),
+            kubernetes: self.kubernetes.get().cloned().unwrap_or_default(),
             replay: format!("{}{}", Remedy::RunFile(folder.join(SUITE)), self.flags),
             report: folder.join(REPORT).display().to_string(),
             ..investigation.finding()
@@ -64,7 +65,7 @@ impl FindingFiles {
             cluster: cluster.fingerprint(),
             container: &cluster.pod_template()["spec"]["containers"][0],
             suite: &suite,
-            logs: &self.read_logs(investigation),
+            logs: &Self::read_logs(investigation),
         };
         replace_file(&folder, SUITE, &suite)?;
         replace_file(
@@ -77,9 +78,9 @@ impl FindingFiles {
     }
 
     /// The logs of the failed run. A log that cannot be read is omitted from the report.
-    fn read_logs(&self, investigation: &Investigation) -> Vec<(String, String)> {
+    fn read_logs(investigation: &Investigation) -> Vec<(String, String)> {
         let Some(diagnostics) = &investigation.failure.diagnostics else { return Vec::new() };
-        let entries = fs::read_dir(self.run_dir.join(&diagnostics.folder)).into_iter().flatten().flatten();
+        let entries = fs::read_dir(&diagnostics.folder).into_iter().flatten().flatten();
         let mut logs: Vec<(String, String)> = entries
             .filter_map(|entry| {
                 Some((entry.file_name().into_string().ok()?, fs::read_to_string(entry.path()).ok()?))

@@ -7,10 +7,11 @@ mod progress;
 use std::time::Duration;
 
 use anyhow::Result;
-use recoup_engine::profile_of_file;
+use recoup_clusters::kind::room_for;
+use recoup_engine::{Job, profile_of_file, signals::Signals};
 use recoup_explore::{Search, SearchSettings, SuiteSettings};
 use recoup_model::{cluster::topology::NodeRole, plan::Plan, record::event::Event};
-use recoup_runner::Options;
+use recoup_runner::{Options, Run, Runner};
 
 use self::{explorer::Explorer, files::FindingFiles, progress::Progress};
 use super::{launch, run::finish_and_show};
@@ -22,6 +23,7 @@ use crate::{
 
 /// The smallest cluster on which all changes of the canaries are possible.
 const PROFILE: &str = "small";
+const MAX_DEFAULT_JOBS: usize = 4;
 const LONGEST: Duration = Duration::from_hours(24);
 
 pub fn explore(args: &Args) -> Result<Exit> {
@@ -33,7 +35,7 @@ pub fn explore(args: &Args) -> Result<Exit> {
     };
     require_workers(&options, &suite.profile)?;
     let first = Plan { id: "explore".to_owned(), profile: suite.profile.clone(), ..Plan::default() };
-    let (runner, _) = launch::prepare_real("a search", &args.options, options, vec![first])?;
+    let (runner, plans) = launch::prepare_real("a search", &args.options, options, vec![first])?;
     let seed = runner.options().settings.seed;
     let search = Search::new(SearchSettings {
         time: args.time.0,
@@ -44,17 +46,55 @@ pub fn explore(args: &Args) -> Result<Exit> {
     });
     let ended = runner.block_on(say, async |signals| {
         let progress = Progress::start(args.time.0, seed);
-        let run = runner.start(&[], progress.listener(), Some(&signals))?;
+        let mut runs = start_jobs(&runner, args, &suite.profile, progress, &signals).await?;
+        let explorer = Explorer {
+            search: search.into(),
+            options: runner.options().clone(),
+            cluster_plan: plans[0].clone(),
+            recorder: runs[0].recorder(),
+            files: FindingFiles::new(runs[0].dir(), suite, &args.options),
+            progress,
+            addresses: Default::default(),
+        };
         if let Some(shard) = args.shard {
-            run.recorder().record(Event::Sharded { shard });
+            explorer.recorder.record(Event::Sharded { shard });
         }
-        let files = FindingFiles::new(run.dir(), suite, &args.options);
-        let mut explorer = Explorer { run, options: runner.options().clone(), search, files, progress };
-        let outcome = explorer.run().await;
-        finish_and_show(explorer.run, outcome, &signals).await
+        let mut outcome = explorer.run(&mut runs).await;
+        let first = runs.remove(0);
+        for run in runs {
+            outcome = launch::finish_further_job(run).await.and(outcome);
+        }
+        finish_and_show(first, outcome, &signals).await
     });
     terminal().finish();
     Ok(Exit::of_verdict(ended??.1.verdict()))
+}
+
+/// Starts a run for each job. The directories of the further runs are within that of the first.
+async fn start_jobs(
+    runner: &Runner,
+    args: &Args,
+    profile: &str,
+    progress: Progress,
+    signals: &Signals,
+) -> Result<Vec<Run>> {
+    let Options { settings, app, .. } = runner.options();
+    let cluster = settings.wanted(profile)?;
+    // Other jobs would slow down the application, and a kind configuration may claim ports of the host.
+    let needs_one_cluster = app.is_some() || settings.name.is_some() || settings.kind_config.is_some();
+    let jobs = match args.jobs {
+        Some(jobs) => usize::from(jobs),
+        None if needs_one_cluster => 1,
+        // Starting and stopping the canaries needs twice the CPU time that `room_for` assumes.
+        None => (room_for(&cluster.profile).await / 2).clamp(1, MAX_DEFAULT_JOBS),
+    };
+    let mut runs = vec![runner.start(&[], progress.listener(), Some(signals))?];
+    for number in 2..=jobs.min(args.scenarios.unwrap_or(u32::MAX) as usize) {
+        let job = Job::Further { run: runs[0].dir().to_owned() };
+        let runner = runner.for_job(job, Some(format!("{}-{number}", cluster.name)));
+        runs.push(runner.start(&[], progress.listener(), Some(signals))?);
+    }
+    Ok(runs)
 }
 
 fn validate(args: &Args) -> Result<(), CliError> {
