@@ -32,6 +32,7 @@ probes:
         spec: {selector: {app: readiness, serves: "true"}, ports: [{port: 8080}]}
   changes:
     crash: [{crash: readiness}]
+    crash-startup: [{crash: startup}]
     recreate: [{recreate: *readiness}]
     recreate-service: [{recreate: *readiness-service}]
     relabel:

@@ -5,7 +5,8 @@
 apiVersion: recoup/v1
 kind: KnownIssues
 issues:
-  - id: kubernetes#100277
+  - &readiness-reset
+    id: kubernetes#100277
     title: A restarted kubelet reports healthy pods with probes as not ready.
     link: https://github.com/kubernetes/kubernetes/issues/100277
     rule: pods-stay-ready
@@ -13,13 +14,20 @@ issues:
     trigger: [{restart: kubelet}]
     versions: {fixedIn: ["1.35"]}
     reproducedBy: [state/kubelet/restart, kubelet/crash-patterns/one]
-  # The fix in 1.35 does not cover this case, for which no separate report is known.
-  - id: kubernetes#100277-sidecar
-    title: A restarted kubelet reports a healthy pod as not ready if its sidecar has a probe.
+  - {<<: *readiness-reset, symptom: new-container, reproducedBy: []}
+
+  # The fix in 1.35 leaves this case out (`kubeletRestartGracePeriod`). No separate report is known.
+  - &new-container
+    id: kubernetes#100277-new-container
+    title: A restarted kubelet resets the probes of a container that started in the 10 s before the restart.
     link: https://github.com/kubernetes/kubernetes/issues/100277
     rule: pods-stay-ready
-    symptom: with-sidecar-probe
+    symptom: new-container
     trigger: [{restart: kubelet}]
+    versions: {from: "1.35"}
+
+  - {<<: *new-container, rule: containers-keep-running}
+
   - id: kubernetes#142305
     title: A restarted kubelet reports a pod as ready whose startup probe has never passed.
     link: https://github.com/kubernetes/kubernetes/issues/142305
@@ -32,7 +40,8 @@ issues:
     rule: pods-stay-unready
     symptom: readiness-probe-ignored
     trigger: [{restart: kubelet}]
-  - id: kubernetes#133579
+  - &startup-probe-repeated
+    id: kubernetes#133579
     title: A restarted kubelet runs startup probes again, and kills a healthy container if its probe fails.
     link: https://github.com/kubernetes/kubernetes/issues/133579
     rule: containers-keep-running
@@ -40,6 +49,8 @@ issues:
     trigger: [{restart: kubelet}]
     versions: {fixedIn: ["1.35"]}
     reproducedBy: [state/kubelet/restart, kubelet/crash-patterns/one]
+  - {<<: *startup-probe-repeated, symptom: new-container, reproducedBy: []}
+
   - id: kubernetes#124586
     title: A restarted kubelet fails a running pod whose node has lost a required label.
     link: https://github.com/kubernetes/kubernetes/issues/124586
@@ -154,10 +165,10 @@ issues:
     symptom: never-started
     trigger: [nodeReboot]
 
-  # No upstream report is known, so the link leads to the code. docs/reference/track-record.md describes the bug.
-  - id: gc-recreated-owner
+  # The report was closed without a fix.
+  - id: kubernetes#120862
     title: The garbage collector keeps the dependents of an owner that was recreated while its watch was down.
-    link: https://github.com/kubernetes/kubernetes/blob/v1.34.3/pkg/controller/garbagecollector/graph_builder.go
+    link: https://github.com/kubernetes/kubernetes/issues/120862
     rule: garbage-collection
     symptom: owner-recreated
     trigger: [{staleCache: kube-controller-manager}]

@@ -118,6 +118,16 @@ fn garbage(collected: u64) -> Control {
 }
 
 #[test]
+fn the_uncollected_pod_of_a_recreated_statefulset_is_one_violation() {
+    let mut control = Control::new();
+    let set = || json!({"spec": {"replicas": 1}});
+    control.add(0, Resource::StatefulSet, "db", set()).pod(0, "db-0", owned_by(Resource::StatefulSet, "db"));
+    control.remove(10, "db").add(11, Resource::StatefulSet, "db#2", set());
+    let found = control.judge().result.unwrap().violations;
+    assert_eq!(Vec::from_iter(found.iter().map(|one| &one.symptom)), ["owner-recreated"]);
+}
+
+#[test]
 fn a_time_limit_does_not_run_during_a_gap_or_a_fault_of_the_responsible_component() {
     let outage =
         || json!({"staticPod": {"pod": "kube-controller-manager", "on": "controlPlanes", "for": "1s"}});

@@ -8,7 +8,7 @@ pub(super) const RULE: Rule = Rule {
     exceptions: "Pods that a step deletes or crashes, and pods on a node that is switched off, frozen or cut \
         off. Your own pods are judged only for one minute after a restart of their kubelet or \
         container runtime.",
-    symptoms: &["startup-probe-repeated", "stopped"],
+    symptoms: &["startup-probe-repeated", "new-container", "stopped"],
     reads: &[Resource::Pod],
     requires: Requires::Faults,
     checks: &[Check::Never(violations)],
@@ -31,6 +31,10 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
                     .is_some_and(|container| container.id == old.id && container.ready)
             });
             let (symptom, what) = match old.has_startup_probe && !old.started {
+                true if was_new_at_restart(cx, before, old) => (
+                    "new-container",
+                    "was killed by a repeated startup probe, because it had started just before its kubelet",
+                ),
                 true => {
                     ("startup-probe-repeated", "was killed after the kubelet had run its startup probe again")
                 }
@@ -48,7 +52,11 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
 #[cfg(test)]
 fn control(cluster: &mut Control, symptom: &str) {
     cluster
-        .pod(0, "a", json!({"spec": {"containers": [{"name": "app", "startupProbe": {}}]}}))
+        .pod(
+            if symptom == "new-container" { 5 } else { 0 },
+            "a",
+            json!({"spec": {"containers": [{"name": "app", "startupProbe": {}}]}}),
+        )
         .stop_kubelet(10, 11);
     if symptom.is_empty() {
         cluster.entry(12, recoup_model::history::HistoryEntry::Crashed { uid: "a".into() });

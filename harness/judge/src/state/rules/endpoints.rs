@@ -109,6 +109,10 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
         let Some(service) = services.find(|one| one.meta.name == slice.service && one.at <= since) else {
             continue;
         };
+        // The slice of an earlier Service with the same name may be collected before the new Service has its own.
+        if slice.meta.owners.iter().any(|owner| owner.uid != service.meta.uid) {
+            continue;
+        }
         for pod in cx.pods(until).filter(|pod| pod.at <= since && is_backend(service, *pod)) {
             let is_listed = |other: Object<'_, Endpoints>| {
                 other.service == slice.service && other.ready.contains(&pod.ip)
@@ -142,6 +146,10 @@ fn control(cluster: &mut Control, symptom: &str) {
     match symptom {
         "dropped" => cluster.patch(20, "slice", slice(&[])).patch(21, "slice", slice(&["10.1.0.1"])),
         "mirror-differs" => cluster.patch(0, "service", json!({"spec": {"selector": null}})),
+        "" => cluster
+            .patch(0, "slice", owned_by(Resource::Service, "service#deleted"))
+            .patch(20, "slice", slice(&[]))
+            .patch(21, "slice", slice(&["10.1.0.1"])),
         _ => cluster,
     };
     cluster.patch(50, "a", ready("False"));

@@ -8,7 +8,7 @@ pub(super) const RULE: Rule = Rule {
         guarantees this for the kubelet from 1.35.",
     exceptions: "The same as for `containers-keep-running`, and pods that the controller-manager marks as not ready \
         because of their node.",
-    symptoms: &["with-probe", "with-sidecar-probe", "without-probe"],
+    symptoms: &["with-probe", "new-container", "without-probe"],
     reads: &[Resource::Pod, Resource::Node],
     requires: Requires::Faults,
     checks: &[Check::Never(violations)],
@@ -34,18 +34,20 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
         let has_flipped =
             before.ready && cx.is_node_ready(&after.node, after.at.minus(MARKING), after.at.plus(SKEW));
         if !after.ready
+            && !after.meta.labels.has(NEVER_READY, "true")
             && (has_flipped || (before.ready && has_unready_container && !was_unreachable()))
             && containers.all(|(old, new)| (&old.id, &old.state) == (&new.id, &new.state))
             && must_be_unaffected(cx, after)
         {
             let has_probe = |one: &Container| one.has_readiness_probe || one.has_startup_probe;
-            let symptom = if after.with_role(ContainerRole::Sidecar).any(has_probe) {
-                "with-sidecar-probe"
-            } else if after.containers.iter().any(has_probe) {
-                "with-probe"
-            } else {
-                "without-probe"
-            };
+            let symptom =
+                if after.containers.iter().any(|one| has_probe(one) && was_new_at_restart(cx, after, one)) {
+                    "new-container"
+                } else if after.containers.iter().any(has_probe) {
+                    "with-probe"
+                } else {
+                    "without-probe"
+                };
             found.push(after.finding(symptom, "it became not ready, although its containers kept running"));
         }
     }
@@ -54,12 +56,13 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
 
 #[cfg(test)]
 fn control(cluster: &mut Control, symptom: &str) {
-    let probe = (symptom == "with-probe").then(|| json!({}));
+    let probe = (symptom != "without-probe").then(|| json!({}));
     cluster.pod(0, "a", json!({"spec": {"containers": [{"name": "app", "readinessProbe": probe}]}}));
-    if symptom == "with-sidecar-probe" {
-        let sidecar = json!({"name": "proxy", "restartPolicy": "Always", "startupProbe": {}});
-        cluster.patch(0, "a", json!({"spec": {"initContainers": [sidecar]}}));
+    if symptom == "new-container" {
+        cluster.patch(55, "a", app("running", 1, true));
     }
+    let never_ready = json!({"metadata": {"labels": {NEVER_READY: "true"}}});
+    cluster.pod(0, "b", never_ready).patch(20, "b", ready("False"));
     cluster.stop_kubelet(10, 80).patch(60, "a", ready("False"));
     cluster.patch(61, "n1", ready(if symptom.is_empty() { "Unknown" } else { "True" }));
 }

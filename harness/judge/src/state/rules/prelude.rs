@@ -18,7 +18,7 @@ pub(super) use recoup_model::{
     time::{Offset, Span},
 };
 
-pub(super) use super::unaffected::must_be_unaffected;
+pub(super) use super::unaffected::{must_be_unaffected, was_new_at_restart};
 #[cfg(test)]
 pub(super) use crate::state::control::*;
 pub(super) use crate::state::{

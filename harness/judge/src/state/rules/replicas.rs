@@ -39,6 +39,15 @@ fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
         if !is_replica_set && !pods.iter().all(Object::is_serving) {
             continue;
         }
+        // The rule garbage-collection reports the pod of a deleted StatefulSet, whose name the new one needs.
+        let blocks_name = |pod: Object<'_, Pod>| {
+            pod.meta.name.rsplit_once('-').is_some_and(|(set, _)| set == controller.meta.name)
+                && pod.meta.namespace == *namespace
+                && pod.meta.owners.iter().any(|owner| cx.get::<()>(&owner.uid, now).is_none())
+        };
+        if *resource == Resource::StatefulSet && cx.pods(now).any(blocks_name) {
+            continue;
+        }
         let active = pods.iter().filter(|pod| pod.is_active()).count() as u32;
         let ready = pods.iter().filter(|pod| pod.is_serving()).count() as u32;
         let Controller { replicas, ready_replicas, updated_replicas, is_unobserved, .. } = *controller;

@@ -6,6 +6,25 @@ use crate::state::faults::ActiveFault;
 /// A change of the user's pod is attributed to a restart on its node for this long.
 const ATTRIBUTION: Duration = Duration::from_secs(60);
 
+/// A restarted kubelet keeps the probe results only of containers that are at least 10 s older than itself, and recoup sees
+/// its start up to 2 s late. See `kubeletRestartGracePeriod` in
+/// <https://github.com/kubernetes/kubernetes/blob/v1.36.2/pkg/kubelet/prober/prober_manager.go>.
+const NEW_CONTAINER: Duration = Duration::from_secs(12);
+
+/// Whether a container started shortly before the latest restart of its kubelet.
+pub(super) fn was_new_at_restart(cx: &Context<'_>, pod: Object<'_, Pod>, container: &Container) -> bool {
+    let restarts =
+        cx.faults_before(pod.at).filter(|fault| fault.restarts(Process::Kubelet) && fault.is_on(&pod.node));
+    let restart = restarts.map(|fault| fault.to.min(pod.at)).max();
+    let start = pod
+        .track
+        .all::<Pod>()
+        .find(|then| then.containers.iter().any(|one| one.id == container.id && one.is_running()));
+    start
+        .zip(restart)
+        .is_some_and(|(start, restart)| start.is_live && restart.since(start.at) < NEW_CONTAINER)
+}
+
 /// Whether neither the experiment nor the pod itself had a reason to disrupt this version of a pod.
 pub(super) fn must_be_unaffected(cx: &Context<'_>, pod: Object<'_, Pod>) -> bool {
     let mut faults = cx.faults_before(pod.at);
