@@ -44,11 +44,11 @@ pub struct KindConfig {
     runtime_config: BTreeMap<String, String>,
     #[serde(default, deserialize_with = "or_default")]
     pub(crate) kubeadm_config_patches: Vec<Patch>,
-    #[serde(default, rename = "kubeadmConfigPatchesJSON6902")]
+    #[serde(default, rename = "kubeadmConfigPatchesJSON6902", deserialize_with = "or_default")]
     pub(crate) json_patches: Vec<JsonPatch>,
     #[serde(default, deserialize_with = "or_default")]
     containerd_config_patches: Vec<String>,
-    #[serde(default, rename = "containerdConfigPatchesJSON6902")]
+    #[serde(default, rename = "containerdConfigPatchesJSON6902", deserialize_with = "or_default")]
     containerd_json_patches: Vec<String>,
 }
 
@@ -78,7 +78,7 @@ pub(crate) struct Node {
     pub extra_port_mappings: Vec<PortMapping>,
     #[serde(deserialize_with = "or_default")]
     pub kubeadm_config_patches: Vec<Patch>,
-    #[serde(rename = "kubeadmConfigPatchesJSON6902")]
+    #[serde(rename = "kubeadmConfigPatchesJSON6902", deserialize_with = "or_default")]
     pub json_patches: Vec<JsonPatch>,
 }
 
@@ -436,6 +436,7 @@ mod tests {
         let generated = "apiVersion: k/v4\nkind: Cluster\n---\napiVersion: k/v4\nkind: Init\n";
         for (fields, part) in [
             ("kubeadmConfigPatches: ['{kind: Init}', '{kind: Cluster, apiVersion: k/v4}']", None),
+            ("kubeadmConfigPatchesJSON6902: null", None),
             ("kubeadmConfigPatchesJSON6902: [{group: k, version: v4, kind: Init, patch: '[]'}]", None),
             (
                 "kubeadmConfigPatchesJSON6902: [{group: k, version: v3, kind: Init, patch: '[]'}]",

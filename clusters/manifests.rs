@@ -101,7 +101,7 @@ pub async fn load(plan: &mut Plan, programs: Programs) -> Result<(), ManifestErr
         let mut manifests = Vec::new();
         for path in &apply.files {
             for file in files(Path::new(path))? {
-                let mut found = read(&file)?;
+                let mut found = read_file(&file)?;
                 // A folder of manifests may also have its Application file, and the suites of findings.
                 found.retain(|manifest| !is_of_recoup(manifest));
                 manifests.extend(found);
@@ -120,12 +120,6 @@ pub async fn load(plan: &mut Plan, programs: Programs) -> Result<(), ManifestErr
         } else if manifests.is_empty() && apply.objects.is_empty() {
             let sources = recoup_model::faults::Fault::describe(apply, "");
             return Err(problem(Path::new(&id), format!("{sources}: that has no manifest")).into());
-        }
-        // A scaffold's sample has only a comment in its `spec`, and its CRD requires one.
-        for spec in manifests.iter_mut().filter_map(|manifest| manifest.get_mut("spec")) {
-            if spec.is_null() {
-                *spec = serde_json::json!({});
-            }
         }
         apply.loaded = Some(manifests);
     }
@@ -210,7 +204,11 @@ fn files(path: &Path) -> Result<Vec<PathBuf>, SuiteError> {
     Ok(files)
 }
 
-fn read(file: &Path) -> Result<Vec<Value>, SuiteError> {
+/// Reads the manifests of one file.
+///
+/// # Errors
+/// If the file cannot be read, or has a document that is not a manifest.
+pub fn read_file(file: &Path) -> Result<Vec<Value>, SuiteError> {
     let unreadable = |error| problem(file, format!("{error}; paths in a suite are relative to its file"));
     // A pipe or a device might never end.
     if !fs::metadata(file).map_err(unreadable)?.is_file() {
@@ -232,9 +230,16 @@ fn parse(source: &str, bytes: &[u8]) -> Result<Vec<Value>, SuiteError> {
         ));
     }
     let text = str::from_utf8(bytes).map(str::to_owned).or_else(|_| yaml::decode(source, bytes))?;
-    yaml::parse_manifests(source, &text, |manifest| {
+    let mut manifests = yaml::parse_manifests(source, &text, |manifest| {
         if is_of_recoup(manifest) { Ok(()) } else { validate_manifest(manifest) }
-    })
+    })?;
+    // A scaffold's sample has only a comment in its `spec`, and its CRD requires one.
+    for spec in manifests.iter_mut().filter_map(|manifest| manifest.get_mut("spec")) {
+        if spec.is_null() {
+            *spec = serde_json::json!({});
+        }
+    }
+    Ok(manifests)
 }
 
 fn is_of_recoup(manifest: &Value) -> bool {

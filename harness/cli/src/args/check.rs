@@ -7,7 +7,7 @@ use recoup_model::{plan::shard::Shard, time::Span};
 use super::options::{RunOptions, hidden};
 
 #[derive(Debug, clap::Args)]
-#[command(mut_args(hidden(["repeat", "retries", "fail_fast", "strict", "known_issues", "keep_failed", "app", "upgrade_to", "driver", "ingress_class"])))]
+#[command(mut_args(hidden(["repeat", "retries", "fail_fast", "strict", "known_issues", "keep_failed", "app", "upgrade_to", "driver", "ingress_class", "cluster"])))]
 pub struct Args {
     /// The application: the folder of a kubebuilder or operator-sdk project; or files or folders of manifests, a kustomization
     /// or a chart, in the order of their installation; or one file of `kind: Application`. Naming a project, a chart or a
@@ -24,7 +24,7 @@ pub struct Args {
     /// Copy this image from this machine's Docker into the nodes; may be repeated.
     #[arg(long, value_name = "IMAGE")]
     pub load_image: Vec<String>,
-    /// Use the image NEW where the manifests have OLD, or else for the container `manager`; may be repeated. It is loaded if
+    /// Use the image NEW where the manifests have OLD, or else for the operator's container; may be repeated. It is loaded if
     /// this machine's Docker has it.
     #[arg(long, value_name = "[OLD=]NEW")]
     pub use_image: Vec<String>,
@@ -49,6 +49,9 @@ pub struct Args {
     /// Learn what the application does, and print the names and kinds of its trials instead of running them.
     #[arg(long)]
     pub list: bool,
+    /// Show which objects, images and samples would be installed, and exit. Needs no Docker.
+    #[arg(long, conflicts_with_all = ["list", "in_container"])]
+    pub dry_run: bool,
     /// Run trials on this many kind clusters at once [default: what the machine has room for, up to 4; 1 with a COMMAND, --only,
     /// --name, --kind-config, --adopt or --disrupt].
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=16))]

@@ -5,6 +5,7 @@
 mod accept;
 mod baseline;
 mod bundles;
+mod check_input;
 mod command;
 mod consent;
 mod exit_zero;

@@ -8,6 +8,11 @@ pub fn is_image(text: &str) -> bool {
         && text.chars().all(|c| c.is_ascii_alphanumeric() || "-._:/".contains(c))
 }
 
+/// Whether the text is a valid image reference, which may end with a digest.
+pub fn is_reference(text: &str) -> bool {
+    text.splitn(2, '@').all(is_image)
+}
+
 /// An image without its tag, its digest and the default registry.
 pub fn repository(image: &str) -> &str {
     split(image).0
@@ -47,9 +52,9 @@ pub struct ImageUse<'m> {
 }
 
 impl ImageUse<'_> {
-    /// True for a container of that name.
-    pub fn is_container(&self, name: &str) -> bool {
-        self.is_container && self.fields.get("name").is_some_and(|own| own == name)
+    /// The name of the container, if this is one.
+    pub fn container(&self) -> Option<&str> {
+        self.fields.get("name")?.as_str().filter(|_| self.is_container)
     }
 
     /// True if a kubelet pulls the image even if it has it.

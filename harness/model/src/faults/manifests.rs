@@ -75,6 +75,10 @@ fn group(manifest: &Value) -> &str {
 /// # Errors
 /// What it lacks.
 pub fn validate_manifest(manifest: &Value) -> Result<(), String> {
+    if text(manifest, "/metadata/name").is_empty() && !text(manifest, "/metadata/generateName").is_empty() {
+        return Err("`generateName` is not supported, because recoup must know what to remove: write `name`"
+            .to_owned());
+    }
     for (pointer, field) in
         [("/apiVersion", "apiVersion"), ("/kind", "kind"), ("/metadata/name", "metadata.name")]
     {

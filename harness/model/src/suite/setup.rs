@@ -159,11 +159,11 @@ impl SetupStep {
             SetupStep::SimulateOperands(_) => {}
             SetupStep::ReplaceImage(image) => {
                 refuse(
-                    !is_image(&image.name),
+                    !is_image(&image.name) && !image.name.contains('$'),
                     ".replaceImage.name",
                     "must be the name of an image, as in shop",
                 );
-                refuse(!is_image(&image.with), ".replaceImage.with", NO_IMAGE);
+                refuse(!crate::cluster::image::is_reference(&image.with), ".replaceImage.with", NO_IMAGE);
             }
         }
     }

@@ -1,7 +1,10 @@
 //! Chooses the images that a check replaces and loads.
 
+use std::collections::BTreeSet;
+
 use recoup_model::{
-    cluster::image::{is_image, is_named, is_same, repository, visit_images},
+    cluster::image::{is_image, is_named, is_reference, is_same, repository, visit_images},
+    cluster::json::{items, text},
     suite::{ReplaceImage, SetupStep},
 };
 
@@ -10,13 +13,18 @@ use crate::exit::CliError;
 
 /// The container of a scaffold's operator.
 const MANAGER: &str = "manager";
-/// Its image, which no registry has.
+/// A sidecar of older scaffolds.
+const RBAC_PROXY: &str = "kube-rbac-proxy";
+/// The image of a scaffold, which no registry has.
 const PLACEHOLDER: &str = "controller";
 
 /// An image that the manifests name.
 struct Used {
     image: String,
     is_manager: bool,
+    /// It belongs to a regular container of the application that may be the operator.
+    is_candidate: bool,
+    is_container: bool,
     is_in_chart: bool,
     is_always_pulled: bool,
 }
@@ -29,6 +37,12 @@ pub(super) struct Images {
     replacements: Vec<ReplaceImage>,
 }
 
+/// Whether a Deployment or a StatefulSet has a regular container with this name.
+fn is_long_running(manifest: &serde_json::Value, container: &str) -> bool {
+    ["Deployment", "StatefulSet"].contains(&text(&manifest["kind"]))
+        && items(&manifest["spec"]["template"]["spec"]["containers"]).any(|one| one["name"] == container)
+}
+
 impl Images {
     pub fn of(setup: &[SetupStep]) -> Images {
         let mut images = Images { used: Vec::new(), loaded: Vec::new(), replacements: Vec::new() };
@@ -37,16 +51,29 @@ impl Images {
                 images.loaded.push(image.clone());
             }
             let Some(apply) = step.applied() else { continue };
+            let is_application = matches!(step, SetupStep::Apply(_));
             for manifest in apply.manifests() {
                 visit_images(&mut manifest.clone(), &mut |used| {
                     images.used.push(Used {
-                        is_manager: used.is_container(MANAGER) && matches!(step, SetupStep::Apply(_)),
+                        is_manager: used.container() == Some(MANAGER) && is_application,
+                        is_candidate: is_application
+                            && used
+                                .container()
+                                .is_some_and(|name| name != RBAC_PROXY && is_long_running(manifest, name)),
+                        is_container: used.container().is_some()
+                            && ["v1", "apps/v1", "batch/v1"].contains(&text(&manifest["apiVersion"])),
                         is_in_chart: apply.helm.is_some(),
                         is_always_pulled: used.is_always_pulled(),
                         image: used.image,
                     });
                 });
             }
+        }
+        // Without a container named `manager`, the operator is recognized if there is only one image that it could have.
+        let candidates: BTreeSet<&str> =
+            images.used.iter().filter(|used| used.is_candidate).map(|used| &*used.image).collect();
+        if candidates.len() == 1 && !images.used.iter().any(|used| used.is_manager) {
+            images.used.iter_mut().for_each(|used| used.is_manager = used.is_candidate);
         }
         images
     }
@@ -57,10 +84,12 @@ impl Images {
         let (name, with) = match (option.split_once('='), manager) {
             (Some(given), _) => given,
             (None, Some(manager)) => (repository(&manager.image), option),
-            (None, None) => return Err(self.refusal(option, &format!("no container is named `{MANAGER}`"))),
+            (None, None) => {
+                return Err(self.refusal(option, "recoup cannot tell which container is the operator"));
+            }
         };
-        if !is_image(name) || !is_image(with) {
-            return Err(self.refusal(option, "that is no name of an image"));
+        if !is_reference(with) {
+            return Err(self.refusal(option, "this is not a valid image name"));
         }
         let matching: Vec<&Used> = self.used.iter().filter(|used| is_named(&used.image, name)).collect();
         if matching.is_empty() {
@@ -109,6 +138,71 @@ impl Images {
         Some(&replacement.with)
     }
 
+    /// Makes sure that a project is tested with the user's build, and not with a published image. `built` is the image that
+    /// its Makefile tags.
+    pub fn require_own_build(
+        &mut self,
+        built: Option<String>,
+        is_in_docker: impl Fn(&str) -> bool,
+    ) -> Result<(), CliError> {
+        let is_chosen = |used: &&Used| self.replacement(used).is_some() || self.is_loaded(&used.image);
+        let has_manager = self.used.iter().any(|used| used.is_manager);
+        let operators: Vec<&Used> = self
+            .used
+            .iter()
+            .filter(|used| if has_manager { used.is_manager } else { used.is_candidate })
+            .collect();
+        let Some(Used { image, .. }) = operators.first().filter(|_| !operators.iter().any(is_chosen)) else {
+            return Ok(());
+        };
+        if !has_manager {
+            let help = format!(
+                "name your build of it, for example --use-image {}=controller:latest",
+                repository(image)
+            );
+            return Err(usage("recoup cannot tell which container is the operator", &help));
+        }
+        if is_in_docker(image) {
+            return Ok(());
+        }
+        if let Some(built) = built.filter(|built| is_in_docker(built)) {
+            return self.replace(&built);
+        }
+        let mut help =
+            "run `make docker-build IMG=operator:dev`, and add --use-image operator:dev".to_owned();
+        if is_reference(image) && repository(image) != PLACEHOLDER {
+            help += &format!("; to test the published image instead of your build, add --use-image {image}");
+        }
+        Err(usage(&format!("the operator's image is {image}, and the local Docker does not have it"), &help))
+    }
+
+    /// Fails if a container has a variable such as `${IMG}` as its image.
+    pub fn reject_variables(&self) -> Result<(), CliError> {
+        let is_variable =
+            |used: &&Used| used.is_container && used.image.contains('$') && self.replacement(used).is_none();
+        let Some(Used { image, .. }) = self.used.iter().find(is_variable) else { return Ok(()) };
+        Err(usage(
+            &format!("a container has the placeholder {image} as its image"),
+            &format!("add --use-image '{}=IMAGE'", repository(image)),
+        ))
+    }
+
+    /// A line for each image, which says where it comes from. `steps` are those of [`Images::steps`].
+    pub fn describe(&self, steps: &[SetupStep]) -> BTreeSet<String> {
+        let describe = |used: &Used| {
+            let image = self.replacement(used).unwrap_or(&used.image);
+            let is_local = self.is_loaded(image) || steps.contains(&SetupStep::LoadImage(image.to_owned()));
+            let origin = if is_local { "loaded from the local Docker" } else { "pulled from its registry" };
+            let replaced =
+                if image == used.image { String::new() } else { format!(", in place of {}", used.image) };
+            format!(
+                "{}: {image}, {origin}{replaced}",
+                if used.is_manager { "image under test" } else { "image" }
+            )
+        };
+        self.used.iter().map(describe).collect()
+    }
+
     /// The loaded images that a chart has the kubelets pull nonetheless.
     pub fn pulled_by_charts(&self) -> impl Iterator<Item = &str> {
         let is_pulled =
@@ -117,11 +211,7 @@ impl Images {
     }
 
     /// The steps that the set-up lacks. New images, and the operator of a project, are loaded if Docker has them.
-    pub fn steps(
-        &self,
-        source: Source,
-        is_in_docker: impl Fn(&str) -> bool,
-    ) -> Result<Vec<SetupStep>, CliError> {
+    pub fn steps(&self, source: Source, is_in_docker: impl Fn(&str) -> bool) -> Vec<SetupStep> {
         let mut steps: Vec<SetupStep> =
             self.replacements.iter().cloned().map(SetupStep::ReplaceImage).collect();
         for used in &self.used {
@@ -136,16 +226,9 @@ impl Images {
             }
             if is_in_docker(image) {
                 steps.push(loading);
-            } else if repository(image) == PLACEHOLDER {
-                let message =
-                    format!("the operator's image is {image}, and this machine's Docker does not have it");
-                return Err(usage(
-                    &message,
-                    "build it with `make docker-build`, or name another one with --use-image",
-                ));
             }
         }
-        Ok(steps)
+        steps
     }
 }
 
@@ -164,7 +247,7 @@ mod tests {
     }
 
     fn containers(mut setup: Vec<SetupStep>, images: &Images) -> Value {
-        setup.extend(images.steps(Source::Project, |_| true).unwrap());
+        setup.extend(images.steps(Source::Project, |_| true));
         let mut plan = Plan { setup, ..Plan::default() };
         plan.replace_images();
         plan.prefer_loaded_images();
@@ -177,7 +260,28 @@ mod tests {
         let containers = containers(scaffold(), &images);
         assert_eq!(containers[0]["imagePullPolicy"], "IfNotPresent");
         assert_eq!(containers[1]["imagePullPolicy"], Value::Null);
-        assert!(images.steps(Source::Project, |_| false).is_err());
+    }
+
+    #[test]
+    fn a_project_is_tested_with_its_build_whatever_the_names_of_its_container_and_image() {
+        let containers =
+            json!([{"name": "kube-rbac-proxy", "image": "proxy"}, {"name": "shop", "image": "shop:v1"}]);
+        let deployment =
+            json!({"kind": "Deployment", "spec": {"template": {"spec": {"containers": containers}}}});
+        let setup: Vec<SetupStep> =
+            serde_json::from_value(json!([{"apply": {"objects": [deployment]}}])).unwrap();
+        let built = || Some("controller:latest".to_owned());
+        let mut images = Images::of(&setup);
+        assert!(images.require_own_build(built(), |_| false).is_err());
+        let is_in_docker = |image: &str| image == "controller:latest";
+        images.require_own_build(built(), is_in_docker).unwrap();
+        let lines = images.describe(&images.steps(Source::Project, is_in_docker));
+        assert!(lines.contains(
+            "image under test: controller:latest, loaded from the local Docker, in place of shop:v1"
+        ));
+        let mut published = Images::of(&setup);
+        published.replace("shop:v1").unwrap();
+        published.require_own_build(built(), |_| false).unwrap();
     }
 
     #[test]

@@ -17,8 +17,21 @@ use crate::{
 };
 
 /// Names of folders that say nothing about the application in them.
-const GENERIC: [&str; 10] =
-    ["deploy", "deployment", "manifests", "k8s", "kubernetes", "chart", "helm", "config", "base", "default"];
+const GENERIC: [&str; 13] = [
+    "deploy",
+    "deployment",
+    "manifests",
+    "k8s",
+    "kubernetes",
+    "chart",
+    "helm",
+    "config",
+    "base",
+    "default",
+    "bases",
+    "install",
+    "dist",
+];
 
 /// What the paths name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,6 +46,8 @@ pub(super) enum Source {
 pub(super) struct Input {
     pub file: ApplicationFile,
     pub source: Source,
+    /// The last step of the set-up applies the project's `config/samples`.
+    pub has_own_samples: bool,
     /// The command line names a project, a chart, a kustomization or a command.
     pub names_programs: bool,
     /// What was chosen or left out, in sentences.
@@ -48,11 +63,13 @@ pub(super) fn read(args: &Args) -> Result<Input> {
     let name = name(&paths[0]);
     let mut notes = Vec::new();
     let mut source = Source::Manifests;
+    let mut has_own_samples = false;
     if let Some(project) = Project::find(&paths[0], if args.command.is_empty() { DEPLOYMENT } else { CRDS })?
     {
         source = Source::Project;
         paths[0] = project.installation;
         if paths.len() == 1 {
+            has_own_samples = project.samples.is_some();
             paths.extend(project.samples);
         }
         notes.push(describe_project(&name, &paths));
@@ -75,7 +92,7 @@ pub(super) fn read(args: &Args) -> Result<Input> {
     let mut applied = file.spec.setup.iter().filter_map(SetupStep::applied);
     let names_programs =
         !args.command.is_empty() || applied.any(|apply| apply.helm.is_some() || apply.kustomize.is_some());
-    Ok(Input { file, source, names_programs, notes })
+    Ok(Input { file, source, has_own_samples, names_programs, notes })
 }
 
 fn of_file(path: &Path, args: &Args) -> Result<Input> {
@@ -91,7 +108,7 @@ fn of_file(path: &Path, args: &Args) -> Result<Input> {
         format!("warning: `{name}` under `accepted` is no name of a finding, such as outage-after-restart")
     };
     let notes = unknown.map(warning).collect();
-    Ok(Input { file, source: Source::ApplicationFile, names_programs: false, notes })
+    Ok(Input { file, source: Source::ApplicationFile, has_own_samples: false, names_programs: false, notes })
 }
 
 fn has_values(args: &Args) -> bool {
@@ -119,7 +136,7 @@ fn require(path: &Path) -> Result<(), CliError> {
 }
 
 /// The main file of a chart, a kustomization or a project stands for its folder.
-fn whole(path: &Path) -> PathBuf {
+pub(super) fn whole(path: &Path) -> PathBuf {
     let is_main = KUSTOMIZATIONS.iter().chain(&["Chart.yaml", "PROJECT"]).any(|name| path.ends_with(name));
     if is_main && path.is_file() { path.with_file_name(".").components().collect() } else { path.to_owned() }
 }
@@ -136,7 +153,7 @@ fn is_application(path: &Path) -> bool {
 fn describe_project(name: &str, paths: &[PathBuf]) -> String {
     let shown: Vec<String> = paths.iter().map(|path| path.display().to_string()).collect();
     let samples = match &shown[1..] {
-        [] => "it has no samples; name some after the project".to_owned(),
+        [] => "it has no config/samples".to_owned(),
         samples => format!("its samples are in {}", samples.join(" and ")),
     };
     format!("{name} is an operator's project: {} installs it, and {samples}", shown[0])
@@ -161,7 +178,7 @@ fn is_chart(path: &Path) -> bool {
 }
 
 /// A path as a suite has it.
-fn written(path: &Path) -> String {
+pub(super) fn written(path: &Path) -> String {
     let relative: PathBuf = Path::new(".").join(path).components().collect();
     relative.display().to_string()
 }
@@ -209,13 +226,31 @@ fn applies(paths: &[PathBuf], args: &Args) -> Result<Vec<Value>, CliError> {
     Ok(all)
 }
 
+/// Drops the bare Namespace that `--namespace` has added, if the next manifests have their own.
+pub(super) fn drop_duplicate_namespace(setup: &mut Vec<SetupStep>) {
+    let is_duplicate = |pair: &[SetupStep]| {
+        let (Some(added), Some(next)) = (pair[0].applied(), pair[1].applied()) else { return false };
+        let [bare] = &added.objects[..] else { return false };
+        next.manifests()
+            .iter()
+            .any(|own| own["kind"] == "Namespace" && own["metadata"]["name"] == bare["metadata"]["name"])
+    };
+    if let Some(index) = setup.windows(2).position(is_duplicate) {
+        setup.remove(index);
+    }
+}
+
 /// The name of the file, or of the first folder above it that has a telling one.
 fn name(path: &Path) -> String {
     let whole = path.canonicalize().unwrap_or_default();
     let names = whole.ancestors().filter_map(|folder| Some(slug(folder.file_stem()?.to_str()?)));
     names
         .into_iter()
-        .find(|name| !name.is_empty() && !GENERIC.contains(&name.as_str()))
+        .find(|name| {
+            !name.is_empty()
+                && !GENERIC.contains(&name.as_str())
+                && !matches!(name.split('-').next(), Some("crd" | "crds"))
+        })
         .unwrap_or_else(|| "application".to_owned())
 }
 

@@ -1,5 +1,6 @@
 //! `recoup check`: finds the weaknesses of an application.
 
+mod dry_run;
 mod images;
 mod input;
 mod jobs;
@@ -7,6 +8,8 @@ mod lab;
 mod prerequisites;
 mod progress;
 mod project;
+mod samples;
+mod schema;
 
 use std::{
     fs,
@@ -33,7 +36,7 @@ use self::{
 use super::{container, launch, run::finish_and_show};
 use crate::{
     args::check::Args,
-    exit::{CliError, Exit},
+    exit::{CliError, Exit, explain},
     output::{
         print, tell,
         terminal::{say, terminal},
@@ -62,6 +65,10 @@ pub fn check(args: &Args) -> Result<Exit> {
             "name the manifests of its pods too, or list them under `pods` in an Application file",
         )
     })?;
+    if args.dry_run {
+        print(&dry_run::describe(&file))?;
+        return Ok(Exit::Passed);
+    }
     // Each trial has the streams and the assertions that suit its fault.
     file.spec.streams.clear();
     file.spec.assertions.clear();
@@ -111,12 +118,27 @@ fn first_plan(file: &ApplicationFile) -> Plan {
 /// The application with its manifests and its images. They are read once for all trials, because a chart may render
 /// differently each time.
 fn application(args: &Args, options: &mut Options) -> Result<ApplicationFile> {
-    let Input { mut file, source, names_programs, notes } = input::read(args)?;
+    let Input { mut file, source, has_own_samples, names_programs, notes } = input::read(args)?;
     notes.iter().for_each(|note| tell(note));
     options.consent.programs |= names_programs;
     options.app = Some(file.clone());
     file.spec.setup = options.prepare(vec![first_plan(&file)])?[0].shared_setup().to_vec();
     require_charts(&mut file, options)?;
+    let root = input::whole(&args.paths[0]);
+    let setup = &mut file.spec.setup;
+    if source != Source::ApplicationFile {
+        input::drop_duplicate_namespace(setup);
+    }
+    // Another cluster may have webhooks of its own, and gets only the objects that the user has chosen.
+    if !options.settings.adopt {
+        if source == Source::Project && args.paths.len() == 1 {
+            let own = setup.pop_if(|_| has_own_samples);
+            let (step, messages) = samples::select(&root, setup, own, args.namespace.as_ref());
+            messages.iter().for_each(|message| tell(message));
+            setup.extend(step);
+        }
+        samples::require_valid(setup)?;
+    }
     prerequisites::refuse_second_controller(&file.spec.setup)?;
     let mut images = Images::of(&file.spec.setup);
     args.use_image.iter().try_for_each(|option| images.replace(option))?;
@@ -127,12 +149,24 @@ fn application(args: &Args, options: &mut Options) -> Result<ApplicationFile> {
             prerequisites::require(&file.spec.setup)?;
         }
     }
+    if source == Source::Project && args.command.is_empty() && !settings.adopt {
+        match images.require_own_build(project::built_image(&root), container::has_image) {
+            // A dry run must work without Docker.
+            Err(error) if args.dry_run => {
+                tell(&format!("warning: a check would stop with this {}", explain(&error.into())))
+            }
+            result => result?,
+        }
+    }
+    images.reject_variables()?;
     for image in images.pulled_by_charts() {
         tell(&format!(
             "warning: the chart has {image} pulled although it is loaded; set its pull policy with --set"
         ));
     }
-    file.spec.setup.splice(..0, images.steps(source, container::has_image)?);
+    let steps = images.steps(source, container::has_image);
+    images.describe(&steps).iter().for_each(|line| tell(line));
+    file.spec.setup.splice(..0, steps);
     Ok(file)
 }
 

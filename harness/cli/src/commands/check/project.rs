@@ -6,6 +6,7 @@ use std::{
 };
 
 use recoup_clusters::manifests::is_manifest;
+use recoup_model::cluster::image::is_image;
 
 use crate::exit::{CliError, Exit};
 
@@ -14,7 +15,7 @@ pub(super) const KUSTOMIZATIONS: [&str; 3] = ["kustomization.yaml", "kustomizati
 pub(super) const DEPLOYMENT: &str = "config/default";
 /// What `make install` applies.
 pub(super) const CRDS: &str = "config/crd";
-const SAMPLES: &str = "config/samples";
+pub(super) const SAMPLES: &str = "config/samples";
 
 /// The folders of a project that a check installs.
 #[derive(Debug)]
@@ -37,6 +38,14 @@ pub(super) fn entries(folder: &Path) -> Vec<PathBuf> {
 
 pub(super) fn has_manifests(folder: &Path) -> bool {
     entries(folder).iter().any(|file| is_manifest(file))
+}
+
+/// The image that `make docker-build` tags by default, if the Makefile names it literally.
+pub(super) fn built_image(root: &Path) -> Option<String> {
+    let makefile = fs::read_to_string(root.join("Makefile")).ok()?;
+    let mut assignments = makefile.lines().filter_map(|line| line.split_once('='));
+    let (_, image) = assignments.find(|(name, _)| name.trim_end_matches(['?', ':', ' ']) == "IMG")?;
+    is_image(image.trim()).then(|| image.trim().to_owned())
 }
 
 impl Project {
