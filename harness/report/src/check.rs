@@ -49,6 +49,21 @@ pub(crate) fn counts(check: &CheckResult) -> String {
     text
 }
 
+/// Whether the check has no failure, but has run only some of its trials.
+pub(crate) fn is_partial(run: &RunResult, check: &CheckResult) -> bool {
+    let is_shard = run.shard.is_some_and(|shard| shard.of > 1);
+    run.verdict() == Verdict::Pass && (is_shard || check.with(TrialOutcome::NotTried).next().is_some())
+}
+
+/// The verdict in one word. PARTIAL has the exit code of PASS.
+pub(crate) fn verdict_word(run: &RunResult) -> String {
+    if run.check.as_ref().is_some_and(|check| is_partial(run, check)) {
+        "PARTIAL".to_owned()
+    } else {
+        run.verdict().to_string()
+    }
+}
+
 /// The similar faults of a finding, as a sentence.
 pub(crate) fn also(finding: &Finding) -> Option<String> {
     let mut named: Vec<String> = finding.also.iter().take(NAMED).cloned().collect();
@@ -160,7 +175,8 @@ pub(crate) fn terminal(run: &RunResult, check: &CheckResult) -> String {
             .then(|| format!("{INDENT}To change that, edit and check {}\n", clean(&check.file))),
     );
     out.extend(run.incomplete.then(|| format!("{INCOMPLETE}\n")));
-    format!("{out}\n{}: {}\n", run.verdict(), clean(&counts(check)))
+    let shard = run.shard.map(|shard| format!(" (shard {shard})")).unwrap_or_default();
+    format!("{out}\n{}: {}{shard}\n", verdict_word(run), clean(&counts(check)))
 }
 
 /// The body of `summary.md`.
@@ -168,8 +184,9 @@ pub(crate) fn markdown(run: &RunResult, check: &CheckResult) -> String {
     let verdict = run.verdict();
     let incomplete = if run.incomplete { format!(" **{INCOMPLETE}**") } else { String::new() };
     let mut out = format!(
-        "## recoup: {} {verdict}\n\n{}.{incomplete}\n\n",
-        figures::sign(verdict),
+        "## recoup: {} {}\n\n{}.{incomplete}\n\n",
+        figures::sign(if is_partial(run, check) { Verdict::Skipped } else { verdict }),
+        verdict_word(run),
         escape(&counts(check))
     );
     for finding in &check.findings {

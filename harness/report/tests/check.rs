@@ -44,3 +44,19 @@ fn the_page_of_1000_trials_has_the_experiment_of_a_finding_and_few_others() {
     assert!(page.contains(r##"href="#e1000""##) && page.contains(r#"id="e1000""#));
     assert!(!page.contains(r#"id="e1""#));
 }
+
+#[test]
+fn a_check_that_ran_only_some_trials_is_partial() {
+    assert!(brief(&run(true)).contains("PASS: "));
+    let shard = RunResult { shard: "1/2".parse().ok(), ..run(true) };
+    let mut cut_short = run(true);
+    let untried = r#"{"id": "check/b", "group": "crashes", "fault": "a crash", "outcome": "notTried"}"#;
+    cut_short.check.as_mut().unwrap().trials.push(serde_json::from_str(untried).unwrap());
+    for partial in [shard, cut_short] {
+        assert_eq!(partial.verdict(), Verdict::Pass, "the exit code is as released");
+        assert!(
+            [brief(&partial), summary(&partial), html(&partial)].iter().all(|text| text.contains("PARTIAL"))
+        );
+        assert!(!brief(&partial).contains("PASS"));
+    }
+}

@@ -8,7 +8,7 @@ use recoup_model::{
 
 use super::tables::{chip, table};
 use crate::{
-    check::{WITH_FAULT, WITHOUT_FAULT, also, counts, fix, heading, notes},
+    check::{WITH_FAULT, WITHOUT_FAULT, also, counts, fix, heading, is_partial, notes},
     figures::{INCOMPLETE, sentence},
     text::prose,
 };
@@ -50,7 +50,7 @@ pub(super) fn head(run: &RunResult, check: &CheckResult) -> Markup {
     let untried = check.with(TrialOutcome::NotTried).count();
     html! {
         header {
-            h1 { (chip(run.verdict())) " " (counts(check)) "." }
+            h1 { @if is_partial(run, check) { "PARTIAL:" } @else { (chip(run.verdict())) } " " (counts(check)) "." }
             @if run.incomplete { p.warning { (INCOMPLETE) } }
         }
         @for finding in &check.findings {

@@ -47,7 +47,7 @@ pub(super) fn page(run: &RunResult, answers: &[Answered<'_>]) -> Markup {
     html! {
         (DOCTYPE)
         html lang="en" {
-            (document_head(&format!("{prefix}recoup: {} ({counts})", run.verdict())))
+            (document_head(&format!("{prefix}recoup: {} ({counts})", crate::check::verdict_word(run))))
             body class=(if simulated { "simulated" } else { "real" }) {
                 @if simulated {
                     div.banner role="alert" { (SIMULATED) }
