@@ -84,6 +84,7 @@ freeCanaries: [owners, quota, manual-endpoints]
 # Another change of the same canary may follow these. The other changes remove something that it could need.
 chainable:
   - probes/crash
+  - probes/crash-startup
   - probes/recreate-service
   - probes/leave-and-rejoin
   - init-containers/crash
@@ -149,8 +150,8 @@ faults:
     step: {limit: {process: $COMPONENT, on: $TARGET, to: {cpu: 30m}, for: 8s}}
   - name: disconnect
     components: [kube-proxy]
-    weight: 4
-    step: {disconnect: {process: $COMPONENT, on: $TARGET, for: 8s}}
+    weight: 2
+    step: {disconnect: {process: $COMPONENT, on: $TARGET, for: 35s}}
 
   - name: reboot
     components: [node]

@@ -6,6 +6,7 @@ use recoup_model::{
         json::text,
         topology::{Fingerprint, NodeRole},
     },
+    remedy::Remedy,
     result::ExplorationFinding,
     state::canaries::{self, NAMESPACES},
 };
@@ -18,6 +19,9 @@ use crate::{
     scenario::{Scenario, ScenarioStep},
 };
 
+/// A fixed pause would hide the bugs that affect only new containers.
+const AWAIT_PODS: &str = "sleep 2\nwhile kubectl get pods -l '!recoup.dev/never-ready' --no-headers | \
+                          grep -vE ' ([0-9])/\\1 |Completed'; do sleep 1; done";
 const LOG_LINES: usize = 20;
 const LOG_WIDTH: usize = 400;
 
@@ -132,12 +136,11 @@ fn manual_steps(
         .flat_map(|(_, commands)| commands)
         .any(|command| command.contains(text(&context.container["image"])))
     {
-        let load =
-            format!("recoup image save canary.tar\nkind load image-archive canary.tar --name {CLUSTER}");
+        let load = format!("{}\nkind load image-archive recoup.tar --name {CLUSTER}", Remedy::ImageSave);
         let description = "Load the image of the test pods. Its process responds to probes, and exits on SIGTERM or after `--run-for`.";
         steps.insert(1, (description.to_owned(), vec![load]));
     }
-    steps.push(("Wait until the objects have settled.".to_owned(), vec!["sleep 30".to_owned()]));
+    steps.push(("Wait until the pods are ready or have completed.".to_owned(), vec![AWAIT_PODS.to_owned()]));
     let list = failure.violation.as_ref().and_then(|one| one.object.split_once(' ')).map(|(kind, name)| {
         let namespace = name.split_once('/').map(|(namespace, _)| format!(" --namespace {namespace}"));
         format!("kubectl get {kind}{}", namespace.unwrap_or_default())

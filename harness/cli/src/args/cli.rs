@@ -62,7 +62,7 @@ pub enum Command {
     ///
     /// Each scenario mixes user operations with faults on a kind cluster. recoup shrinks every failure to a small suite file,
     /// and writes a bug report for it.
-    #[command(after_help = super::explore::HELP)]
+    #[command(after_help = include_str!("explore-help.txt"))]
     Explore(Box<super::explore::Args>),
     /// Measure how an existing cluster answers, without breaking anything. Needs only a kubeconfig.
     #[command(after_help = OBSERVE_HELP)]

@@ -4,17 +4,6 @@ use recoup_model::{plan::shard::Shard, time::Span};
 
 use super::options::{RunOptions, hidden};
 
-pub const HELP: &str = "\
-Examples:
-  recoup explore --for 1h --kubernetes 1.34
-  recoup explore --for 20m --focus kubelet --strict
-
-Exit codes:
-  0    No finding.
-  1    At least one finding.
-  3    No finding, but half of the scenarios or more were inconclusive.
-  The other codes are those of `recoup run`.";
-
 #[derive(Debug, clap::Args)]
 #[command(mut_args(hidden([
     "repeat", "retries", "fail_fast", "keep_failed", "upgrade_to", "driver", "ingress_class", "adopt", "disrupt",

@@ -12,7 +12,7 @@ fn a_search_needs_its_own_real_cluster_and_valid_options() {
         ("--for", "0s", 2, "--for 1h"),
         ("--profile", "single", 2, "needs two worker nodes"),
         ("--cluster", "sim", 4, "needs a real cluster"),
-        ("--focus", "scheduler,etcd", 4, "Docker"),
+        ("--focus", "scheduler,etcd", 4, "needs a real cluster"),
     ] {
         let (code, _, err) = run_recoup(dir.path(), &["explore", option, value]);
         assert!(code == exit_code && err.contains(message), "{option} {value}: {code} {err}");

@@ -10,7 +10,7 @@ use anyhow::Result;
 use recoup_clusters::kind::room_for;
 use recoup_engine::{Job, profile_of_file, signals::Signals};
 use recoup_explore::{Search, SearchSettings, SuiteSettings};
-use recoup_model::{cluster::topology::NodeRole, plan::Plan, record::event::Event};
+use recoup_model::{cluster::topology::NodeRole, plan::Plan, record::event::Event, remedy::Remedy};
 use recoup_runner::{Options, Run, Runner};
 
 use self::{explorer::Explorer, files::FindingFiles, progress::Progress};
@@ -35,7 +35,17 @@ pub fn explore(args: &Args) -> Result<Exit> {
     };
     require_workers(&options, &suite.profile)?;
     let first = Plan { id: "explore".to_owned(), profile: suite.profile.clone(), ..Plan::default() };
-    let (runner, plans) = launch::prepare_real("a search", &args.options, options, vec![first])?;
+    let plans = options.schedule(vec![first])?;
+    let runner = Runner::choose(options, &plans)?;
+    if runner.selected().kind.simulated() {
+        let message = format!("explore needs a real cluster, but {}", runner.selected().why);
+        return Err(CliError::new(
+            Exit::NoCluster,
+            message,
+            format!("`{}` shows what is missing", Remedy::Doctor),
+        )
+        .into());
+    }
     let seed = runner.options().settings.seed;
     let search = Search::new(SearchSettings {
         time: args.time.0,
