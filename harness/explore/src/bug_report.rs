@@ -105,8 +105,10 @@ fn create_cluster(scenario: &Scenario, cluster: &Fingerprint) -> Vec<String> {
     };
     let nodes: Vec<&str> = cluster.nodes.iter().map(|node| role(node.role)).collect();
     let mut commands = vec![
+        // With its own kubeconfig, the script cannot reach another cluster.
+        "export KUBECONFIG=$(mktemp)".to_owned(),
         format!(
-            "kind create cluster --name {CLUSTER} --image {} --wait 3m --config - <<EOF\nkind: Cluster\n\
+            "kind create cluster --name {CLUSTER} --image {} --wait 3m --config - <<EOF || exit\nkind: Cluster\n\
              apiVersion: kind.x-k8s.io/v1alpha4\nnodes: [{}]\nEOF",
             cluster.image,
             nodes.join(", ")

@@ -2,7 +2,7 @@
 
 use recoup_model::{
     cluster::json::text,
-    result::{Diagnostics, ExperimentResult, Kind, Verdict, Violation},
+    result::{Cause, Diagnostics, ExperimentResult, Kind, Verdict, Violation},
     state::canaries::{self, Operation},
     suite::yaml::slug,
     time::Offset,
@@ -18,6 +18,8 @@ pub struct Failure {
     pub message: String,
     pub(crate) violation: Option<Violation>,
     pub(crate) experiment: String,
+    /// Whether the verdict of the run was Fail, and not Inconclusive.
+    pub(crate) has_failed_run: bool,
     /// The start of the first fault.
     pub(crate) origin: Offset,
     /// The indices of the steps whose faults did not take effect.
@@ -36,6 +38,7 @@ impl Failure {
             message,
             violation: violation.cloned(),
             experiment: result.id.clone(),
+            has_failed_run: result.verdict == Verdict::Fail,
             origin: result.faults.first().map_or(result.started, |fault| fault.from),
             ineffective_steps: ineffective.clone().map(|fault| fault.step as usize - 1).collect(),
             diagnostics: result.diagnostics.clone(),
@@ -44,11 +47,20 @@ impl Failure {
         let mut all: Vec<Failure> = violations
             .map(|one| failure(format!("{} {}", one.rule, one.symptom), one.describe(), Some(one)))
             .collect();
+        // A fault without effect makes the run inconclusive, but does not explain what the other fault has broken.
+        let mut problems =
+            result.grounds.iter().map(|one| one.topic.kind).filter(|kind| kind.is_doubt()).peekable();
+        let only_lacks_effect = problems.peek().is_some() && problems.all(|kind| kind == Kind::NoEffect);
         for reason in result.typed_reasons() {
-            if reason.ground.verdict == Verdict::Fail && reason.kind() != Kind::State {
+            let is_finding = only_lacks_effect && reason.ground.cause == Some(Cause::Finding);
+            if (reason.ground.verdict == Verdict::Fail || is_finding) && reason.kind() != Kind::State {
                 // In `coredns on worker2`, the node differs from run to run.
                 let subject = reason.ground.topic.subject.split(" on ").next().unwrap_or_default();
-                all.push(failure(format!("{} {subject}", json!(reason.kind())), reason.text, None));
+                all.push(failure(
+                    format!("{} {subject}", json!(reason.kind())),
+                    reason.text.trim_start_matches("besides, ").to_owned(),
+                    None,
+                ));
             }
         }
         all

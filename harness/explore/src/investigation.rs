@@ -37,6 +37,8 @@ pub struct Investigation {
     pub failure: Failure,
     /// The number of generated scenarios in which it has occurred.
     pub(crate) scenarios: u32,
+    /// One occurrence for each other set of disrupted components. Shrinking may show that it has another cause.
+    pub(crate) similar: Vec<(Scenario, Failure)>,
     /// Each run, and whether the failure occurred. `None` stands for an inconclusive run.
     runs: Vec<(Scenario, Option<bool>)>,
     spent: Duration,
@@ -57,6 +59,7 @@ impl Investigation {
             smallest: scenario.clone(),
             failure,
             scenarios: 0,
+            similar: Vec::new(),
             runs: vec![(scenario.clone(), Some(true))],
             spent: Duration::ZERO,
             run_time,
@@ -163,6 +166,10 @@ impl Investigation {
     ) {
         self.spent += took;
         let failure = failures.iter().find(|one| one.signature() == self.failure.signature());
+        // The suite of a finding must fail, so a scenario that is inconclusive does not replace one that has failed.
+        let is_weaker =
+            |new: &&Failure| *scenario != self.smallest && self.failure.has_failed_run && !new.has_failed_run;
+        let failure = failure.filter(|new| !is_weaker(new));
         // A known issue needs its trigger to be recognized. Its symptom without the trigger is another finding, and does
         // not show that the run was free of this one.
         let is_clean = is_conclusive && failures.iter().all(|one| one.symptom != self.failure.symptom);
@@ -198,7 +205,10 @@ impl Investigation {
             scenarios: self.scenarios,
             runs: failed_runs + self.count(&self.smallest, Some(false)),
             failed_runs,
-            minimal: self.candidates().iter().all(|one| !self.needs_run(one)),
+            minimal: self
+                .candidates()
+                .iter()
+                .all(|one| self.count(one, Some(false)) > 0 && !self.needs_run(one)),
             control,
             took: recoup_model::time::Span(self.spent),
             ..ExplorationFinding::default()

@@ -135,6 +135,9 @@ impl Search {
             self.running.remove(&index);
             totals.investigation_time.0 += took;
             self.investigations[index].record(&task.scenario, &failures, is_conclusive, took);
+            for (scenario, failure) in std::mem::take(&mut self.investigations[index].similar) {
+                self.assign(failure, &Task { scenario, ..task.clone() }, took);
+            }
         } else {
             totals.search_time.0 += took;
             totals.scenarios += 1;
@@ -159,6 +162,10 @@ impl Search {
         if let Some(index) =
             indices.find(|index| self.investigations[*index].explains(&failure, &task.scenario))
         {
+            let similar = &mut self.investigations[index].similar;
+            if similar.iter().all(|(other, _)| other.components() != task.scenario.components()) {
+                similar.push((task.scenario.clone(), failure));
+            }
             return index;
         }
         let signature = failure.signature();

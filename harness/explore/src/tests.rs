@@ -5,8 +5,8 @@ use std::{collections::BTreeSet, process::Command, time::Duration};
 use recoup_model::{
     plan::{from_suite, shard::Shard},
     result::{
-        ControlRun, ExperimentResult, ExplorationFinding, ExplorationResult, Kind, StateResult, Verdict,
-        Violation,
+        Cause, ControlRun, ExperimentResult, ExplorationFinding, ExplorationResult, Kind, StateResult,
+        Verdict, Violation,
     },
     state::{Level, RuleName, canaries},
     suite::yaml,
@@ -202,6 +202,53 @@ fn two_jobs_do_not_work_on_the_same_finding() {
 }
 
 #[test]
+fn a_failure_beside_a_fault_without_effect_is_a_finding() {
+    let run = |problem: Kind| {
+        let mut result = ExperimentResult::because(problem.of("").spoiled("no verdict"));
+        result.add(Kind::Health.of("").reason(
+            Verdict::Inconclusive,
+            Some(Cause::Finding),
+            "a node is not ready",
+        ));
+        crate::Failure::all_in(&result).len()
+    };
+    assert_eq!([run(Kind::NoEffect), run(Kind::Aborted)], [1, 0]);
+}
+
+#[test]
+fn a_scenario_is_not_shrunk_until_its_suite_is_inconclusive() {
+    let finding = only_finding(|task| {
+        let is_triggered = task.investigation.is_some() || task.scenario.changes().next().is_some();
+        let result =
+            violated("Node worker", is_triggered && task.scenario.components().contains("kube-proxy"));
+        match task.scenario.changes().next() {
+            Some(_) => result,
+            None => ExperimentResult { verdict: Verdict::Inconclusive, ..result },
+        }
+    });
+    assert_eq!((finding.steps.len(), finding.minimal), (2, false));
+}
+
+#[test]
+fn a_failure_that_the_shrunk_scenario_does_not_explain_gets_its_own_finding() {
+    let mut search = Search::new(settings());
+    for (title, investigation) in [
+        ("kubelet restart, then containerd restart", None),
+        ("containerd restart", None),
+        ("kubelet restart", Some((0, crate::Purpose::Shrink))),
+    ] {
+        assert!(search.investigations().len() < 2);
+        let scenario = Generator::new(1, &[]).find(|one| one.title() == title).unwrap();
+        search.record(
+            &Task { id: String::new(), trial: 1, scenario, investigation },
+            &violated("Node worker", true),
+            RUN_TIME,
+        );
+    }
+    assert_eq!(search.investigations()[1].smallest.title(), "containerd restart");
+}
+
+#[test]
 fn a_tolerated_violation_takes_no_time() {
     let result = explore(settings(), |_| {
         let mut result = ExperimentResult { verdict: Verdict::Pass, ..violated("Node worker", true) };
@@ -217,6 +264,9 @@ fn a_search_without_verdicts_does_not_pass_and_covers_nothing() {
         explore(settings(), |_| ExperimentResult::because(Kind::NoEffect.of("").spoiled("no effect")));
     assert_eq!((result.verdict(), result.covered.len()), (Verdict::Inconclusive, 0));
     assert_eq!(ExplorationResult::default().verdict(), Verdict::Inconclusive);
+    let mut merged = ExplorationResult { scenarios: 1000, ..ExplorationResult::default() };
+    merged.merge(result);
+    assert_eq!(merged.verdict(), Verdict::Inconclusive, "another shard does not make up for it");
 }
 
 #[test]

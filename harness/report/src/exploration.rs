@@ -73,7 +73,7 @@ fn notes(run: &RunResult, search: &ExplorationResult) -> Vec<String> {
     notes.extend(
         (omitted > 0).then(|| format!("results.json has {}.", count(omitted, "more inconclusive run"))),
     );
-    notes.extend(search.error.iter().map(|error| format!("The search stopped early: {error}")));
+    notes.extend(search.error.iter().map(|error| format!("The search is incomplete: {error}")));
     if search.scenarios == 0 && search.error.is_none() && !run.incomplete {
         notes.push("The time was over before the first scenario. Use a longer --for.".to_owned());
     }

@@ -26,7 +26,7 @@ pub struct ExplorationResult {
     pub investigation_time: Span,
     /// The failures, grouped by cause.
     pub findings: Vec<ExplorationFinding>,
-    /// The error that ended the search early.
+    /// Why the search is incomplete, for example the error that ended it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }
@@ -121,13 +121,18 @@ impl ExplorationResult {
 
     /// Adds another search. Of two findings with the same cause and version, the better reproduction stays.
     pub fn merge(&mut self, other: ExplorationResult) {
+        let is_inconclusive = [self.verdict(), other.verdict()].contains(&Verdict::Inconclusive);
         self.scenarios = self.scenarios.saturating_add(other.scenarios);
         self.inconclusive = self.inconclusive.saturating_add(other.inconclusive);
         self.covered.extend(other.covered);
         self.possible.extend(other.possible);
         self.search_time.0 = self.search_time.0.saturating_add(other.search_time.0);
         self.investigation_time.0 = self.investigation_time.0.saturating_add(other.investigation_time.0);
-        self.error = self.error.take().or(other.error);
+        self.error = self
+            .error
+            .take()
+            .or(other.error)
+            .or(is_inconclusive.then(|| "one of the merged searches was inconclusive".to_owned()));
         for finding in other.findings {
             let is_same = |own: &&mut ExplorationFinding| {
                 own.cause == finding.cause && own.kubernetes == finding.kubernetes

@@ -65,7 +65,11 @@ impl Explorer {
         });
         let outcome: Result<()> = join_all(jobs).await.into_iter().collect();
         self.record(summarize(&outcome));
-        outcome
+        // The reports show the error. Exit code 3 would hide the findings from a CI job.
+        let has_findings = !self.search.borrow().investigations().is_empty();
+        outcome.or_else(|error| {
+            if has_findings && Exit::of_error(&error) == Exit::Inconclusive { Ok(()) } else { Err(error) }
+        })
     }
 
     /// Records the result so far, so that the findings survive a crash of this process.
