@@ -124,6 +124,15 @@ issues:
     trigger: [{staleCache: kube-controller-manager}]
     versions: {fixedIn: ["1.34"]}
     reproducedBy: [state/controller-manager/delayed-watch]
+  # The fix in 1.34 covers only finished Jobs. From 1.36, the controller waits for its cache (StaleControllerConsistencyJob).
+  - id: kubernetes#130103-several-completions
+    title: A Job controller with a stale cache starts too many pods for a Job with several completions.
+    link: https://github.com/kubernetes/kubernetes/issues/130103
+    rule: job-pods
+    symptom: several-completions
+    trigger: [{staleCache: kube-controller-manager}]
+    versions: {from: "1.34", fixedIn: ["1.36"]}
+
   - id: kubernetes#125638
     title: An Endpoints controller with a stale cache leaves an Endpoints object out of sync.
     link: https://github.com/kubernetes/kubernetes/issues/125638

@@ -7,7 +7,7 @@ pub(super) const RULE: Rule = Rule {
     statement: "A Job creates no pod after it has finished or enough of its pods have succeeded. The \
         documentation warns that the same program may start twice.",
     exceptions: "Indexed Jobs, and Jobs that another controller manages.",
-    symptoms: &["extra-pod"],
+    symptoms: &["extra-pod", "several-completions"],
     reads: &[Resource::Job, Resource::Pod],
     requires: Requires::Nothing,
     checks: &[Check::Never(violations)],
@@ -24,7 +24,9 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
         let succeeded = super::job_counters::succeeded_pods(cx, job, pod.at);
         if was_finished || job.completions.is_some_and(|completions| succeeded >= completions) {
             let message = format!("it created the pod {} after its work was done", pod.meta.name);
-            found.push(Finding { at: pod.at, ..job.finding("extra-pod", message) });
+            let symptom =
+                if job.completions > Some(1) && !was_finished { "several-completions" } else { "extra-pod" };
+            found.push(Finding { at: pod.at, ..job.finding(symptom, message) });
         }
     }
     found
@@ -37,6 +39,10 @@ fn control(cluster: &mut Control, symptom: &str) {
         "a",
         owned_by(Resource::Job, "job"),
     );
+    if symptom == "several-completions" {
+        cluster.patch(0, "job", json!({"spec": {"completions": 2}}));
+        cluster.pod(0, "c", owned_by(Resource::Job, "job")).patch(5, "c", phase("Succeeded"));
+    }
     cluster.patch(10, "a", phase(if symptom.is_empty() { "Failed" } else { "Succeeded" }));
     cluster.pod(11, "b", owned_by(Resource::Job, "job"));
 }
