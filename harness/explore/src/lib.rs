@@ -1,6 +1,6 @@
 //! The search of `recoup explore`: it generates scenarios, groups their failures by cause, and shrinks them.
 //!
-//! This crate does no I/O. The caller asks [`Search::next_task`] for a scenario, runs it as an ordinary experiment, and
+//! This crate does no I/O. The caller asks [`Search::next_task`] for a scenario, runs its suite file, and
 //! passes the result to [`Search::record`].
 
 mod bug_report;
