@@ -17,21 +17,8 @@ use crate::{
 };
 
 /// Names of folders that say nothing about the application in them.
-const GENERIC: [&str; 13] = [
-    "deploy",
-    "deployment",
-    "manifests",
-    "k8s",
-    "kubernetes",
-    "chart",
-    "helm",
-    "config",
-    "base",
-    "default",
-    "bases",
-    "install",
-    "dist",
-];
+const GENERIC: [&str; 10] =
+    ["deploy", "deployment", "manifests", "k8s", "kubernetes", "chart", "helm", "config", "base", "default"];
 
 /// What the paths name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,7 +47,7 @@ pub(super) fn read(args: &Args) -> Result<Input> {
         return of_file(path, args);
     }
     let mut paths: Vec<PathBuf> = args.paths.iter().map(|path| whole(path)).collect();
-    let name = name(&paths[0]);
+    let name = application_name(&paths[0]);
     let mut notes = Vec::new();
     let mut source = Source::Manifests;
     let mut has_own_samples = false;
@@ -185,7 +172,7 @@ pub(super) fn written(path: &Path) -> String {
 
 fn apply(path: &Path) -> Value {
     if is_chart(path) {
-        json!({ "helm": { "chart": written(path), "release": name(path) } })
+        json!({ "helm": { "chart": written(path), "release": release_name(path) } })
     } else if is_kustomization(path) {
         json!({ "kustomize": written(path) })
     } else {
@@ -240,18 +227,22 @@ pub(super) fn drop_duplicate_namespace(setup: &mut Vec<SetupStep>) {
     }
 }
 
-/// The name of the file, or of the first folder above it that has a telling one.
-fn name(path: &Path) -> String {
+/// Returns the name of the file, or of the first folder above it, that is not generic and passes `is_wanted`.
+fn first_name(path: &Path, is_wanted: fn(&str) -> bool) -> String {
     let whole = path.canonicalize().unwrap_or_default();
-    let names = whole.ancestors().filter_map(|folder| Some(slug(folder.file_stem()?.to_str()?)));
+    let mut names = whole.ancestors().filter_map(|folder| Some(slug(folder.file_stem()?.to_str()?)));
     names
-        .into_iter()
-        .find(|name| {
-            !name.is_empty()
-                && !GENERIC.contains(&name.as_str())
-                && !matches!(name.split('-').next(), Some("crd" | "crds"))
-        })
+        .find(|name| !name.is_empty() && !GENERIC.contains(&name.as_str()) && is_wanted(name))
         .unwrap_or_else(|| "application".to_owned())
+}
+
+/// Object names and finding names depend on the release name, so this rule must not change.
+fn release_name(chart: &Path) -> String {
+    first_name(chart, |_| true)
+}
+
+fn application_name(path: &Path) -> String {
+    first_name(path, |name| name != "bases" && !matches!(name.split('-').next(), Some("crd" | "crds")))
 }
 
 #[cfg(test)]
@@ -300,6 +291,15 @@ mod tests {
         let by_file = of(&[&format!("{shop}/config/default/kustomization.yaml")]).unwrap().file;
         assert_eq!(by_file.metadata.name, "shop");
         assert_eq!(json!(by_file.spec.setup[0]), setup[0]);
+    }
+
+    #[test]
+    fn a_helm_release_keeps_its_released_name() {
+        for folder in ["dist", "crds"] {
+            let (_root, shop) = shop(&[&format!("{folder}/chart/Chart.yaml")]);
+            let file = of(&[&format!("{shop}/{folder}/chart")]).unwrap().file;
+            assert_eq!(json!(file.spec.setup[0])["apply"]["helm"]["release"], folder);
+        }
     }
 
     #[test]
