@@ -353,4 +353,12 @@ mod tests {
             "{refused}"
         );
     }
+
+    #[test]
+    fn a_commit_hash_that_overflows_a_float_is_a_string() {
+        let text = format!("{MAP}commit: 12e4567\nlist: [-1e999, 1.5e3]\n");
+        let all = parse("a.yaml", text.as_bytes()).unwrap();
+        assert_eq!(all[0]["commit"], "12e4567");
+        assert_eq!(all[0]["list"], serde_json::json!(["-1e999", 1500.0]));
+    }
 }

@@ -33,7 +33,7 @@ impl Weight {
 pub(super) struct Scan {
     /// All values, in the order of the text.
     pub nodes: Vec<Node>,
-    /// Keys and values in typographic quotes, and their text in straight ones.
+    /// Keys and values that need straight quotes, each with its replacement.
     pub requoted: Vec<(Range<usize>, String)>,
 }
 
@@ -68,7 +68,9 @@ pub(super) fn scan(text: &str, weight: &mut Weight) -> Result<Scan, (Place, Stri
             Event::Scalar(value, style, anchor, tag) => {
                 let plain = *style == ScalarStyle::Plain;
                 let own = Weight { bytes: value.len() as u64, ..one };
-                let straight = text.get(bytes.clone()).filter(|_| plain).and_then(straightened);
+                let source = text.get(bytes.clone()).filter(|_| plain);
+                let straight =
+                    source.and_then(|source| straightened(source).or_else(|| quote_overflow(source)));
                 found.requoted.extend(straight.map(|straight| (bytes.clone(), straight)));
                 anchors.insert(*anchor, own);
                 let shape = match value.as_ref() {
@@ -125,6 +127,14 @@ pub(super) fn scan(text: &str, weight: &mut Weight) -> Result<Scan, (Place, Stri
         found.nodes.push(Node { path, at, value_at: start, bytes, end, shape });
     }
     Ok(found)
+}
+
+/// Quotes a scalar that looks like a number but overflows `f64`, for example the commit hash `12e4567`. kubectl reads
+/// such a scalar as a string, whereas the YAML library rejects it.
+fn quote_overflow(scalar: &str) -> Option<String> {
+    let overflows =
+        scalar.contains(|c: char| c.is_ascii_digit()) && scalar.parse::<f64>().is_ok_and(f64::is_infinite);
+    overflows.then(|| format!("\"{scalar}\""))
 }
 
 /// The text with those lines indented that continue a quoted text too far to the left. That changes no value. Where
