@@ -361,4 +361,10 @@ mod tests {
         assert_eq!(all[0]["commit"], "12e4567");
         assert_eq!(all[0]["list"], serde_json::json!(["-1e999", 1500.0]));
     }
+
+    #[test]
+    fn the_limits_on_documents_and_values_do_not_apply_to_a_whole_file_of_manifests() {
+        let text = format!("---\n{MAP}").repeat(20_000);
+        assert_eq!(parse("a.yaml", text.as_bytes()).unwrap().len(), 20_000);
+    }
 }

@@ -4,7 +4,7 @@
 
 use serde_json::Value;
 
-use super::objects::{Apply, Wanted, evidence};
+use super::objects::{Apply, Wanted, crds_of, evidence};
 use crate::{
     actions::{ApiAction, ChartPart, Helm, MARK, Release, Rendered},
     cluster::objects::ObjectRef,
@@ -75,8 +75,9 @@ impl Chart<'_> {
             ChartPart::Templates => self.installation(site, rendered, of_chart),
             ChartPart::Installed => {
                 let mut injection = self.apply.creation(site, &late)?;
+                let crds = crds_of(&of_chart);
                 for one in &of_chart {
-                    injection.checks.extend(evidence(site, &self.apply.object(*one, &of_chart)?, one.0));
+                    injection.checks.extend(evidence(site, &self.apply.object(*one, &crds)?, one.0));
                 }
                 injection.actions.extend(self.apply.readiness(&[&of_chart, own].concat())?);
                 Ok(injection)
@@ -111,8 +112,9 @@ impl Chart<'_> {
             };
             one.1.now.as_ref().is_some_and(|now| !is_prepared(now))
         };
+        let crds = crds_of(&wanted);
         let needs_own_kind =
-            |one: &Wanted<'_>| one.1.namespaced.is_none() && apply.object(*one, &wanted).is_ok();
+            |one: &Wanted<'_>| one.1.namespaced.is_none() && apply.object(*one, &crds).is_ok();
         if wanted.iter().any(|one| is_taken(one) || rendered.refusal.is_some() && needs_own_kind(one)) {
             // An install hook, such as a migration, is meant for an application that has never run.
             let is_live = wanted
@@ -125,7 +127,7 @@ impl Chart<'_> {
             return Err(refusal.clone());
         }
         // The kind of a hook may be defined only by what an earlier hook does.
-        let object = |one: &Wanted<'_>| apply.object(*one, &wanted).ok();
+        let object = |one: &Wanted<'_>| apply.object(*one, &crds).ok();
         let objects = wanted.iter().filter(|one| one.1.now.is_none()).filter_map(object).collect();
         let hooks = wanted.iter().filter(|one| is_hook(one)).filter_map(object).collect();
         let helm = Box::new(Helm::clone(helm));

@@ -105,17 +105,13 @@ impl Apply {
     pub(super) fn own_manifests(&self) -> Vec<&Value> {
         let mut all: Vec<&Value> = self.loaded.iter().flatten().chain(&self.objects).collect();
         all.retain(|manifest| is_installed(manifest));
-        all.sort_by_key(|manifest| rank(manifest));
+        all.sort_by_cached_key(|manifest| rank(manifest));
         all
     }
 
-    /// The object of a manifest. Its kind may be defined by one of `all`.
-    pub(super) fn object(
-        &self,
-        (manifest, found): Wanted<'_>,
-        all: &[Wanted<'_>],
-    ) -> Result<ObjectRef, String> {
-        let defined = || is_namespaced_by(manifest, &all.iter().map(|one| one.0).collect::<Vec<_>>());
+    /// The object of a manifest. Its kind may be defined by one of `crds`.
+    pub(super) fn object(&self, (manifest, found): Wanted<'_>, crds: &[&Value]) -> Result<ObjectRef, String> {
+        let defined = || is_namespaced_by(manifest, crds);
         let Some(namespaced) = found.namespaced.or_else(defined) else {
             let object = ObjectRef::of_manifest(manifest, None);
             let version = &manifest["apiVersion"];
@@ -130,10 +126,11 @@ impl Apply {
     pub(super) fn creation(&self, site: &Site<'_>, wanted: &[Wanted<'_>]) -> Result<Injection, String> {
         let mut injection = Injection::default();
         let mut seen = BTreeMap::new();
+        let crds = crds_of(wanted);
         let mut ordered = wanted.to_vec();
-        ordered.sort_by_key(|(manifest, _)| rank(manifest));
+        ordered.sort_by_cached_key(|(manifest, _)| rank(manifest));
         for (manifest, found) in ordered {
-            let object = self.object((manifest, found), wanted)?;
+            let object = self.object((manifest, found), &crds)?;
             match seen.insert(object.clone(), manifest) {
                 Some(other) if other == manifest => continue,
                 Some(_) => return Err(format!("{object} has two manifests; remove one")),
@@ -155,7 +152,8 @@ impl Apply {
 
     /// The wait until the objects are ready, unless the suite wants none.
     pub(super) fn readiness(&self, wanted: &[Wanted<'_>]) -> Result<Option<Action>, String> {
-        let objects = wanted.iter().map(|one| self.object(*one, wanted)).collect::<Result<_, _>>()?;
+        let crds = crds_of(wanted);
+        let objects = wanted.iter().map(|one| self.object(*one, &crds)).collect::<Result<_, _>>()?;
         Ok((self.ready != Some(false)).then(|| ApiAction::AwaitReady { objects, within: self.within }.into()))
     }
 
@@ -172,6 +170,15 @@ impl Apply {
 
 /// A manifest, and what the cluster has of it.
 pub(super) type Wanted<'a> = (&'a Value, &'a Found);
+
+/// The CustomResourceDefinitions among the manifests.
+pub(super) fn crds_of<'a>(manifests: &[Wanted<'a>]) -> Vec<&'a Value> {
+    manifests
+        .iter()
+        .map(|one| one.0)
+        .filter(|manifest| manifest["kind"] == "CustomResourceDefinition")
+        .collect()
+}
 
 /// The patch of an object that differs from its manifest, and its undo. Only what nobody can create is patched.
 fn amend(object: &ObjectRef, now: &Value, after: &Value) -> Result<(Action, Action), String> {
