@@ -86,6 +86,7 @@ impl Options {
         read_manifests(&mut plans, self.consent.programs)?;
         for plan in &mut plans {
             plan.replace_images();
+            plan.remove_unserved_conversions();
             if creates {
                 plan.prefer_loaded_images();
             }

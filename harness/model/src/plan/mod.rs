@@ -5,6 +5,7 @@ mod bounds;
 pub mod builtin;
 pub mod check;
 mod clients;
+mod conversion;
 mod from_application;
 pub mod from_suite;
 mod images;
