@@ -119,7 +119,15 @@ impl KubernetesCluster {
         if self.hosts.is_none() && self.fingerprint.with_role(NodeRole::Worker).nth(1).is_some() {
             manifests::prepare_for_drains(&mut manifests, &self.fingerprint.kubernetes);
         }
-        manifests.iter_mut().for_each(|manifest| self.left_out.keep_off(&mut manifest.object));
+        let has_control_plane_nodes = self.fingerprint.with_role(NodeRole::ControlPlane).next().is_some();
+        let set_affinity = |object: &mut serde_json::Value| {
+            // A managed cluster has no such nodes to avoid, and GKE Autopilot rejects an affinity on their labels.
+            if !has_control_plane_nodes {
+                manifests::remove_role_affinity(object);
+            }
+            self.left_out.keep_off(object);
+        };
+        manifests.iter_mut().for_each(|manifest| set_affinity(&mut manifest.object));
         let applied: Vec<_> = manifests.iter().map(|manifest| manifest.apply(lb, deadline)).collect();
         try_join_all(applied).await?;
         let probe = manifests::probe().path;
@@ -127,7 +135,7 @@ impl KubernetesCluster {
             wait_for("the ConfigMap for reads", deadline, || lb.read::<ConfigMap>(&probe, REQUEST_TIMEOUT))
                 .await?;
         let mut pod = manifests::schedule_pod(image, self.has_workers(), &taints, probe.metadata.uid);
-        self.left_out.keep_off(&mut pod);
+        set_affinity(&mut pod);
         *self.schedule_pod.write().unwrap_or_else(PoisonError::into_inner) = pod;
         self.remove_used_pods().await.map_err(while_doing("remove what earlier experiments left"))?;
         let (spread, cleared) = tokio::join!(self.spread(workload, deadline), self.clear_writes(deadline));

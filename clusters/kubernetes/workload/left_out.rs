@@ -98,6 +98,13 @@ impl LeftOut {
         LABELS.into_iter().map(|(key, value, _)| (key, value)).chain(architectures)
     }
 
+    /// Whether a node is skipped because of the entry of [`LABELS`] with this key.
+    fn has_label(&self, key: &str) -> bool {
+        LABELS.into_iter().any(|(known, _, why)| {
+            known == key && self.0.iter().any(|(_, reason)| *reason == Reason::Label(why))
+        })
+    }
+
     /// The architectures that are left out.
     fn architectures(&self) -> BTreeSet<&str> {
         let found = self.0.iter().filter_map(|(_, reason)| match reason {
@@ -140,7 +147,10 @@ impl LeftOut {
         let mut term = required["nodeSelectorTerms"][0].clone();
         let not = |key: &str, value: &str| json!({ "key": key, "operator": "NotIn", "values": [value] });
         let mut labels = term["matchExpressions"].as_array().cloned().unwrap_or_default();
-        labels.extend(self.labels().map(|(key, value)| not(key, value)));
+        // GKE Autopilot rejects an affinity on the labels of other vendors.
+        let needed =
+            self.labels().filter(|(key, _)| key.starts_with("kubernetes.io/") || self.has_label(key));
+        labels.extend(needed.map(|(key, value)| not(key, value)));
         term["matchExpressions"] = labels.into();
         let named = self.0.iter().filter(|(_, reason)| matches!(reason, Reason::NoMachine | Reason::Silent));
         // A field selector takes one value.
@@ -277,6 +287,14 @@ mod tests {
             &pod["spec"]["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
         let term = &required["nodeSelectorTerms"][0];
         let expected = json!({ "key": "kubernetes.io/arch", "operator": "NotIn", "values": ["s390x"] });
-        assert_eq!((&term["matchExpressions"][3], &term["matchFields"]), (&expected, &json!([])));
+        assert_eq!((&term["matchExpressions"][1], &term["matchFields"]), (&expected, &json!([])));
+    }
+
+    #[test]
+    fn the_affinity_names_a_vendors_label_only_if_a_node_has_it() {
+        let mut pod = json!({ "kind": "Pod", "spec": {} });
+        find(&[labelled("virtual", "type", "virtual-kubelet")]).keep_off(&mut pod);
+        let text = pod.to_string();
+        assert!(text.contains("virtual-kubelet") && !text.contains("fargate"), "{text}");
     }
 }

@@ -381,6 +381,14 @@ fn pod_spec(
     spec
 }
 
+/// Removes the node affinity that keeps a pod, or the pods of a Deployment, off control plane nodes.
+pub fn remove_role_affinity(object: &mut Value) {
+    let path = if object["kind"] == "Pod" { "/spec/affinity" } else { "/spec/template/spec/affinity" };
+    if let Some(Value::Object(affinity)) = object.pointer_mut(path) {
+        affinity.remove("nodeAffinity");
+    }
+}
+
 /// Lets a container relay this client's requests. The manifest has only the token's hash, so it needs no Secret.
 fn with_token(mut container: Value, prober: &NodeProber) -> Value {
     if let Some(variables) = container["env"].as_array_mut() {
@@ -533,5 +541,16 @@ mod tests {
         let deadline = Instant::now() + Duration::from_secs(20);
         service("x", Routing::Even).apply(&server(&mock.uri()), deadline).await.unwrap();
         assert_eq!(mock.received_requests().await.unwrap().len(), 7);
+    }
+
+    #[test]
+    fn without_the_role_affinity_no_manifest_names_a_node_role() {
+        let image = Image { name: "image".into(), pulled: true };
+        let manifests = all(&image, &NodeProber::new().unwrap(), &WorkloadSpec::default(), true, &[]);
+        let pod = schedule_pod(&image, true, &[], None);
+        for mut object in manifests.into_iter().map(|one| one.object).chain([pod]) {
+            remove_role_affinity(&mut object);
+            assert!(!object.to_string().contains("node-role"), "{object}");
+        }
     }
 }
