@@ -11,13 +11,18 @@ use std::{
 };
 
 use recoup_model::{
+    action::Capability,
+    cluster::json::items,
     limits,
     suite::yaml::{self, Problem, SuiteError},
 };
 use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
 use serde_json::Value;
 
-use crate::{agent::hash, kubernetes::objects::states::ZONE};
+use crate::{
+    agent::hash,
+    kubernetes::objects::states::{ZONE, parse_minor},
+};
 
 /// The repository of kind's own node images.
 const NODE_IMAGES: &str = "kindest/node";
@@ -283,6 +288,36 @@ impl KindConfig {
         fields.into_iter().filter(|(_, is_set)| *is_set).map(|(field, _)| field).collect()
     }
 
+    /// The setting that takes a capability away from the cluster, if any. For example, `ipFamily: dual` rules out packet
+    /// filters.
+    pub fn rules_out(&self, capability: Capability) -> Option<&'static str> {
+        match capability {
+            Capability::PacketFilter | Capability::SlowNetwork => {
+                (self.networking.ip_family == Some(IpFamily::Dual)).then_some("ipFamily: dual")
+            }
+            Capability::KubeProxy | Capability::ProxyMode => (self.networking.kube_proxy_mode
+                == Some(KubeProxyMode::None))
+            .then_some("kubeProxyMode: none"),
+            Capability::EtcdAccess => self.has_external_etcd().then_some("etcd.external"),
+            _ => None,
+        }
+    }
+
+    fn has_external_etcd(&self) -> bool {
+        let adds_it = |operation: &Value| {
+            (operation["path"] == "/etcd/external" && operation["value"].is_object())
+                || (operation["path"] == "/etcd" && operation["value"]["external"].is_object())
+        };
+        let mut documents = self.patches().flat_map(|patch| patch.documents().unwrap_or_default());
+        documents.any(|patch| patch["etcd"]["external"].is_object() || items(&patch).any(adds_it))
+    }
+
+    /// The minor version of Kubernetes in the image tag of the first control plane node, for example 30 for `v1.30.0`.
+    pub(crate) fn minor(&self) -> Option<u32> {
+        let (_, tag) = self.nodes.first()?.image.as_ref()?.split('@').next()?.rsplit_once(':')?;
+        Some(parse_minor(tag)).filter(|minor| tag.starts_with("v1.") && *minor > 0)
+    }
+
     /// Describes each patch that matches no document of the kubeadm configuration that kind has generated.
     pub(crate) fn ignored_patches(&self, generated: &str) -> BTreeSet<String> {
         let of_nodes = self.nodes.iter().flat_map(|node| &node.kubeadm_config_patches);
@@ -451,5 +486,27 @@ mod tests {
             let said = String::from_iter(read(fields).ignored_patches(generated));
             assert!(part.map_or(said.is_empty(), |part| said.contains(part)), "{fields}: {said}");
         }
+    }
+
+    #[test]
+    fn settings_rule_out_capabilities() {
+        let json_patch = "[{kind: A, patch: '[{op: add, path: /etcd/external, value: {}}]'}]";
+        let json_patch = format!("kubeadmConfigPatchesJSON6902: {json_patch}");
+        for (fields, capability) in [
+            ("networking: {ipFamily: dual}", Capability::PacketFilter),
+            ("networking: {kubeProxyMode: none}", Capability::KubeProxy),
+            ("kubeadmConfigPatches: ['etcd: {external: {endpoints: [a]}}']", Capability::EtcdAccess),
+            (json_patch.as_str(), Capability::EtcdAccess),
+        ] {
+            assert!(read(fields).rules_out(capability).is_some(), "{fields}");
+            assert_eq!(read("").rules_out(capability), None);
+        }
+    }
+
+    #[test]
+    fn the_version_comes_from_the_image_tag() {
+        let minor = |image: &str| read(&format!("nodes: [{{image: '{image}'}}]")).minor();
+        assert_eq!(minor("kindest/node:v1.30.0@sha256:ab"), Some(30));
+        assert_eq!(minor("registry.example.com:5000/node:latest"), None);
     }
 }

@@ -144,6 +144,11 @@ impl Profile {
         self.kind_config.as_ref().is_some_and(|config| config.networking.disable_default_cni)
     }
 
+    /// The minor version of Kubernetes, if the image tag in a kind configuration shows it.
+    pub fn minor(&self) -> Option<u32> {
+        self.kind_config.as_ref()?.minor()
+    }
+
     /// The settings of a cluster of this profile that has not been read: the documented defaults of that minor version
     /// of Kubernetes, and the profile's own leader election.
     pub fn configuration(&self, minor: u32) -> Configuration {

@@ -23,7 +23,7 @@ use recoup_model::{
     plan::{
         ResolvedPlan,
         predict::{DEFAULT_MINOR, Prediction, unpredicted},
-        requirements::requirements,
+        requirements::{Requirements, requirements},
     },
     remedy::Remedy,
     streams::Kind,
@@ -137,12 +137,13 @@ fn names_cluster(args: &args::RunOptions) -> bool {
 }
 
 fn use_defaults(profile: &Profile) -> Source {
+    let minor = profile.minor().unwrap_or(DEFAULT_MINOR);
     let origin = format!(
-        "documented defaults of Kubernetes 1.{DEFAULT_MINOR} and profile {}; a run reads the cluster's own, as `{}` does",
+        "documented defaults of Kubernetes 1.{minor} and profile {}; a run reads the cluster's own, as `{}` does",
         profile.name,
         Remedy::PlanOfKind
     );
-    Source { origin, settings: profile.configuration(DEFAULT_MINOR), cluster: None }
+    Source { origin, settings: profile.configuration(minor), cluster: None }
 }
 
 /// Reads the accessible settings of the cluster of a kubeconfig context.
@@ -242,6 +243,18 @@ fn with_budget(milestone: &Milestone, Prediction { low, high, .. }: &Prediction)
     Milestone { at_least, within: Some(Within::Span(*high)), ..milestone.clone() }
 }
 
+/// Describes the requirements that the settings or the node image of a kind configuration rule out.
+fn kind_config_lacks(needs: &Requirements, profile: &Profile) -> Vec<String> {
+    let capabilities = needs.capabilities.iter().filter_map(|needed| {
+        let setting = profile.kind_config.as_ref()?.rules_out(*needed)?;
+        Some(format!("it needs {needed}, which `{setting}` in {} rules out", profile.name))
+    });
+    let too_old = profile.minor().filter(|minor| *minor < needs.minor).map(|minor| {
+        format!("it needs Kubernetes 1.{} or later, and the node image has 1.{minor}", needs.minor)
+    });
+    capabilities.chain(too_old).collect()
+}
+
 fn describe_plan(
     plan: &ResolvedPlan,
     profile: Profile,
@@ -269,7 +282,11 @@ fn describe_plan(
     if !needed.is_empty() {
         line("needs", needed.join(", "));
     }
-    for lack in cluster.map_or_else(|| profile_lacks(plan, &profile), |found| cluster_lacks(plan, found)) {
+    let lacks = match cluster {
+        Some(found) => cluster_lacks(plan, found),
+        None => [profile_lacks(plan, &profile), kind_config_lacks(&needs, &profile)].concat(),
+    };
+    for lack in lacks {
         line("SKIPPED", format!("it would be skipped: {lack}"));
     }
     let tolerations =

@@ -12,7 +12,8 @@ use recoup_model::{
 
 /// The experiment with predictions from the documented defaults.
 pub fn predict_from_defaults(plan: &Plan) -> Result<ResolvedPlan> {
-    let settings = with_flags(&Profile::load(&plan.profile)?.configuration(DEFAULT_MINOR), &plan.flags);
+    let profile = Profile::load(&plan.profile)?;
+    let settings = with_flags(&profile.configuration(profile.minor().unwrap_or(DEFAULT_MINOR)), &plan.flags);
     Ok(ResolvedPlan::predicted(plan.clone(), &settings))
 }
 
