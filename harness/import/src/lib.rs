@@ -13,5 +13,6 @@ mod source;
 mod suite;
 mod text;
 mod translation;
+mod unsupported;
 
 pub use translation::{Options, Translation, Untranslated, translate};

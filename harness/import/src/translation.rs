@@ -13,6 +13,7 @@ use crate::{
     source::Source,
     suite,
     text::{comment, slug},
+    unsupported,
 };
 
 /// What the file itself does not say.
@@ -71,6 +72,11 @@ pub fn translate(file: &str, text: &str, options: &Options) -> Result<Translatio
     } else if roots.iter().any(krkn::recognizes) {
         ("krkn", roots.iter().flat_map(krkn::translate).collect())
     } else {
+        let explained = roots.iter().filter_map(|root| unsupported::explain(root.value));
+        let problems: Vec<Problem> = explained.map(|message| Problem::of_file(file, message)).collect();
+        if !problems.is_empty() {
+            return Err(SuiteError(problems));
+        }
         let message = "this is no policy of PowerfulSeal, experiment of Chaos Toolkit, or scenario of krkn";
         return Err(Problem::of_file(file, message).into());
     };

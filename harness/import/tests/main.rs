@@ -47,3 +47,19 @@ fn no_text_of_the_original_can_add_a_step() {
     let plans = load("ours.yaml", &translation.suite).unwrap();
     assert_eq!((plans.len(), json!(plans[0].steps)), (1, json!([{ "wait": "10s" }])));
 }
+
+#[test]
+fn a_file_that_is_not_translated_is_rejected_with_its_tool_and_the_closest_step() {
+    let mesh = "apiVersion: chaos-mesh.org/v1alpha1";
+    let litmus = "apiVersion: litmuschaos.io/v1alpha1";
+    for (head, rest, tool, step) in [
+        (mesh, "kind: NetworkChaos\nspec: {action: partition}", "Chaos Mesh", "`drop`"),
+        (mesh, "kind: Schedule\nspec: {podChaos: {action: pod-kill}}", "Chaos Mesh", "`killPods`"),
+        (mesh, "kind: TimeChaos", "Chaos Mesh", "no step matches TimeChaos"),
+        (litmus, "spec: {experiments: [{name: pod-delete}]}", "Litmus", "`killPods`"),
+        ("hog-type: cpu", "", "krkn's hog scenarios", "`limit`"),
+    ] {
+        let error = translate("f", &format!("{head}\n{rest}"), &Options::default()).unwrap_err().to_string();
+        assert!(error.contains(tool) && error.contains(step), "{error}");
+    }
+}
