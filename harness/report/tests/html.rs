@@ -254,3 +254,11 @@ fn variants_with_services_are_compared_by_their_slowest_workers() {
     assert!(page.contains("<td>first</td><td>2000</td><td>3 s"));
     assert!(page.contains("<td>second</td><td>2000</td><td>4 s"));
 }
+
+#[test]
+fn control_characters_are_escaped() {
+    let mut run = fixtures::mixed();
+    run.experiments[0].hypothesis = "a\u{1b}[31m\u{202e}b".to_owned();
+    let page = html(&run);
+    assert!(page.contains(r"\u001b[31m\u202eb") && !page.contains('\u{1b}'));
+}

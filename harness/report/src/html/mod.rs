@@ -18,19 +18,36 @@ mod tradeoff;
 mod versions;
 mod waterfall;
 
+use maud::Markup;
 use recoup_model::{acceptance::Answered, result::RunResult, trials::versions::Versions};
+
+use crate::printable::is_obeyed;
 
 /// A page with all styles, drawings and scripts inside. The page can be read without the scripts.
 pub fn html(run: &RunResult) -> String {
-    page::page(run, &[]).into_string()
+    render(page::page(run, &[]))
 }
 
 /// Like [`html`], with the questions of an acceptance.
 pub fn html_with_answers(run: &RunResult, answers: &[Answered<'_>]) -> String {
-    page::page(run, answers).into_string()
+    render(page::page(run, answers))
 }
 
 /// The page with the table and the chart of versions.
 pub(crate) fn versions(table: &Versions) -> String {
-    versions::page(table).into_string()
+    render(versions::page(table))
+}
+
+/// The text of a page, with control characters and bidirectional marks written as in JSON, for example `\u001b`.
+fn render(page: Markup) -> String {
+    let text = page.into_string().replace("\r\n", "\n");
+    let mut out = String::with_capacity(text.len());
+    for letter in text.chars() {
+        if is_obeyed(letter) {
+            out += &format!("\\u{:04x}", u32::from(letter));
+        } else {
+            out.push(letter);
+        }
+    }
+    out
 }
