@@ -127,7 +127,7 @@ faults:
     mayFollow: true
     step: &restart {signal: {process: $COMPONENT, on: $TARGET, signal: $SIGNAL}}
   - name: restart
-    components: &leaders [kube-controller-manager, kube-scheduler]
+    components: [kube-controller-manager, kube-scheduler]
     mayFollow: true
     step: *restart
   - name: outage

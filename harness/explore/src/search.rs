@@ -2,11 +2,11 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    hash::{DefaultHasher, Hash as _, Hasher as _},
     time::Duration,
 };
 
 use recoup_model::{
+    hash,
     plan::shard::Shard,
     result::{ExperimentResult, ExplorationResult, Verdict},
 };
@@ -119,9 +119,7 @@ impl Search {
             Some((index, _)) => drop(self.running.insert(index)),
             None => self.started_scenarios += 1,
         }
-        let mut hasher = DefaultHasher::new();
-        (&scenario.canaries, scenario.step_lines()).hash(&mut hasher);
-        let id = format!("explore/{:08x}", hasher.finish() as u32);
+        let id = scenario_id(&scenario.canaries, &scenario.step_lines());
         let trial = *self.trials.entry(id.clone()).and_modify(|trial| *trial += 1).or_insert(1);
         Some(Task { id, trial, scenario, investigation })
     }
@@ -176,5 +174,21 @@ impl Search {
         };
         self.investigations.push(Investigation::new(name, &task.scenario, failure, took));
         self.investigations.len() - 1
+    }
+}
+
+/// The experiment id of a scenario, which is the same on every host and with every compiler.
+fn scenario_id(canaries: &[String], steps: &[String]) -> String {
+    let text = format!("{}\n{}", canaries.join(","), steps.join("\n"));
+    format!("explore/{:08x}", hash::stable(0, &text) as u32)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::scenario_id;
+
+    #[test]
+    fn the_id_of_a_scenario_is_stable() {
+        assert_eq!(scenario_id(&["udp".to_owned()], &["wait: 1s".to_owned()]), "explore/226a260d");
     }
 }
