@@ -123,4 +123,15 @@ mod tests {
         let third = headers.wait_for(|newest| *newest == Some(Ok(HeaderValue::from(3_u32))));
         timeout(PLUGIN_LIMIT * 2, third).await.expect("the third run's header").unwrap();
     }
+
+    #[tokio::test]
+    async fn an_expired_oidc_token_must_be_refreshed() {
+        // The claims are {"exp":1}. Without an issuer, the refresh fails before it sends a request.
+        let provider = serde_json::json!({ "name": "oidc", "config": { "id-token": "e30.eyJleHAiOjF9.x" } });
+        let mut config = Config::new("https://cluster.invalid".parse().unwrap());
+        config.auth_info.auth_provider = serde_json::from_value(provider).unwrap();
+        let credentials = Credentials::new(&config).unwrap();
+        let error = credentials.header().await.unwrap_err().to_string();
+        assert!(error.contains("refreshing is not possible"), "{error}");
+    }
 }
