@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use super::{
     members::Members,
-    owners::{Reader, STATEFUL_SET, WORKLOADS, part_of, unless_forbidden},
+    owners::{Reader, STATEFUL_SET, WORKLOADS, is_custom, part_of, unless_forbidden},
 };
 use crate::kubernetes::objects::{
     states::{containers, deleting, has_ended, label, name, node_of, pod_state, unschedulable},
@@ -50,8 +50,8 @@ pub async fn read(
         known.most_ready = known.most_ready.max(ready);
         match (&found, is_short) {
             (Some(Some(now)), None) => {
-                known.is_owned =
-                    WORKLOADS.contains(&&*object.kind) && now["metadata"]["ownerReferences"].is_array()
+                known.is_owned = (WORKLOADS.contains(&&*object.kind) || is_custom(&object.kind))
+                    && now["metadata"]["ownerReferences"].is_array()
             }
             // Its pods only wait for the garbage collector.
             (Some(None), None) => known.is_owned = true,
