@@ -1,6 +1,6 @@
 //! One request on its way through the proxy.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use http_body_util::{BodyExt as _, Empty};
 use hyper::{
@@ -10,12 +10,15 @@ use hyper::{
 };
 use hyper_util::rt::TokioIo;
 use recoup_model::faults::{Harm, NoAnswer};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
     Body, BoxError, Proxy, answers, boxed, creation::NewObject, peer::Connection, request, rule::Active,
     state::Seen, upstream::Upstream, watch, websocket,
 };
+
+/// The longest time for which a write waits for a view. The action may itself wait for that write, through a webhook.
+const VIEW_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Reports a request when it is dropped, so also one that its client has given up.
 struct Report<'a> {
@@ -53,6 +56,11 @@ pub(crate) async fn answer(
     if seen.request.is_watch() {
         // No event could be added to a compressed stream.
         request.headers_mut().remove(ACCEPT_ENCODING);
+    }
+    // Otherwise a quick client could remove its finalizer before the view of the terminating object is taken.
+    let pending_view = proxy.state().pending_view().filter(|_| seen.request.is_write());
+    if let Some(has_view) = pending_view {
+        timeout(VIEW_TIMEOUT, has_view.cancelled()).await.ok();
     }
     let upgraded = request.headers().contains_key(UPGRADE).then(|| upgrade::on(&mut request));
     let mut response = match before(&proxy, &seen, &upstream, &request).await? {

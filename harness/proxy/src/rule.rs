@@ -47,6 +47,8 @@ pub(crate) struct Active {
     pub is_dormant: bool,
     /// Cancelled at the end of that exercise.
     pub exercised: CancellationToken,
+    /// Cancelled once the revision of its older view is known.
+    pub has_view: CancellationToken,
     client: Client,
     matches: u32,
     taken: u32,
@@ -62,6 +64,7 @@ impl Active {
             is_dormant: rule.settings.matching.from_action.is_some(),
             exercised: CancellationToken::new(),
             client: rule.settings.of.all_replicas(),
+            has_view: CancellationToken::new(),
             matches: 0,
             taken: 0,
             random: SplitMix64(rule.seed),

@@ -135,6 +135,7 @@ impl Proxy {
         for active in &mut self.state().rules {
             if active.rule.settings.matching.from_action == Some(action) {
                 active.rule.revision = revision;
+                active.has_view.cancel();
             }
         }
     }
@@ -222,6 +223,16 @@ impl State {
                 name,
             ));
         }
+    }
+
+    /// The signal of a rule whose action has begun, and that still needs the revision of its older view.
+    pub fn pending_view(&self) -> Option<CancellationToken> {
+        let begun = self.rules.iter().filter(|active| {
+            active.harm == Harm::OldView
+                && active.rule.settings.matching.from_action.is_some()
+                && !active.is_dormant
+        });
+        begun.map(|active| active.has_view.clone()).find(|signal| !signal.is_cancelled())
     }
 
     /// A number that nothing else has.

@@ -357,3 +357,14 @@ async fn only_the_stores_that_a_client_has_really_created_are_remembered() {
     }
     assert_eq!(Vec::from_iter(bench.proxy.take_created().into_iter().map(String::from)), ["db/secrets/ca"]);
 }
+
+#[tokio::test]
+async fn a_write_waits_until_the_view_of_its_action_is_taken() {
+    let bench = Bench::new();
+    let _armed = bench.arm(json!({"view": "old", "match": {"verb": "list", "fromAction": 1}}));
+    bench.proxy.begin_action(1);
+    let mut write = std::pin::pin!(bench.send_as(bench.local.token(), true, "DELETE", PODS));
+    assert!(timeout(SILENCE, &mut write).await.is_err());
+    bench.proxy.set_view(1, 60);
+    assert_eq!(write.await.unwrap().status(), 200);
+}
