@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, ops::Range, sync::Arc, time::Duration};
 
 use recoup_model::{
-    cluster::digest::Collection,
+    cluster::{digest::Collection, objects::ObjectRef},
     faults::{ExerciseAction, Step},
     figure::count,
     plan::{Plan, Screening},
@@ -15,8 +15,8 @@ use recoup_model::{
 
 use crate::{
     advice::advice,
-    learn::{Behaviour, Sample, Variation, Writes, samples},
-    manifests::{Manifest, Workload, is_resource},
+    learn::{Behaviour, Content, Race, Sample, Variation, Writes, samples},
+    manifests::{Manifest, Workload, is_resource, without_group},
     services::{Candidates, candidates},
 };
 
@@ -66,6 +66,12 @@ pub struct Knowledge {
     /// The objects from which an exercise may be derived.
     pub(crate) samples: Vec<Sample>,
     pub(crate) exercise: Vec<ExerciseAction>,
+    /// For each action: the exact content that every run without faults has produced.
+    pub(crate) content: Vec<Content>,
+    /// The duplicates that the exercise has shown without faults.
+    pub(crate) races: Vec<Race>,
+    /// The owners of such duplicates, in any exercise.
+    pub(crate) racing: Vec<ObjectRef>,
     /// What that exercise is, unless it is the main one.
     pub(crate) variation: Option<Variation>,
     /// Of each run of the exercise without faults.
@@ -80,6 +86,12 @@ pub struct Knowledge {
     pub(crate) proposal: Vec<ExerciseAction>,
     /// The longest time that the application needs for an action without faults.
     pub(crate) reaction: Duration,
+    /// The longest pause in the middle of its work that no status announces.
+    pub(crate) pause: Duration,
+    /// For an application with such pauses: the time that it needs for its samples after an installation.
+    pub(crate) startup: Duration,
+    /// The custom resources that it watches and that no action is about, each with the reason.
+    pub(crate) untested: Vec<String>,
     /// What it changes during the exercise.
     pub(crate) written: BTreeSet<Collection>,
     /// The objects that it leaves alone without faults.
@@ -120,6 +132,12 @@ impl Knowledge {
             samples: samples(&manifests),
             exercise: spec.exercise.clone().unwrap_or_default(),
             variation: None,
+            content: Vec::new(),
+            races: Vec::new(),
+            racing: Vec::new(),
+            pause: Duration::ZERO,
+            startup: Duration::ZERO,
+            untested: Vec::new(),
             usual_writes: Vec::new(),
             only_admits: false,
             seeks_panics: false,
@@ -148,6 +166,10 @@ impl Knowledge {
         self.workloads.iter().map(|(_, behaviour)| behaviour)
     }
 
+    pub(crate) fn simulates_operands(&self) -> bool {
+        self.file.spec.setup.iter().any(|step| matches!(step, SetupStep::SimulateOperands(_)))
+    }
+
     /// Keeps the check from passing.
     pub(crate) fn doubt(&mut self, why: String) {
         if !self.doubts.contains(&why) {
@@ -166,6 +188,22 @@ impl Knowledge {
     /// True if it writes objects of that resource during the exercise.
     pub(crate) fn writes(&self, resource: &str) -> bool {
         self.written.iter().any(|collection| is_resource(&collection.kind, resource))
+    }
+
+    /// The collections in which the action with this index leads to new objects whose names differ from run to run.
+    pub(crate) fn generated_in(&self, action: usize) -> impl Iterator<Item = &Collection> {
+        let is_creation = move |of: &Collection| {
+            self.behaviours().flat_map(|seen| &seen.exercised).any(|request| {
+                request.action == action
+                    && request.kind.verb == "create"
+                    && is_resource(&of.kind, &request.kind.resource)
+            })
+        };
+        self.content
+            .get(action)
+            .into_iter()
+            .flat_map(|content| &content.generated)
+            .filter(move |of| is_creation(of))
     }
 
     /// The indices of the actions that get faults.
@@ -218,7 +256,7 @@ impl Knowledge {
             trial: 1,
             profile: self.profile.to_owned(),
             clients: if self.unseen.is_none() { clients.collect() } else { Vec::new() },
-            baseline: baseline(&declared, BASELINE).max(BASELINE),
+            baseline: baseline(&declared, BASELINE).max(BASELINE).max(Span(self.startup)),
             stable: Span::seconds(3),
             observe: Span::seconds(60),
             declared,
@@ -237,8 +275,9 @@ impl Knowledge {
             && !self.workloads.iter().any(|(workload, _)| workload.keeps_state_in_pods());
         plan.screening = Some(Screening {
             shortcuts: shortcuts && may_replace_pods,
-            quiet: Span(REACTION + longest_pause),
+            quiet: Span(REACTION + longest_pause.max(self.pause)),
             lingers: false,
+            awaits_requeue: false,
         });
         plan.baseline = baseline(&plan.declared, SCREENING_BASELINE);
         plan
@@ -257,7 +296,7 @@ impl Knowledge {
         if self.only_admits {
             all.push("it changes no object in reaction to its samples, so its webhooks and watches are tested, and no reconciliation");
         }
-        all.into_iter().map(str::to_owned).collect()
+        all.into_iter().map(str::to_owned).chain(self.untested.clone()).collect()
     }
 
     /// What is measured and what was seen, in sentences.
@@ -316,4 +355,21 @@ fn describe(workload: &str, seen: &Behaviour) -> String {
         return format!("{workload} has no watch and sends no regular requests to the API");
     }
     format!("{workload} {}", parts.join(" and "))
+}
+
+/// The text with objects as kubectl takes them: without the groups of their kinds and, if all have the same, without their
+/// namespace.
+pub(crate) fn with_short_names(text: &str, known: &Knowledge) -> String {
+    let mut collections = known.written.clone();
+    collections.extend(
+        known.exercise.iter().filter_map(ExerciseAction::object).map(|object| Collection::of(&object)),
+    );
+    let namespaces: BTreeSet<&String> =
+        collections.iter().flat_map(|collection| &collection.namespace).collect();
+    let mut text = text.to_owned();
+    for collection in &collections {
+        let long = if namespaces.len() == 1 { collection.to_string() } else { collection.kind.clone() };
+        text = text.replace(&long, without_group(&collection.kind));
+    }
+    text
 }

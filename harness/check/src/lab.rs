@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
+use jiff::Timestamp;
 use recoup_judge::{Harm, LiveJudge, analysis::exercise::Exercises};
 use recoup_model::{
     actions::{ApiAction, ApiReport},
     cluster::topology::Fingerprint,
-    plan::Plan,
+    faults::Step,
+    plan::{Plan, ResolvedPlan},
     record::event::{Event, Record},
     result::{ExperimentResult, Verdict},
     suite::SetupStep,
@@ -18,29 +20,40 @@ pub struct Ran {
     pub(crate) result: ExperimentResult,
     pub(crate) records: Vec<Record>,
     pub(crate) harms: Vec<Harm>,
+    /// False if it was skipped before it began.
+    pub(crate) has_started: bool,
+}
+
+fn started_plan(record: &Record) -> Option<&ResolvedPlan> {
+    match &record.event {
+        Event::ExperimentStarted { plan } => Some(plan),
+        _ => None,
+    }
 }
 
 impl Ran {
     /// An experiment with this result and this part of the record. Its samples are not needed.
     pub fn new(result: ExperimentResult, records: Vec<Record>, cluster: &Fingerprint) -> Ran {
-        let plan = records.iter().find_map(|record| match &record.event {
-            Event::ExperimentStarted { plan } => Some(plan),
-            _ => None,
-        });
+        let plan = records.iter().find_map(started_plan);
         let mut harms = Vec::new();
         if let Some(plan) = plan {
             let mut judge = LiveJudge::new(plan, cluster);
             records.iter().for_each(|record| judge.push(record));
             harms = judge.harms(&result);
         }
-        Ran { result, records, harms }
+        Ran { result, records, harms, has_started: true }
     }
 
     /// An experiment for which the cluster lacks something.
     pub fn skipped(why: String) -> Ran {
         let result =
             ExperimentResult { verdict: Verdict::Skipped, reasons: vec![why], ..ExperimentResult::default() };
-        Ran { result, records: Vec::new(), harms: Vec::new() }
+        Ran { result, records: Vec::new(), harms: Vec::new(), has_started: false }
+    }
+
+    /// An experiment that began, and was then skipped. For example, the relay of its connections did not start.
+    pub fn abandoned(why: String) -> Ran {
+        Ran { has_started: true, ..Ran::skipped(why) }
     }
 
     /// The objects that its exercises have listed.
@@ -48,6 +61,16 @@ impl Ran {
         let mut all = Exercises::default();
         self.records.iter().for_each(|record| all.push(record));
         all
+    }
+
+    /// The kind of the object that an action of its last exercise is about.
+    pub(crate) fn kind_of_action(&self, index: usize) -> Option<String> {
+        let plan = self.records.iter().find_map(started_plan)?;
+        let Step::Exercise(exercise) = plan.steps.iter().rfind(|step| matches!(step, Step::Exercise(_)))?
+        else {
+            return None;
+        };
+        Some(exercise.actions.get(index)?.object()?.kind)
     }
 
     /// Why it has not passed; none if it has.
@@ -59,6 +82,15 @@ impl Ran {
     pub(crate) fn reason(&self) -> String {
         self.result.reasons.first().cloned().unwrap_or_default()
     }
+}
+
+/// A line of the application's logs, or one of its events.
+#[derive(Clone, Debug)]
+pub struct LogLine {
+    /// When it was written.
+    pub at: Timestamp,
+    /// Its text, without secrets.
+    pub text: String,
 }
 
 /// How far a check has come.
@@ -88,6 +120,9 @@ pub trait Lab {
 
     /// Reads from the cluster of the last experiment; none if that fails.
     fn read(&mut self, request: ApiAction) -> impl Future<Output = Option<ApiReport>>;
+
+    /// Reads the logs and events of the current installation, oldest first.
+    fn logs(&mut self) -> impl Future<Output = Vec<LogLine>>;
 
     /// Has the next experiment install the application again, for this reason.
     fn reinstall(&mut self, why: &str);

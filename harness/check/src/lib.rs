@@ -10,6 +10,7 @@ mod knowledge;
 mod lab;
 mod learn;
 mod manifests;
+mod plans;
 mod pruning;
 mod rbac;
 mod search;
@@ -17,5 +18,5 @@ mod services;
 mod trial;
 
 pub use knowledge::{Knowledge, NoPods, Ownership};
-pub use lab::{Lab, Progress, Ran};
-pub use search::{Check, Limits};
+pub use lab::{Lab, LogLine, Progress, Ran};
+pub use search::{Check, Limits, misspelled_type};

@@ -1,37 +1,19 @@
-//! One fault for the application, and the plan that says what must hold under it.
+//! One fault for the application.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::time::Duration;
 
 use recoup_model::{
     cluster::request::{AnyOf, RequestMatch},
-    faults::{Exercise, ExerciseAction, RequestsStep, Step, Wait},
-    plan::Plan,
-    suite::{Assertion, Gap, Nothing, Resumes},
+    faults::{RequestsStep, Step},
+    result::TrialSet,
+    suite::Assertion,
     time::Span,
 };
 
-use crate::{
-    Knowledge,
-    knowledge::{NO_PANIC, is_about},
-    learn::{Behaviour, Election, RequestKind},
-    pruning::Pruning,
-};
+use crate::{Knowledge, learn::Race, pruning::Pruning};
 
-/// A takeover with the usual Lease of 15 s, for which every trial's patience has room.
-const USUAL_TAKEOVER: Duration = Duration::from_secs(25);
 /// The longest duration of a quick trial.
 const QUICK: Duration = Duration::from_secs(20);
-/// For how long an experiment observes beyond its limits.
-const OVERTIME: Duration = Duration::from_secs(20);
-/// An application may notice a fault only in the next round of its loop.
-const NEXT_ROUND: Span = Span::seconds(12);
-/// A client that gives up after a fault does that within this time.
-const GIVEN_UP: Span = Span::seconds(1);
-/// The time in which an untouched object may return to its state.
-const RESTORED: Span = Span::seconds(30);
 
 /// The kinds of faults, the quickest and the likeliest to do harm first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -60,6 +42,40 @@ pub(crate) enum FaultKind {
 }
 
 impl FaultKind {
+    pub const ALL: [FaultKind; 21] = [
+        FaultKind::BrokenWatch,
+        FaultKind::FailedRequest,
+        FaultKind::LostAnswer,
+        FaultKind::CrashAfterWrite,
+        FaultKind::WatchError,
+        FaultKind::ExpiredWatch,
+        FaultKind::LateEvents,
+        FaultKind::LateAnswer,
+        FaultKind::LastingErrors,
+        FaultKind::MissedChange,
+        FaultKind::Restart,
+        FaultKind::OldView,
+        FaultKind::LeaderLoss,
+        FaultKind::SlowRequest,
+        FaultKind::SilentWatch,
+        FaultKind::DeadConnections,
+        FaultKind::LastingWatchErrors,
+        FaultKind::ApiOutage,
+        FaultKind::RestartWithoutApi,
+        FaultKind::Drain,
+        FaultKind::Pair,
+    ];
+
+    /// Whether the informers of a client have a long back-off afterwards. client-go keeps it for two minutes.
+    pub fn leaves_backoff(self) -> bool {
+        matches!(self, FaultKind::LastingWatchErrors | FaultKind::ApiOutage)
+    }
+
+    /// Whether the client gets an error in response to a request other than a watch.
+    pub fn fails_request(self) -> bool {
+        matches!(self, FaultKind::FailedRequest | FaultKind::LastingErrors | FaultKind::LostAnswer)
+    }
+
     /// Its name in reports.
     pub fn title(self) -> &'static str {
         match self {
@@ -88,7 +104,7 @@ impl FaultKind {
     }
 
     /// False if the kubelet's back-off or the wait for a Lease is a part of what is tried.
-    fn allows_shortcuts(self) -> bool {
+    pub fn allows_shortcuts(self) -> bool {
         !matches!(
             self,
             FaultKind::LeaderLoss | FaultKind::Restart | FaultKind::ApiOutage | FaultKind::RestartWithoutApi
@@ -146,12 +162,29 @@ pub(crate) struct Trial {
     pub refusal: Option<&'static str>,
     /// The name of its exercise, unless that is the main one.
     pub variation: Option<String>,
+    /// Its equivalence class, of which one trial is required. None if the trial is never required.
+    pub class: Option<String>,
+    /// How it differs from the others of its class, such as its status code. The required set rotates through these values.
+    pub choices: Vec<String>,
+    pub set: TrialSet,
+    /// The confirmation first runs the exercise without the fault, and then expects the same content with it.
+    pub needs_reference: bool,
+    /// The race that the fault should reproduce. The original, and not a run without the fault, shows what is correct.
+    pub race: Option<Race>,
+    /// The trials whose faults a batch combines. They are required instead if one of its faults has no effect.
+    pub members: Vec<Trial>,
 }
 
 impl Trial {
     /// A trial with a short fault that leaves the pods alone.
     pub fn new(kind: FaultKind, name: String, cause: String, fault: String, steps: Vec<Step>) -> Trial {
         Trial {
+            class: Some(name.clone()),
+            choices: Vec::new(),
+            set: TrialSet::Extended,
+            needs_reference: false,
+            race: None,
+            members: Vec::new(),
             name,
             kind,
             cause,
@@ -171,64 +204,23 @@ impl Trial {
         }
     }
 
+    /// The fault, without the title of its variation.
+    pub fn injected(&self) -> &str {
+        self.fault.split_once(", when ").map_or(&self.fault, |(fault, _)| fault)
+    }
+
     /// About how long it takes if it does no harm.
     pub fn estimate(&self, known: &Knowledge) -> Duration {
-        self.lasts + known.reaction * 2
+        self.lasts + known.reaction
     }
 
     /// True if it mostly waits, and so leaves the machine to other jobs.
     pub fn is_long(&self) -> bool {
-        self.lasts > QUICK
+        self.lasts > QUICK && !matches!(self.kind, FaultKind::OldView | FaultKind::LateEvents)
     }
 
-    /// The cheapest experiment that shows its harm. It has the same steps and assertions as the ordinary one.
-    pub fn screening(&self, id: String, known: &Knowledge) -> Plan {
-        let mut plan = self.experiment(id, known);
-
-        if plan.declared.is_empty() && self.downtime == Downtime::None {
-            plan.stable = GIVEN_UP;
-        }
-        known.screening(plan, self.kind.allows_shortcuts())
-    }
-
-    /// The ordinary experiment, which is also its replay.
-    pub fn experiment(&self, id: String, known: &Knowledge) -> Plan {
-        let patience = Span(self.patience + known.slowness());
-        let mut assertions = self.on_streams(known, patience);
-        let mut streams = known.streams.clone();
-        streams.retain(|name, _| assertions.iter().any(|assertion| is_about(assertion, name)));
-        assertions.extend(self.assertions.iter().cloned());
-        assertions.extend(known.watches_resume(patience).map(Assertion::Resumes));
-        assertions.extend(self.requests_resume(known, patience).map(Assertion::Resumes));
-        assertions.extend(known.untouched_assertion(RESTORED));
-        // Other faults take the pods or the API away, and the logs with them.
-        if known.seeks_panics && self.rules().next().is_some() {
-            assertions.push(NO_PANIC);
-        }
-        assertions.retain(|assertion| !known.given_up.contains(assertion));
-        let mut plan = known.plan(id, self.steps.clone(), streams);
-        plan.hypothesis = format!("{} takes no harm from {}.", known.name(), self.fault);
-        plan.observe = Span(patience.0 + OVERTIME);
-        let exercise = |actions| Step::Exercise(Exercise { actions, within: patience, records: Vec::new() });
-        if !known.exercise.is_empty() {
-            // After a fault in the last action, only more work shows that the application still does any.
-            let is_in_last = self.action().is_some_and(|number| number as usize == known.exercise.len());
-            let rounds = if is_in_last && is_repeatable(&known.exercise) { 2 } else { 1 };
-            plan.steps.push(exercise(vec![known.exercise.clone(); rounds].concat()));
-        } else if assertions.is_empty() {
-            // An experiment needs an assertion, although every one checks that the application is ready at the end.
-            assertions.push(Assertion::NoLostWrites(Nothing {}));
-        } else if !plan.declared.is_empty() && known.behaviours().all(|seen| seen.regular.is_empty()) {
-            plan.stable = NEXT_ROUND;
-        }
-        if let Some(aftermath) = self.aftermath {
-            plan.steps.push(Step::Wait(Wait(aftermath)));
-            plan.steps.extend(is_repeatable(&known.exercise).then(|| exercise(known.exercise.clone())));
-        }
-        Plan { assertions, ..plan }
-    }
-
-    fn rules(&self) -> impl Iterator<Item = &RequestsStep> {
+    /// Its steps that are rules of the proxy.
+    pub fn rules(&self) -> impl Iterator<Item = &RequestsStep> {
         self.steps.iter().filter_map(|step| match step {
             Step::Requests(rule) => Some(rule),
             _ => None,
@@ -242,7 +234,7 @@ impl Trial {
 
     /// The requests that its last rule hits, as in `create pods`, if they have one verb and one resource.
     pub fn request(&self) -> Option<String> {
-        let rule = self.rules().last()?;
+        let rule = self.rules().last().filter(|_| self.members.is_empty())?;
         let mut matching = RequestMatch { name: None, ..rule.matching.clone() };
         if rule.watches.is_some() {
             matching.verb = Some(AnyOf::One("watch".to_owned()));
@@ -250,100 +242,5 @@ impl Trial {
         let is_single =
             [&matching.verb, &matching.resource].iter().all(|field| matches!(field, Some(AnyOf::One(_))));
         is_single.then(|| matching.title())
-    }
-
-    fn on_streams(&self, known: &Knowledge, patience: Span) -> Vec<Assertion> {
-        let usual = known.stream_assertions();
-        let until_ready = Span(self.lasts + patience.0);
-        let mut assertions = if self.downtime == Downtime::None { usual.clone() } else { Vec::new() };
-        for (name, stream) in &known.streams {
-            let is_served = known.served().any(|served| served == name);
-            if !(is_served || stream.reconcile.is_some())
-                || assertions.iter().any(|assertion| is_about(assertion, name))
-            {
-                continue;
-            }
-            let limit =
-                if is_served && self.downtime == Downtime::Restart { known.restart } else { until_ready };
-            let own_limits = usual.iter().filter_map(|assertion| match assertion {
-                Assertion::Gap(gap) if is_about(assertion, name) => Some(gap.max),
-                _ => None,
-            });
-            assertions.push(Assertion::Gap(Gap::at_most(name, own_limits.fold(limit, Span::max))));
-        }
-        assertions
-    }
-
-    /// A fault of an action spares the election, and the rest of the exercise shows that there is a leader. So such a trial
-    /// does not wait for the next renewal.
-    fn requests_resume(&self, known: &Knowledge, patience: Span) -> impl Iterator<Item = Resumes> {
-        let mut all: BTreeMap<&RequestKind, Resumes> = BTreeMap::new();
-        for seen in known.behaviours() {
-            for (kind, rhythm) in &seen.regular {
-                if self.action().is_some() && seen.is_of_election(kind) {
-                    continue;
-                }
-                let first = Resumes {
-                    matching: kind.matching(),
-                    within: Span(patience.0 + rhythm.pause),
-                    count: 0,
-                    on_demand: false,
-                };
-                all.entry(kind).or_insert(first).count += rhythm.senders;
-            }
-        }
-        all.into_values()
-    }
-}
-
-/// True for an exercise that leaves no new object, and patches no other only once.
-fn is_repeatable(actions: &[ExerciseAction]) -> bool {
-    let last = actions.last().and_then(|last| last.expect.as_ref());
-    let is_taken_back = |action: &ExerciseAction| {
-        let mut others = actions.iter().filter(|other| *other != action && other.object() == action.object());
-        others.any(|other| action.created().is_none() || other.delete.is_some())
-    };
-    last.is_some_and(|expect| expect.created.values().all(|count| *count == 0))
-        && actions.iter().all(is_taken_back)
-}
-
-impl Knowledge {
-    /// How much longer than usual the application may take, by its own times: a long Lease, and slow reactions.
-    pub(crate) fn slowness(&self) -> Duration {
-        let takeovers = self.behaviours().flat_map(|seen| &seen.election).map(Election::takeover);
-        takeovers.max().unwrap_or_default().saturating_sub(USUAL_TAKEOVER)
-            + Duration::from_secs(self.reaction.as_secs() * 2)
-    }
-
-    /// The resources that a workload watches: first those that it is there for, and then in the order of its start.
-    pub(crate) fn watched_by<'b>(&self, seen: &'b Behaviour) -> Vec<&'b str> {
-        let mut watches = Vec::from_iter(&seen.watches);
-        watches.sort_by_key(|(resource, watched)| {
-            let is_written = seen.regular.keys().any(|kind| kind.resource == **resource);
-            (!watched.is_standing, !self.exercises(resource), !is_written, watched.since)
-        });
-        watches.into_iter().map(|(resource, _)| resource.as_str()).collect()
-    }
-
-    /// Clients open some watches only when they first read such an object. Every new container needs its main ones.
-    pub(crate) fn is_watched_on_demand(&self, resource: &str) -> bool {
-        self.behaviours().any(|seen| {
-            let is_main = self.exercises(resource) || self.watched_by(seen).first() == Some(&resource);
-            seen.watches.get(resource).is_some_and(|watched| !(watched.is_standing && is_main))
-        })
-    }
-
-    fn watches_resume(&self, within: Span) -> impl Iterator<Item = Resumes> {
-        let resources: BTreeSet<&String> = self.behaviours().flat_map(|seen| seen.watches.keys()).collect();
-        resources.into_iter().map(move |resource| Resumes {
-            matching: RequestMatch {
-                verb: Some(AnyOf::One("watch".to_owned())),
-                resource: Some(AnyOf::One(resource.clone())),
-                ..RequestMatch::default()
-            },
-            within,
-            count: self.behaviours().filter_map(|seen| Some(seen.watches.get(resource)?.count)).sum(),
-            on_demand: self.is_watched_on_demand(resource),
-        })
     }
 }

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, future::poll_fn, path::Path, task::Poll, time::Duration};
 
 use futures::executor::block_on;
-use recoup_check::{Check, Knowledge, Lab, Limits, Ownership, Progress, Ran};
+use recoup_check::{Check, Knowledge, Lab, Limits, LogLine, Ownership, Progress, Ran};
 use recoup_engine::reader::Records;
 use recoup_judge::judge;
 use recoup_model::{
@@ -25,6 +25,7 @@ pub struct RecordedLab {
     pub ownership: Ownership,
     pub limits: Limits,
     pub lease_seconds: u32,
+    pub seconds_per_run: u64,
     /// Its samples can be read and patched, so the check derives variations.
     pub has_samples: bool,
     /// By id. Any other experiment is skipped.
@@ -58,8 +59,9 @@ impl RecordedLab {
         RecordedLab {
             file: program.application(),
             ownership: Ownership::Own,
-            limits: Limits { time: Duration::from_secs(3600), seed: 1, shard: None, only },
+            limits: Limits { time: Some(Duration::from_secs(3600)), seed: 1, shard: None, only },
             lease_seconds: 15,
+            seconds_per_run: 1,
             has_samples: false,
             fails_at: None,
             experiments,
@@ -79,7 +81,7 @@ impl RecordedLab {
         let known = Knowledge::of(self.file.clone(), self.ownership).unwrap();
         let mut check = Check::new(known, self.limits.clone());
         block_on(check.plan(self)).unwrap();
-        let ended = block_on(check.search([self].into_iter().chain(others).collect()));
+        let ended = block_on(check.search(self, others.iter_mut().map(|lab| async { Some(lab) }).collect()));
         check.finish(Duration::ZERO, ended.err().map(|()| "a lab has failed".to_owned()))
     }
 
@@ -153,6 +155,10 @@ impl Lab for RecordedLab {
         Some(report)
     }
 
+    async fn logs(&mut self) -> Vec<LogLine> {
+        Vec::new()
+    }
+
     fn reinstall(&mut self, _: &str) {
         self.is_fresh = true;
     }
@@ -185,7 +191,7 @@ impl Lab for RecordedLab {
     }
 
     fn elapsed(&self) -> Duration {
-        Duration::from_secs(self.plans.len() as u64)
+        Duration::from_secs(self.plans.len() as u64 * self.seconds_per_run)
     }
 
     fn say(&self, _: &str) {}

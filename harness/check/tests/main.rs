@@ -6,5 +6,6 @@ mod jobs;
 mod lab;
 mod learning;
 mod programs;
+mod required;
 mod variations;
 mod verdicts;

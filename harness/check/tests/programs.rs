@@ -40,6 +40,11 @@ pub const HALF_RESIZE: Program = operator("half-resize", "resize");
 pub const BY_NAME: Program = operator("by-name", "byname");
 /// It is ready, but its NetworkPolicy forbids DNS, so it never reaches the API.
 pub const CUT_OFF: Program = Program { samples: &[], ..operator("cut-off", "gadgets") };
+/// If it cannot read its settings, it writes a default into a ConfigMap.
+pub const WRONG_DEFAULT: Program = operator("wrong-default", "e19");
+/// It reconciles Widgets, and only watches Gadgets.
+pub const DEAD_CONTROLLER: Program =
+    Program { samples: &[("Widget", "a"), ("Gadget", "g")], ..operator("dead-controller", "e20") };
 /// It ignores some Widgets.
 pub const FLAKY: Program = operator("flaky", "flaky");
 /// Sound. Its Lease is in kube-system, and a new container writes once before the election.

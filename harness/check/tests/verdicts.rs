@@ -72,7 +72,7 @@ fn a_trial_its_replay_and_the_check_of_the_written_file_agree() {
         let confirmation = &result.findings[0].experiment;
         let trial = lab.plan(confirmation.replace("repeat/", "check/").strip_suffix("-1").unwrap());
         let replay = load("replay.yaml", &lab.files[name]).unwrap().remove(0);
-        assert_eq!((&replay.steps, &replay.assertions), (&trial.steps, &trial.assertions));
+        assert_eq!((&replay.steps, &replay.assertions), (&lab.plan(confirmation).steps, &trial.assertions));
         assert_eq!(lab.judged(confirmation, &replay).unwrap().0.verdict, Verdict::Fail);
 
         let mut second = RecordedLab::new(program, &[]);
@@ -99,7 +99,7 @@ fn a_trial_without_a_result_is_tried_again_and_then_prevents_a_pass() {
 }
 
 #[test]
-fn a_suspect_is_dropped_only_if_its_confirmations_pass() {
+fn a_failure_that_is_not_reproduced_is_flaky_and_no_pass() {
     let checked = |passes: u32| {
         let mut lab = RecordedLab::new(DUPLICATE, &[]);
         lab.experiments.remove(&format!("repeat/{LOST}-1"));
@@ -109,7 +109,7 @@ fn a_suspect_is_dropped_only_if_its_confirmations_pass() {
         (outcome(&result, LOST), result.verdict())
     };
     assert_eq!([0, 1].map(checked), [(TrialOutcome::Undecided, Verdict::Inconclusive); 2]);
-    assert_eq!(checked(2), (TrialOutcome::NotRepeated, Verdict::Pass));
+    assert_eq!(checked(2), (TrialOutcome::NotRepeated, Verdict::Inconclusive));
 }
 
 #[test]
@@ -157,7 +157,7 @@ fn an_accepted_finding_fails_nothing_and_hides_no_other_harm_of_its_trial() {
 #[test]
 fn a_check_without_time_for_a_trial_is_no_pass() {
     let mut lab = RecordedLab::new(SINGLETON, &[]);
-    lab.limits.time = Duration::from_secs(1);
+    lab.limits.time = Some(Duration::from_secs(1));
     let result = lab.check();
     assert_eq!((result.verdict(), result.measured()), (Verdict::Inconclusive, 0));
     assert!(result.with(TrialOutcome::NotTried).count() > 30);

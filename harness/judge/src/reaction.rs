@@ -9,7 +9,7 @@ use recoup_model::{
 };
 
 use super::{LiveJudge, contention::machine_use, requests};
-use crate::analysis::application::History;
+use crate::analysis::{application::History, exercise::Exercises};
 
 /// A kubelet reports within this time that a container has ended.
 const AFTER_HIT: Duration = Duration::from_secs(4);
@@ -17,7 +17,7 @@ const AFTER_HIT: Duration = Duration::from_secs(4);
 const AFTER_ANSWER: Duration = Duration::from_millis(400);
 /// The time for a client's reaction to events that a rule has held back.
 const AFTER_EVENT: Duration = Duration::from_secs(1);
-/// The time for the retry of a creation whose answer was lost. Until then, everything may look as it should.
+/// The time for the retry of a write that failed or whose response was lost. Until then, everything may look as it should.
 const RETRY: Duration = Duration::from_secs(12);
 /// The longest pause between two requests of one reconciliation.
 const BETWEEN_REQUESTS: Duration = Duration::from_millis(600);
@@ -26,6 +26,11 @@ impl LiveJudge {
     /// The states of the application so far.
     pub fn application(&self) -> &History {
         &self.timeline.application
+    }
+
+    /// The objects that the exercises have listed so far.
+    pub fn exercises(&self) -> &Exercises {
+        &self.timeline.exercises
     }
 
     /// True while the application cannot work: its pods are not ready, or a rule holds a request of it back.
@@ -52,24 +57,38 @@ impl LiveJudge {
         let harm = timeline.plan.rule(hit.step).and_then(RequestsStep::harm);
         let waited = now.since(requests::last_release(timeline).unwrap_or(now).max(*at));
         if harm == Some(Harm::Kill) {
-            return waited < AFTER_HIT
+            // recoup itself restarts a local process, so no kubelet has to notice.
+            let is_local = hit.by.node.is_empty() && hit.by.namespace.is_empty();
+            return waited < if is_local { AFTER_EVENT } else { AFTER_HIT }
                 || timeline
                     .plan
                     .resumptions()
                     .any(|settings| requests::awaits_resumption_since(timeline, settings, *at, now));
         }
+        let screening = timeline.plan.screening;
+        let is_thorough = screening.is_none_or(|screening| screening.awaits_requeue);
         if let Some(Harm::Watches(WatchFault::Late(delay))) = harm {
-            return waited < delay.0 + AFTER_EVENT;
+            // The events of the client's first writes are late too, and make it reconcile with a cache that lacks the later ones.
+            let rounds = if is_thorough { 2 } else { 1 };
+            return waited < (delay.0 + AFTER_EVENT) * rounds;
         }
         let may_be_repeated = harm.is_some_and(Harm::follows_write)
             && hit.request.as_ref().is_some_and(|request| request.verb == "create");
         let mut later = timeline.requests.exchanges.iter().filter(|(_, exchange)| exchange.sent > *at);
         if may_be_repeated
-            && !later.any(|(_, exchange)| exchange.request.is_write() && !exchange.request.is_bookkeeping())
+            && !later
+                .clone()
+                .any(|(_, exchange)| exchange.request.is_write() && !exchange.request.is_bookkeeping())
         {
             return waited < RETRY;
         }
-        waited < if timeline.plan.screening.is_some() { AFTER_ANSWER } else { AFTER_HIT }
+        let write = hit.request.as_ref().filter(|request| request.is_write() && !request.is_bookkeeping());
+        let awaits_retry = matches!(harm, Some(Harm::Status(..)))
+            && write.is_some_and(|write| !later.any(|(_, exchange)| exchange.request.kind() == write.kind()));
+        if awaits_retry || (is_thorough && write.is_some()) {
+            return waited < RETRY;
+        }
+        waited < if screening.is_some() { AFTER_ANSWER } else { AFTER_HIT }
     }
 
     /// True if a busy machine would excuse that the application has not done in this time what it should within the limit.

@@ -202,6 +202,9 @@ impl ResultCollector {
         run.simulated = run.clusters.iter().any(|cluster| cluster.provider.simulated());
         let only = run.simulated && run.clusters.iter().all(|cluster| cluster.provider.simulated());
         run.experiments.iter_mut().for_each(|experiment| experiment.simulated |= only);
+        if let Some(check) = run.check.as_mut().filter(|_| self.again) {
+            check.reconcile(&run.experiments);
+        }
         run.repetitions = repetitions(&run.experiments);
         run.overhead = overhead(&self.used);
         Ok(run)

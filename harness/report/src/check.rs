@@ -3,7 +3,7 @@
 use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 use recoup_model::{
     figure::count,
-    result::{CheckResult, Finding, RunResult, Severity, TrialOutcome, Verdict},
+    result::{CheckResult, CheckTrial, Finding, RunResult, Severity, TrialOutcome, TrialSet, Verdict},
     trials::repetition::group,
 };
 
@@ -19,7 +19,7 @@ const NAMED: usize = 2;
 pub(crate) const WITHOUT_FAULT: &str = "without the fault";
 pub(crate) const WITH_FAULT: &str = "with the fault";
 
-/// As in `shop has 2 findings, after 14 of 20 trials in 9 min; 6 not tried`.
+/// As in `shop has 2 findings, after 14 of 20 required trials in 9 min; 6 not tried`.
 pub(crate) fn counts(check: &CheckResult) -> String {
     let accepted = check.findings.iter().filter(|finding| finding.accepted).count();
     let findings = match check.findings.len() - accepted {
@@ -34,14 +34,19 @@ pub(crate) fn counts(check: &CheckResult) -> String {
             check.application
         );
     }
+    let (measured, required) = check.coverage();
+    let extended = match check.measured() - measured {
+        0 => String::new(),
+        number => format!(" and {}", count(number, "extended trial")),
+    };
     let mut text = format!(
-        "{} has {findings}{accepted}, after {} of {} in {minutes} min",
+        "{} has {findings}{accepted}, after {measured} of {}{extended} in {minutes} min",
         check.application,
-        check.measured(),
-        count(check.trials.len(), "trial")
+        count(required, "required trial")
     );
-    let untried = check.with(TrialOutcome::NotTried).count();
-    for (number, words) in [(check.open(), "without a result"), (untried, "not tried")] {
+    let untried = check.missing().count();
+    let flaky = check.with(TrialOutcome::NotRepeated).count();
+    for (number, words) in [(flaky, "flaky"), (check.open(), "without a result"), (untried, "not tried")] {
         if number > 0 {
             text += &format!("; {number} {words}");
         }
@@ -49,10 +54,10 @@ pub(crate) fn counts(check: &CheckResult) -> String {
     text
 }
 
-/// Whether the check has no failure, but has run only some of its trials.
+/// Whether the check has no failure, but has run only some of its required trials.
 pub(crate) fn is_partial(run: &RunResult, check: &CheckResult) -> bool {
     let is_shard = run.shard.is_some_and(|shard| shard.of > 1);
-    run.verdict() == Verdict::Pass && (is_shard || check.with(TrialOutcome::NotTried).next().is_some())
+    run.verdict() == Verdict::Pass && (is_shard || check.missing().next().is_some())
 }
 
 /// The verdict in one word. PARTIAL has the exit code of PASS.
@@ -69,6 +74,20 @@ pub(crate) fn also(finding: &Finding) -> Option<String> {
     let mut named: Vec<String> = finding.also.iter().take(NAMED).cloned().collect();
     named.extend((finding.also.len() > NAMED).then(|| count(finding.also.len() - NAMED, "more fault")));
     (!named.is_empty()).then(|| format!("The same was seen once after {}.", named.join(", and after ")))
+}
+
+/// The other names of a finding, as a sentence.
+pub(crate) fn other_names(finding: &Finding) -> Option<String> {
+    (!finding.other_names.is_empty())
+        .then(|| format!("This finding includes {}.", finding.other_names.join(", ")))
+}
+
+/// The numbered steps of a finding, or its evidence if it has none.
+fn story(finding: &Finding) -> Vec<String> {
+    if finding.steps.is_empty() {
+        return vec![format!("Evidence: {}.", finding.evidence)];
+    }
+    (1..).zip(&finding.steps).map(|(number, step): (u32, _)| format!("{number}. {step}")).collect()
 }
 
 /// The name of a finding with its severity.
@@ -105,10 +124,8 @@ fn details(finding: &Finding) -> Vec<String> {
     lines.iter().map(|line| clean(line).replace('\n', " ")).collect()
 }
 
-/// The trials with an outcome by their groups, as in `drains, errors on watches (3)`.
-fn by_group(check: &CheckResult, outcome: TrialOutcome, detail: &str) -> Option<String> {
-    let trials =
-        check.with(outcome).filter(|trial| outcome != TrialOutcome::NotTried || trial.detail == detail);
+/// Counts trials by their groups, for example `drains, errors on watches (3)`.
+fn by_group<'c>(trials: impl Iterator<Item = &'c CheckTrial>) -> Option<String> {
     let word = |(name, all): (&String, Vec<()>)| {
         if all.len() == 1 { name.clone() } else { format!("{name} ({})", all.len()) }
     };
@@ -120,12 +137,13 @@ fn by_group(check: &CheckResult, outcome: TrialOutcome, detail: &str) -> Option<
 pub(crate) fn notes(check: &CheckResult) -> Vec<(&'static str, String)> {
     let mut all = Vec::from_iter(check.problem.iter().map(|problem| ("Stopped", sentence(problem))));
     all.extend(check.doubts.iter().map(|doubt| ("In doubt", sentence(doubt))));
+    all.extend(check.last_errors.iter().map(|line| ("Log", line.clone())));
     all.extend(check.caveats.iter().map(|caveat| ("Caveat", sentence(caveat))));
     all.extend(check.advice.iter().map(|advice| ("Advice", format!("{advice}."))));
-    all.extend(by_group(check, TrialOutcome::Harmless, "").map(|groups| ("Harmless", sentence(&groups))));
+    all.extend(by_group(check.with(TrialOutcome::Harmless)).map(|groups| ("Harmless", sentence(&groups))));
     for (label, outcome) in [
         ("Undecided", TrialOutcome::Undecided),
-        ("Dropped", TrialOutcome::NotRepeated),
+        ("Flaky", TrialOutcome::NotRepeated),
         ("No result", TrialOutcome::Unmeasured),
     ] {
         let lines = check
@@ -136,11 +154,22 @@ pub(crate) fn notes(check: &CheckResult) -> Vec<(&'static str, String)> {
             .then(|| (label, format!("{} more, which report.html names.", lines.len() - NAMED)));
         all.extend(lines.into_iter().take(NAMED).chain(more));
     }
-    for (why, _) in group(check.with(TrialOutcome::NotTried).map(|trial| (trial.detail.as_str(), ()))) {
-        let groups = by_group(check, TrialOutcome::NotTried, why).unwrap_or_default();
+    let (extended, skipped): (Vec<&CheckTrial>, Vec<&CheckTrial>) =
+        check.with(TrialOutcome::NotTried).partition(|trial| trial.set == TrialSet::Extended);
+    for (why, trials) in group(skipped.into_iter().map(|trial| (trial.detail.as_str(), trial))) {
+        let groups = by_group(trials.into_iter()).unwrap_or_default();
         let why =
             if why.is_empty() { "for lack of time (--for)".to_owned() } else { format!("because {why}") };
         all.push(("Not tried", sentence(&format!("{why}: {groups}"))));
+    }
+    if !extended.is_empty() {
+        all.push((
+            "Extended",
+            format!(
+                "{} can run with a longer --for. A PASS does not need them.",
+                count(extended.len(), "more trial")
+            ),
+        ));
     }
     for (rule, number) in &check.pruned {
         all.push(("Left out", format!("{}, because {rule}.", count(*number, "more fault"))));
@@ -160,9 +189,11 @@ pub(crate) fn terminal(run: &RunResult, check: &CheckResult) -> String {
     let mut out = String::new();
     for finding in &check.findings {
         out += &labelled(label(finding), &heading(finding));
-        let texts = [finding.sentence.clone(), format!("Evidence: {}.", finding.evidence)]
+        let texts = [finding.sentence.clone()]
             .into_iter()
-            .chain(also(finding));
+            .chain(story(finding))
+            .chain(also(finding))
+            .chain(other_names(finding));
         out.extend(texts.map(|text| wrap_at(&text, INDENT, WIDTH)));
         out.extend(details(finding).iter().map(|line| format!("{INDENT}{line}\n")));
         out.extend(fix(finding).map(|text| wrap_at(&text, INDENT, WIDTH)));
@@ -174,6 +205,9 @@ pub(crate) fn terminal(run: &RunResult, check: &CheckResult) -> String {
         (!check.file.is_empty())
             .then(|| format!("{INDENT}To change that, edit and check {}\n", clean(&check.file))),
     );
+    if let Some(next) = &check.next {
+        out += &format!("{}{INDENT}{}\n", labelled("Next", &next.purpose), clean(&next.command));
+    }
     out.extend(run.incomplete.then(|| format!("{INCOMPLETE}\n")));
     let shard = run.shard.map(|shard| format!(" (shard {shard})")).unwrap_or_default();
     format!("{out}\n{}: {}{shard}\n", verdict_word(run), clean(&counts(check)))
@@ -196,16 +230,24 @@ pub(crate) fn markdown(run: &RunResult, check: &CheckResult) -> String {
         if !details.is_empty() {
             out += &format!("{details}\n");
         }
+        out.extend(finding.steps.iter().map(|step| format!("1. {}\n", escape(step))));
         let replay = (!finding.replay.is_empty()).then(|| format!("Replay: {}", finding.replay));
         let lines = [format!("Evidence: {}.", finding.evidence)]
             .into_iter()
             .chain(also(finding))
+            .chain(other_names(finding))
             .chain(fix(finding))
             .chain(replay);
         out.extend(lines.map(|line| format!("- {}\n", escape(&line))));
         out.push('\n');
     }
     out.extend(notes(check).iter().map(|(label, text)| format!("**{label}:** {}\n\n", escape(text))));
+    out.extend(
+        check
+            .next
+            .iter()
+            .map(|next| format!("**Next:** {} {}\n\n", escape(&next.purpose), escape(&next.command))),
+    );
     out
 }
 
@@ -225,16 +267,19 @@ pub(crate) fn junit(run: &RunResult, check: &CheckResult) -> TestSuite {
         } else {
             TestCaseStatus::non_success(NonSuccessKind::Failure)
         };
-        status.set_description(format!("{}\n{}", finding.evidence, finding.replay));
+        status.set_description(format!("{}\n{}", story(finding).join("\n"), finding.replay));
         add(&finding.name, status, &finding.sentence);
     }
     for trial in &check.trials {
         match trial.outcome {
             TrialOutcome::Harmful => {}
-            TrialOutcome::Harmless | TrialOutcome::NotRepeated => {
-                add(&trial.id, TestCaseStatus::success(), "")
+            TrialOutcome::NotTried if trial.set == TrialSet::Extended => {
+                add(&trial.id, TestCaseStatus::skipped(), "in the extended set")
             }
-            TrialOutcome::Undecided | TrialOutcome::Unmeasured => add(&trial.id, error(), &trial.detail),
+            TrialOutcome::Harmless => add(&trial.id, TestCaseStatus::success(), ""),
+            TrialOutcome::Undecided | TrialOutcome::Unmeasured | TrialOutcome::NotRepeated => {
+                add(&trial.id, error(), &trial.detail)
+            }
             TrialOutcome::NotTried => {
                 add(
                     &trial.id,

@@ -60,3 +60,25 @@ fn a_check_that_ran_only_some_trials_is_partial() {
         assert!(!brief(&partial).contains("PASS"));
     }
 }
+
+#[test]
+fn a_pass_needs_no_extended_trial_and_a_flaky_one_is_an_error() {
+    let with = |outcome: &str| {
+        let mut checked = run(true);
+        let trial = serde_json::json!({"id": "check/b", "group": "crashes", "fault": "a crash", "set": "extended", "outcome": outcome});
+        checked.check.as_mut().unwrap().trials.push(serde_json::from_value(trial).unwrap());
+        checked
+    };
+    assert!(brief(&with("notTried")).contains("PASS: "));
+    assert!(brief(&with("notRepeated")).contains("; 1 flaky"));
+    assert_eq!(junit(&with("notRepeated")).unwrap().matches("<error").count(), 2);
+}
+
+#[test]
+fn a_trial_whose_experiment_failed_is_not_harmless() {
+    let RunResult { check, experiments, .. } = run(true);
+    let mut check = check.unwrap();
+    check.trials[0].outcome = recoup_model::result::TrialOutcome::Harmless;
+    check.reconcile(&experiments);
+    assert_eq!(check.verdict(), Verdict::Inconclusive);
+}

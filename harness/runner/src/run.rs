@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use recoup_clusters::{Cluster, Discarded, Provider};
+use recoup_clusters::{Cluster, Discarded, Provider, application::Log};
 use recoup_engine::{
     Conducted, EngineError, Job, RemoteControl, Session, Teardown, reader::read_run, recorder::Recorder,
     signals::Signals,
@@ -41,6 +41,11 @@ impl Run {
     /// Has the next experiment install the application again, for this reason.
     pub fn reinstall(&self, why: &str) {
         self.session.reinstall(why);
+    }
+
+    /// Reads the logs and events of the application that a check has installed.
+    pub async fn application_logs(&self) -> Vec<Log> {
+        self.session.application_logs().await
     }
 
     /// Removes the application, as [`Run::finish`] would.

@@ -4,12 +4,19 @@ use std::time::Duration;
 
 use recoup_model::{
     action::{Signal, StaticPod},
-    faults::{Count, Drain, EmptyDir, KillPods, StaticPodFault, Step, Target, Wait},
+    cluster::request::RequestMatch,
+    faults::{
+        Answer, Count, Drain, EmptyDir, KillPods, RequestsStep, Sender, StaticPodFault, Step, Target, Wait,
+        WatchFault,
+    },
     quantity::Percent,
     time::Span,
 };
 
-use super::{Subject, before_exercise};
+use super::{
+    Subject, before_exercise,
+    watches::{NEXT_REQUEST, strike},
+};
 use crate::{
     Knowledge, Ownership,
     manifests::Workload,
@@ -39,6 +46,38 @@ fn api_down(length: Duration) -> Step {
     })
 }
 
+/// An outage that only the application notices: its watches break, and a load balancer rejects all its requests. None if a
+/// workload has no watch, or the application serves users, whose traffic a real outage may affect in other ways.
+fn simulated_outage(known: &Knowledge, length: Duration) -> Option<Vec<Step>> {
+    if known.served().next().is_some() || known.behaviours().any(|seen| seen.watches.is_empty()) {
+        return None;
+    }
+    let rules = known.workloads.iter().flat_map(|(workload, seen)| {
+        let subject = Subject { known, workload, seen };
+        let errors = RequestsStep {
+            answer: Some(Answer::Status(503)),
+            from: Some(Sender::LoadBalancer),
+            duration: Some(Span(length)),
+            within: Some(NEXT_REQUEST),
+            ..subject.rule(RequestMatch::default())
+        };
+        [errors, strike(subject, None, WatchFault::Cut)]
+    });
+    Some(rules.map(Step::Requests).collect())
+}
+
+/// Returns the trial with a real outage, after its simulated equivalent if there is one. The first one is then required.
+fn with_simulation(known: &Knowledge, real: Trial, length: Duration) -> Vec<Trial> {
+    let simulated = simulated_outage(known, length).map(|rules| Trial {
+        name: format!("simulated-{}", real.name),
+        fault: real.fault.replace("without API servers", "of 503 to all its requests"),
+        steps: [&rules[..], &real.steps[1..]].concat(),
+        lasts: length + length.min(RECOVERY),
+        ..real.clone()
+    });
+    simulated.into_iter().chain([real]).collect()
+}
+
 /// Kills all containers of a workload.
 pub(crate) fn restart_of(workload: &Workload) -> Step {
     Step::KillPods(KillPods {
@@ -56,7 +95,12 @@ pub(super) fn outages(known: &Knowledge) -> Vec<Trial> {
         let trial = Trial::new(FaultKind::ApiOutage, name.to_owned(), "api-outage".to_owned(), fault, steps);
         Trial { lasts: length + RECOVERY, patience: PATIENCE, ..trial }
     };
-    vec![outage("long-api-outage", LONG), outage("short-api-outage", SHORT)]
+    let mut long = outage("long-api-outage", LONG);
+    // For a client that only watches, the sustained errors on watches and the loss of the leader cover a long outage.
+    let only_watches = known.behaviours().all(|seen| seen.regular_work().next().is_none());
+    long.class.take_if(|_| only_watches && simulated_outage(known, LONG).is_some());
+    [with_simulation(known, long, LONG), with_simulation(known, outage("short-api-outage", SHORT), SHORT)]
+        .concat()
 }
 
 pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
@@ -93,7 +137,7 @@ pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
             before_exercise(known, steps, length),
         )
     };
-    [restart, without_api].into_iter().chain(drain(subject)).collect()
+    [restart].into_iter().chain(with_simulation(known, without_api, length)).chain(drain(subject)).collect()
 }
 
 /// None for a DaemonSet, and for pods that cannot do without what a drain deletes.

@@ -107,6 +107,8 @@ fn cut_off(subject: Subject<'_>, election: &Election, delay: Option<Span>) -> Tr
         trial.assertions.push(Assertion::NoWritesWithoutLease(lock.to_string()));
     } else {
         trial.lasts = length + election.takeover();
+        // Without a second replica, a renewal that hangs cannot lead to two leaders.
+        trial.class.take_if(|_| delay.is_some());
     }
     trial
 }

@@ -1,9 +1,11 @@
 //! The trials for an application. Each fault is one that production has, and docs/reference/check.md names its cause.
 
+mod batches;
 mod control_plane;
 mod leader;
 mod order;
 mod requests;
+mod required;
 mod staleness;
 mod watches;
 
@@ -17,10 +19,12 @@ use recoup_model::{
     suite::{Assertion, NoRetryStorm, yaml::slug},
     time::Span,
 };
+pub(crate) use required::RequiredSet;
 pub(crate) use watches::NOTICED;
 
 use crate::{
     Knowledge,
+    knowledge::with_short_names,
     learn::{Behaviour, Variation},
     manifests::Workload,
     trial::{FaultKind, Trial},
@@ -51,9 +55,15 @@ impl<'k> Subject<'k> {
         slug(&format!("{} {words}", self.which()))
     }
 
+    /// The equivalence class with this description.
+    fn class(self, words: &str) -> Option<String> {
+        Some(self.name(words))
+    }
+
     fn trial(self, kind: FaultKind, name: &str, cause: &str, fault: &str, steps: Vec<Step>) -> Trial {
         let which = self.which();
-        let fault = if which.is_empty() { fault.to_owned() } else { format!("{fault} (in {which})") };
+        let fault = with_short_names(fault, self.known);
+        let fault = if which.is_empty() { fault } else { format!("{fault} (in {which})") };
         Trial::new(kind, self.name(name), slug(&format!("{cause} {which}")), fault, steps)
     }
 
@@ -105,19 +115,26 @@ pub(crate) fn trials(known: &Knowledge, seed: u64) -> Vec<Trial> {
     let mut all = control_plane::outages(known);
     for (workload, seen) in &known.workloads {
         let subject = Subject { known, workload, seen };
-        let singles =
+        let mut singles =
             [control_plane::trials, leader::trials, watches::trials, staleness::trials, requests::trials]
                 .map(|of| of(subject))
                 .concat();
         all.extend(order::pairs(&singles, seed));
+        let batches = batches::batches(subject, &mut singles);
         all.extend(singles);
+        all.extend(batches);
     }
     let pruned: Vec<Trial> = all.extract_if(.., |trial| trial.pruned.is_some()).collect();
     [order::in_order(all), pruned].concat()
 }
 
-/// The trials for the own actions of a variation, which `known` has as its exercise.
-pub(crate) fn trials_of_variation(known: &Knowledge, variation: &Variation) -> Vec<Trial> {
+/// The trials for the own actions of a variation, which `known` has as its exercise. Faults of its writes are required
+/// only if it `has_new_writes`.
+pub(crate) fn trials_of_variation(
+    known: &Knowledge,
+    variation: &Variation,
+    has_new_writes: bool,
+) -> Vec<Trial> {
     let mut all = Vec::new();
     for (workload, seen) in &known.workloads {
         let subject = Subject { known, workload, seen };
@@ -128,6 +145,12 @@ pub(crate) fn trials_of_variation(known: &Knowledge, variation: &Variation) -> V
     }
     all.retain(|trial| trial.pruned.is_none());
     for trial in &mut all {
+        let is_of_write = trial.kind.fails_request() || trial.kind == FaultKind::CrashAfterWrite;
+        if has_new_writes && (is_of_write || !trial.assertions.is_empty()) {
+            trial.class = trial.class.take().map(|class| format!("{}-{class}", variation.name));
+        } else if is_of_write {
+            trial.class = None;
+        }
         trial.name = format!("{}-{}", variation.name, trial.name);
         trial.fault = format!("{}, when {}", trial.fault, variation.title);
         trial.variation = Some(variation.name.clone());

@@ -27,6 +27,7 @@ pub(super) fn pairs(singles: &[Trial], seed: u64) -> Vec<Trial> {
             all.push(Trial {
                 name: format!("{}-and-{}", write.name, watch.name),
                 kind: FaultKind::Pair,
+                class: None,
                 cause: format!("{}-and-{}", write.cause, watch.cause),
                 fault: format!("{} together with {}", watch.fault, write.fault),
                 steps: [&watch.steps[..], &write.steps[..]].concat(),

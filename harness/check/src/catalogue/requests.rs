@@ -11,7 +11,10 @@ use recoup_model::{
     time::Span,
 };
 
-use super::{NO_RETRY_STORM, READ_TIMEOUT, Subject, WRITE_TIMEOUT, action_number, any_of, before_exercise};
+use super::{
+    NO_RETRY_STORM, READ_TIMEOUT, Subject, WRITE_TIMEOUT, action_number, any_of, before_exercise,
+    required::status_class,
+};
 use crate::{
     Knowledge,
     learn::{ExercisedRequest, RequestKind},
@@ -137,8 +140,9 @@ impl Mishap {
         let mut trial =
             subject.trial(kind, &format!("{name} {word}"), &cause, &fault, vec![Step::Requests(rule)]);
         trial.lasts += delay;
+        trial.choices = vec![word, format!("{} {}", request.resource, request.name)];
         if self == Mishap::Crash {
-            trial.lasts = CRASH;
+            trial.lasts = CRASH / 2;
             trial.downtime = Downtime::Restart;
         }
         trial
@@ -148,7 +152,9 @@ impl Mishap {
 /// The time after a write in which the exercise may still cause events.
 fn time_until_quiet(known: &Knowledge) -> Span {
     let mut written = known.written.iter().map(|collection| without_group(&collection.kind));
-    if written.any(|resource| !is_cheap(resource) && !known.exercises(resource)) {
+    if !known.simulates_operands()
+        && written.any(|resource| !is_cheap(resource) && !known.exercises(resource))
+    {
         return PODS_STARTED;
     }
     Span::seconds(HANDLED.0.as_secs() + known.reaction.as_secs()).min(PODS_STARTED)
@@ -206,8 +212,22 @@ fn of_regular(subject: Subject<'_>, kind: &RequestKind, pause: Duration, mishap:
     };
     let rule = RequestsStep { within: Some(Span(pause * 2 + CRASH)), ..subject.rule(kind.matching()) };
     let trial = mishap.trial(subject, kind, rule, &kind.title(), &format!("`{}`", kind.title()));
+    let class = match mishap {
+        // A library for leader election treats all errors alike.
+        Mishap::Status(429) | Mishap::Delay if is_of_lock && kind.resource == "leases" => None,
+        Mishap::Status(_) if is_of_lock && kind.resource == "leases" => {
+            subject.class(&format!("regular {} error", kind.operation()))
+        }
+        Mishap::Status(code) => {
+            subject.class(&format!("regular {} {}", kind.operation(), status_class(code)))
+        }
+        Mishap::Crash => subject.class("restart"),
+        Mishap::Timeout => subject.class("regular timeout"),
+        _ => subject.class(&format!("regular {} {}", kind.operation(), trial.kind.title())),
+    };
     Some(Trial {
         lasts: trial.lasts + pause,
+        class,
         pruned,
         steps: before_exercise(subject.known, trial.steps.clone(), pause),
         ..trial
@@ -243,6 +263,7 @@ fn of_exercised(subject: Subject<'_>, request: &ExercisedRequest, mishap: Mishap
     }
     let name = format!("{} {} {nth}", kind.title(), action + 1);
     let mut trial = mishap.trial(subject, kind, rule_for(subject, request), &name, &words);
+    trial.class = class_of(subject, request, mishap, trial.kind);
     if alike[0] != request || !kind.is_write() {
         trial.may_miss = Some(Miss::Sometimes("the client does not send that request every time"));
     }
@@ -253,6 +274,31 @@ fn of_exercised(subject: Subject<'_>, request: &ExercisedRequest, mishap: Mishap
         trial.pruned = Some(Pruning::RepeatedRequest);
     }
     Some(trial)
+}
+
+/// Object names, repetitions and status codes are folded into one class for each type of fault, verb and resource.
+fn class_of(
+    subject: Subject<'_>,
+    request: &ExercisedRequest,
+    fault: Mishap,
+    kind: FaultKind,
+) -> Option<String> {
+    let known = subject.known;
+    let operation = request.kind.operation();
+    // Each input, such as a ConfigMap with settings, is read by other code.
+    let is_input = !request.kind.is_write()
+        && known.samples.iter().any(|sample| !sample.is_custom && sample.object.name == request.kind.name);
+    let name = if is_input { &request.kind.name } else { "" };
+    // The actions of the main exercise reach different code: creation, finalization, and the controllers of several kinds.
+    let action = if known.variation.is_none() { request.action } else { 0 };
+    match fault {
+        // The client library retries this status, whatever the request.
+        Mishap::Status(429) => subject.class("throttled"),
+        Mishap::Timeout => None,
+        Mishap::Delay if request.kind.is_write() => None,
+        Mishap::Delay | Mishap::LateAnswer => subject.class(&format!("delay {operation}")),
+        _ => subject.class(&format!("{} {operation} {name} {action}", kind.title())),
+    }
 }
 
 /// Every write of the exercise fails for some time.

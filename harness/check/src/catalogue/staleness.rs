@@ -17,6 +17,7 @@ use super::{
 };
 use crate::{
     Knowledge, Ownership,
+    learn::verb_of,
     manifests::{holds_data, is_cheap, is_resource, without_group},
     pruning::Pruning,
     trial::{Downtime, FaultKind, Miss, Trial},
@@ -31,6 +32,7 @@ const GAP: Span = Span::seconds(2);
 const LONG_GAP: Span = Span::seconds(10);
 /// A new process may list at once, and act only when it has the Lease.
 const BEHIND: Span = Span::seconds(20);
+const BEHIND_WITHOUT_LEASE: Span = Span::seconds(6);
 const OLD_LIST_REFUSED: Miss = Miss::Always("the client accepts no outdated list");
 
 pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
@@ -40,7 +42,11 @@ pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
         let mut trials = expired(subject, resource);
         trials.extend(late(subject, resource));
         trials.extend(missed_while_dead(subject, resource));
-        trials.extend(view_of_former_state(subject, resource));
+        trials.extend(
+            actions_on(known, resource)
+                .into_iter()
+                .filter_map(|action| view_of_former_state(subject, resource, action)),
+        );
         if known.is_watched_on_demand(resource) {
             for trial in &mut trials {
                 trial.may_miss.get_or_insert(ON_DEMAND);
@@ -52,7 +58,7 @@ pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
         all.extend(view_of_creation(subject));
     }
     // A late cache does most harm where the application creates objects, and these trials have a limit for that.
-    all.sort_by_key(|trial| trial.assertions.is_empty());
+    all.sort_by_key(|trial| (trial.race.is_none(), trial.assertions.is_empty()));
     all
 }
 
@@ -117,8 +123,13 @@ fn expired(subject: Subject<'_>, resource: &str) -> Vec<Trial> {
     };
     let rule =
         |action: usize| Step::Requests(from_action(subject, resource, WatchFault::Expired, action, GAP));
-    let during = |action: usize| {
-        trial(
+    let during = |action: usize| Trial {
+        class: subject.class(&format!(
+            "expired {resource} {} {}",
+            verb_of(&known.exercise[action]),
+            if actions_on(known, resource).contains(&action) { "itself" } else { "owner" }
+        )),
+        ..trial(
             &(action + 1).to_string(),
             &format!("misses {} and ", known.exercise[action].title()),
             vec![rule(action)],
@@ -148,11 +159,22 @@ fn expired(subject: Subject<'_>, resource: &str) -> Vec<Trial> {
         ));
     }
     if known.writes(resource) {
-        all.extend(known.exercise.iter().position(|action| action.delete.is_some()).map(during));
+        all.extend(
+            known
+                .exercise
+                .iter()
+                .enumerate()
+                .position(|(index, action)| {
+                    action.delete.is_some() && Some(index) >= known.first_action_with(resource)
+                })
+                .map(during),
+        );
     }
     let at_any_time =
         RequestsStep { duration: Some(GAP), ..strike(subject, Some(resource), WatchFault::Expired) };
-    all.push(trial("", "", vec![Step::Requests(at_any_time)]));
+    let mut plain = trial("", "", vec![Step::Requests(at_any_time)]);
+    plain.class.take_if(|_| !all.is_empty());
+    all.push(plain);
     all
 }
 
@@ -187,13 +209,15 @@ fn late(subject: Subject<'_>, resource: &str) -> Vec<Trial> {
         .map(|action| (action, usual_limit(known, "create", resource, action)))
         .find(|(_, limit)| limit.count > 0);
     let trial = |delay: Span, word: &str| {
-        let action = limit.as_ref().map_or(known.own_actions().start, |(action, _)| *action);
+        let first = known.first_action_with(resource).unwrap_or_default().max(known.own_actions().start);
+        let action = limit.as_ref().map_or(first, |(action, _)| *action);
         let rule = from_action(subject, resource, WatchFault::Late(delay), action, VERY_LATE);
         let fault = format!("events of {resource} that are {delay} late");
         let name = format!("watch {resource} {word}");
         let mut trial =
             subject.trial(FaultKind::LateEvents, &name, "late-events", &fault, vec![Step::Requests(rule)]);
         trial.lasts = delay.0 * 2;
+        trial.race = known.races.iter().find(|race| race.action == action).cloned();
         trial.patience += delay.0 * 2;
         if !is_cheap(resource) {
             trial.assertions.extend(limit.clone().map(|(_, limit)| Assertion::AtMost(limit)));
@@ -204,7 +228,11 @@ fn late(subject: Subject<'_>, resource: &str) -> Vec<Trial> {
     if !has_events(subject, resource) {
         all[0].pruned = Some(Pruning::NoEvents);
     } else if known.variation.is_none() && (known.writes(resource) || known.exercises(resource)) {
-        all.push(trial(VERY_LATE, "very late"));
+        let mut very_late = trial(VERY_LATE, "very late");
+        // A controller that gives up waiting for its cache can duplicate only objects with generated names.
+        let mut generated = known.own_actions().flat_map(|action| known.generated_in(action));
+        very_late.class.take_if(|_| !generated.any(|of| is_resource(&of.kind, resource)));
+        all.push(very_late);
     }
     all
 }
@@ -237,6 +265,7 @@ fn missed_while_dead(subject: Subject<'_>, resource: &str) -> Option<Trial> {
     let fault = format!("a crash before it has heard of {}", known.exercise[action].title());
     let name = format!("watch {resource} dead {}", action + 1);
     Some(Trial {
+        class: subject.class(&format!("dead {resource} {}", verb_of(&known.exercise[action]))),
         lasts: CRASH,
         downtime: Downtime::Restart,
         ..subject.trial(
@@ -280,39 +309,48 @@ fn view_of_creation(subject: Subject<'_>) -> Option<Trial> {
 }
 
 /// A new process still sees an object as it was before an action: in its deletion although it was created again, or without
-/// a change that cannot be taken back.
-fn view_of_former_state(subject: Subject<'_>, resource: &str) -> Option<Trial> {
+/// a change.
+fn view_of_former_state(subject: Subject<'_>, resource: &str, action: usize) -> Option<Trial> {
     let known = subject.known;
     let watched = subject.seen.watches.get(resource).filter(|watched| watched.timeout.is_some())?;
-    let is_final = |action: &usize| {
-        brings_back(known, *action)
-            || known.variation.as_ref().is_some_and(|variation| variation.is_irreversible)
-    };
-    let action = actions_on(known, resource).into_iter().filter(|action| *action > 0).find(is_final)?;
+    let is_final = brings_back(known, action)
+        || known.variation.as_ref().is_some_and(|variation| variation.is_irreversible);
+    // A change of a child is undone by the operator, so the view before it is the correct state.
+    let is_change = known.exercise[action].patch.is_some()
+        && known.samples.iter().any(|sample| is_resource(&sample.object.kind, resource));
+    if !is_final && !is_change {
+        return None;
+    }
+    let delay = if subject.seen.election.is_some() { BEHIND } else { BEHIND_WITHOUT_LEASE };
     let crash = crash_after_last_write(subject, action)?;
     let viewed = if brings_back(known, action) { action - 1 } else { action };
     // The first matches are the watches that are open.
     let behind = RequestsStep {
         nth: Some(watched.count + 1),
-        ..from_action(subject, resource, WatchFault::Late(BEHIND), action, GAP)
+        ..from_action(subject, resource, WatchFault::Late(delay), action, GAP)
     };
     let steps =
         [vec![old_lists(subject, &[resource], viewed)?], crash.steps, vec![Step::Requests(behind)]].concat();
-    let costly = known
-        .written
-        .iter()
-        .map(|collection| without_group(&collection.kind))
-        .filter(|kind| holds_data(kind));
-    let fault = format!("a start with a list of {resource} from before {}", known.exercise[action].title());
-    let trial = subject.trial(FaultKind::OldView, &format!("old-view {resource}"), "old-view", &fault, steps);
+    let costly = known.written.iter().map(|collection| without_group(&collection.kind)).filter(|kind| {
+        // Any operator follows a stale spec for a moment. That is a bug if it deletes data or a cluster IP for it.
+        let is_created = usual_limit(known, "create", kind, action).count > 0;
+        if is_final { holds_data(kind) } else { is_created && (holds_data(kind) || *kind == "services") }
+    });
+    let assertions: Vec<Assertion> =
+        costly.map(|kind| Assertion::AtMost(usual_limit(known, "delete", kind, action))).collect();
+    let name =
+        if is_final { format!("old-view {resource}") } else { format!("old-view {resource} {}", action + 1) };
+    let class = format!("old-view {resource} {} {}", verb_of(&known.exercise[action]), assertions.len());
+    let fault =
+        format!("a restart with a stale cache of {resource}, from before {}", known.exercise[action].title());
+    let trial = subject.trial(FaultKind::OldView, &name, "old-view", &fault, steps);
     Some(Trial {
-        lasts: CRASH + BEHIND.0,
+        class: subject.class(&class),
+        lasts: CRASH + delay.0,
         patience: trial.patience + BEHIND.0,
         downtime: Downtime::Restart,
         may_miss: Some(OLD_LIST_REFUSED),
-        assertions: costly
-            .map(|kind| Assertion::AtMost(usual_limit(known, "delete", kind, action)))
-            .collect(),
+        assertions,
         ..trial
     })
 }

@@ -8,7 +8,7 @@ use recoup_model::{
     time::Span,
 };
 
-use super::{NO_RETRY_STORM, Subject, any_of, before_exercise};
+use super::{NO_RETRY_STORM, Subject, any_of, before_exercise, required::status_class};
 use crate::{
     pruning::Pruning,
     trial::{FaultKind, Miss, Trial},
@@ -25,7 +25,7 @@ const AFTER_TIMEOUT: Duration = Duration::from_secs(30);
 /// Longer than the minute after which many clients stop retrying.
 const FAILING: Span = Span::seconds(70);
 /// Longer than the back-off of client-go.
-const NEXT_REQUEST: Span = Span::seconds(70);
+pub(super) const NEXT_REQUEST: Span = Span::seconds(70);
 pub(super) const ON_DEMAND: Miss = Miss::Sometimes("the client does not have that watch all the time");
 /// The answers to the first request after a cut.
 const STATUSES: [u16; 7] = [429, 403, 500, 401, 503, 502, 504];
@@ -101,7 +101,12 @@ fn refused(subject: Subject<'_>, resource: &str, status: u16) -> Trial {
         &fault,
         steps,
     );
-    Trial { parts: vec![cut.name], ..trial }
+    Trial {
+        parts: vec![cut.name],
+        class: subject.class(&format!("watch {resource} {}", status_class(status))),
+        choices: vec![format!("watch {status}")],
+        ..trial
+    }
 }
 
 /// None for a watch with a timeout, which the server ends after that time by design.
@@ -139,6 +144,7 @@ fn failing(subject: Subject<'_>, main: &str, only: Option<&str>) -> Trial {
     let steps = before_exercise(subject.known, rules.map(Step::Requests).into(), FAILING.0);
     Trial {
         lasts: FAILING.0 + AFTER_TIMEOUT,
+        class: subject.class("watches failing"),
         // One that exits meanwhile has the kubelet's back-off.
         patience: Duration::from_secs(100),
         assertions: vec![NO_RETRY_STORM],

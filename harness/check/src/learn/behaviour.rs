@@ -58,6 +58,11 @@ impl RequestKind {
         }
     }
 
+    /// The verb and the resource, for example `patch pods/status`.
+    pub fn operation(&self) -> String {
+        RequestKind { name: String::new(), ..self.clone() }.title()
+    }
+
     /// As in `patch pods/status web`.
     pub fn title(&self) -> String {
         let slash = if self.subresource.is_empty() { "" } else { "/" };
@@ -136,6 +141,15 @@ fn watches(workload: &Workload, requests: &Requests<'_>) -> BTreeMap<String, Wat
     found
 }
 
+/// Whether the last pauses double, as they do between the retries of a reconciliation that keeps failing.
+fn is_backoff(times: &[Offset]) -> bool {
+    /// Requests that are closer together belong to one reconciliation.
+    const BURST_SECONDS: f64 = 0.5;
+    let pauses = times.windows(2).rev().map(|pair| pair[1].since(pair[0]).as_secs_f64());
+    let last: Vec<f64> = pauses.filter(|pause| *pause > BURST_SECONDS).take(3).collect();
+    last.len() == 3 && last.windows(2).all(|pair| (1.5..2.6).contains(&(pair[0] / pair[1])))
+}
+
 /// The rhythm of the instances that have sent a request again and again, up to the end.
 pub(super) fn rhythm(kind: &RequestKind, workload: &Workload, requests: &Requests<'_>) -> Option<Rhythm> {
     let mut times: BTreeMap<&Instance, Vec<Offset>> = BTreeMap::new();
@@ -148,7 +162,8 @@ pub(super) fn rhythm(kind: &RequestKind, workload: &Workload, requests: &Request
         let longest = times.windows(2).map(|pair| pair[1].since(pair[0])).max()?;
         let pause = Duration::from_secs(longest.as_secs() + 1);
         let last = *times.last()?;
-        (last.since(times[0]) >= SPREAD && requests.end.since(last) <= pause * 2).then_some(pause)
+        (!is_backoff(times) && last.since(times[0]) >= SPREAD && requests.end.since(last) <= pause * 2)
+            .then_some(pause)
     };
     let pauses: Vec<Duration> = times.values().filter_map(pause_of).collect();
     Some(Rhythm { pause: *pauses.iter().max()?, senders: u32::try_from(pauses.len()).ok()? })
@@ -246,5 +261,17 @@ impl Behaviour {
             numbered
         });
         self.exercised = first.into_iter().filter(|request| second.contains(request)).collect();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn retries_are_no_regular_requests() {
+        let at = |millis: u64| Offset::default().plus(Duration::from_millis(millis));
+        assert!(is_backoff(&[0, 1300, 1400, 4300, 4400, 9600].map(at)));
+        assert!(!is_backoff(&[0, 2500, 5000, 15_000, 25_000].map(at)));
     }
 }

@@ -13,7 +13,7 @@ use recoup_model::{
 };
 
 use super::{
-    Behaviour, RequestKind,
+    Behaviour, ContentField, RequestKind,
     exercise::disagreement,
     expectations::forget,
     objection,
@@ -102,8 +102,12 @@ impl Knowledge {
     }
 
     /// Brings a fresh installation into the state in which the application was learned: its first work is done, and the
-    /// watches are open that only the exercise needs.
-    pub(crate) async fn warm_up<L: Lab>(&mut self, id: &str, lab: &mut L) -> Result<(), L::Error> {
+    /// watches are open that only the exercise needs. Returns the content that differs on this installation.
+    pub(crate) async fn warm_up<L: Lab>(
+        &mut self,
+        id: &str,
+        lab: &mut L,
+    ) -> Result<Vec<ContentField>, L::Error> {
         let ran = lab.run(self.lingering(id, Duration::ZERO)).await?;
         // Other differences may be those of a first time.
         for harm in &ran.harms {
@@ -114,16 +118,16 @@ impl Knowledge {
                 lab.reinstall("it has failed without a fault");
             }
         }
-        Ok(())
+        Ok(if ran.harms.is_empty() { self.varying_content(&ran) } else { Vec::new() })
     }
 
     /// A control follows a fresh installation, whose first work may not be done. It waits as long as the confirmation did.
     fn control_plan(&self, id: &str, actions: Vec<ExerciseAction>) -> Plan {
         let plan = self.exercising(id, actions);
-        Plan { baseline: plan.baseline.max(BASELINE), ..plan }
+        Plan { baseline: plan.baseline.max(BASELINE).max(Span(self.startup)), ..plan }
     }
 
-    fn has_written_expectation(&self, action: usize) -> bool {
+    pub(super) fn has_written_expectation(&self, action: usize) -> bool {
         let written = self.file.spec.exercise.iter().flatten().nth(action);
         self.variation.is_none() && written.is_some_and(|written| written.expect.is_some())
     }
@@ -137,6 +141,9 @@ impl Knowledge {
                 return Control::Fails(harm.evidence.clone());
             }
             self.exercise[*action].expect.iter_mut().for_each(|expected| forget(expected, difference));
+            if let Difference::Field { object, path, .. } = difference {
+                self.forget_content(&[(object.clone(), path.clone())]);
+            }
             self.advice
                 .push(format!("this is not compared, because it also happens without a fault: {difference}"));
             control = Control::Varies;

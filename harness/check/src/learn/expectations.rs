@@ -39,7 +39,8 @@ pub(super) fn common(
     for of in exercise.collections() {
         let [first, second] =
             runs.map(|run| run.created().filter(|(new, _)| Collection::of(new) == of).count());
-        if first == second {
+        let has_release = runs[0].created().any(|(new, _)| Collection::of(new) == of && is_helm_release(new));
+        if first == second && !has_release {
             expected.created.insert(of, first);
         }
     }
@@ -49,7 +50,9 @@ pub(super) fn common(
         let is_of_user = runs[0].first.contains_key(object)
             || exercise.actions.iter().any(|other| other.created().as_ref() == Some(object));
         let is_acted_on = is_target && is_of_user;
-        if !is_acted_on && (object.kind == "pods" || varying.contains(&object.name.as_str())) {
+        if !is_acted_on
+            && (object.kind == "pods" || is_helm_release(object) || varying.contains(&object.name.as_str()))
+        {
             continue;
         }
         let [mut fields, other] =
@@ -72,8 +75,13 @@ pub(super) fn common(
     Ok(expected)
 }
 
+/// Helm stores each revision of a release under another name, and a rollback after an error is a further revision.
+fn is_helm_release(object: &ObjectRef) -> bool {
+    object.name.starts_with("sh.helm.release.")
+}
+
 /// True for a field that the next installation will not have: recoup's mark, or a key that is named after a UID.
-fn is_of_this_installation(path: &str) -> bool {
+pub(super) fn is_of_this_installation(path: &str) -> bool {
     const UID: &[u8] = b"xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx";
     let fits =
         |(byte, shape): (&u8, &u8)| if *shape == b'x' { byte.is_ascii_hexdigit() } else { byte == shape };
@@ -128,7 +136,7 @@ fn any_new_value(old: Option<&Value>) -> Value {
 /// What the application has written into an object of its own. Its status is another controller's.
 fn content(object: &ObjectRef, run: Listings<'_>) -> Fields {
     let mut changed = changes(object, run);
-    changed.retain(|(path, ..)| !path.starts_with(".status"));
+    changed.retain(|(path, ..)| !path.starts_with(".status") && !path.starts_with(Digest::ANNOTATIONS));
     // The deeper a field is, the likelier it is a default.
     changed.sort_by_key(|(path, ..)| path.matches('.').count());
     let expected = changed.into_iter().map(|(path, old, new)| {
@@ -188,6 +196,25 @@ pub(super) fn forget(expected: &mut Expectation, difference: &Difference) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_revisions_of_a_helm_release_are_not_expected() {
+        let expected = |name: &str| {
+            let secret = ObjectRef::namespaced("a", "secrets", name);
+            let exercise = Exercise {
+                actions: Vec::new(),
+                within: Default::default(),
+                records: vec![Collection::of(&secret)],
+            };
+            let now =
+                [(secret, Digest { fields: [(".type".to_owned(), "a".into())].into(), ..Digest::default() })]
+                    .into();
+            let run = Listings { first: &Default::default(), before: &Default::default(), now: &now };
+            common(&ExerciseAction::default(), &exercise, [run, run], &[]).unwrap()
+        };
+        assert!(expected("sh.helm.release.v1.a.v1").is_empty());
+        assert!(!expected("password").is_empty());
+    }
 
     #[test]
     fn a_key_that_is_named_after_a_uid_is_not_expected() {

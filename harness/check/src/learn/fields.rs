@@ -20,6 +20,8 @@ pub(crate) enum Purpose {
     Grow,
     Switch,
     Change,
+    /// Removes an optional number, such as a port, which often switches a feature off.
+    Unset,
 }
 
 /// Another value for one field.
@@ -64,7 +66,7 @@ impl FieldChange {
 pub(super) fn changes(spec: &Value, schema: &Value) -> Vec<FieldChange> {
     let mut all = Vec::new();
     collect(spec, schema, &[], &mut all);
-    all.retain(|change| !(change.old.is_null() && change.is_in_list()));
+    all.retain(|change| !((change.old.is_null() || change.new.is_null()) && change.is_in_list()));
     all.sort_by_key(|change| {
         (change.purpose, change.old.is_null(), change.is_bound(), change.path.len(), change.new.is_string())
     });
@@ -81,6 +83,17 @@ fn collect(value: &Value, schema: &Value, path: &[String], all: &mut Vec<FieldCh
         return collect(first, &schema["items"], &below(FIRST_ENTRY), all);
     }
     for (key, field) in value.as_object().into_iter().flatten() {
+        if field.is_number()
+            && items(&schema["required"]).all(|required| required != key)
+            && !COUNTS.iter().any(|end| key.to_lowercase().ends_with(end))
+        {
+            all.push(FieldChange {
+                purpose: Purpose::Unset,
+                path: below(key),
+                old: field.clone(),
+                new: Value::Null,
+            });
+        }
         collect(field, &schema["properties"][key], &below(key), all);
     }
     for (key, property) in schema["properties"].as_object().into_iter().flatten() {
@@ -141,7 +154,7 @@ mod tests {
     #[test]
     fn counts_volumes_switches_and_choices_are_changed_and_names_secrets_and_pods_are_not() {
         let pod = json!({"containers": [{"tty": true}], "hostNetwork": false});
-        let spec = json!({"groups": [{"maxReplicas": 5, "replicas": 1, "pod": pod}], "storage": "10Gi", "mode": "Fast", "className": "a", "password": "b"});
+        let spec = json!({"groups": [{"maxReplicas": 5, "replicas": 1, "pod": pod}], "storage": "10Gi", "mode": "Fast", "className": "a", "uiPort": 80, "password": "b"});
         let schema =
             json!({"properties": {"suspend": {"type": "boolean"}, "mode": {"enum": ["Fast", "Safe"]}}});
         let patches: Vec<Value> =
@@ -152,6 +165,7 @@ mod tests {
             json!({"spec": {"storage": "11Gi"}}),
             json!({"spec": {"suspend": true}}),
             json!({"spec": {"mode": "Safe"}}),
+            json!({"spec": {"uiPort": null}}),
         ];
         assert_eq!(patches, expected);
     }

@@ -1,25 +1,35 @@
 //! The runs without faults, which show what the application does and what varies by itself.
 
 mod behaviour;
+mod content;
 mod control;
+mod derivation;
 mod election;
+mod errors;
 mod exercise;
 mod expectations;
 mod fields;
 mod idle;
+mod progress;
+mod races;
 mod requests;
 mod rest;
 mod samples;
 mod streams;
+mod survey;
 mod untouched;
 mod variations;
 mod varied;
 mod writes;
 
 pub(crate) use behaviour::{Behaviour, ExercisedRequest, RequestKind};
+pub(crate) use content::{Content, ContentField};
 pub(crate) use control::Control;
 pub(crate) use election::Election;
+pub(crate) use errors::last_errors;
+pub(crate) use races::Race;
 pub(crate) use samples::{Sample, samples};
+pub(crate) use survey::{Reach, verb_of};
 pub(crate) use variations::Variation;
 pub(crate) use writes::Writes;
 
@@ -45,8 +55,10 @@ impl Knowledge {
     /// Installs the application, and finds out what its trials must check.
     pub(crate) async fn learn<L: Lab>(&mut self, lab: &mut L) -> Result<(), Stop<L::Error>> {
         let mut runs = self.observe_at_rest(lab).await?;
+        let idle_failure = errors::Failing::find(&runs, &lab.logs().await);
         if self.file.spec.exercise.is_none() {
-            runs.extend(self.derive_exercise(lab).await?);
+            let derived = self.derive_exercise(&runs, lab).await?;
+            runs.extend(derived);
         } else if !self.exercise.is_empty() {
             runs.push(self.try_written_exercise(lab).await?);
         }
@@ -63,6 +75,11 @@ impl Knowledge {
             seen.election = election::find(workload, seen, &requests, lab).await;
         }
         self.except_what_varies(&runs, &requests);
+        if let Some(failure) = errors::Failing::find(&runs, &lab.logs().await)
+            && idle_failure.is_some_and(|earlier| failure.count != earlier.count)
+        {
+            self.doubt(format!("without any fault, {} keeps failing: {failure}", self.name()));
+        }
         self.doubt_silence(&requests);
         self.doubt_idleness();
         Ok(self.time_restart(lab).await?)

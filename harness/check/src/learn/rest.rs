@@ -54,6 +54,9 @@ impl Knowledge {
         let mut assertions = runs[0].result.assertions.iter();
         self.seeks_panics = assertions
             .any(|assertion| assertion.kind() == Kind::NoPanic && assertion.verdict == Verdict::Pass);
+        if self.ownership == Ownership::Own {
+            self.await_operands(&mut runs, lab).await?;
+        }
         self.note_behaviour(&runs);
         let requests = Requests::of(&runs);
         // It may poll slowly, or wait for a Lease that an earlier installation has held.

@@ -9,7 +9,7 @@ use recoup_model::{
 use serde_json::{Value, json};
 
 use super::fields::{self, Purpose};
-use crate::manifests::{Manifest, as_requested};
+use crate::manifests::{Manifest, as_requested, without_group};
 
 /// The built-in kinds of which a copy is an input for a controller, and no second installation.
 const INPUTS: [&str; 5] = ["ConfigMap", "Secret", "Ingress", "Job", "PersistentVolumeClaim"];
@@ -32,8 +32,10 @@ pub(crate) fn samples(manifests: &[Manifest]) -> Vec<Sample> {
         manifests.iter().filter(|manifest| is_custom(&manifest.value) && kinds.insert(&manifest.object.kind));
     // Examples tend to follow the installation.
     let built_in = manifests.iter().rev().filter(|manifest| INPUTS.iter().any(|kind| manifest.is(kind)));
+    let crds: Vec<Manifest> =
+        manifests.iter().filter(|manifest| manifest.is("CustomResourceDefinition")).cloned().collect();
     let sample = |manifest: &Manifest| Sample {
-        object: as_requested(&manifest.object, manifests),
+        object: as_requested(&manifest.object, &crds),
         is_custom: is_custom(&manifest.value),
         spec: manifest.value["spec"].clone(),
     };
@@ -49,6 +51,11 @@ pub(super) fn deleting(object: &ObjectRef) -> ExerciseAction {
 }
 
 impl Sample {
+    /// The plural of its kind, without the group.
+    pub fn resource(&self) -> &str {
+        without_group(&self.object.kind)
+    }
+
     /// The copy of [`Sample::copying`].
     pub fn copy(&self) -> ObjectRef {
         ObjectRef { name: format!("{}-copy", self.object.name), ..self.object.clone() }
@@ -85,7 +92,9 @@ impl Sample {
         ways.extend(self.editing());
         if self.is_custom {
             let mut changes = fields::changes(&self.spec, &Value::Null);
-            changes.retain(|change| change.purpose != Purpose::Grow && !change.is_in_list());
+            changes.retain(|change| {
+                !matches!(change.purpose, Purpose::Grow | Purpose::Unset) && !change.is_in_list()
+            });
             for change in changes.iter().take(MOST_PATCHES) {
                 ways.push(
                     [&change.new, &change.old]

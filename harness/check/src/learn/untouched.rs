@@ -97,9 +97,18 @@ impl Knowledge {
     pub(super) fn except_changes(&mut self, runs: &[Ran]) -> bool {
         let Some(untouched) = &self.untouched else { return false };
         let all: Vec<&Listing> = runs.iter().flat_map(listings).collect();
-        let differences = all.windows(2).flat_map(|pair| untouched.differences(pair[0], pair[1]));
-        let changed: Vec<ObjectRef> =
-            differences.filter_map(|difference| object_of(&difference).cloned()).collect();
+        let differences: Vec<Difference> =
+            all.windows(2).flat_map(|pair| untouched.differences(pair[0], pair[1])).collect();
+        // The next run consumes another member of a pool, so its name is of no use.
+        for difference in &differences {
+            if let (Difference::Missing { object }, Some(untouched)) = (difference, &mut self.untouched)
+                && self.written.contains(&Collection::of(object))
+            {
+                untouched.of.retain(|of| *of != Collection::of(object));
+            }
+        }
+        self.untouched.take_if(|untouched| untouched.of.is_empty());
+        let changed: Vec<ObjectRef> = differences.iter().filter_map(object_of).cloned().collect();
         let has_changed = !changed.is_empty();
         self.except(changed);
         has_changed

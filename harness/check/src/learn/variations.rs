@@ -9,6 +9,7 @@ use recoup_model::{
     actions::{ApiAction, Part},
     cluster::{digest::Fields, objects::ObjectRef},
     faults::{ExerciseAction, PatchObject},
+    result::TrialSet,
     suite::yaml::slug,
 };
 use serde_json::{Value, json};
@@ -26,7 +27,9 @@ use crate::{
 /// The most variations of one sample with the same purpose.
 const MOST_ALIKE: usize = 3;
 /// The most changes of one sample that are offered to the API server.
-const MOST_DRY_RUNS: usize = 40;
+const MOST_DRY_RUNS: usize = 120;
+/// The most changes of one sample with the same purpose that a survey tries.
+const MAX_SURVEYED: usize = 10;
 
 /// An exercise beside the main one.
 #[derive(Clone, Debug)]
@@ -40,20 +43,59 @@ pub(crate) struct Variation {
     pub own: Range<usize>,
     /// It changes a field that must never get its former value again.
     pub is_irreversible: bool,
+    /// What the user does, for example `again`. The first variation of each type is required even without new requests.
+    pub sort: String,
+    /// Extended once it is known to reach no new requests.
+    pub set: TrialSet,
+}
+
+/// The object that the variations of a sample act on.
+#[derive(Clone, Copy)]
+pub(super) struct Target<'s> {
+    sample: &'s Sample,
+    /// False if the original is used, because a copy is rejected or collides with it.
+    pub is_copy: bool,
+}
+
+impl Target<'_> {
+    pub fn object(self) -> ObjectRef {
+        if self.is_copy { self.sample.copy() } else { self.sample.object.clone() }
+    }
+
+    /// Returns a variation with these actions. A copy is created before them, and deleted afterwards.
+    pub fn variation(self, name: &str, title: String, own: Vec<ExerciseAction>) -> Variation {
+        let is_about_child = own.iter().any(|action| action.object() != Some(self.object()));
+        let (mut actions, start) = match (self.is_copy, is_about_child) {
+            (true, _) => (self.sample.copying(), 1),
+            // An exercise may delete only children that were created during it.
+            (false, true) => (self.sample.recreating(), 2),
+            (false, false) => (Vec::new(), 0),
+        };
+        let range = start..start + own.len();
+        actions.splice(start..start, own);
+        Variation { own: range, ..Variation::of_original(self.sample, name, title, actions) }
+    }
 }
 
 impl Variation {
-    /// These actions between the creation and the deletion of a copy.
-    fn of_copy(sample: &Sample, name: &str, title: String, own: Vec<ExerciseAction>) -> Variation {
-        let range = 1..1 + own.len();
-        let mut actions = sample.copying();
-        actions.splice(1..1, own);
-        Variation { own: range, ..Variation::of_original(sample, name, title, actions) }
-    }
-
     fn of_original(sample: &Sample, name: &str, title: String, actions: Vec<ExerciseAction>) -> Variation {
+        let sort = match name.split(' ').next().unwrap_or_default() {
+            "scale" | "switch" | "unset" => "change",
+            // Each kind of child has its own event handler.
+            "lose" => name,
+            word => word,
+        };
+        let sort = format!("{} {sort}", sample.resource());
         let name = slug(&format!("{} {name}", without_group(&sample.object.kind)));
-        Variation { name, title, own: 0..actions.len(), actions, is_irreversible: false }
+        Variation {
+            name,
+            title,
+            own: 0..actions.len(),
+            actions,
+            is_irreversible: false,
+            sort,
+            set: TrialSet::Required,
+        }
     }
 
     /// True if its own actions are those of the main exercise in another order, and so cause the same writes.
@@ -69,13 +111,20 @@ fn short(object: &ObjectRef) -> String {
 
 impl Knowledge {
     /// The variations of the samples that the exercise uses as recoup would. Each way to vary comes once before any comes twice.
-    pub(crate) async fn variations<L: Lab>(&self, lab: &mut L) -> Vec<Variation> {
+    /// Only resources for which `is_selected` holds get a survey of their fields.
+    pub(crate) async fn variations<L: Lab>(
+        &self,
+        is_selected: impl Fn(&str) -> bool,
+        lab: &mut L,
+    ) -> Result<Vec<Variation>, L::Error> {
         if self.ownership == Ownership::Foreign || self.unseen.is_some() || self.only_admits {
-            return Vec::new();
+            return Ok(Vec::new());
         }
         let mut groups = Vec::new();
         for sample in &self.samples {
-            let creation = self.exercise.iter().find(|action| action.copy == sample.copying()[0].copy);
+            let creation = self.exercise.iter().find(|action| {
+                action.copy == sample.copying()[0].copy || action.brought_back() == Some(&sample.object)
+            });
             let is_patched = self
                 .exercise
                 .iter()
@@ -87,35 +136,45 @@ impl Knowledge {
             }
             let read = lab.read(ApiAction::Get { object: sample.object.clone(), part: Part::Whole }).await;
             let Some(live) = read.and_then(|report| report.found.now) else { continue };
-            if let Some(creation) = creation {
-                groups.extend(self.of_fields(sample, &live, lab).await);
-                let title = format!("deleting {} and creating it again", short(&sample.copy()));
-                groups.push(vec![Variation::of_copy(
-                    sample,
+            let target =
+                Target { sample, is_copy: creation.is_some_and(|action| action.brought_back().is_none()) };
+            groups.extend(self.of_fields(target, &live, is_selected(sample.resource()), lab).await?);
+            let title = format!("deleting {} and creating it again", short(&target.object()));
+            if target.is_copy {
+                groups.push(vec![target.variation(
                     "again",
                     title,
                     sample.copying().into_iter().rev().collect(),
                 )]);
-                groups.extend(self.of_children(sample, creation));
-            } else {
-                let title = format!("deleting {} and creating it again", short(&sample.object));
-                groups.push(vec![Variation::of_original(sample, "again", title, sample.recreating())]);
+            } else if creation.is_none() {
+                groups.push(vec![target.variation("again", title, sample.recreating())]);
             }
+            groups.extend(creation.into_iter().flat_map(|creation| self.of_children(target, creation)));
             groups.push(self.of_inputs(sample));
         }
         let mut names = BTreeSet::new();
-        let in_turn = (0..MOST_ALIKE).flat_map(|turn| groups.iter().filter_map(move |group| group.get(turn)));
-        in_turn.filter(|variation| names.insert(&variation.name)).cloned().collect()
+        let in_turn =
+            (0..MAX_SURVEYED).flat_map(|turn| groups.iter().filter_map(move |group| group.get(turn)));
+        Ok(in_turn.filter(|variation| names.insert(&variation.name)).cloned().collect())
     }
 
     /// The changes that the API server and the webhooks accept, grouped by their purposes.
-    async fn of_fields<L: Lab>(&self, sample: &Sample, live: &Value, lab: &mut L) -> Vec<Vec<Variation>> {
+    async fn of_fields<L: Lab>(
+        &self,
+        target: Target<'_>,
+        live: &Value,
+        may_survey: bool,
+        lab: &mut L,
+    ) -> Result<Vec<Vec<Variation>>, L::Error> {
+        let sample = target.sample;
         let manifests = Manifest::all(&self.file.spec.setup);
         let mut accepted: Vec<FieldChange> = Vec::new();
         let mut dry_runs = 0;
         for change in fields::changes(&live["spec"], spec_schema(live, &manifests)) {
             let alike = accepted.iter().filter(|other| other.purpose == change.purpose).count();
-            if alike == MOST_ALIKE || dry_runs == MOST_DRY_RUNS {
+            // The original must get its former spec back with a merge patch.
+            let is_possible = target.is_copy || !(change.purpose == Purpose::Grow || change.is_in_list());
+            if !is_possible || alike == MAX_SURVEYED || dry_runs == MOST_DRY_RUNS {
                 continue;
             }
             dry_runs += 1;
@@ -125,19 +184,34 @@ impl Knowledge {
                 accepted.push(change);
             }
         }
-        let groups = accepted.chunk_by(|change, next| change.purpose == next.purpose);
-        groups.map(|group| group.iter().map(|change| of_field(sample, change)).collect()).collect()
+        // Scaling and growing may take long, and are always tried by themselves.
+        let first_surveyed = accepted.partition_point(|change| change.purpose < Purpose::Switch);
+        let mut sets: Vec<Option<TrialSet>> = vec![None; first_surveyed];
+        if may_survey && self.pause.is_zero() && accepted.len() - first_surveyed > 1 {
+            sets.extend(self.survey(target, &accepted[first_surveyed..], lab).await?.into_iter().map(Some));
+        }
+        let mut sets = sets.into_iter();
+        let mut groups: Vec<Vec<Variation>> = Vec::new();
+        for alike in accepted.chunk_by(|change, next| change.purpose == next.purpose) {
+            let kept = alike.iter().enumerate().filter_map(|(index, change)| {
+                let set = sets.next().flatten();
+                (index < MOST_ALIKE || set == Some(TrialSet::Required))
+                    .then(|| Variation { set: set.unwrap_or_default(), ..of_field(target, change) })
+            });
+            groups.push(kept.collect());
+        }
+        Ok(groups)
     }
 
     /// The deletions and the changes of the objects that it creates for the copy, one of each kind that it watches.
-    fn of_children(&self, sample: &Sample, creation: &ExerciseAction) -> [Vec<Variation>; 2] {
-        let copy = sample.copy();
+    fn of_children(&self, target: Target<'_>, creation: &ExerciseAction) -> [Vec<Variation>; 2] {
+        let copy = target.object();
         let mut kinds = BTreeSet::new();
         let mut deletions = Vec::new();
         let mut changes = Vec::new();
         for (child, fields) in creation.expect.iter().flat_map(|expect| &expect.fields) {
             let resource = without_group(&child.kind);
-            let is_child = *child != copy && child.name.contains(&copy.name);
+            let is_child = *child != copy && (!target.is_copy || child.name.contains(&copy.name));
             // A claim stays for as long as a pod uses it.
             if !is_child
                 || !self.watches(resource)
@@ -147,23 +221,17 @@ impl Knowledge {
                 continue;
             }
             let title = format!("deleting its {}", short(child));
-            deletions.push(Variation::of_copy(
-                sample,
-                &format!("lose {resource}"),
-                title,
-                vec![deleting(child)],
-            ));
+            deletions.push(target.variation(&format!("lose {resource}"), title, vec![deleting(child)]));
             if let Some(patch) = drift(fields) {
                 let title = format!("changing its {}", short(child));
-                changes.push(Variation::of_copy(
-                    sample,
+                changes.push(target.variation(
                     &format!("drift {resource}"),
                     title,
                     vec![patching(child, patch)],
                 ));
             }
         }
-        [deletions, changes]
+        [deletions, changes].map(|group| group.into_iter().take(MOST_ALIKE).collect())
     }
 
     /// The changes of the ConfigMaps and Secrets that a sample names.
@@ -181,7 +249,7 @@ impl Knowledge {
                 input.editing()?,
             ))
         };
-        self.samples.iter().filter(is_input).filter_map(editing).collect()
+        self.samples.iter().filter(is_input).filter_map(editing).take(MOST_ALIKE).collect()
     }
 
     pub(super) fn watches(&self, resource: &str) -> bool {
@@ -189,20 +257,21 @@ impl Knowledge {
     }
 }
 
-fn of_field(sample: &Sample, change: &FieldChange) -> Variation {
-    let copy = sample.copy();
+fn of_field(target: Target<'_>, change: &FieldChange) -> Variation {
+    let copy = target.object();
     let field = format!("spec.{} of {}", change.path.join("."), short(&copy));
     let (word, title) = match change.purpose {
         Purpose::Scale => ("scale", format!("scaling {field} up and down")),
         Purpose::Grow => ("grow", format!("growing {field}")),
         Purpose::Switch => ("switch", format!("switching {field} and back")),
+        Purpose::Unset => ("unset", format!("removing {field} and setting it again")),
         Purpose::Change => ("change", format!("changing {field}")),
     };
     let mut own = vec![patching(&copy, change.patch(&change.new))];
-    if matches!(change.purpose, Purpose::Scale | Purpose::Switch) {
+    if !target.is_copy || matches!(change.purpose, Purpose::Scale | Purpose::Switch | Purpose::Unset) {
         own.push(patching(&copy, change.patch(&change.old)));
     }
-    let variation = Variation::of_copy(sample, &format!("{word} {}", change.path.join(" ")), title, own);
+    let variation = target.variation(&format!("{word} {}", change.path.join(" ")), title, own);
     Variation { is_irreversible: change.purpose == Purpose::Grow, ..variation }
 }
 

@@ -4,20 +4,24 @@ use std::time::Duration;
 
 use recoup_model::{cluster::digest::Digest, faults::ExerciseAction};
 
-use super::{Stop, Variation, objection, requests::Requests};
+use super::{Reach, Stop, Variation, exercise::refused_request, objection, requests::Requests};
 use crate::{Knowledge, Lab, Ran, manifests::is_resource};
 
 impl Knowledge {
     /// What is known with the variation as the exercise. A problem only means that it gives no trials.
+    /// Returns `None` after the first run if `is_needed` rejects the variation's writes.
     pub(crate) async fn learn_variation<L: Lab>(
         &self,
         variation: &Variation,
+        is_needed: impl Fn(&Reach) -> bool,
         lab: &mut L,
-    ) -> Result<Knowledge, Stop<L::Error>> {
+    ) -> Result<Option<(Knowledge, Reach)>, Stop<L::Error>> {
         let mut varied = self.clone();
         varied.exercise.clone_from(&variation.actions);
         varied.variation = Some(variation.clone());
         varied.untouched = None;
+        varied.content.clear();
+        varied.races.clear();
         let first =
             lab.run(varied.exercising(&varied.learning_id("trying"), variation.actions.clone())).await?;
         if let Some(why) = objection(&first) {
@@ -25,7 +29,11 @@ impl Knowledge {
             return Err(Stop::Problem(format!("without any fault, {why}")));
         }
         if let Some(why) = self.unfitness_of(variation, &first) {
-            return Err(Stop::Problem(why.to_owned()));
+            return Err(Stop::Problem(refused_request(&first).unwrap_or_else(|| why.to_owned())));
+        }
+        let reach = self.reach_in(&first, &variation.actions, variation.own.clone());
+        if !is_needed(&reach) {
+            return Ok(None);
         }
         varied.written.extend(self.written_in(&first));
         // If it has recorded all kinds, it shows what is different the first time.
@@ -35,12 +43,12 @@ impl Knowledge {
         varied.choose_untouched(lab).await;
         varied.except(self.untouched.iter().flat_map(|untouched| untouched.except.clone()).collect());
         varied.except_what_varies(&runs, &Requests::of(&runs));
-        Ok(varied)
+        Ok(Some((varied, reach)))
     }
 
     /// About how long that takes.
     pub(crate) fn time_to_vary(&self) -> Duration {
-        Duration::from_secs(30) + self.reaction * 12
+        Duration::from_secs(20) + self.reaction * 8
     }
 
     fn unfitness_of(&self, variation: &Variation, ran: &Ran) -> Option<&'static str> {

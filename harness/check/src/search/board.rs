@@ -2,14 +2,19 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use recoup_model::result::{CheckTrial, TrialOutcome};
+use recoup_model::result::{CheckTrial, TrialOutcome, TrialSet};
 
 use super::{
     findings::Findings,
     schedule::{Schedule, Suspicion, Task},
     selection::VARIATIONS,
 };
-use crate::{Knowledge, Progress, learn::Variation, trial::Trial};
+use crate::{
+    Knowledge, Progress,
+    catalogue::RequiredSet,
+    learn::{ContentField, Reach, Variation},
+    trial::Trial,
+};
 
 /// No trial begins in the last eighth of the time, or in this much of it: the clean-up needs it.
 const RESERVE: Duration = Duration::from_secs(30);
@@ -40,6 +45,7 @@ impl Conclusion {
             group: trial.kind.title().to_owned(),
             fault: trial.fault.clone(),
             request: trial.request().unwrap_or_default(),
+            set: if trial.refusal.is_some() { TrialSet::Inapplicable } else { trial.set },
             outcome: self.outcome,
             detail: self.detail,
         }
@@ -68,8 +74,9 @@ pub(super) struct Board {
     pub open: Vec<Trial>,
     /// By trial: the suspicions whose confirmations gave no result.
     pub undecided: BTreeMap<String, Suspicion>,
-    /// The number of trials that are to be run.
-    pub planned: usize,
+    pub required: RequiredSet,
+    /// The writes of the main exercise and of the required variations.
+    pub reached: Reach,
     /// The variations, or none for the main exercise, whose expected objects a control has shown to last.
     pub controlled: Vec<Option<String>>,
     /// The time of the check.
@@ -92,7 +99,8 @@ impl Board {
             trials: Vec::new(),
             open: Vec::new(),
             undecided: BTreeMap::new(),
-            planned: 0,
+            required: RequiredSet::default(),
+            reached: Reach::default(),
             controlled: Vec::new(),
             time,
             numbers: BTreeMap::new(),
@@ -109,14 +117,14 @@ impl Board {
         trial.variation.as_ref().is_some_and(|name| self.unreliable.contains(name))
     }
 
-    /// Why a trial is not to be run.
-    pub fn refusal(&self, trial: &Trial) -> Option<&'static str> {
+    /// Why a trial is not to be run, and the set in which the result lists it.
+    pub fn refusal(&self, trial: &Trial) -> Option<(&'static str, TrialSet)> {
         if self.findings.has_lost_watch_in_part_of(trial) {
-            Some("a part of their fault is enough to end the watch")
+            Some(("a part of their fault is enough to end the watch", TrialSet::Inapplicable))
         } else if self.is_unreliable(trial) {
-            Some(UNRELIABLE)
+            Some((UNRELIABLE, trial.set))
         } else {
-            trial.refusal
+            Some((trial.refusal?, trial.set))
         }
     }
 
@@ -132,12 +140,12 @@ impl Board {
 
     /// The progress when a trial has been taken.
     pub fn progress<'t>(&self, trial: &'t Trial, elapsed: Duration) -> Progress<'t> {
-        let begun = self.planned - self.schedule.waiting.len();
+        let begun = self.schedule.started;
         let needed = self.schedule.estimate(&self.known).max(trial.estimate(&self.known));
         Progress {
             trial: begun,
             done: begun.saturating_sub(self.schedule.under_way()),
-            trials: self.planned,
+            trials: begun + self.schedule.runnable().count(),
             fault: &trial.fault,
             findings: self.findings.all.len(),
             left: needed.min(self.left(elapsed)),
@@ -184,6 +192,13 @@ impl Board {
         }
     }
 
+    /// Stops comparing these fields, in all exercises.
+    pub fn forget_content(&mut self, fields: &[ContentField]) {
+        for known in self.varied.values_mut().chain([&mut self.known]) {
+            known.forget_content(fields);
+        }
+    }
+
     /// Takes over what a job has found to vary by itself.
     pub fn correct(&mut self, of_job: &Knowledge) {
         if let Some(variation) = &of_job.variation {
@@ -202,6 +217,7 @@ pub(super) fn variation_entry(variation: &Variation, why: &str) -> CheckTrial {
         group: VARIATIONS.to_owned(),
         fault: format!("faults when {}", variation.title),
         request: String::new(),
+        set: variation.set,
         outcome: TrialOutcome::NotTried,
         detail: why.to_owned(),
     }

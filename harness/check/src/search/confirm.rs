@@ -2,19 +2,27 @@
 
 use recoup_judge::HarmKind;
 use recoup_model::{
+    faults::Difference,
     plan::Plan,
     result::{Finding, TrialOutcome},
     suite::Assertion,
 };
 
 use super::{
-    explanation::{compare_writes, log_lines, with_short_names},
+    explanation::{compare_writes, log_lines},
     job::Job,
     naming::NamedHarm,
     outcome::Outcome,
     schedule::Suspicion,
+    story,
 };
-use crate::{Lab, Ran, files::suite_text, knowledge::is_about, learn::Control, trial::Trial};
+use crate::{
+    Lab, Ran,
+    files::suite_text,
+    knowledge::{is_about, with_short_names},
+    learn::Control,
+    trial::Trial,
+};
 
 /// The most confirmations of a trial.
 const MOST_CONFIRMATIONS: u32 = 3;
@@ -26,6 +34,18 @@ struct Suspect {
     harm: NamedHarm,
     /// The number of confirmations that have not shown it.
     absent: u32,
+    /// A run without the fault has shown it too.
+    is_explained: bool,
+}
+
+/// What the confirmation runs of a trial have left, besides findings.
+enum Confirmation {
+    /// Each symptom is a finding, or also occurs without the fault.
+    Decided,
+    /// A symptom did not occur again. The text has the evidence and the rate.
+    Flaky(String),
+    /// There is no result, for this reason.
+    Undecided(String),
 }
 
 fn evidence_of(harms: &[NamedHarm]) -> String {
@@ -41,8 +61,11 @@ impl<L: Lab> Job<'_, L> {
         trial: &Trial,
         harms: Vec<NamedHarm>,
         open: Option<String>,
-        experiment: String,
+        ran: &Ran,
     ) -> Option<String> {
+        let experiment = ran.result.id.clone();
+        let needs_reference = trial.differs_only_in_content(ran, self.board.borrow().known_for(trial));
+        let trial = &Trial { needs_reference, ..trial.clone() };
         let mut findings = Vec::new();
         for harm in &harms {
             let draft = self.draft(trial, harm, &experiment);
@@ -82,57 +105,77 @@ impl<L: Lab> Job<'_, L> {
         let trial = &suspicion.trial;
         self.known = self.board.borrow().known_for(trial).clone();
         let evidence = evidence_of(&suspicion.harms);
-        let obstacle = self.repeat(&suspicion).await?;
+        let confirmation = self.repeat(&suspicion).await?;
         let has_finding = self.board.borrow().findings.has(trial);
-        if let Some(obstacle) = obstacle {
-            self.lab.say(&format!("  undecided: {obstacle}"));
-            self.conclude(trial, TrialOutcome::Undecided, format!("{evidence}; {obstacle}"));
-            self.board.borrow_mut().undecided.insert(trial.name.clone(), suspicion);
-        } else if has_finding {
-            self.conclude_harmful(&suspicion);
-        } else {
-            self.lab.say("  dropped: its confirmations have passed");
-            self.conclude(
-                trial,
-                TrialOutcome::NotRepeated,
-                format!("{evidence}; its confirmations have passed"),
-            );
+        let fails_check = !self.board.borrow().findings.accepts(trial);
+        match confirmation {
+            Confirmation::Undecided(reason) => {
+                self.lab.say(&format!("  undecided: {reason}"));
+                self.conclude(trial, TrialOutcome::Undecided, format!("{evidence}; {reason}"));
+                self.board.borrow_mut().undecided.insert(trial.name.clone(), suspicion);
+            }
+            Confirmation::Flaky(detail) if !fails_check => {
+                self.lab.say(&format!("  flaky: {detail}"));
+                self.conclude(trial, TrialOutcome::NotRepeated, detail);
+            }
+            _ if has_finding => drop(self.conclude_harmful(&suspicion)),
+            _ => {
+                self.lab.say("  no finding: that also happens without the fault");
+                self.conclude(
+                    trial,
+                    TrialOutcome::Harmless,
+                    format!("{evidence}; that also happens without the fault"),
+                );
+            }
         }
         Ok(())
     }
 
-    /// Returns what has kept a suspect from being decided.
-    async fn repeat(&mut self, suspicion: &Suspicion) -> Result<Option<String>, L::Error> {
+    /// Runs the confirmations, and files the findings.
+    async fn repeat(&mut self, suspicion: &Suspicion) -> Result<Confirmation, L::Error> {
         let trial = &suspicion.trial;
         let mut waived = Vec::new();
         // Another job may have confirmed them by now.
         let unknown = self.unknown(trial, suspicion.harms.clone(), &suspicion.experiment, &mut waived);
         let mut suspects: Vec<Suspect> =
-            unknown.into_iter().map(|harm| Suspect { harm, absent: 0 }).collect();
+            unknown.into_iter().map(|harm| Suspect { harm, absent: 0, is_explained: false }).collect();
         if suspects.is_empty() {
-            return Ok(None);
+            return Ok(Confirmation::Decided);
         }
         self.lab.reinstall("a suspect is repeated");
         let mut obstacle = "its confirmations did not agree".to_owned();
+        let mut confirmation = Confirmation::Decided;
         for _ in 0..MOST_CONFIRMATIONS {
             self.lab.say(&format!("repeating in an ordinary experiment: {}", trial.fault));
             let id = self.board.borrow_mut().new_id(&format!("repeat/{}", trial.name));
             let plan = without(trial.experiment(id, &self.known), &waived);
             let (outcome, ran) = self.run(plan.clone()).await?;
-            let (harms, open) = match outcome {
+            let (mut harms, open) = match outcome {
                 Outcome::Harmless => (Vec::new(), None),
                 Outcome::Harmed { harms, open } => (harms, open),
                 Outcome::Missed { why } | Outcome::NoResult { why, .. } | Outcome::Skipped { why } => {
                     (Vec::new(), Some(why))
                 }
             };
+            if trial.needs_reference {
+                let varying = self.known.varying_content(&ran);
+                let varies = |harm: &NamedHarm| matches!(&harm.kind, HarmKind::Objects { difference: Difference::Field { object, path, .. }, .. } if varying.contains(&(object.clone(), path.clone())));
+                harms.retain(|harm| !varies(harm));
+                suspects.iter_mut().for_each(|suspect| suspect.is_explained |= varies(&suspect.harm));
+                self.known.forget_content(&varying);
+                self.board.borrow_mut().forget_content(&varying);
+            }
             match open {
                 Some(why) => obstacle = format!("its confirmation gave no result: {why}"),
                 None => suspects.iter_mut().for_each(|suspect| suspect.absent += 1),
             }
             for harm in self.unknown(trial, harms, &plan.id, &mut waived) {
+                // It may be a further symptom of the finding that this run has just confirmed.
+                if self.file_if_known(trial, &harm, &self.draft(trial, &harm, &plan.id)) {
+                    continue;
+                }
                 let Some(index) = suspects.iter().position(|suspect| suspect.harm.name == harm.name) else {
-                    suspects.push(Suspect { harm, absent: 0 });
+                    suspects.push(Suspect { harm, absent: 0, is_explained: false });
                     continue;
                 };
                 match self.control(trial, &harm, &ran).await? {
@@ -143,21 +186,36 @@ impl<L: Lab> Job<'_, L> {
                     // The next confirmation does without it, and shows what it has hidden.
                     Control::Varies => {
                         suspects[index].absent = CLEARED - 1;
+                        suspects[index].is_explained = true;
                         self.board.borrow_mut().correct(&self.known);
                     }
                     Control::Fails(why) => {
                         self.lab.reinstall("it has failed without a fault");
                         self.board.borrow_mut().unreliable.extend(trial.variation.clone());
-                        return Ok(Some(format!("and without the fault, {why}")));
+                        return Ok(Confirmation::Undecided(format!("and without the fault, {why}")));
                     }
                 }
             }
-            suspects.retain(|suspect| suspect.absent < CLEARED);
+            suspects.retain(|suspect| {
+                !self.file_if_known(trial, &suspect.harm, &self.draft(trial, &suspect.harm, &plan.id))
+            });
+            for suspect in suspects
+                .extract_if(.., |suspect| suspect.absent >= CLEARED)
+                .filter(|suspect| !suspect.is_explained)
+            {
+                let draft = self.draft(trial, &suspect.harm, &plan.id);
+                confirmation = Confirmation::Flaky(format!(
+                    "{} occurred in 1 of {} runs: {}",
+                    draft.name,
+                    suspect.absent + 1,
+                    draft.evidence
+                ));
+            }
             if suspects.is_empty() {
-                return Ok(None);
+                return Ok(confirmation);
             }
         }
-        Ok(Some(obstacle))
+        Ok(Confirmation::Undecided(obstacle))
     }
 
     /// Looks for the harm of a confirmation without its fault. Work that is left undone may be due to this cluster at this
@@ -170,7 +228,9 @@ impl<L: Lab> Job<'_, L> {
     ) -> Result<Control, L::Error> {
         let is_wrong_work =
             matches!(&harm.kind, HarmKind::Objects { difference, .. } if !difference.may_be_lateness());
-        if is_wrong_work && self.board.borrow().controlled.contains(&trial.variation) {
+        if is_wrong_work
+            && (trial.race.is_some() || self.board.borrow().controlled.contains(&trial.variation))
+        {
             return Ok(Control::Holds);
         }
         let lasted = confirmation.result.ended.since(confirmation.result.started);
@@ -212,7 +272,7 @@ impl<L: Lab> Job<'_, L> {
     }
 
     fn file_if_known(&self, trial: &Trial, harm: &NamedHarm, draft: &Finding) -> bool {
-        let is_known = self.board.borrow().findings.is_known(draft);
+        let is_known = self.board.borrow().findings.is_known(trial, harm, draft);
         if is_known && self.board.borrow_mut().findings.file(trial, harm, draft.clone()) {
             self.lab.say(&format!("  known: {}, by {}", draft.name, trial.fault));
         }
@@ -228,6 +288,7 @@ impl<L: Lab> Job<'_, L> {
     ) -> Result<(), L::Error> {
         let mut finding = self.draft(trial, harm, &plan.id);
         finding.writes = compare_writes(trial, &harm.kind, ran, &self.known);
+        finding.steps = story::steps(trial, harm, ran, &self.known);
         finding.log = log_lines(ran);
         let replay = Plan {
             id: format!("{}/{}", self.known.name(), finding.name),

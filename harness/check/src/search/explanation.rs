@@ -4,8 +4,6 @@ use std::collections::BTreeSet;
 
 use recoup_judge::HarmKind;
 use recoup_model::{
-    cluster::digest::Collection,
-    faults::{ExerciseAction, Step},
     record::{
         event::{Event, Phase},
         request::Exchange,
@@ -13,7 +11,7 @@ use recoup_model::{
     result::WritePair,
 };
 
-use crate::{Knowledge, Ran, learn::Writes, manifests::without_group, trial::Trial};
+use crate::{Knowledge, Ran, knowledge::with_short_names, learn::Writes, trial::Trial};
 
 /// The most rows for one action.
 const MOST_ROWS: usize = 10;
@@ -22,33 +20,21 @@ const COMMON_ROWS: usize = 3;
 const MOST_LINES: usize = 4;
 const TROUBLE: [&str; 4] = ["error", "fail", "panic", "exception"];
 
-/// The text with objects as kubectl takes them: without the groups of their kinds and, if all have the same, without their
-/// namespace.
-pub(super) fn with_short_names(text: &str, known: &Knowledge) -> String {
-    let mut collections = known.written.clone();
-    collections.extend(
-        known.exercise.iter().filter_map(ExerciseAction::object).map(|object| Collection::of(&object)),
-    );
-    let namespaces: BTreeSet<&String> =
-        collections.iter().flat_map(|collection| &collection.namespace).collect();
-    let mut text = text.to_owned();
-    for collection in &collections {
-        let long = if namespaces.len() == 1 { collection.to_string() } else { collection.kind.clone() };
-        text = text.replace(&long, without_group(&collection.kind));
+/// The index of the action after which a symptom was seen.
+pub(super) fn failed_action(harm: &HarmKind) -> Option<usize> {
+    match harm {
+        HarmKind::Objects { action, .. } => Some(*action),
+        HarmKind::Excess { limit } => Some(limit.in_action? as usize - 1),
+        _ => None,
     }
-    text
 }
 
 /// The writes in the action of the fault and in that of the harm. None if the harm is not about an action.
 pub(super) fn compare_writes(trial: &Trial, harm: &HarmKind, ran: &Ran, known: &Knowledge) -> Vec<WritePair> {
     let index = |number: u32| number as usize - 1;
-    let harmed = match harm {
-        HarmKind::Objects { action, .. } => Some(*action),
-        HarmKind::Excess { limit } => limit.in_action.map(index),
-        _ => None,
-    };
+    let harmed = failed_action(harm);
     // The actions of a trial's own exercise would be counted too.
-    let has_own_exercise = trial.steps.iter().any(|step| matches!(step, Step::Exercise(_)));
+    let has_own_exercise = trial.has_own_exercise() || trial.needs_reference;
     let Some(usual) = known.usual_writes.last() else { return Vec::new() };
     if harmed.is_none() || has_own_exercise {
         return Vec::new();

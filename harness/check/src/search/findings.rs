@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use recoup_model::result::Finding;
 
 use super::{
-    guidance::{severity, usual_fix},
+    guidance::{NO_DEFAULT_ON_ERROR, severity, usual_fix},
     naming::{LOST_WATCH, NamedHarm, STOPPED_REQUESTS},
 };
 use crate::{Knowledge, trial::Trial};
@@ -19,10 +19,30 @@ pub(super) struct Findings {
     accepted: Vec<String>,
     /// By trial: the harms that it has done, each with the name of its finding.
     harms: BTreeMap<String, BTreeMap<String, String>>,
+    /// The index of the finding that each key of [`bug_keys`] belongs to.
+    bugs: BTreeMap<String, usize>,
 }
 
 fn name_of(harm: &str, trial: &Trial) -> String {
     format!("{harm}-after-{}", trial.cause)
+}
+
+/// Symptoms with a common key are taken for one bug: the wrong objects of one trial, the same kind duplicated or deleted after
+/// any fault, and the same work left undone after any failed request.
+fn bug_keys(trial: &Trial, harm: &NamedHarm) -> Vec<String> {
+    let across_trials = match harm.name.split_once('-') {
+        Some(("duplicate" | "surplus", kind)) => format!("duplicate {kind}"),
+        Some(("deleted" | "recreated", kind)) => format!("deleted {kind}"),
+        Some(("missing" | "stale" | "orphaned" | "changed" | "hanging", _)) => {
+            format!(
+                "{} after {}",
+                harm.name,
+                if trial.kind.fails_request() { "an error" } else { &trial.cause }
+            )
+        }
+        _ => return Vec::new(),
+    };
+    vec![format!("{across_trials} of {}", harm.controller), trial.name.clone()]
 }
 
 impl Findings {
@@ -32,6 +52,7 @@ impl Findings {
             application: known.name().to_owned(),
             accepted: known.file.spec.accepted.clone(),
             harms: BTreeMap::new(),
+            bugs: BTreeMap::new(),
         }
     }
 
@@ -39,21 +60,39 @@ impl Findings {
     pub fn draft(&self, trial: &Trial, harm: &NamedHarm, experiment: &str) -> Finding {
         let of_part = trial.parts.iter().find_map(|part| self.harms.get(part)?.get(&harm.name));
         let name = of_part.cloned().unwrap_or_else(|| name_of(&harm.name, trial));
+        let symptom = match harm.name.strip_prefix("stale-") {
+            Some(kind) if trial.needs_reference => {
+                format!("{} leaves wrong content in {kind}", self.application)
+            }
+            _ => harm.describe(&self.application),
+        };
         Finding {
             accepted: self.accepted.contains(&name),
             name,
-            sentence: format!("After {}, {}.", trial.fault, harm.describe(&self.application)),
+            sentence: format!("After {}, {symptom}.", trial.injected()),
             evidence: harm.evidence(),
             experiment: experiment.to_owned(),
             severity: Some(severity(&harm.kind)),
-            fix: usual_fix(&harm.kind, trial.kind).to_owned(),
+            fix: if trial.needs_reference && trial.kind.fails_request() {
+                NO_DEFAULT_ON_ERROR
+            } else {
+                usual_fix(&harm.kind, trial.kind)
+            }
+            .to_owned(),
             ..Finding::default()
         }
     }
 
     /// True if it needs no confirmation, because it exists or is accepted.
-    pub fn is_known(&self, draft: &Finding) -> bool {
-        draft.accepted || self.all.iter().any(|known| known.name == draft.name)
+    pub fn is_known(&self, trial: &Trial, harm: &NamedHarm, draft: &Finding) -> bool {
+        draft.accepted || self.position(trial, harm, draft).is_some()
+    }
+
+    /// The index of the finding that has this name, or that is the same bug. An accepted finding takes in no other.
+    fn position(&self, trial: &Trial, harm: &NamedHarm, draft: &Finding) -> Option<usize> {
+        let by_name = self.all.iter().position(|known| known.names().any(|name| *name == draft.name));
+        let by_key = bug_keys(trial, harm).iter().find_map(|key| self.bugs.get(key).copied());
+        by_name.or(by_key.filter(|_| !draft.accepted))
     }
 
     /// Adds a finding, or a trial to the one of that name. False if that harm of that trial is filed already.
@@ -62,8 +101,16 @@ impl Findings {
         if harms.insert(harm.name.clone(), finding.name.clone()).is_some() {
             return false;
         }
-        match self.all.iter_mut().find(|known| known.name == finding.name) {
-            Some(known) => known.also.push(trial.fault.clone()),
+        let index = self.position(trial, harm, &finding).unwrap_or(self.all.len());
+        let is_new_trial = self.bugs.get(&trial.name) != Some(&index);
+        if !finding.accepted {
+            self.bugs.extend(bug_keys(trial, harm).into_iter().map(|key| (key, index)));
+        }
+        match self.all.get_mut(index) {
+            Some(known) => {
+                known.add_name(&finding.name);
+                known.also.extend(is_new_trial.then(|| trial.fault.clone()));
+            }
             None => self.all.push(finding),
         }
         true

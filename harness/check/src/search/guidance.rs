@@ -9,6 +9,8 @@ use crate::{
     trial::FaultKind,
 };
 
+pub(super) const NO_DEFAULT_ON_ERROR: &str =
+    "Use a default only if a read returns 404. Return any other error, so that the object is queued again.";
 const NAME_OR_EXPECT: &str = "Derive each object's name from its owner, so that a second creation gets AlreadyExists. With \
     `generateName`, remember the creations that the cache has yet to show, and delete spare objects.";
 const VERIFY_BEFORE_DELETING: &str = "Before you replace or delete an object, read it from the API server, take only 404 for \

@@ -4,7 +4,7 @@ use std::{cell::RefCell, time::Duration};
 
 use recoup_model::{
     plan::Plan,
-    result::{Kind, Measure, TrialOutcome},
+    result::{BEFORE_ANY_FAULT, Kind, Measure, TrialOutcome, TrialSet},
     time::Span,
 };
 
@@ -113,7 +113,8 @@ impl<'a, L: Lab> Job<'a, L> {
     pub async fn warm_up(&mut self) -> Result<(), L::Error> {
         if self.lab.will_install() || !self.is_warm {
             let id = self.board.borrow_mut().new_id("learn/warm-up");
-            self.known.warm_up(&id, self.lab).await?;
+            let varying = self.known.warm_up(&id, self.lab).await?;
+            self.board.borrow_mut().forget_content(&varying);
             self.is_warm = true;
         }
         Ok(())
@@ -133,8 +134,8 @@ impl<'a, L: Lab> Job<'a, L> {
 
     async fn try_trial(&mut self, trial: &Trial) -> Result<(), L::Error> {
         let refusal = self.board.borrow().refusal(trial);
-        if let Some(why) = refusal {
-            self.conclude(trial, TrialOutcome::NotTried, why);
+        if let Some((why, set)) = refusal {
+            self.conclude(&Trial { set, ..trial.clone() }, TrialOutcome::NotTried, why);
             return Ok(());
         }
         self.conclude(trial, TrialOutcome::NotTried, super::ENDED_EARLY);
@@ -144,6 +145,7 @@ impl<'a, L: Lab> Job<'a, L> {
 
     /// Screens a trial until it has a result. Each try has the next of these areas in its id.
     async fn screen(&mut self, trial: &Trial, areas: &[&str]) -> Result<(), L::Error> {
+        let inapplicable = Trial { set: TrialSet::Inapplicable, ..trial.clone() };
         for area in areas {
             let previous = self.previous.take();
             let (outcome, ran) = self.run_screening(trial, area).await?;
@@ -151,19 +153,29 @@ impl<'a, L: Lab> Job<'a, L> {
                 (Outcome::Harmless, _) => {
                     self.advise_on_timeouts(trial, &ran);
                     self.previous = Some(trial.clone());
-                    self.conclude(trial, TrialOutcome::Harmless, "");
+                    self.conclude(
+                        trial,
+                        TrialOutcome::Harmless,
+                        if *area == "check" { "" } else { "passed when it was retried" },
+                    );
                     break;
+                }
+                // The proxy has worked on this cluster before, so this is a failure of recoup.
+                (Outcome::Skipped { why }, _) if ran.has_started && trial.rules().next().is_some() => {
+                    (TrialOutcome::Unmeasured, why)
                 }
                 (Outcome::Skipped { why }, _) => {
                     self.conclude(trial, TrialOutcome::NotTried, why);
                     break;
                 }
                 (Outcome::Missed { .. }, Some(Miss::Always(why))) => {
-                    self.conclude(trial, TrialOutcome::NotTried, why);
+                    self.board.borrow_mut().schedule.require(&trial.members);
+                    self.conclude(&inapplicable, TrialOutcome::NotTried, why);
                     break;
                 }
                 (Outcome::Missed { .. }, Some(Miss::Sometimes(why))) => {
-                    (TrialOutcome::NotTried, why.to_owned())
+                    self.conclude(&inapplicable, TrialOutcome::NotTried, why);
+                    continue;
                 }
                 (Outcome::Missed { why }, None) => {
                     self.lab.reinstall("a request did not come");
@@ -171,12 +183,12 @@ impl<'a, L: Lab> Job<'a, L> {
                 }
                 (Outcome::NoResult { why, is_before_fault }, _) => {
                     if is_before_fault && let Some(previous) = previous {
-                        self.look_for_late_harm(previous, &why).await?;
+                        let was_broken = why.contains(BEFORE_ANY_FAULT) || !ran.result.seen().is_empty();
+                        self.look_for_late_harm(previous, &why, was_broken).await?;
                     }
                     (TrialOutcome::Unmeasured, why)
                 }
-                (Outcome::Harmed { harms, open }, _) => match self.suspect(trial, harms, open, ran.result.id)
-                {
+                (Outcome::Harmed { harms, open }, _) => match self.suspect(trial, harms, open, &ran) {
                     Some(why) => (TrialOutcome::Undecided, why),
                     None => break,
                 },
@@ -188,11 +200,23 @@ impl<'a, L: Lab> Job<'a, L> {
     }
 
     /// The application was broken before the next fault, so the trial before it may have ended too early to show its harm.
-    pub async fn look_for_late_harm(&mut self, trial: Trial, why: &str) -> Result<(), L::Error> {
+    /// If `was_broken` is false, recoup itself may have failed instead.
+    pub async fn look_for_late_harm(
+        &mut self,
+        trial: Trial,
+        why: &str,
+        was_broken: bool,
+    ) -> Result<(), L::Error> {
         self.lab.say(&format!("  trying the trial before it again, and for longer: {why}"));
         let longer = Trial { aftermath: Some(AFTERMATH), ..trial };
         if let (Outcome::Harmed { harms, open }, ran) = self.run_screening(&longer, "longer").await? {
-            self.suspect(&longer, harms, open, ran.result.id);
+            self.suspect(&longer, harms, open, &ran);
+        } else if was_broken {
+            self.conclude(
+                &longer,
+                TrialOutcome::NotRepeated,
+                format!("the application was broken afterwards in 1 of 2 runs: {why}"),
+            );
         }
         Ok(())
     }

@@ -19,6 +19,8 @@ pub(super) struct NamedHarm {
     /// That of the first of them.
     pub kind: HarmKind,
     pub evidence: Vec<String>,
+    /// The kind of the object whose action has failed, which tells the controllers of an operator apart. May be empty.
+    pub controller: String,
     /// The assertions that they have failed.
     pub assertions: Vec<Assertion>,
 }
@@ -57,7 +59,13 @@ pub(super) fn named(harms: &[Harm]) -> Vec<NamedHarm> {
         };
         let name = name(kind);
         let index = all.iter().position(|known| known.name == name).unwrap_or_else(|| {
-            all.push(NamedHarm { name, kind: kind.clone(), evidence: Vec::new(), assertions: Vec::new() });
+            all.push(NamedHarm {
+                name,
+                kind: kind.clone(),
+                evidence: Vec::new(),
+                controller: String::new(),
+                assertions: Vec::new(),
+            });
             all.len() - 1
         });
         let named = &mut all[index];

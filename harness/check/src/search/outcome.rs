@@ -2,7 +2,10 @@
 
 use recoup_model::result::{Kind, Verdict};
 
-use super::naming::{NamedHarm, named};
+use super::{
+    explanation::failed_action,
+    naming::{NamedHarm, named},
+};
 use crate::Ran;
 
 /// What a trial has shown.
@@ -31,7 +34,13 @@ impl Outcome {
                     .typed_reasons()
                     .into_iter()
                     .find(|reason| reason.ground.verdict == Verdict::Inconclusive);
-                Outcome::Harmed { harms: named(&ran.harms), open: open.map(|reason| reason.text) }
+                let mut harms = named(&ran.harms);
+                for harm in &mut harms {
+                    harm.controller = failed_action(&harm.kind)
+                        .and_then(|index| ran.kind_of_action(index))
+                        .unwrap_or_default();
+                }
+                Outcome::Harmed { harms, open: open.map(|reason| reason.text) }
             }
             Verdict::Inconclusive if result.has_missed() && result.seen().is_empty() => {
                 Outcome::Missed { why: ran.reason() }

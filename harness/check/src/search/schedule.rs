@@ -6,11 +6,13 @@ use std::{
     time::Duration,
 };
 
+use recoup_model::result::TrialSet;
+
 use super::naming::NamedHarm;
 use crate::{
     Knowledge,
     learn::Variation,
-    trial::{FaultKind, Trial},
+    trial::{Downtime, FaultKind, Trial},
 };
 
 /// Each variation gets so many trials before the next one is learned.
@@ -56,6 +58,10 @@ pub(super) struct Schedule {
     pub variations: Vec<Variation>,
     /// The number of jobs.
     pub jobs: usize,
+    /// Whether the extended set follows the required one.
+    pub runs_extended: bool,
+    /// The number of trials that have been given out.
+    pub started: usize,
     suspicions: Vec<Suspicion>,
     /// By the number of the job.
     taken: BTreeMap<usize, Taken>,
@@ -66,6 +72,8 @@ pub(super) struct Schedule {
     harmful: BTreeSet<String>,
     /// The main exercise and the variations take turns.
     is_turn_of_variations: bool,
+    /// The jobs whose last trial has left a back-off, which a restart resets.
+    in_backoff: BTreeSet<usize>,
     has_confirmed: bool,
     is_stopped: bool,
 }
@@ -78,7 +86,13 @@ impl Schedule {
             return Task::End;
         }
         let choice = self.choose(job, known, left);
-        let is_new_kind = choice.is_some_and(|trial| !self.begun.contains(&trial.kind));
+        let is_deferred = choice.is_some_and(|trial| self.is_deferred(job, trial));
+        let next_set = choice.map(|trial| trial.set);
+        let is_new_kind = choice.is_some_and(|trial| {
+            !self.is_deferred(job, trial)
+                && trial.set == TrialSet::Required
+                && !self.begun.contains(&trial.kind)
+        });
         let index = choice.and_then(|trial| self.index_of_first_part(trial));
         if (!is_new_kind || self.can_spare_job())
             && let Some(suspicion) = self.take_suspicion()
@@ -88,10 +102,14 @@ impl Schedule {
             self.has_confirmed = true;
             return Task::Confirm(suspicion);
         }
-        if !is_new_kind
-            && (self.is_turn_of_variations || index.is_none())
-            && self.needs_variation(known, left)
-        {
+        self.variations.sort_by_key(|variation| variation.set);
+        let is_due = |variation: &Variation| match next_set {
+            Some(set) if set == variation.set => {
+                is_deferred || (!is_new_kind && self.is_turn_of_variations && !self.has_first_trials(set))
+            }
+            set => self.includes(variation.set) && set.is_none_or(|set| variation.set < set),
+        };
+        if self.variations.first().is_some_and(is_due) && known.time_to_vary() * 2 <= left {
             let variation = self.variations.remove(0);
             self.is_turn_of_variations = false;
             self.taken.insert(job, Taken { trial: variation.name.clone(), findings: Vec::new() });
@@ -102,6 +120,12 @@ impl Schedule {
         };
         let trial = self.waiting.remove(index);
         self.begun.insert(trial.kind);
+        self.started += 1;
+        if trial.kind.leaves_backoff() {
+            self.in_backoff.insert(job);
+        } else {
+            self.in_backoff.remove(&job);
+        }
         if let Some(variation) = &trial.variation {
             *self.turns.entry(variation.clone()).or_default() += 1;
         }
@@ -110,16 +134,34 @@ impl Schedule {
         Task::Screen(trial)
     }
 
+    fn includes(&self, set: TrialSet) -> bool {
+        self.runs_extended || set == TrialSet::Required
+    }
+
+    /// If everything will run anyway, the first job leaves the long waits to the other jobs, or to the end.
+    fn is_deferred(&self, job: usize, trial: &Trial) -> bool {
+        job == 1 && !self.runs_extended && trial.is_long()
+    }
+
+    /// The waiting trials that will run if there is time.
+    pub fn runnable(&self) -> impl Iterator<Item = &Trial> {
+        self.waiting.iter().filter(|trial| self.includes(trial.set))
+    }
+
+    /// The required set comes first.
     /// Every kind of fault is tried once before any is tried twice. The first job begins with the quick trials, which need
     /// the CPU, while the others sit out the longest waits.
     fn choose(&self, job: usize, known: &Knowledge, left: Duration) -> Option<&Trial> {
-        let possible = self.waiting.iter().filter(|trial| {
+        let possible = self.runnable().filter(|trial| {
             trial.estimate(known) <= left && !trial.parts.iter().any(|part| self.is_under_way(part))
         });
         possible.min_by_key(|trial| {
             let wait = if job > 1 && trial.is_long() { trial.lasts } else { Duration::ZERO };
             let is_out_of_turn = trial.variation.is_some() != self.is_turn_of_variations;
             (
+                trial.set,
+                self.in_backoff.contains(&job) && trial.downtime != Downtime::Restart,
+                self.is_deferred(job, trial),
                 self.begun.contains(&trial.kind),
                 self.harmful.contains(&trial.cause),
                 is_out_of_turn,
@@ -134,12 +176,11 @@ impl Schedule {
         Some(self.turns.get(trial.variation.as_ref()?).copied().unwrap_or_default())
     }
 
-    /// The next variation is learned when the others have had their first trials, if there is time for its own.
-    fn needs_variation(&self, known: &Knowledge, left: Duration) -> bool {
-        let mut promising = self.waiting.iter().filter(|trial| !self.harmful.contains(&trial.cause));
-        let has_first_trials =
-            promising.any(|trial| self.turns_of(trial).is_some_and(|turns| turns < FIRST_TRIALS));
-        !self.variations.is_empty() && !has_first_trials && known.time_to_vary() * 2 <= left
+    /// The next variation is learned when the others have had their first trials.
+    fn has_first_trials(&self, set: TrialSet) -> bool {
+        let mut promising =
+            self.waiting.iter().filter(|trial| trial.set == set && !self.harmful.contains(&trial.cause));
+        promising.any(|trial| self.turns_of(trial).is_some_and(|turns| turns < FIRST_TRIALS))
     }
 
     /// The parts of a fault come before the whole.
@@ -166,6 +207,12 @@ impl Schedule {
         Some(self.suspicions.remove(index))
     }
 
+    /// Adds these trials to the required set.
+    pub fn require(&mut self, trials: &[Trial]) {
+        self.waiting.retain(|waiting| trials.iter().all(|trial| trial.name != waiting.name));
+        self.waiting.extend(trials.iter().map(|trial| Trial { set: TrialSet::Required, ..trial.clone() }));
+    }
+
     pub fn add(&mut self, suspicion: Suspicion) {
         self.suspicions.push(suspicion);
     }
@@ -187,9 +234,11 @@ impl Schedule {
 
     /// About how long the jobs need for the trials that wait.
     pub fn estimate(&self, known: &Knowledge) -> Duration {
-        let all: Duration = self.waiting.iter().map(|trial| trial.estimate(known)).sum();
-        // The trials of a variation take about three times as long as it takes to learn.
-        let unlearned = known.time_to_vary().mul_f64(4.0 * self.variations.len() as f64);
+        let all: Duration = self.runnable().map(|trial| trial.estimate(known)).sum();
+        let variations = self.variations.iter().filter(|variation| self.includes(variation.set)).count();
+        // All trials of a variation take about three times as long as learning it. Most add little to the required set.
+        let factor = if self.runs_extended { 4.0 } else { 1.0 };
+        let unlearned = known.time_to_vary().mul_f64(factor * variations as f64);
         (all + unlearned).div_f64(self.jobs.max(1) as f64)
     }
 }

@@ -1,17 +1,51 @@
 //! `--shard` and `--only`.
 
+use std::collections::BTreeMap;
+
 use recoup_model::{hash::stable, plan::shard::Shard, suite::yaml::slug};
 
-use crate::{learn::Variation, trial::Trial};
+use crate::{
+    learn::Variation,
+    trial::{FaultKind, Trial},
+};
 
 /// The word for all variations.
 pub(super) const VARIATIONS: &str = "variations";
 pub(super) const LEFT_OUT: &str = "--only leaves them out";
 
-/// Trials are split by name alone, because each shard learns for itself and may find others. A trial goes with the first
-/// part of its fault.
-pub(super) fn is_in_shard(trial: &Trial, shard: Shard) -> bool {
-    has_name(shard, trial.parts.first().unwrap_or(&trial.name))
+/// Keeps the shard's trials. Each shard learns for itself and may choose another trial of a class, so classes are not split.
+/// A trial goes with the first part of its fault.
+pub(super) fn keep_shard(trials: &mut Vec<Trial>, shard: Shard) {
+    let keys: BTreeMap<String, String> = trials
+        .iter()
+        .map(|trial| (trial.name.clone(), trial.class.clone().unwrap_or_else(|| trial.name.clone())))
+        .collect();
+    trials.retain(|trial| {
+        has_name(shard, trial.parts.first().and_then(|part| keys.get(part)).unwrap_or(&keys[&trial.name]))
+    });
+}
+
+/// Returns the type of fault that a word of `--only` resembles, if it cannot be valid itself. The names of trials are known
+/// only after learning.
+pub fn misspelled_type(word: &str) -> Option<String> {
+    /// The names of trials that resemble their types.
+    const TRIALS: [&str; 3] = ["restart", "drain", "restart-without-api"];
+    const MAX_TYPOS: usize = 2;
+    let word = slug(word);
+    let known: Vec<String> = FaultKind::ALL
+        .map(FaultKind::title)
+        .into_iter()
+        .chain(TRIALS)
+        .chain([VARIATIONS])
+        .map(slug)
+        .collect();
+    // The name of a workload may come first.
+    if known.iter().any(|name| word == *name || word.ends_with(&format!("-{name}"))) {
+        return None;
+    }
+    let nearest = known.into_iter().min_by_key(|name| strsim::damerau_levenshtein(name, &word))?;
+    // Every other name has several words.
+    (!word.contains('-') || strsim::damerau_levenshtein(&nearest, &word) <= MAX_TYPOS).then_some(nearest)
 }
 
 /// True if the trial or the variation of that name belongs to the shard.

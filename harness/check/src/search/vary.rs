@@ -1,6 +1,6 @@
 //! Turns a variation of the exercise into trials.
 
-use recoup_model::result::TrialOutcome;
+use recoup_model::result::{TrialOutcome, TrialSet};
 
 use super::{
     board::{Board, Conclusion},
@@ -10,7 +10,7 @@ use super::{
 use crate::{
     Knowledge, Lab,
     catalogue::trials_of_variation,
-    learn::{Stop, Variation},
+    learn::{Reach, Stop, Variation},
 };
 
 impl<L: Lab> Job<'_, L> {
@@ -18,17 +18,34 @@ impl<L: Lab> Job<'_, L> {
         self.warm_up().await?;
         self.lab.say(&format!("trying whether it reacts to {}", variation.title));
         let previous = self.previous.take();
-        let mut learned = self.known.learn_variation(variation, self.lab).await;
+        let board = self.board;
+        let is_needed = |reach: &Reach| {
+            let board = board.borrow();
+            variation.set == TrialSet::Extended
+                || !board.only.is_empty()
+                || board.is_required(variation, reach)
+        };
+        let mut learned = self.known.learn_variation(variation, is_needed, self.lab).await;
+        // The variation itself may have broken the installation.
+        let is_own_failure = self.lab.will_install();
         if let Err(Stop::Problem(why)) = &learned
             && let Some(previous) = previous
             && !self.still_works().await?
         {
-            self.look_for_late_harm(previous, why).await?;
+            self.look_for_late_harm(previous, why, !is_own_failure).await?;
             self.warm_up().await?;
-            learned = self.known.learn_variation(variation, self.lab).await;
+            learned = self.known.learn_variation(variation, is_needed, self.lab).await;
         }
         match learned {
-            Ok(varied) => self.board.borrow_mut().add_variation(variation, varied),
+            Ok(Some((varied, reach))) => board.borrow_mut().add_variation(variation, varied, reach),
+            Ok(None) => {
+                self.lab.say("  that reaches no new request");
+                board
+                    .borrow_mut()
+                    .schedule
+                    .variations
+                    .push(Variation { set: TrialSet::Extended, ..variation.clone() });
+            }
             Err(Stop::Problem(why)) => {
                 self.lab.say(&format!("  that gives no trials: {why}"));
                 self.board
@@ -56,8 +73,20 @@ impl<L: Lab> Job<'_, L> {
 }
 
 impl Board {
-    fn add_variation(&mut self, variation: &Variation, varied: Knowledge) {
-        let mut trials = trials_of_variation(&varied, variation);
+    fn is_required(&self, variation: &Variation, reach: &Reach) -> bool {
+        let mut learned = self.varied.values().flat_map(|varied| &varied.variation);
+        variation.set == TrialSet::Required
+            && (reach.exceeds(&self.reached) || learned.all(|other| other.sort != variation.sort))
+    }
+
+    fn add_variation(&mut self, variation: &Variation, varied: Knowledge, reach: Reach) {
+        // An operator that writes nothing but a status must still get faults during a change.
+        let has_new_writes = reach.exceeds(&self.reached) || varied.written.len() == 1;
+        let mut trials = trials_of_variation(&varied, variation, has_new_writes);
+        if self.is_required(variation, &reach) {
+            self.required.select(&mut trials);
+            self.reached.add(reach);
+        }
         for word in self.only.iter().filter(|word| is_of_variation(word, variation)) {
             let is_used = trials.iter().any(|trial| is_selected_by(trial, word));
             *self.used_words.entry(word.clone()).or_default() |= is_used;
@@ -65,7 +94,7 @@ impl Board {
         for trial in keep_only(&mut trials, &self.only) {
             self.conclude(&trial, Conclusion::new(TrialOutcome::NotTried, LEFT_OUT));
         }
-        self.planned += trials.len();
+
         self.schedule.waiting.extend(trials);
         self.varied.insert(variation.name.clone(), varied);
     }

@@ -40,9 +40,10 @@ pub struct Args {
     /// A single value for the chart; may be repeated.
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_and_value)]
     pub set: Vec<(String, String)>,
-    /// The time for the whole check. The likeliest faults come first, and a suspect is repeated even if that takes longer.
-    #[arg(long = "for", value_name = "DURATION", default_value = "20m")]
-    pub time: Span,
+    /// Run for this long: first the required trials, then the extended ones. A failure is confirmed even if that takes longer
+    /// [default: only the required trials, for at most 1h].
+    #[arg(long = "for", value_name = "DURATION")]
+    pub time: Option<Span>,
     /// Run only the trial with this name, or the trials of this kind; may be repeated.
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub only: Vec<String>,

@@ -45,7 +45,7 @@ const MEMBERS_LIMIT: Duration = Duration::from_secs(90);
 const CONTAINERS_LIMIT: Duration = Duration::from_secs(15);
 
 /// Waits until the cluster is healthy, and records the problems that are left; true if there are none.
-pub(super) async fn check_health(context: &Context, stage: Stage) -> bool {
+pub(crate) async fn check_health(context: &Context, stage: Stage) -> bool {
     let problems = context.wait_until_healthy().await;
     let healthy = problems.is_empty();
     context.recorder.record(Event::Health { stage, problems });

@@ -22,7 +22,6 @@ use super::{
     checks::{check_afterwards, check_health, list_members, record_containers},
     gameday,
     leftovers::{self, Snapshots, take_snapshots},
-    prepare::stops_component,
     requirements::unobserved_stream,
 };
 use crate::{
@@ -30,6 +29,7 @@ use crate::{
     context::Context,
     error::{EngineError, ExperimentError},
     interception,
+    pace::Pace,
     probing::{
         application::Tracker, following::Following, history, objects, overhead, panics, probes,
         watchers::Watchers,
@@ -43,8 +43,6 @@ use crate::{
 /// How long to wait for a steady state: an etcd whose leader was killed, or a machine with other work, may take minutes.
 /// Without a steady state nothing is broken, since no conclusion would be possible.
 const STEADY_LIMIT: Duration = Duration::from_secs(180);
-const LOOK_PERIOD: Duration = Duration::from_millis(500);
-const SCREENING_LOOK_PERIOD: Duration = Duration::from_millis(100);
 
 /// Everything from the first health check to the last. Sets `is_surveyed` once the nodes' first snapshots are recorded.
 pub(super) async fn measure(
@@ -92,9 +90,9 @@ pub(super) async fn measure(
     let _observing = unless_cancelled(cancel, interception::observe(context, plan)).await??;
     unless_cancelled(cancel, interception::await_clients(context, plan)).await??;
     unless_cancelled(cancel, record_containers(context, Stage::Before)).await?;
-    let tracker = unless_cancelled(cancel, Tracker::start(context, plan)).await?;
+    let tracker = unless_cancelled(cancel, Tracker::with_logs(context)).await?;
     let began = Timestamp::now();
-    probe(context, plan).await?;
+    probe(context, plan, Subject::Cluster).await?;
     drop((history, canaries));
     let checks = check_afterwards(context, plan, configuration, tracker);
     unless_cancelled(cancel, join(checks, canaries::remove_early(context))).await?.0?;
@@ -103,41 +101,21 @@ pub(super) async fn measure(
     interception::stop_unless_kept(context).await
 }
 
-/// The same for a screening, which measures only the application.
-pub(super) async fn screen(
-    context: &Context,
-    plan: &ResolvedPlan,
-    fixture: &Fixture,
-) -> Result<(), ExperimentError> {
-    let Context { cluster, recorder, cancel, .. } = context;
-    if let Some(reason) = unobserved_stream(plan, &**cluster, fixture) {
-        return Err(ExperimentError::Unmet(reason));
-    }
-    if stops_component(plan) && !unless_cancelled(cancel, check_health(context, Stage::Before)).await? {
-        return Ok(());
-    }
-    unless_cancelled(cancel, setup::keep_fields(context, plan)).await??;
-    unless_cancelled(cancel, cluster.declare(&plan.declared, &plan.streams)).await??;
-    let _observing = unless_cancelled(cancel, interception::observe(context, plan)).await??;
-    unless_cancelled(cancel, interception::await_clients(context, plan)).await??;
-    let tracker = unless_cancelled(cancel, Tracker::start(context, plan)).await?;
-    let began = Timestamp::now();
-    probe(context, plan).await?;
-    if let Some(tracker) = tracker {
-        unless_cancelled(cancel, tracker.finish(recorder, true)).await?;
-    }
-    unless_cancelled(cancel, panics::record(context, plan, began)).await?;
-    unless_cancelled(cancel, objects::record_after(context, plan)).await??;
-    if stops_component(plan) {
-        // The scheduler and the controller-manager exit without the API, and would wait for their back-off.
-        unless_cancelled(cancel, setup::backoff::clear(cluster, &context.in_flight, Vec::new())).await?;
-        unless_cancelled(cancel, check_health(context, Stage::After)).await?;
-    }
-    Ok(())
+/// What must be in a steady state before the faults begin.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Subject {
+    /// The streams, and the containers of the cluster's components.
+    Cluster,
+    /// Only the streams.
+    Application,
 }
 
 /// Probes from the baseline until everything is undone.
-async fn probe(context: &Context, plan: &ResolvedPlan) -> Result<(), ExperimentError> {
+pub(crate) async fn probe(
+    context: &Context,
+    plan: &ResolvedPlan,
+    subject: Subject,
+) -> Result<(), ExperimentError> {
     let Context { cluster, recorder, cancel, .. } = context;
     let watchers = Watchers::start(&plan.streams, cluster, recorder);
     let observer: Arc<dyn Observer> = cluster.clone();
@@ -145,7 +123,7 @@ async fn probe(context: &Context, plan: &ResolvedPlan) -> Result<(), ExperimentE
     let _processors = overhead::watch_machine(cluster, recorder, context.is_check);
     let _background = context.stop_on_drop();
     let injected = tokio::select! {
-        ended = inject_and_recover(context.clone(), plan.clone()) => ended,
+        ended = inject_and_recover(context.clone(), plan.clone(), subject) => ended,
         // As often as samples are written anyway: each check ends a block of the file.
         error = recorder.wait_for_write_error(FLUSH_PERIOD, || ()) => Err(error.into()),
         () = cancel.cancelled() => Err(EngineError::Interrupted.into()),
@@ -163,11 +141,15 @@ async fn probe(context: &Context, plan: &ResolvedPlan) -> Result<(), ExperimentE
 }
 
 /// Baseline, steps and recovery, in a task of their own: a panic is an error, and everything is still undone.
-async fn inject_and_recover(context: Context, plan: ResolvedPlan) -> Result<(), ExperimentError> {
+async fn inject_and_recover(
+    context: Context,
+    plan: ResolvedPlan,
+    subject: Subject,
+) -> Result<(), ExperimentError> {
     let mut task = JoinSet::new();
     let running = async move {
         // Without a fault, the experiment is about the disturbances.
-        if !reach_steady_state(&context, &plan).await && plan.steps.iter().any(Step::is_fault) {
+        if !reach_steady_state(&context, &plan, subject).await && plan.steps.iter().any(Step::is_fault) {
             return Ok(());
         }
         // Another run may use the cluster by now, if this machine was asleep.
@@ -197,7 +179,7 @@ async fn inject_and_recover(context: Context, plan: ResolvedPlan) -> Result<(), 
 
 /// Probes without faults until a whole baseline was undisturbed; false if none was within [`STEADY_LIMIT`]. After a
 /// disturbed one, baselines are twice as long: a cluster that is disturbed again and again has quiet moments, too.
-async fn reach_steady_state(context: &Context, plan: &ResolvedPlan) -> bool {
+async fn reach_steady_state(context: &Context, plan: &ResolvedPlan, subject: Subject) -> bool {
     let recorder = &context.recorder;
     let length = |round: u32| plan.baseline.0 * if round == 1 { 1 } else { 2 };
     let deadline = Instant::now() + STEADY_LIMIT.max(length(1) + 2 * length(2));
@@ -207,7 +189,7 @@ async fn reach_steady_state(context: &Context, plan: &ResolvedPlan) -> bool {
         sleep(length(round)).await;
         let mut disturbances = Following::new(context, plan).judge().disturbances();
         // The kubelet's event may have been delayed by an earlier experiment's fault.
-        if plan.screening.is_none() {
+        if subject == Subject::Cluster {
             disturbances.extend(context.cluster.stopping_containers().await);
         }
         if disturbances.is_empty() {
@@ -218,7 +200,7 @@ async fn reach_steady_state(context: &Context, plan: &ResolvedPlan) -> bool {
                 ));
             }
             // What has restarted since the first list did so without the fault.
-            if plan.screening.is_none() {
+            if subject == Subject::Cluster {
                 record_containers(context, Stage::Before).await;
             }
             return true;
@@ -245,7 +227,7 @@ async fn recover(context: &Context, plan: &ResolvedPlan) -> Result<(), Experimen
     let mut deadline = Instant::now() + longest.0 + plan.observed().0;
     let mut following = Following::new(context, plan);
     let latest = deadline + LONGEST_GRACE;
-    let period = if plan.screening.is_some() { SCREENING_LOOK_PERIOD } else { LOOK_PERIOD };
+    let period = Pace::of(plan).recovery_period;
     let mut undone = false;
     loop {
         tokio::select! {

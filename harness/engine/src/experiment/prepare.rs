@@ -1,7 +1,5 @@
 //! What comes before an experiment's record: back-offs, the set-up, flags and the workload.
 
-use std::time::Duration;
-
 use recoup_clusters::{
     Fixture, Provider,
     manifests::{self, Programs},
@@ -9,7 +7,6 @@ use recoup_clusters::{
 use recoup_model::{
     actions::ApiAction,
     cluster::{configuration::Configuration, membership::Membership, topology::NodeRole},
-    faults::Step,
     plan::{Plan, majority},
     record::event::Event,
 };
@@ -22,12 +19,12 @@ use crate::{
     context::Context,
     error::ExperimentError,
     interception,
-    setup::{self, backoff, flags, shared::SharedSetup},
+    setup::{
+        self, backoff, flags,
+        shared::{Reuse, SharedSetup},
+    },
     undo::heal::heal_from_api,
 };
-
-/// A client may exit by itself during a fault of this duration.
-const LONG_FAULT: Duration = Duration::from_secs(20);
 
 /// The outcome of everything that comes before an experiment's record.
 pub(super) struct Prepared {
@@ -49,25 +46,18 @@ pub(super) async fn prepare(
 ) -> Prepared {
     let Context { cluster, .. } = context;
     // The kubelets first: their restart has settled by the time that the workload serves.
-    let restarted = if ignores_backoff(plan) { Vec::new() } else { shared.take_restarted() };
-    let mut backoffs = Vec::new();
-    if plan.screening.is_none() || stops_component(plan) || !restarted.is_empty() {
-        backoffs = backoff::clear(cluster, &context.in_flight, restarted).await;
-    }
+    let backoffs = backoff::clear(cluster, &context.in_flight, shared.take_restarted()).await;
     let mut prepared = Prepared {
         backoffs,
         configuration: cluster.configuration().clone(),
         refused: None,
         ready: Ok((Fixture::default(), None)),
     };
-    if let Err(error) = put_setup(context, plan, provider, shared).await {
+    if let Err(error) = put_setup(context, plan, provider, shared, Reuse::Independent).await {
         prepared.ready = Err(error);
         return prepared;
     }
-    // Only streams need recoup's own pods.
-    if plan.screening.is_some() && plan.declared.is_empty() {
-        return prepared;
-    }
+
     let mut snapshots = None;
     if !plan.flags.is_empty() || plan.kube_proxy_mode.is_some() {
         // Changed flags restart etcd's members one after the other, which needs a majority.
@@ -91,25 +81,14 @@ pub(super) async fn prepare(
     prepared
 }
 
-/// True if it takes a part of the control plane away. Even a screening must then look after the cluster.
-pub(super) fn stops_component(plan: &Plan) -> bool {
-    plan.steps.iter().any(|step| matches!(step, Step::StaticPod(_)))
-}
-
-/// True for a screening that times no outage, and whose only restart is one that a shortcut hastens.
-fn ignores_backoff(plan: &Plan) -> bool {
-    plan.screening.is_some_and(|screening| screening.shortcuts)
-        && plan.declared.is_empty()
-        && plan.steps.iter().filter_map(Step::duration).all(|duration| duration.0 < LONG_FAULT)
-}
-
 /// Undoes what a killed run has noted in an API that did not answer before, reads the plan's manifests unless the caller
 /// has, and puts the set-up in place.
-async fn put_setup(
+pub(crate) async fn put_setup(
     context: &Context,
     plan: &mut Plan,
     provider: &dyn Provider,
     shared: &SharedSetup,
+    reuse: Reuse,
 ) -> Result<(), ExperimentError> {
     let Context { cluster, undo_log, recorder, .. } = context;
     let notes = cluster.request(&ApiAction::Notes).await.unwrap_or_default().notes;
@@ -126,10 +105,10 @@ async fn put_setup(
     if interception::prepare(context, plan).await? {
         shared.discard("it has lost its connections with a relay");
     }
-    let provided = shared.provide(context, provider, plan).await;
+    let provided = shared.provide(context, provider, plan, reuse).await;
     if let Some(application) = application {
         context.application.get_or_init(|| {
-            if plan.screening.is_some() { shared.screened(application) } else { application }
+            if reuse == Reuse::Continuous { shared.screened(application) } else { application }
         });
     }
     provided?;

@@ -19,7 +19,7 @@ use super::{
     audit,
     checks::record_last_snapshots,
     diagnostics,
-    measure::{measure, screen},
+    measure::measure,
     prepare::{Prepared, prepare, record_settings},
     set_up_failures::is_plain,
 };
@@ -44,20 +44,12 @@ pub async fn run(
     provider: &dyn Provider,
     shared: &SharedSetup,
 ) -> Result<ExperimentResult, EngineError> {
-    let Context { cluster, recorder, cancel, .. } = context;
+    let Context { cluster, recorder, .. } = context;
     recorder.progress(format!("{}: preparing the workload", plan.id));
     let _deadlines = flags::extend_deadlines(context);
     let mut plan = plan.clone();
     let Prepared { backoffs, configuration, refused, ready } =
-        match unless_cancelled(cancel, prepare(context, &mut plan, provider, shared)).await {
-            Ok(prepared) => prepared,
-            Err(interrupted) => {
-                if let Err(error) = setup::remove(context).await {
-                    recorder.note(error.to_string());
-                }
-                return Err(interrupted);
-            }
-        };
+        remove_if_cancelled(context, prepare(context, &mut plan, provider, shared)).await?;
     let ready = match ready {
         Err(ExperimentError::Cluster(error @ ClusterError::Blocked { .. })) if is_plain(&plan) => {
             return Err(error.into());
@@ -78,7 +70,7 @@ pub async fn run(
             recorder.record(Event::MembersListed(members));
             Ok(())
         }
-        (None, Ok((fixture, _))) if plan.screening.is_some() => screen(context, &plan, &fixture).await,
+
         (None, Ok((fixture, snapshots))) => {
             measure(context, &plan, &configuration, fixture, snapshots, &mut is_surveyed).await
         }
@@ -94,18 +86,44 @@ pub async fn run(
         // Last, when nothing changes any more.
         outcome = outcome.and(record_last_snapshots(context).await);
     }
+    conclude(context, &plan, shared, outcome, diagnostics).await
+}
+
+/// Runs a preparation. If the run is cancelled meanwhile, removes what has been set up.
+pub(crate) async fn remove_if_cancelled<T>(
+    context: &Context,
+    preparation: impl Future<Output = T>,
+) -> Result<T, EngineError> {
+    let prepared = unless_cancelled(&context.cancel, preparation).await;
+    if prepared.is_err()
+        && let Err(error) = setup::remove(context).await
+    {
+        context.recorder.note(error.to_string());
+    }
+    prepared
+}
+
+/// Judges the record, and completes it with the result.
+pub(crate) async fn conclude(
+    context: &Context,
+    plan: &ResolvedPlan,
+    shared: &SharedSetup,
+    outcome: Result<(), ExperimentError>,
+    diagnostics: Option<Diagnostics>,
+) -> Result<ExperimentResult, EngineError> {
+    let Context { cluster, recorder, .. } = context;
     if let Err(error) = &outcome {
         let reason = error.to_string();
         recorder.record(Event::ExperimentAborted { id: plan.id.clone(), reason });
     }
-    let mut result = judge(&plan, cluster.fingerprint(), &recorder.experiment());
+    let mut result = judge(plan, cluster.fingerprint(), &recorder.experiment());
     recorder.record(Event::ExperimentFinished { result: Box::new(result.clone()) });
     if let Some(diagnostics) = diagnostics {
         result.diagnostics = Some(diagnostics.clone());
         recorder.record(Event::Diagnosed { diagnostics: Box::new(diagnostics) });
     }
     recorder.end_experiment();
-    shared.note(&plan, &result);
+    shared.note(plan, &result);
     if plan.rebuilds() == Some(Rebuild::Reusable) && result.verdict == Verdict::Pass {
         steps::trust(context).await;
     }
@@ -130,10 +148,8 @@ fn resolve(
     resolve_state_checks(&mut plan, cluster);
     let control_planes = fingerprint.with_role(NodeRole::ControlPlane).count();
     let mut plan = ResolvedPlan::from(plan.for_control_planes(control_planes));
-    if plan.screening.is_none() {
-        let processors = fingerprint.provider.shares_machine().then_some(fingerprint.cpus);
-        plan.resolve_probes(&fingerprint.nodes, unrouted, processors);
-    }
+    let processors = fingerprint.provider.shares_machine().then_some(fingerprint.cpus);
+    plan.resolve_probes(&fingerprint.nodes, unrouted, processors);
     plan.streams.retain(|stream| cluster.observes(&stream.observation));
     plan.streams.extend(streams::streams(&plan.declared, &fingerprint.nodes, unrouted));
     plan.predictions = predict(&plan, configuration);
@@ -145,7 +161,7 @@ fn resolve(
 /// Adds the optional canaries and the built-in known issues, if the experiment records a history.
 fn resolve_state_checks(plan: &mut Plan, cluster: &dyn Cluster) {
     let state = &mut plan.state;
-    if cluster.watches().is_none() || plan.screening.is_some() || plan.gameday.is_some() {
+    if cluster.watches().is_none() || plan.gameday.is_some() {
         state.strict = false;
         return;
     }
@@ -157,7 +173,7 @@ fn resolve_state_checks(plan: &mut Plan, cluster: &dyn Cluster) {
     }
 }
 
-fn record_start(recorder: &Recorder, plan: &ResolvedPlan, configuration: &Configuration) {
+pub(crate) fn record_start(recorder: &Recorder, plan: &ResolvedPlan, configuration: &Configuration) {
     let mut recorded = Box::new(plan.clone());
     recorded.hide_values();
     recorder.record(Event::ExperimentStarted { plan: recorded });
@@ -187,24 +203,29 @@ async fn examine(context: &Context, plan: &ResolvedPlan, is_aborted: bool) -> Op
     let result = judge(plan, context.cluster.fingerprint(), &records);
     let mut kept = None;
     if is_aborted || result.verdict >= Verdict::Inconclusive {
-        // The experiment that confirms a screening has them.
-        if plan.screening.is_none() || result.faults.is_empty() {
-            kept =
-                context.cancel.run_until_cancelled(diagnostics::keep(context, plan, &result)).await.flatten();
-        }
+        kept = context.cancel.run_until_cancelled(diagnostics::keep(context, plan, &result)).await.flatten();
         if context.keeps_failed && result.suspect.is_none() && !context.cancel.is_cancelled() {
             setup::leave_in_place(context).await;
-        } else if is_aborted || result.verdict == Verdict::Fail || (result.spoiled() && !is_unharmed(&result))
-        {
-            // If it fails, the removal says what is left.
-            let unblocked = setup::finalizers::unblock(context, plan).await;
-            tracing::debug!(?unblocked, "finalizers");
+        } else {
+            unblock_removal(context, plan, &result, is_aborted).await;
         }
     }
-    if plan.screening.is_none() {
-        application.release_logs().await;
-    }
+    application.release_logs().await;
     kept
+}
+
+/// Keeps finalizers from blocking the removal of the set-up, if a fault may have broken their controller.
+pub(crate) async fn unblock_removal(
+    context: &Context,
+    plan: &ResolvedPlan,
+    result: &ExperimentResult,
+    is_aborted: bool,
+) {
+    if is_aborted || result.verdict == Verdict::Fail || (result.spoiled() && !is_unharmed(result)) {
+        // If it fails, the removal says what is left.
+        let unblocked = setup::finalizers::unblock(context, plan).await;
+        tracing::debug!(?unblocked, "finalizers");
+    }
 }
 
 /// True if no fault has taken effect, and no condition has failed.

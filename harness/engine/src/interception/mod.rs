@@ -13,6 +13,7 @@ use futures::future::join_all;
 use recoup_clusters::Poll;
 use recoup_model::{
     action::NodeAction, actions::Action, cluster::client::Client, plan::Plan, record::event::Event,
+    result::BEFORE_ANY_FAULT,
 };
 use recoup_proxy::Observing;
 
@@ -92,7 +93,7 @@ pub(crate) async fn await_clients(context: &Context, plan: &Plan) -> Result<(), 
         while !context.proxy.has_seen(&settings.matching) {
             if !poll.again().await {
                 let why = format!(
-                    "before any fault, no client sent `{}` within {}",
+                    "{BEFORE_ANY_FAULT}, no client sent `{}` within {}",
                     settings.title(),
                     settings.within
                 );

@@ -7,7 +7,6 @@ use recoup_clusters::{application::Application, kubernetes::is_refusal};
 use recoup_judge::analysis::application::History;
 use recoup_model::{
     cluster::application::{ApplicationPod, ApplicationState, PodStatus},
-    plan::Plan,
     record::event::Event,
 };
 use tokio::{sync::mpsc, task::JoinSet, time::sleep};
@@ -63,12 +62,21 @@ impl Readings {
 }
 
 impl Tracker {
+    /// Starts a tracker that also saves the logs of pods that change.
+    pub(crate) async fn with_logs(context: &Context) -> Option<Tracker> {
+        Tracker::start(context, true, PERIOD).await
+    }
+
+    /// Starts a tracker that notices sooner when a pod becomes ready.
+    pub(crate) async fn fast(context: &Context) -> Option<Tracker> {
+        Tracker::start(context, false, AWAITED_PERIOD).await
+    }
+
     /// Records the first state. None if the experiment has no application.
-    pub(crate) async fn start(context: &Context, plan: &Plan) -> Option<Tracker> {
+    async fn start(context: &Context, keeps_logs: bool, awaited_period: Duration) -> Option<Tracker> {
         // The players of a game day may change anything.
         let application = Arc::clone(context.application.get().filter(|_| !context.is_game)?);
-        let is_screening = plan.screening.is_some();
-        let keeps_logs = !is_screening;
+
         if keeps_logs {
             application.hold_logs().await;
         }
@@ -83,9 +91,8 @@ impl Tracker {
         let (changed, mut to_save) = mpsc::unbounded_channel();
         let reading = async move {
             loop {
-                let is_awaited =
-                    is_screening && readings.last.pods.iter().any(|pod| pod.status != PodStatus::Ready);
-                let period = if is_awaited { AWAITED_PERIOD } else { PERIOD };
+                let is_awaited = readings.last.pods.iter().any(|pod| pod.status != PodStatus::Ready);
+                let period = if is_awaited { awaited_period } else { PERIOD };
                 sleep(period.mul_f64((1 + readings.last.pods.len() / PODS) as f64)).await;
                 readings.next().await.into_iter().for_each(|pod| drop(changed.send(pod)));
             }

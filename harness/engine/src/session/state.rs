@@ -5,13 +5,16 @@ use std::{
     path::{Path, PathBuf},
     process::Command,
     sync::Arc,
+    time::Duration,
 };
 
-use recoup_clusters::{Cluster, Profile, Provider};
+use recoup_clusters::{Cluster, Profile, Provider, application::Log};
 use recoup_judge::analysis::leftovers::ByNode;
-use recoup_model::{plan::Plan, record::event::Event, remedy::Remedy, result::RunResult};
+use recoup_model::{
+    cluster::client::Client, plan::Plan, record::event::Event, remedy::Remedy, result::RunResult,
+};
 use recoup_proxy::Proxy;
-use tokio::task::JoinSet;
+use tokio::{task::JoinSet, time::timeout};
 
 use super::{
     settings::{Job, Settings},
@@ -141,6 +144,22 @@ impl Session {
     /// Has the next experiment install the shared application again, for this reason.
     pub fn reinstall(&self, why: &str) {
         self.shared.discard(why);
+    }
+
+    /// Reads the logs and events of the application since its installation, without the values of Secrets.
+    pub async fn application_logs(&self) -> Vec<Log> {
+        const TIMEOUT: Duration = Duration::from_secs(30);
+        let of_process = self.stand_ins.process().map(|process| Log {
+            of: Client::LOCAL.to_string(),
+            is_application: true,
+            lines: process.log_since(jiff::Timestamp::MIN),
+        });
+        let mut logs = Vec::from_iter(of_process);
+        if let Some(application) = self.shared.application() {
+            logs.extend(timeout(TIMEOUT, application.collect(&[])).await.unwrap_or_default().logs);
+            application.release_logs().await;
+        }
+        logs
     }
 
     /// The run's directory.

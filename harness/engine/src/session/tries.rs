@@ -20,6 +20,7 @@ use crate::{
         requirements::{cluster_lacks, profile_lacks},
     },
     remote::RemoteControl,
+    screening,
     signals::unless_cancelled,
 };
 
@@ -177,7 +178,12 @@ impl Session {
                 context.recreated.push(delete.object.clone());
             }
         }
-        let result = experiment::run(&context, plan, earlier, &*self.provider, &self.shared).await;
+        let is_screening = plan.screening.is_some();
+        let result = if is_screening {
+            Box::pin(screening::run(&context, plan, &*self.provider, &self.shared)).await
+        } else {
+            experiment::run(&context, plan, earlier, &*self.provider, &self.shared).await
+        };
         if context.has_kept.get().is_some() {
             self.kept = Some((plan.id.clone(), self.heal_command(context.cluster.fingerprint())));
         }
@@ -191,7 +197,7 @@ impl Session {
         }
         self.undo_the_rest().await;
         if result.as_ref().is_ok_and(|result| result.verdict == Verdict::Inconclusive)
-            && plan.screening.is_none()
+            && !is_screening
             && let Some(known) = self.clusters.get_mut(&plan.profile)
         {
             known.reconnect = true;

@@ -15,7 +15,7 @@ use recoup_model::{
         objects::ObjectRef,
     },
     plan::Plan,
-    result::{ExperimentResult, StreamResult, Verdict},
+    result::{BEFORE_ANY_FAULT, ExperimentResult, StreamResult, Verdict},
     suite::SetupStep,
 };
 
@@ -32,6 +32,15 @@ use crate::{
 const WHOLE_LIMIT: Duration = Duration::from_secs(45);
 const PERIOD: Duration = Duration::from_secs(1);
 const SHARED: Range<Scope> = Scope::Session..Scope::Relay;
+
+/// How a run relates to earlier runs on the same installation.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Reuse {
+    /// An unhealthy application is installed again.
+    Independent,
+    /// An unhealthy application is an error, because the previous run may have broken it.
+    Continuous,
+}
 
 /// The application that is installed, if any. Clones share it.
 #[derive(Clone, Default)]
@@ -91,12 +100,18 @@ impl SharedSetup {
         }
     }
 
+    /// The application that the screenings observe, if it is installed.
+    pub(crate) fn application(&self) -> Option<Arc<dyn Application>> {
+        lock(&self.0).as_ref()?.screened.clone()
+    }
+
     /// Makes sure that the cluster has the plan's application, whole, and no other.
     pub(crate) async fn provide(
         &self,
         context: &Context,
         provider: &dyn Provider,
         plan: &Plan,
+        reuse: Reuse,
     ) -> Result<(), ExperimentError> {
         self.take_over(context).await?;
         let Some(app) = &plan.app else { return self.remove(context).await };
@@ -105,7 +120,7 @@ impl SharedSetup {
         if let Some(installed) = installed {
             let Some(why) = installed.problem(context).await? else {
                 context.aimed_at.get_or_init(|| installed.aimed_at);
-                if plan.screening.is_none() {
+                if reuse == Reuse::Independent {
                     objects::spread_images(context, plan).await?;
                 }
                 return Ok(());
@@ -116,9 +131,8 @@ impl SharedSetup {
                     app.name
                 )));
             }
-            if plan.screening.is_some() && installed.damage.is_none() {
-                // It may be a late harm of the last screening, of which the check must learn.
-                return Err(ExperimentError::Setup(format!("before any fault, {why}")));
+            if reuse == Reuse::Continuous && installed.damage.is_none() {
+                return Err(ExperimentError::Setup(format!("{BEFORE_ANY_FAULT}, {why}")));
             }
             context.recorder.progress(format!("{} is installed again, because {why}", app.name));
         }

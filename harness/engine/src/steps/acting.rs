@@ -36,7 +36,12 @@ impl<'a> Actor<'a> {
     ) -> Result<(), ExperimentError> {
         let Some(object) = action.object() else { return Ok(()) };
         let within = self.within;
-        let is_older = first.contains_key(&object);
+        // A child that the application has created again during the exercise is a new object.
+        let is_replaced = before
+            .get(&object)
+            .zip(first.get(&object))
+            .is_some_and(|(now, old)| now.uid != old.uid && !now.owners.is_empty());
+        let is_older = first.contains_key(&object) && !is_replaced;
         let request = match action {
             ExerciseAction { patch: Some(patch), .. } if is_older => {
                 return self.patch_with_undo(patch).await;

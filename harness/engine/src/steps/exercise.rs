@@ -5,7 +5,10 @@ use std::{collections::BTreeSet, time::Duration};
 use recoup_clusters::ClusterError;
 use recoup_model::{
     actions::ApiAction,
-    cluster::digest::{Collection, Listing},
+    cluster::{
+        digest::{Collection, Listing},
+        objects::ObjectRef,
+    },
     faults::{Difference, Exercise, ExerciseAction, Fault as _, Listings, Step},
     plan::ResolvedPlan,
     record::event::Event,
@@ -18,6 +21,7 @@ use super::acting::Actor;
 use crate::{
     context::Context,
     error::ExperimentError,
+    pace::Pace,
     perform::request_with_retries,
     probing::{
         following::Following,
@@ -33,55 +37,6 @@ const HINDERED: Duration = Duration::from_secs(120);
 const LATE_REQUEST: Duration = Duration::from_secs(3);
 /// The longest wait for a controller that goes on with requests after its objects have come to rest.
 const FURTHER_WORK: Duration = Duration::from_secs(6);
-
-/// Controllers pause for up to about this long in the middle of their work, without any sign in their objects.
-const PAUSE: Duration = Duration::from_secs(12);
-
-/// How closely an exercise follows its objects.
-struct Pace {
-    period: Duration,
-    /// An action is over when its objects have not changed for this long.
-    quiet: Duration,
-    /// The same if they are as expected.
-    quiet_as_expected: Duration,
-    /// The same if they are wrong in a way that no delay explains. The application may still mend that.
-    quiet_and_wrong: Duration,
-}
-
-impl Pace {
-    fn quiet_after(&self, action: &ExerciseAction, listings: Listings<'_>) -> Duration {
-        if action.expect.is_some() {
-            return self.quiet_as_expected;
-        }
-        let mut gone = listings.before.keys().filter(|object| !listings.now.contains_key(object));
-        let may_be_replacing = action.patch.is_some() && gone.any(|object| object.kind != "pods");
-        if may_be_replacing { self.quiet.max(PAUSE) } else { self.quiet }
-    }
-
-    fn of(plan: &ResolvedPlan) -> Pace {
-        // Objects that are to go look like surplus ones for as long as their deletion fails.
-        let failing = plan.steps.iter().filter_map(|step| match step {
-            Step::Requests(rule) if rule.answer.is_some() && rule.matching.from_action.is_some() => {
-                rule.duration
-            }
-            _ => None,
-        });
-        match plan.screening {
-            Some(screening) => Pace {
-                period: Duration::from_millis(120),
-                quiet: screening.quiet.0,
-                quiet_as_expected: if screening.lingers { PAUSE } else { Duration::from_millis(250) },
-                quiet_and_wrong: Duration::from_secs(5) + failing.max().unwrap_or_default().0 * 2,
-            },
-            None => Pace {
-                period: Duration::from_millis(400),
-                quiet: Duration::from_secs(5),
-                quiet_as_expected: Duration::from_millis(1500),
-                quiet_and_wrong: Duration::MAX,
-            },
-        }
-    }
-}
 
 struct Running<'a> {
     context: &'a Context,
@@ -123,6 +78,30 @@ fn webhook_failure(error: &ExperimentError) -> Option<String> {
     (failure.status >= Some(500) && failure.message.contains("webhook")).then(|| failure.message.clone())
 }
 
+/// Whether an object was created or deleted, or has a new `spec`. A new status may be only a heartbeat.
+fn has_progressed(before: &Listing, now: &Listing) -> bool {
+    let is_spec = |(path, _): &(&String, &serde_json::Value)| path.starts_with(".spec");
+    !before.keys().eq(now.keys())
+        || before
+            .values()
+            .zip(now.values())
+            .any(|(old, new)| !old.fields.iter().filter(is_spec).eq(new.fields.iter().filter(is_spec)))
+}
+
+/// Whether the workloads of a copy ask for fewer replicas than those of its original. Some operators add members one by one.
+fn lacks_replicas(action: &ExerciseAction, objects: &Listing) -> bool {
+    let replicas = |owner: &ObjectRef| -> Option<u64> {
+        let uid = &objects.get(owner)?.uid;
+        let children = objects.values().filter(|child| child.owners.contains(uid));
+        Some(children.filter_map(|child| child.fields.get(".spec.replicas")?.as_u64()).sum())
+    };
+    action
+        .copy
+        .as_ref()
+        .zip(action.created())
+        .is_some_and(|(source, copy)| replicas(&copy) < replicas(&source.of))
+}
+
 impl Running<'_> {
     fn now(&self) -> Offset {
         self.context.recorder.clock().now()
@@ -133,8 +112,9 @@ impl Running<'_> {
         let first = self.list(Source::List).await?;
         self.record(self.now(), &Listing::new(), &first);
         let mut before = first.clone();
+        let actions = self.following.judge().exercises().resolved(self.step, self.exercise);
         let mut actor = Actor::new(self.context, self.exercise.within);
-        for (number, action) in (1..).zip(&self.exercise.actions) {
+        for (number, action) in (1..).zip(&actions) {
             let began = self.now();
             self.rule_began = self.context.proxy.begin_action(number).then_some(began);
             // The view of a change is the former state, and that of a creation or a deletion its first moment.
@@ -198,6 +178,7 @@ impl Running<'_> {
         let mut last_look = began;
         let mut last_change = began;
         let mut last_unfit = began;
+        let mut last_progress = began;
         let mut excused = Duration::ZERO;
         let mut source = Source::Watch;
         loop {
@@ -221,7 +202,16 @@ impl Running<'_> {
             if objects != last {
                 last_change = now;
             }
-            if action.is_under_way(listings) || !differences.is_empty() {
+            let is_learning = action.expect.is_none() && self.pace.max_timeouts > 1;
+            let is_progress = is_learning && has_progressed(&last, &objects);
+            if is_progress {
+                last_progress = now;
+            }
+            if is_progress
+                || (is_learning && lacks_replicas(action, &objects))
+                || action.is_under_way(listings)
+                || !differences.is_empty()
+            {
                 last_unfit = now;
             }
             let quiet = self.pace.quiet_after(action, listings);
@@ -231,7 +221,8 @@ impl Running<'_> {
             let is_done = now.since(last_unfit) >= quiet && (is_calm || now.since(last_unfit) >= RESTLESS);
             let may_be_lateness = differences.iter().all(Difference::may_be_lateness);
             let is_wrong = !may_be_lateness && now.since(last_change) >= self.pace.quiet_and_wrong;
-            let is_late = now.since(began) >= within.0 + excused
+            let is_late = now.since(last_progress).max(now.since(began) / self.pace.max_timeouts)
+                >= within.0 + excused
                 && !(may_be_lateness && judge.excuses_wait(began, now, within));
             // Every difference is reported as a harm, so the others get their time.
             let is_final = !differences.is_empty() && differences.iter().all(Difference::is_final);

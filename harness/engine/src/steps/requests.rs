@@ -18,6 +18,7 @@ use super::shortcuts::hasten_restart;
 use crate::{
     context::Context,
     error::ExperimentError,
+    pace::Pace,
     perform::{BRIEFLY, request_with_retries},
 };
 
@@ -41,8 +42,7 @@ pub(super) async fn run(
     let chosen = pod.as_ref().map(|pod| format!(": {pod}")).unwrap_or_default();
     let step = context.begin_step(number, "requests", &nodes, format!("{}{chosen}", settings.describe(&on)));
     let rule = Rule { step: number, settings: settings.clone(), nodes, pod, seed: context.draw(), revision };
-    let hastens_restart =
-        settings.kill.is_some() && plan.screening.is_some_and(|screening| screening.shortcuts);
+    let hastens_restart = settings.kill.is_some() && Pace::of(plan).hastens_restart;
     let began = context.recorder.clock().now();
     let armed = context.proxy.arm(rule.clone());
     context.spawn(async move {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use recoup_model::{
     cluster::digest::Listing,
-    faults::{Difference, Exercise, Listings},
+    faults::{Difference, Exercise, ExerciseAction, Expectation, Listings},
     record::event::{Event, Record},
     time::Offset,
 };
@@ -46,9 +46,26 @@ impl Exercises {
         })
     }
 
+    /// Returns the actions with each expected value `(same)` replaced by the value from the first exercise. If `exercise` is
+    /// longer than the first one, it is taken to repeat it.
+    pub fn resolved(&self, step: u32, exercise: &Exercise) -> Vec<ExerciseAction> {
+        let mut actions = exercise.actions.clone();
+        let reference =
+            self.0.range(..step).next().and_then(|(_, stages)| stages.get(1..)).unwrap_or_default();
+        for (action, stage) in actions.iter_mut().zip(reference.iter().cycle()) {
+            for (object, fields) in action.expect.iter_mut().flat_map(|expect| &mut expect.fields) {
+                for (path, value) in fields.iter_mut().filter(|(_, value)| **value == Expectation::SAME) {
+                    *value =
+                        stage.objects.get(object).and_then(|digest| digest.fields.get(path)).cloned().into();
+                }
+            }
+        }
+        actions
+    }
+
     /// The index of the first action whose expectation was not met, its stage, and the differences.
     pub fn unmet(&self, step: u32, exercise: &Exercise) -> Option<(usize, &Stage, Vec<Difference>)> {
-        let mut all = self.actions(step).zip(&exercise.actions).enumerate();
+        let mut all = self.actions(step).zip(self.resolved(step, exercise)).enumerate();
         all.find_map(|(index, ((listings, stage), action))| {
             Some((index, stage, action.differences(listings))).filter(|(.., found)| !found.is_empty())
         })

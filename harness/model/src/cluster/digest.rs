@@ -13,7 +13,7 @@ use super::{
     redaction::Redaction,
 };
 
-/// The most fields of one object. Those of its status come first.
+/// The most fields that are kept of an object's status, of its content, and of its annotations.
 const MOST_FIELDS: usize = 200;
 /// Fields that count or explain attempts, and so differ after a fault that did no harm.
 const INCIDENTAL: [&str; 5] = ["observedGeneration", "resourceVersion", "uid", "message", "reason"];
@@ -78,13 +78,16 @@ pub struct Digest {
     /// It is being deleted.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_deleted: bool,
-    /// Its finalizers, its labels, and everything outside of `metadata`, with most texts hidden.
+    /// Its finalizers, labels and annotations, and everything outside of `metadata`, with most texts hidden.
     pub fields: Fields,
 }
 
 impl Digest {
     /// The path of an object's finalizers among its fields.
     pub const FINALIZERS: &str = FINALIZERS;
+
+    /// The prefix of the paths of an object's annotations.
+    pub const ANNOTATIONS: &str = ".metadata.annotations";
 
     /// The digest of an object as the API has it.
     pub fn of(object: &Value, redaction: Redaction<'_>) -> Digest {
@@ -95,13 +98,18 @@ impl Digest {
             all.push((IS_OBSERVED.to_owned(), Value::Bool(metadata["generation"] == observed)));
         }
         flatten(&object["status"], ".status", &mut all);
+        all.truncate(MOST_FIELDS);
+        let status_fields = all.len();
         flatten(&metadata["labels"], ".metadata.labels", &mut all);
         for (key, value) in object.as_object().into_iter().flatten() {
             if !["apiVersion", "kind", "metadata", "status"].contains(&key.as_str()) {
                 flatten(value, &format!(".{key}"), &mut all);
             }
         }
-        all.truncate(MOST_FIELDS);
+        all.truncate(status_fields + MOST_FIELDS);
+        let other_fields = all.len();
+        flatten(&metadata["annotations"], Digest::ANNOTATIONS, &mut all);
+        all.truncate(other_fields + MOST_FIELDS);
         for (path, value) in &mut all {
             if let Value::String(text) = value {
                 *text = redaction.apply(path, text, object["kind"] == "Secret");

@@ -28,7 +28,7 @@ pub struct Expectation {
     pub created: BTreeMap<Collection, usize>,
     /// The values of fields, as in `{shop/widget/b: {.status.size: 1}}`. An entry of a list is written with its name or
     /// type, as in `.status.conditions[Ready].status`. `(set)` stands for any value, and `(changed)` for another one than
-    /// before the action.
+    /// before the action. `(same)` stands for the value after the same action of the first `exercise` step.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(with = "BTreeMap<String, Fields>")]
     pub fields: BTreeMap<ObjectRef, Fields>,
@@ -122,6 +122,9 @@ impl Expectation {
     pub const SET: &str = "(set)";
     /// The expected value of a field that must have another one than before the action.
     pub const CHANGED: &str = "(changed)";
+
+    /// The expected value of a field that must be as it was in the first exercise of the experiment.
+    pub const SAME: &str = "(same)";
 
     /// True if it says nothing.
     pub fn is_empty(&self) -> bool {

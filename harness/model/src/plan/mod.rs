@@ -198,6 +198,9 @@ pub struct Screening {
     /// The expected objects must last for some seconds, to show that they are no passing state.
     #[serde(default)]
     pub lingers: bool,
+    /// After a fault on a write, wait for a delayed requeue, which could create a duplicate.
+    #[serde(default)]
+    pub awaits_requeue: bool,
 }
 
 /// The parts of a plan that come from a file of `kind: Application`.

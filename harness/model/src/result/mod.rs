@@ -22,7 +22,9 @@ mod stream;
 mod verdict;
 
 pub use application::{APPLICATION_POD, AppVerdicts, ApplicationResult, PodResult};
-pub use check::{CheckResult, CheckTrial, Finding, Severity, TrialOutcome, WritePair};
+pub use check::{
+    BEFORE_ANY_FAULT, CheckResult, CheckTrial, Finding, NextStep, Severity, TrialOutcome, TrialSet, WritePair,
+};
 pub use conditions::{AssertionResult, BYSTANDER, Bystander, Change, MilestoneResult};
 pub use debrief::{Debrief, Remark, RemarkKind};
 pub use diagnostics::{Diagnostics, Excerpt};

@@ -34,7 +34,7 @@ pub enum SetupStep {
 }
 
 /// The settings of `process`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct LocalProcess {
     /// The program and its arguments. It must use the kubeconfig in `KUBECONFIG`.

@@ -63,7 +63,7 @@ impl Unchanged {
 /// Its content, and its goal if it has reached that. The rest of a status may keep a trace of the fault.
 fn lasting_fields(digest: &Digest) -> Fields {
     let mut fields = digest.fields.clone();
-    fields.retain(|path, _| !path.starts_with(".status"));
+    fields.retain(|path, _| !path.starts_with(".status") && !path.starts_with(Digest::ANNOTATIONS));
     if !digest.is_under_way() {
         fields.extend(digest.goal());
     }

@@ -8,7 +8,7 @@ use recoup_model::{
 
 use super::tables::{chip, table};
 use crate::{
-    check::{WITH_FAULT, WITHOUT_FAULT, also, counts, fix, heading, is_partial, notes},
+    check::{WITH_FAULT, WITHOUT_FAULT, also, counts, fix, heading, is_partial, notes, other_names},
     figures::{INCOMPLETE, sentence},
     text::prose,
 };
@@ -57,6 +57,8 @@ pub(super) fn head(run: &RunResult, check: &CheckResult) -> Markup {
             section class=(if finding.accepted { "skipped" } else { "fail" }) {
                 h2 { (heading(finding)) @if finding.accepted { " " span.quiet { "(accepted)" } } }
                 p.counts { (prose(&finding.sentence)) }
+                @if !finding.steps.is_empty() { ol { @for step in &finding.steps { li { (prose(step)) } } } }
+                @if let Some(names) = other_names(finding) { p { (prose(&names)) } }
                 p { (link(&finding.experiment, "Evidence")) ": " (prose(&finding.evidence)) ". " (prose(&also(finding).unwrap_or_default())) }
                 (explanation(finding))
                 @if !finding.replay.is_empty() { p { code { (finding.replay) } } }
@@ -64,6 +66,7 @@ pub(super) fn head(run: &RunResult, check: &CheckResult) -> Markup {
         }
         (grids(check))
         @for (label, text) in notes(check) { p { b { (label) ": " } (prose(&text)) } }
+        @if let Some(next) = &check.next { p { b { "Next: " } (prose(&next.purpose)) " " code { (prose(&next.command)) } } }
         @if untried < check.trials.len() {
             h2 { "Trials" }
             (table("matrix", &["outcome", "fault", "details"], &rows(true)))
@@ -134,7 +137,7 @@ fn cell(trials: &[&CheckTrial], fault: &str) -> Markup {
         (TrialOutcome::Harmful, "chip fail"),
         (TrialOutcome::Undecided, "chip inconclusive"),
         (TrialOutcome::Unmeasured, "chip inconclusive"),
-        (TrialOutcome::NotRepeated, "quiet"),
+        (TrialOutcome::NotRepeated, "chip inconclusive"),
         (TrialOutcome::Harmless, "pass"),
         (TrialOutcome::NotTried, "quiet"),
     ];
@@ -151,7 +154,7 @@ fn word(outcome: TrialOutcome) -> &'static str {
     match outcome {
         TrialOutcome::Harmless => "harmless",
         TrialOutcome::Harmful => "harmful",
-        TrialOutcome::NotRepeated => "dropped",
+        TrialOutcome::NotRepeated => "flaky",
         TrialOutcome::Undecided => "undecided",
         TrialOutcome::Unmeasured => "no result",
         TrialOutcome::NotTried => "not tried",

@@ -1,14 +1,18 @@
 //! The clusters of a check: how many there are, and how each one's run begins and ends.
 
-use std::time::Instant;
+use std::{
+    pin::{Pin, pin},
+    time::Instant,
+};
 
 use anyhow::Result;
-use futures::future::{join, join_all};
+use futures::future::{Either, MaybeDone, join, join_all, maybe_done, select};
 use recoup_check::{Check, Lab as _};
 use recoup_clusters::kind::room_for;
 use recoup_engine::{EngineError, Job, signals::Signals};
 use recoup_model::plan::Plan;
 use recoup_runner::{Run, Runner};
+use tokio::sync::Mutex;
 
 use super::{lab::RunningLab, progress::Narration};
 use crate::{
@@ -89,24 +93,28 @@ impl Jobs {
         Ok(Jobs { first, further })
     }
 
-    /// Lets the first job learn while the others install the application, and then all of them search.
+    /// Lets the first job learn while the other clusters start. Each job begins its trials as soon as it can.
     pub async fn run(&mut self, check: &mut Check) -> Result<()> {
-        // One after the other: clusters that start together on a small machine come close to kubeadm's timeouts.
         self.first.connect(check.installation(1)).await?;
-        let mut installing = Vec::new();
-        for (job, lab) in (2..).zip(&mut self.further) {
-            let plan = check.installation(job);
-            match lab.connect(plan.clone()).await {
-                Ok(()) => installing.push(install(lab, plan)),
-                Err(error) if is_interruption(&error) => return Err(error),
-                Err(error) => lab.say(&format!("{WITHOUT_TRIALS}: {error}")),
-            }
+        let turn: Mutex<()> = Mutex::new(());
+        let mut further: Vec<Pin<Box<MaybeDone<_>>>> = (2..)
+            .zip(&mut self.further)
+            .map(|(job, lab)| Box::pin(maybe_done(install(lab, check.installation(job), &turn))))
+            .collect();
+        let planned = match select(pin!(check.plan(&mut self.first)), join_all(&mut further)).await {
+            Either::Left((planned, _)) => planned,
+            Either::Right((_, planning)) => planning.await,
+        };
+        let ready = further.into_iter().map(|mut lab| async move {
+            lab.as_mut().await;
+            lab.as_mut().take_output().flatten()
+        });
+        if planned.is_err() {
+            // An installation must not be dropped halfway.
+            join_all(ready).await;
+            return planned;
         }
-        let (ready, planned) = join(join_all(installing), check.plan(&mut self.first)).await;
-        planned?;
-        let mut labs = vec![&mut self.first];
-        labs.extend(ready.into_iter().flatten());
-        check.search(labs).await
+        check.search(&mut self.first, ready.collect()).await
     }
 
     /// Ends the further jobs. Returns the run of the first, and the first error of the others.
@@ -123,8 +131,15 @@ pub(super) fn is_interruption(error: &anyhow::Error) -> bool {
 }
 
 /// None if that fails: the check can do without a further job.
-async fn install(lab: &mut RunningLab, plan: Plan) -> Option<&mut RunningLab> {
-    let obstacle = match lab.run(plan).await {
+async fn install<'l>(lab: &'l mut RunningLab, plan: Plan, turn: &Mutex<()>) -> Option<&'l mut RunningLab> {
+    let installing = async {
+        // Clusters that start together on a small host come close to kubeadm's timeouts.
+        let turn = turn.lock().await;
+        lab.connect(plan.clone()).await?;
+        drop(turn);
+        lab.run(plan).await
+    };
+    let obstacle = match installing.await {
         Ok(ran) => ran.obstacle(),
         Err(error) if is_interruption(&error) => return None,
         Err(error) => Some(error.to_string()),

@@ -9,13 +9,14 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use recoup_check::{Lab, Progress, Ran};
+use recoup_check::{Lab, LogLine, Progress, Ran};
 use recoup_clusters::Cluster;
 use recoup_engine::Conducted;
 use recoup_model::{
     actions::{ApiAction, ApiReport},
     faults::Step,
     plan::Plan,
+    record::event::Event,
     remedy::{Remedy, quoted},
     suite::SetupStep,
 };
@@ -88,12 +89,24 @@ impl Lab for RunningLab {
             Conducted::Ran(result) => {
                 Ran::new(*result, self.run.recorder().experiment(), cluster.fingerprint())
             }
-            Conducted::Skipped { why } => Ran::skipped(why),
+            Conducted::Skipped { why } => {
+                let is_start = |event: &Event| matches!(event, Event::ExperimentStarted { plan: started } if started.id == plan.id);
+                let has_started =
+                    self.run.recorder().experiment().iter().any(|record| is_start(&record.event));
+                if has_started { Ran::abandoned(why) } else { Ran::skipped(why) }
+            }
         })
     }
 
     async fn read(&mut self, request: ApiAction) -> Option<ApiReport> {
         self.cluster.as_ref()?.request(&request).await.ok()
+    }
+
+    async fn logs(&mut self) -> Vec<LogLine> {
+        let logs = self.run.application_logs().await.into_iter().flat_map(|log| log.lines);
+        let mut lines: Vec<LogLine> = logs.map(|(at, text)| LogLine { at, text }).collect();
+        lines.sort_by_key(|line| line.at);
+        lines
     }
 
     fn reinstall(&mut self, why: &str) {

@@ -5,6 +5,7 @@ mod images;
 mod input;
 mod jobs;
 mod lab;
+mod next_step;
 mod prerequisites;
 mod progress;
 mod project;
@@ -17,13 +18,13 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use recoup_check::{Check, Knowledge, Limits, Ownership};
+use recoup_check::{Check, Knowledge, Limits, Ownership, misspelled_type};
 use recoup_clusters::manifests::{Programs, require_preview};
 use recoup_engine::{runtime, signals::Signals};
 use recoup_model::{
     plan::{Plan, predict::DEFAULT_MINOR},
     record::event::Event,
-    result::CheckTrial,
+    result::{CheckTrial, TrialSet},
     suite::{ApplicationFile, SetupStep, yaml::slug},
 };
 use recoup_runner::{Options, RunnerError};
@@ -83,7 +84,7 @@ pub fn check(args: &Args) -> Result<Exit> {
         fs::create_dir_all(out).with_context(|| out.display().to_string())?;
     }
     let limits = Limits {
-        time: args.time.0,
+        time: args.time.map(|time| time.0),
         seed: runner.options().settings.seed,
         shard: args.shard,
         only: args.only.clone(),
@@ -102,11 +103,19 @@ fn validate(args: &Args) -> Result<(), CliError> {
         let help = "name the application as the PATH, and use --keep-failed with the suite of a finding";
         return Err(usage("check has neither --app nor --keep-failed", help));
     }
-    if args.time.0.is_zero() || args.time.0 > LONGEST {
+    if args.time.is_some_and(|time| time.0.is_zero() || time.0 > LONGEST) {
         return Err(usage(
             "--for must be longer than 0 s, and at most a week",
             "write for example --for 20m",
         ));
+    }
+    for word in &args.only {
+        if let Some(known) = misspelled_type(word) {
+            return Err(usage(
+                &format!("--only {word} selects no trial"),
+                &format!("write for example --only {known}; --list shows all names"),
+            ));
+        }
     }
     jobs::validate(args)
 }
@@ -203,7 +212,13 @@ async fn run(
     let ran = if args.list { check.plan(&mut jobs.first).await } else { jobs.run(&mut check).await };
     let listed = if args.list && ran.is_ok() { check.waiting() } else { None };
     let error = ran.as_ref().err().filter(|error| !jobs::is_interruption(error));
-    let check = Box::new(check.finish(began.elapsed(), error.map(ToString::to_string)));
+    let mut check = Box::new(check.finish(began.elapsed(), error.map(ToString::to_string)));
+    if ran.is_ok() && listed.is_none() {
+        check.next = next_step::suggest(
+            &check,
+            std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned()).collect(),
+        );
+    }
     recorder.record(Event::Checked { check });
     let (run, cleaned_up) = jobs.finish().await;
     let Some(trials) = listed else {
@@ -219,7 +234,13 @@ async fn run(
 /// A line for each trial: its kind and its name as `--only` takes them, and its fault.
 fn table(trials: &[CheckTrial]) -> String {
     let line = |trial: &CheckTrial| {
-        format!("{:<26} {:<44} {}\n", slug(&trial.group), trial.id.trim_start_matches("check/"), trial.fault)
+        let set = if trial.set == TrialSet::Extended { " (extended)" } else { "" };
+        format!(
+            "{:<26} {:<44} {}{set}\n",
+            slug(&trial.group),
+            trial.id.trim_start_matches("check/"),
+            trial.fault
+        )
     };
     trials.iter().map(line).collect()
 }

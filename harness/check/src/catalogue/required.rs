@@ -1,0 +1,73 @@
+//! Chooses the required set: one trial of each equivalence class.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use recoup_model::result::TrialSet;
+
+use crate::trial::{FaultKind, Trial};
+
+/// The classes that have a required trial.
+#[derive(Debug, Default)]
+pub(crate) struct RequiredSet {
+    classes: BTreeSet<String>,
+    /// How often each status code and object name has been chosen.
+    uses: BTreeMap<String, usize>,
+}
+
+impl RequiredSet {
+    /// Marks one trial of each new class as required. It prefers a request that is always sent, and then the status code
+    /// and object name that were chosen least often.
+    pub fn select(&mut self, trials: &mut [Trial]) {
+        let classes: Vec<String> = trials.iter().filter_map(|trial| trial.class.clone()).collect();
+        for class in classes {
+            if !self.classes.insert(class.clone()) {
+                continue;
+            }
+            let members = trials.iter_mut().filter(|trial| trial.class.as_ref() == Some(&class));
+            let uses = |trial: &Trial| -> usize {
+                trial.choices.iter().filter_map(|choice| self.uses.get(choice)).sum()
+            };
+            let Some(chosen) = members.min_by_key(|trial| (trial.may_miss.is_some(), uses(trial))) else {
+                continue;
+            };
+            chosen.set = TrialSet::Required;
+            for choice in &chosen.choices {
+                *self.uses.entry(choice.clone()).or_default() += 1;
+            }
+        }
+        for index in 0..trials.len() {
+            if trials[index].set == TrialSet::Required {
+                trials[index].parts = trials[index]
+                    .parts
+                    .clone()
+                    .iter()
+                    .filter_map(|part| require_part(trials, part))
+                    .collect();
+            }
+        }
+    }
+}
+
+/// A finding is named after the smallest fault that causes it, so the parts of a required fault must run too. Returns the
+/// name of the required trial that stands for the part.
+fn require_part(trials: &mut [Trial], name: &str) -> Option<String> {
+    let index = trials.iter().position(|trial| trial.name == name)?;
+    let part = &trials[index];
+    let is_equivalent = |other: &Trial| {
+        matches!(part.kind, FaultKind::FailedRequest | FaultKind::WatchError)
+            && other.set == TrialSet::Required
+            && other.class == part.class
+    };
+    let chosen = trials.iter().position(is_equivalent).unwrap_or(index);
+    trials[chosen].set = TrialSet::Required;
+    Some(trials[chosen].name.clone())
+}
+
+/// The status codes that clients handle alike.
+pub(super) fn status_class(status: u16) -> &'static str {
+    match status {
+        401 | 403 => "denied",
+        429 => "throttled",
+        _ => "server error",
+    }
+}

@@ -1,0 +1,273 @@
+//! Derives the main exercise from the samples: for each watched kind, the first way to which the application reacts.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use recoup_model::{
+    actions::ApiAction,
+    cluster::{
+        digest::{Collection, Digest},
+        json::{items, text},
+    },
+    faults::{ExerciseAction, Expectation, Step},
+    suite::yaml::slug,
+};
+use serde_json::Value;
+
+use super::{
+    Sample,
+    exercise::{collection_of, refused_request},
+    objection,
+    requests::Requests,
+};
+use crate::{
+    Knowledge, Lab, Ownership, Ran,
+    manifests::{Manifest, is_resource, without_group},
+};
+
+/// The most objects of built-in kinds that are tried, if no custom resource gives an exercise.
+const MAX_BUILT_IN: usize = 8;
+/// How long the last attempt waits for a reaction. The operator's only worker may be busy with another object.
+const SLOW_REACTION: Duration = Duration::from_secs(30);
+/// Kinds that a sample may own although the operator does not watch them.
+const COMMON_CHILDREN: [&str; 5] =
+    ["deployments.apps", "statefulsets.apps", "services", "configmaps", "secrets"];
+const WRITE_ONE: &str = "write an `exercise` into the Application file, or `exercise: []` for none";
+
+/// Why a sample gives no exercise.
+enum Unfit {
+    Ignored,
+    Failed(String),
+}
+
+impl Knowledge {
+    /// The samples of the kinds that it watches or polls. If that is not known, all custom resources.
+    fn followed_samples(&self) -> Vec<Sample> {
+        let custom = self
+            .samples
+            .iter()
+            .filter(|sample| sample.is_custom && (self.follows_nothing() || self.follows(sample.resource())));
+        let built_in =
+            self.samples.iter().filter(|sample| !sample.is_custom && self.watches(sample.resource()));
+        custom.chain(built_in.take(MAX_BUILT_IN)).cloned().collect()
+    }
+
+    /// Tries the samples, and keeps the actions to which it reacts. Returns their runs. `idle` are the runs so far.
+    pub(super) async fn derive_exercise<L: Lab>(
+        &mut self,
+        idle: &[Ran],
+        lab: &mut L,
+    ) -> Result<Vec<Ran>, L::Error> {
+        let samples = self.followed_samples();
+        if self.ownership == Ownership::Foreign {
+            self.proposal =
+                samples.iter().filter(|sample| sample.is_custom).flat_map(Sample::copying).collect();
+            return Ok(Vec::new());
+        }
+        let requests = Requests::of(idle);
+        let watched =
+            requests.all().filter(|exchange| exchange.is_open_watch() && !exchange.request.is_bookkeeping());
+        let kinds: BTreeSet<String> = watched
+            .map(|watch| collection_of(&watch.request).kind)
+            .chain(COMMON_CHILDREN.map(str::to_owned))
+            .collect();
+        let mut runs: Vec<Ran> = Vec::new();
+        let mut ignored: Vec<&Sample> = Vec::new();
+        for sample in &samples {
+            if !sample.is_custom && !runs.is_empty() {
+                break;
+            }
+            let is_watched = sample.is_custom && self.follows(sample.resource());
+            match self.try_sample(sample, &kinds, lab).await? {
+                Ok(ran) => runs.push(ran),
+                Err(Unfit::Failed(why)) if is_watched => self.doubt(format!(
+                    "{} gives no exercise, because without any fault, {why}; {WRITE_ONE}",
+                    sample.object
+                )),
+                Err(Unfit::Ignored) if is_watched => ignored.push(sample),
+                Err(_) => {}
+            }
+        }
+        if runs.is_empty() {
+            self.exercise = ignored
+                .iter()
+                .filter(|sample| self.admits(&sample.object))
+                .flat_map(|sample| sample.copying())
+                .collect();
+            self.only_admits = !self.exercise.is_empty();
+        }
+        self.report_untested(&ignored);
+        Ok(runs)
+    }
+
+    /// A watched kind without any reaction may have a dead controller, unless it only configures something else.
+    fn report_untested(&mut self, ignored: &[&Sample]) {
+        let is_server = self.exercise.is_empty() && self.served().next().is_some();
+        for sample in ignored {
+            if self.exercises(sample.resource()) {
+                continue;
+            }
+            if is_server || (!self.exercise.is_empty() && self.is_referenced(sample)) {
+                self.untested.push(format!(
+                    "{} is treated as configuration, because the application does not react to it",
+                    sample.object
+                ));
+            } else {
+                self.doubt(format!("it watches {}, but changes no object in reaction to {}, so nothing shows that this controller works; add a stream, or {WRITE_ONE}", sample.resource(), sample.object));
+            }
+        }
+        let manifests = Manifest::all(&self.file.spec.setup);
+        let defined = manifests
+            .iter()
+            .filter(|crd| crd.is("CustomResourceDefinition"))
+            .map(|crd| without_group(&crd.object.name));
+        let lacks_sample = |resource: &&str| {
+            self.watches(resource)
+                && !self.writes(resource)
+                && self.samples.iter().all(|sample| sample.resource() != *resource)
+        };
+        let lacking: Vec<&str> = defined.filter(lacks_sample).collect();
+        if !lacking.is_empty() {
+            self.untested.push(format!(
+                "these watched kinds have no sample, so their controllers are not tested: {}",
+                lacking.join(", ")
+            ));
+        }
+    }
+
+    /// Whether another sample names this one, or has a field such as `serviceMonitorSelector` for its kind.
+    fn is_referenced(&self, sample: &Sample) -> bool {
+        let name = Value::from(sample.object.name.as_str()).to_string();
+        let selector = format!("{}selector", sample.resource().trim_end_matches('s'));
+        let mut specs = self
+            .samples
+            .iter()
+            .filter(|other| other.object != sample.object)
+            .map(|other| other.spec.to_string().to_lowercase());
+        specs.any(|spec| spec.contains(&name) || spec.contains(&selector))
+    }
+
+    /// Adds the first way to exercise a sample that works. `kinds` are those that its children may have.
+    async fn try_sample<L: Lab>(
+        &mut self,
+        sample: &Sample,
+        kinds: &BTreeSet<String>,
+        lab: &mut L,
+    ) -> Result<Result<Ran, Unfit>, L::Error> {
+        let children = owned_kinds(sample, kinds, lab).await;
+        let mut ways = sample.ways();
+        let mut unfit: Option<Unfit> = None;
+        let mut number: usize = 0;
+        while let Some(actions) = ways.get(number).cloned() {
+            number += 1;
+            let ran = self.try_way(sample, &actions, number, lab).await?;
+            if number == 1
+                && let Some(kind) = children.iter().find(|kind| !has_created(&ran, kind))
+            {
+                lab.say(&format!("a copy gets no {kind} of its own, so the original is exercised"));
+                // The deletion of the copy may have taken the original's children with it.
+                lab.reinstall("a copy has collided with its original");
+                lab.run(self.without_faults(
+                    &format!("learn/{}-restored", sample.resource()),
+                    vec![self.wait_for_startup()],
+                ))
+                .await?;
+                ways[1..].rotate_right(1);
+                continue;
+            }
+            match self.unfitness(&ran, &actions) {
+                Some(why) => drop(unfit.get_or_insert(why)),
+                None => return Ok(Ok(self.adopt(actions, ran))),
+            }
+        }
+        let unfit = unfit.unwrap_or(Unfit::Ignored);
+        let should_react = sample.is_custom
+            && self.follows(sample.resource())
+            && !self.is_referenced(sample)
+            && !self.admits(&sample.object);
+        if matches!(unfit, Unfit::Ignored)
+            && should_react
+            && children.is_empty()
+            && self.served().next().is_none()
+        {
+            let usual = std::mem::replace(&mut self.pause, SLOW_REACTION);
+            let ran = self.try_way(sample, &ways[0], number + 1, lab).await?;
+            if self.unfitness(&ran, &ways[0]).is_none() {
+                return Ok(Ok(self.adopt(sample.copying(), ran)));
+            }
+            self.pause = usual;
+        }
+        Ok(Err(unfit))
+    }
+
+    async fn try_way<L: Lab>(
+        &self,
+        sample: &Sample,
+        actions: &[ExerciseAction],
+        number: usize,
+        lab: &mut L,
+    ) -> Result<Ran, L::Error> {
+        lab.say(&format!("trying whether it reacts to {}", actions[0].title()));
+        let id = slug(&format!("{} {} {number}", sample.resource(), sample.object.name));
+        let mut plan = self.exercising(&format!("learn/{id}"), actions.to_vec());
+        // It is not known yet what the operator writes, so its pods must show that it is making progress.
+        if let (Some(Step::Exercise(exercise)), namespace @ Some(_)) =
+            (plan.steps.first_mut(), sample.object.namespace.clone())
+        {
+            exercise.records.push(Collection { namespace, kind: "pods".to_owned() });
+        }
+        let ran = lab.run(plan).await?;
+        if !ran.harms.is_empty() {
+            lab.reinstall("an exercise has failed");
+        }
+        Ok(ran)
+    }
+
+    fn adopt(&mut self, actions: Vec<ExerciseAction>, ran: Ran) -> Ran {
+        self.written.extend(self.written_in(&ran));
+        self.exercise.extend(actions);
+        ran
+    }
+
+    fn unfitness(&self, ran: &Ran, actions: &[ExerciseAction]) -> Option<Unfit> {
+        if let Some(why) = objection(ran) {
+            return Some(Unfit::Failed(why));
+        }
+        for ((listings, _), action) in ran.exercises().actions(1).zip(actions) {
+            let Some(object) = action.patch.as_ref().map(|patch| &patch.object) else { continue };
+            let goal = listings.first.get(object).map(Digest::goal).unwrap_or_default();
+            let kept = Expectation { fields: [(object.clone(), goal)].into(), ..Expectation::default() };
+            if let Some(difference) = kept.differences(listings).first() {
+                return Some(Unfit::Failed(format!("after {}, {difference}", action.title())));
+            }
+        }
+        if self.has_reacted(ran, actions) {
+            return None;
+        }
+        Some(refused_request(ran).map_or(Unfit::Ignored, Unfit::Failed))
+    }
+}
+
+/// Returns those of `kinds` of which a custom resource owns an object.
+async fn owned_kinds<L: Lab>(sample: &Sample, kinds: &BTreeSet<String>, lab: &mut L) -> Vec<String> {
+    let is_sample = |owner: &Value| {
+        owner["name"] == sample.object.name && is_resource(text(&owner["kind"]), sample.resource())
+    };
+    let mut owned: Vec<String> = Vec::new();
+    for kind in kinds.iter().filter(|_| sample.is_custom) {
+        let of = Collection { namespace: sample.object.namespace.clone(), kind: kind.clone() };
+        let objects = lab.read(ApiAction::List { of }).await.unwrap_or_default().objects;
+        if objects.iter().flat_map(|object| items(&object["metadata"]["ownerReferences"])).any(is_sample) {
+            owned.push(without_group(kind).to_owned());
+        }
+    }
+    // A StatefulSet may have created them, with the operator's owner reference.
+    owned.retain(|resource| resource != "persistentvolumeclaims");
+    owned
+}
+
+/// Whether the application has created an object of `resource`, with a `create` or an apply.
+fn has_created(ran: &Ran, resource: &str) -> bool {
+    Requests::of([ran])
+        .all()
+        .any(|exchange| exchange.status == Some(201) && exchange.request.resource == resource)
+}

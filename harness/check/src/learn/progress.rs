@@ -1,0 +1,147 @@
+//! Waits while an operator is still working on its samples. Its pods show that even if it writes no status.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use jiff::Timestamp;
+use recoup_model::{
+    actions::{ApiAction, Part},
+    cluster::{
+        digest::Collection,
+        json::{items, text},
+    },
+    faults::{Step, Wait},
+    time::Span,
+};
+use serde_json::Value;
+
+use super::{Stop, usable};
+use crate::{Knowledge, Lab, Ran};
+
+const ROUND: Span = Span::seconds(10);
+const MAX_ROUNDS: u32 = 30;
+/// The operator is taken to be idle if no pod has been created or become ready for this long.
+const IDLE: Duration = Duration::from_secs(15);
+/// The same while a pod is not ready.
+const STARTING: Duration = Duration::from_secs(45);
+/// Timestamps have whole seconds, so a shorter pause is no evidence.
+const MIN_PAUSE: Duration = Duration::from_secs(3);
+const MAX_PAUSE: Duration = Duration::from_secs(45);
+
+/// What the timestamps of the operands' pods say.
+struct PodTimes {
+    /// The longest time between the creations of two pods.
+    pause: Duration,
+    /// From the first creation to the last change.
+    duration: Duration,
+    is_idle: bool,
+}
+
+impl PodTimes {
+    fn of(pods: &[Value], now: Timestamp) -> PodTimes {
+        let age = |time: &Value| Some(now.duration_since(text(time).parse().ok()?).unsigned_abs());
+        let mut created: Vec<Duration> =
+            pods.iter().filter_map(|pod| age(&pod["metadata"]["creationTimestamp"])).collect();
+        created.sort();
+        let pauses = created.windows(2).map(|pair| pair[1] - pair[0]);
+        let pause = pauses.filter(|pause| (MIN_PAUSE..=MAX_PAUSE).contains(pause)).max().unwrap_or_default();
+        let readiness = pods
+            .iter()
+            .flat_map(|pod| items(&pod["status"]["conditions"]))
+            .filter(|condition| condition["type"] == "Ready");
+        let is_starting =
+            readiness.clone().any(|ready| ready["status"] != "True" && ready["reason"] != "PodCompleted");
+        let idle = readiness
+            .filter_map(|ready| age(&ready["lastTransitionTime"]))
+            .chain(created.first().copied())
+            .min()
+            .unwrap_or(Duration::MAX);
+        PodTimes {
+            pause,
+            duration: created.last().copied().unwrap_or_default().saturating_sub(idle),
+            is_idle: idle >= if is_starting { STARTING } else { IDLE.max(pause * 2) },
+        }
+    }
+}
+
+impl Knowledge {
+    /// Adds runs without faults until the operands have stopped changing, and learns how long the operator pauses.
+    pub(super) async fn await_operands<L: Lab>(
+        &mut self,
+        runs: &mut Vec<Ran>,
+        lab: &mut L,
+    ) -> Result<(), Stop<L::Error>> {
+        let mut times = PodTimes::of(&self.operand_pods(lab).await, Timestamp::now());
+        for round in 1..=MAX_ROUNDS {
+            if times.is_idle {
+                break;
+            }
+            if round == 1 {
+                lab.say("waiting while the operator starts the pods of its samples");
+            }
+            let plan = self.without_faults(&format!("learn/start-{round}"), vec![Step::Wait(Wait(ROUND))]);
+            runs.push(usable(lab.run(plan).await?)?);
+            times = PodTimes::of(&self.operand_pods(lab).await, Timestamp::now());
+        }
+        if !times.pause.is_zero() {
+            self.startup = times.duration + times.pause;
+            if !self.reports_progress(lab).await {
+                self.pause = times.pause * 3 / 2;
+            }
+        }
+        Ok(())
+    }
+
+    /// A step that gives a fresh installation the time to reconcile its samples.
+    pub(super) fn wait_for_startup(&self) -> Step {
+        Step::Wait(Wait(Span(self.startup + MIN_PAUSE)))
+    }
+
+    async fn operand_pods<L: Lab>(&self, lab: &mut L) -> Vec<Value> {
+        let namespaces: BTreeSet<&String> = self
+            .samples
+            .iter()
+            .filter(|sample| sample.is_custom)
+            .flat_map(|sample| &sample.object.namespace)
+            .collect();
+        let mut pods: Vec<Value> = Vec::new();
+        for namespace in namespaces {
+            let of = Collection { namespace: Some(namespace.clone()), kind: "pods".to_owned() };
+            pods.extend(lab.read(ApiAction::List { of }).await.unwrap_or_default().objects);
+        }
+        let is_of_operator = |pod: &Value| {
+            self.workloads.iter().any(|(workload, _)| {
+                !workload.is_local && text(&pod["metadata"]["name"]).starts_with(&workload.name)
+            })
+        };
+        pods.retain(|pod| !is_of_operator(pod));
+        pods
+    }
+
+    /// Whether a sample has a phase or conditions, from which recoup can tell that the operator has finished.
+    async fn reports_progress<L: Lab>(&self, lab: &mut L) -> bool {
+        for sample in self.samples.iter().filter(|sample| sample.is_custom) {
+            let read = lab.read(ApiAction::Get { object: sample.object.clone(), part: Part::Whole }).await;
+            let live = read.and_then(|report| report.found.now).unwrap_or_default();
+            if ["conditions", "phase", "state"].iter().any(|field| !live["status"][field].is_null()) {
+                return true;
+            }
+        }
+        false
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_operator_that_adds_members_one_by_one_gets_twice_its_pause() {
+        let at = |seconds| Timestamp::from_second(seconds).unwrap();
+        let pods = [0, 20].map(|second| json!({"metadata": {"creationTimestamp": at(second)}}));
+        assert_eq!(PodTimes::of(&pods, at(50)).pause.as_secs(), 20);
+        assert!(!PodTimes::of(&pods, at(50)).is_idle);
+        assert!(PodTimes::of(&pods, at(60)).is_idle && PodTimes::of(&[], at(0)).is_idle);
+    }
+}

@@ -1,0 +1,300 @@
+//! Turns a trial into the plans of its screening and its confirmation, which say what must hold under its fault.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+    time::Duration,
+};
+
+use recoup_model::{
+    cluster::request::{AnyOf, RequestMatch},
+    faults::{Exercise, ExerciseAction, Expectation, Step, Wait},
+    plan::Plan,
+    suite::{Assertion, Gap, Nothing, Resumes},
+    time::Span,
+};
+use serde_json::Value;
+
+use crate::{
+    Knowledge, Ran,
+    knowledge::{NO_PANIC, is_about},
+    learn::{Behaviour, Election, RequestKind},
+    manifests::is_resource,
+    trial::{Downtime, FaultKind, Trial},
+};
+
+/// A takeover with the usual Lease of 15 s, for which every trial's patience has room.
+const USUAL_TAKEOVER: Duration = Duration::from_secs(25);
+/// For how long an experiment observes beyond its limits.
+const OVERTIME: Duration = Duration::from_secs(20);
+/// An application may notice a fault only in the next round of its loop.
+const NEXT_ROUND: Span = Span::seconds(12);
+/// A client that gives up after a fault does that within this time.
+const GIVEN_UP: Span = Span::seconds(1);
+/// The time in which an untouched object may return to its state.
+const RESTORED: Span = Span::seconds(30);
+
+impl Trial {
+    /// The cheapest experiment that shows a failure. It runs only the actions that the fault can affect.
+    pub fn screening(&self, id: String, known: &Knowledge) -> Plan {
+        let mut plan = self.narrowed_plan(id, known, &known.exercise_with_content(Value::clone));
+
+        if plan.declared.is_empty() && self.downtime == Downtime::None {
+            plan.stable = GIVEN_UP;
+        }
+        let mut plan = known.screening(plan, self.kind.allows_shortcuts());
+        if let (Some(screening), Some(action)) = (&mut plan.screening, self.action()) {
+            let index = action as usize - 1;
+            let delays_owner = self.kind == FaultKind::LateEvents
+                && self.resource().is_some_and(|resource| known.exercises(resource));
+            screening.awaits_requeue =
+                (self.kind.fails_request() || delays_owner) && known.generated_in(index).next().is_some();
+        }
+        plan
+    }
+
+    /// Whether the screening `ran` has failed only because the content of objects differs from the runs without faults.
+    pub fn differs_only_in_content(&self, ran: &Ran, known: &Knowledge) -> bool {
+        let exercises = ran.exercises();
+        let without_content = self.narrowed_plan(String::new(), known, &known.exercise);
+        let is_unmet = |(number, step): (u32, &Step)| matches!(step, Step::Exercise(exercise) if exercises.unmet(number, exercise).is_some());
+        ran.harms.iter().all(|harm| matches!(harm.kind, recoup_judge::HarmKind::Objects { .. }))
+            && !(1..).zip(&without_content.steps).any(is_unmet)
+    }
+
+    /// Whether its steps include an exercise, to which its rules then refer.
+    pub fn has_own_exercise(&self) -> bool {
+        self.steps.iter().any(|step| matches!(step, Step::Exercise(_)))
+    }
+
+    /// The resource of its last rule.
+    pub fn resource(&self) -> Option<&String> {
+        self.rules().last()?.matching.resource.as_ref()?.words().first()
+    }
+
+    /// Returns the indices of the actions that the fault can affect.
+    pub fn affected_actions(&self, known: &Knowledge) -> Range<usize> {
+        let all = 0..known.exercise.len();
+
+        let index = match (self.action(), self.resource()) {
+            _ if self.has_own_exercise() => 0,
+            (Some(number), _) if self.kind != FaultKind::Pair => number as usize - 1,
+            (None, Some(resource)) if self.downtime == Downtime::None && !self.is_long() => {
+                known.first_action_with(resource).unwrap_or_default()
+            }
+            _ => return all,
+        };
+        independent_parts(&known.exercise).into_iter().find(|part| part.contains(&index)).unwrap_or(all)
+    }
+
+    fn narrowed_plan(&self, id: String, known: &Knowledge, actions: &[ExerciseAction]) -> Plan {
+        let range = self.affected_actions(known);
+        let renumber = |number: &mut Option<u32>| *number = number.map(|number| number - range.start as u32);
+        let mut trial = self.clone();
+        trial.race.iter_mut().for_each(|race| race.action -= range.start);
+        for step in &mut trial.steps {
+            if let Step::Requests(rule) = step {
+                renumber(&mut rule.matching.from_action);
+            }
+        }
+        for assertion in &mut trial.assertions {
+            if let Assertion::AtMost(limit) = assertion {
+                renumber(&mut limit.in_action);
+            }
+        }
+        trial.plan(id, known, &actions[range])
+    }
+
+    /// The ordinary experiment, which is also its replay.
+    pub fn experiment(&self, id: String, known: &Knowledge) -> Plan {
+        if !self.needs_reference {
+            return self.plan(id, known, &known.exercise);
+        }
+        // A replay must not contain the texts, which may be secrets. It takes them from an exercise without the fault.
+        let mut plan = self.plan(id, known, &known.exercise_with_content(|_| Expectation::SAME.into()));
+        let reference = Exercise {
+            actions: known.exercise.clone(),
+            within: Span(self.patience + known.slowness()),
+            records: Vec::new(),
+        };
+        plan.steps.insert(0, Step::Exercise(reference));
+        plan
+    }
+
+    fn plan(&self, id: String, known: &Knowledge, actions: &[ExerciseAction]) -> Plan {
+        // After a fault in the last action, only more work shows that the application still does any.
+        let is_in_last = self.action().is_some_and(|number| number as usize == actions.len());
+        let is_repeated = is_in_last
+            && is_repeatable(actions)
+            && actions.last().is_some_and(|last| last.created().is_none());
+        let exercises_after_restart = self.downtime != Downtime::None
+            && actions.len() == known.exercise.len()
+            && (is_repeated || self.action().is_none());
+        let patience = Span(self.patience + known.slowness());
+        let mut assertions = self.on_streams(known, patience);
+        let mut streams = known.streams.clone();
+        streams.retain(|name, _| assertions.iter().any(|assertion| is_about(assertion, name)));
+        assertions.extend(self.assertions.iter().cloned());
+        assertions.extend(known.watches_resume(patience, exercises_after_restart).map(Assertion::Resumes));
+        assertions.extend(self.requests_resume(known, patience).map(Assertion::Resumes));
+        assertions.extend(known.untouched_assertion(RESTORED));
+        // Other faults take the pods or the API away, and the logs with them.
+        if known.seeks_panics && self.rules().next().is_some() {
+            assertions.push(NO_PANIC);
+        }
+        assertions.retain(|assertion| !known.given_up.contains(assertion));
+        let mut plan = known.plan(id, self.steps.clone(), streams);
+        plan.hypothesis = format!("{} takes no harm from {}.", known.name(), self.fault);
+        plan.observe = Span(patience.0 + OVERTIME);
+        let exercise = |actions| Step::Exercise(Exercise { actions, within: patience, records: Vec::new() });
+        if !actions.is_empty() {
+            let mut actions = vec![actions; 1 + usize::from(is_repeated)].concat();
+            if let Some(race) = &self.race
+                && let Some(expected) = &mut actions[race.action].expect
+            {
+                expected.created.insert(race.of.clone(), race.expected);
+            }
+            plan.steps.push(exercise(actions));
+        } else if assertions.is_empty() {
+            // An experiment needs an assertion, although every one checks that the application is ready at the end.
+            assertions.push(Assertion::NoLostWrites(Nothing {}));
+        } else if !plan.declared.is_empty() && known.behaviours().all(|seen| seen.regular.is_empty()) {
+            plan.stable = NEXT_ROUND;
+        }
+        if let Some(aftermath) = self.aftermath {
+            plan.steps.push(Step::Wait(Wait(aftermath)));
+            plan.steps.extend(is_repeatable(actions).then(|| exercise(actions.to_vec())));
+        }
+        Plan { assertions, ..plan }
+    }
+
+    fn on_streams(&self, known: &Knowledge, patience: Span) -> Vec<Assertion> {
+        let usual = known.stream_assertions();
+        let until_ready = Span(self.lasts + patience.0);
+        let mut assertions = if self.downtime == Downtime::None { usual.clone() } else { Vec::new() };
+        for (name, stream) in &known.streams {
+            let is_served = known.served().any(|served| served == name);
+            if !(is_served || stream.reconcile.is_some())
+                || assertions.iter().any(|assertion| is_about(assertion, name))
+            {
+                continue;
+            }
+            let limit =
+                if is_served && self.downtime == Downtime::Restart { known.restart } else { until_ready };
+            let own_limits = usual.iter().filter_map(|assertion| match assertion {
+                Assertion::Gap(gap) if is_about(assertion, name) => Some(gap.max),
+                _ => None,
+            });
+            assertions.push(Assertion::Gap(Gap::at_most(name, own_limits.fold(limit, Span::max))));
+        }
+        assertions
+    }
+
+    /// A fault of an action spares the election, and the rest of the exercise shows that there is a leader. So such a trial
+    /// does not wait for the next renewal.
+    fn requests_resume(&self, known: &Knowledge, patience: Span) -> impl Iterator<Item = Resumes> {
+        let mut all: BTreeMap<&RequestKind, Resumes> = BTreeMap::new();
+        for seen in known.behaviours() {
+            for (kind, rhythm) in &seen.regular {
+                if self.action().is_some() && seen.is_of_election(kind) {
+                    continue;
+                }
+                let first = Resumes {
+                    matching: kind.matching(),
+                    within: Span(patience.0 + rhythm.pause),
+                    count: 0,
+                    on_demand: false,
+                };
+                all.entry(kind).or_insert(first).count += rhythm.senders;
+            }
+        }
+        all.into_values()
+    }
+}
+
+/// Splits an exercise by the objects that it acts on. A part that leaves something behind includes all later actions.
+fn independent_parts(actions: &[ExerciseAction]) -> Vec<Range<usize>> {
+    let mut parts: Vec<Range<usize>> = Vec::new();
+    for part in actions.chunk_by(|action, next| action.object() == next.object()) {
+        let start = parts.last().map_or(0, |last| last.end);
+        if !is_repeatable(part) {
+            parts.push(start..actions.len());
+            break;
+        }
+        parts.push(start..start + part.len());
+    }
+    parts
+}
+
+/// True for an exercise that leaves no new object, and patches no other only once.
+fn is_repeatable(actions: &[ExerciseAction]) -> bool {
+    let last = actions.last().and_then(|last| last.expect.as_ref());
+    let is_taken_back = |action: &ExerciseAction| {
+        let mut others = actions.iter().filter(|other| *other != action && other.object() == action.object());
+        others.any(|other| action.created().is_none() || other.delete.is_some())
+    };
+    last.is_some_and(|expect| expect.created.values().all(|count| *count == 0))
+        && actions.iter().all(is_taken_back)
+}
+
+impl Knowledge {
+    /// How much longer than usual the application may take, by its own times: a long Lease, and slow reactions.
+    pub(crate) fn slowness(&self) -> Duration {
+        let takeovers = self.behaviours().flat_map(|seen| &seen.election).map(Election::takeover);
+        takeovers.max().unwrap_or_default().saturating_sub(USUAL_TAKEOVER)
+            + Duration::from_secs(self.reaction.as_secs() * 2)
+    }
+
+    /// The resources that a workload watches: first those that it is there for, and then in the order of its start.
+    pub(crate) fn watched_by<'b>(&self, seen: &'b Behaviour) -> Vec<&'b str> {
+        let mut watches = Vec::from_iter(&seen.watches);
+        watches.sort_by_key(|(resource, watched)| {
+            let is_written = seen.regular.keys().any(|kind| kind.resource == **resource);
+            (!watched.is_standing, !self.exercises(resource), !is_written, watched.since)
+        });
+        watches.into_iter().map(|(resource, _)| resource.as_str()).collect()
+    }
+
+    /// Clients open some watches only when they first read such an object. Every new container needs its main ones.
+    pub(crate) fn is_watched_on_demand(&self, resource: &str) -> bool {
+        self.behaviours().any(|seen| {
+            let is_main = self.exercises(resource) || self.watched_by(seen).first() == Some(&resource);
+            seen.watches.get(resource).is_some_and(|watched| !(watched.is_standing && is_main))
+        })
+    }
+
+    /// Returns the index of the first action on `resource`, or else of the first one that makes the application create it.
+    pub(crate) fn first_action_with(&self, resource: &str) -> Option<usize> {
+        let acts_on = |action: &ExerciseAction| {
+            action.object().is_some_and(|object| is_resource(&object.kind, resource))
+        };
+        let creates = |action: &ExerciseAction| {
+            action
+                .expect
+                .iter()
+                .flat_map(|expect| &expect.created)
+                .any(|(of, count)| *count > 0 && is_resource(&of.kind, resource))
+        };
+        self.exercise.iter().position(acts_on).or_else(|| self.exercise.iter().position(creates))
+    }
+
+    /// A new process that has been through the whole exercise must also have opened the watches of its children again.
+    fn watches_resume(&self, within: Span, is_exercised: bool) -> impl Iterator<Item = Resumes> {
+        let resources: BTreeSet<&String> = self.behaviours().flat_map(|seen| seen.watches.keys()).collect();
+        resources.into_iter().map(move |resource| Resumes {
+            matching: RequestMatch {
+                verb: Some(AnyOf::One("watch".to_owned())),
+                resource: Some(AnyOf::One(resource.clone())),
+                ..RequestMatch::default()
+            },
+            within,
+            count: self.behaviours().filter_map(|seen| Some(seen.watches.get(resource)?.count)).sum(),
+            on_demand: self.is_watched_on_demand(resource)
+                && !(is_exercised
+                    && self.writes(resource)
+                    && self
+                        .behaviours()
+                        .any(|seen| seen.watches.get(resource).is_some_and(|watched| watched.is_standing))),
+        })
+    }
+}

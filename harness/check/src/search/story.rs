@@ -1,0 +1,82 @@
+//! Tells a finding in steps: what the user did, what recoup injected, what the application did, and what is wrong now.
+
+use recoup_model::{faults::ExerciseAction, record::request::Exchange};
+
+use super::{explanation::failed_action, naming::NamedHarm};
+use crate::{Knowledge, Ran, knowledge::with_short_names, learn::Writes, trial::Trial};
+
+/// The most requests that a step names.
+const MAX_REQUESTS: usize = 3;
+
+/// Returns the steps of the confirmation run `ran`, each as a sentence.
+pub(super) fn steps(trial: &Trial, harm: &NamedHarm, ran: &Ran, known: &Knowledge) -> Vec<String> {
+    let fault_action = trial.action().filter(|_| !trial.has_own_exercise()).map(|number| number as usize - 1);
+    let failed = failed_action(&harm.kind).filter(|_| !known.exercise.is_empty());
+    let injection = format!("recoup injects {}.", trial.injected());
+    let mut steps: Vec<String> = Vec::from_iter(fault_action.is_none().then(|| injection.clone()));
+    if let Some(last) = fault_action.max(failed) {
+        // A trial may repeat the exercise.
+        for (index, action) in known
+            .exercise
+            .iter()
+            .cycle()
+            .enumerate()
+            .take(last + 1)
+            .skip(trial.affected_actions(known).start.min(last))
+        {
+            steps.push(describe_action(action));
+            steps.extend((fault_action == Some(index)).then(|| injection.clone()));
+        }
+    }
+    let reaction = failed
+        .filter(|_| !trial.has_own_exercise())
+        .and_then(|action| describe_reaction(trial, action, ran, known));
+    steps.push(reaction.unwrap_or_else(|| format!("Then {}.", harm.describe(known.name()))));
+    steps.push(format!("Result: {}.", harm.evidence()));
+    steps.iter().map(|step| with_short_names(step, known)).collect()
+}
+
+fn describe_action(action: &ExerciseAction) -> String {
+    let object = action.object().map(String::from).unwrap_or_default();
+    match (&action.patch, &action.delete) {
+        (Some(patch), _) => format!("The user patches {object} with `{}`.", patch.with),
+        (_, Some(_)) => format!("The user deletes {object}."),
+        _ => format!("The user creates {object}."),
+    }
+}
+
+/// Compares the successful writes after an action with those of the runs without faults.
+fn describe_reaction(trial: &Trial, action: usize, ran: &Ran, known: &Knowledge) -> Option<String> {
+    let name = known.name();
+    let length = known.exercise.len();
+    let usual = known.usual_writes.last()?.in_action(action % length);
+    let writes = Writes::of(ran, known);
+    let faulty = writes.in_action(if trial.needs_reference { action + length } else { action });
+    let extra = surplus(faulty, usual).map(|requests| format!("also sends {requests}"));
+    let missing = surplus(usual, faulty).map(|requests| format!("does not complete {requests}"));
+    let differences: Vec<String> = extra.into_iter().chain(missing).collect();
+    if differences.is_empty() {
+        return trial
+            .needs_reference
+            .then(|| format!("{name} sends its usual writes, but with other content."));
+    }
+    Some(format!("Unlike without the fault, {name} {}.", differences.join(", and ")))
+}
+
+/// Names the writes that `run` has beyond those of `other`. The number of updates varies, so only their absence counts.
+fn surplus(run: &[Exchange], other: &[Exchange]) -> Option<String> {
+    let mut names: Vec<String> = Vec::new();
+    for write in run.iter().filter(|write| write.applied) {
+        let request = &write.request;
+        let count = |writes: &[Exchange]| {
+            writes.iter().filter(|one| one.applied && one.request.kind() == request.kind()).count()
+        };
+        let is_counted = ["create", "delete"].contains(&request.verb.as_str());
+        let name = format!("`{}`", format!("{} {}", request.kind(), request.name).trim_end());
+        if (count(other) == 0 || (is_counted && count(run) > count(other))) && !names.contains(&name) {
+            names.push(name);
+        }
+    }
+    names.truncate(MAX_REQUESTS);
+    (!names.is_empty()).then(|| names.join(", "))
+}

@@ -1,0 +1,76 @@
+//! How long the steps of a plan wait, and how often they look.
+
+use std::time::Duration;
+
+use recoup_model::{
+    faults::{ExerciseAction, Listings, Step},
+    plan::Plan,
+};
+
+/// Controllers pause for up to about this long in the middle of their work, without any sign in their objects.
+const PAUSE: Duration = Duration::from_secs(12);
+
+/// The waits of an ordinary experiment or of a screening.
+pub(crate) struct Pace {
+    /// The time between two checks whether the recovery is complete.
+    pub recovery_period: Duration,
+    /// Whether to free the Lease of a killed client, and to skip the kubelet's back-off.
+    pub hastens_restart: bool,
+    /// How many times its timeout an action without `expect` may take, as long as its objects make progress.
+    pub max_timeouts: u32,
+    /// The time between two readings of an exercise's objects.
+    pub period: Duration,
+    /// An action is over when its objects have not changed for this long.
+    quiet: Duration,
+    /// The same if they are as expected.
+    quiet_as_expected: Duration,
+    /// The same if they are wrong in a way that no delay explains. The application may still mend that.
+    pub quiet_and_wrong: Duration,
+}
+
+impl Pace {
+    /// Returns for how long the objects must be idle after `action`.
+    pub fn quiet_after(&self, action: &ExerciseAction, listings: Listings<'_>) -> Duration {
+        if let Some(expected) = &action.expect {
+            // An empty expectation is met at once, before the application has seen the patch.
+            return if expected.is_empty() && action.patch.is_some() {
+                self.quiet
+            } else {
+                self.quiet_as_expected
+            };
+        }
+        let mut gone = listings.before.keys().filter(|object| !listings.now.contains_key(object));
+        let may_be_replacing = action.patch.is_some() && gone.any(|object| object.kind != "pods");
+        if may_be_replacing { self.quiet.max(PAUSE) } else { self.quiet }
+    }
+
+    pub fn of(plan: &Plan) -> Pace {
+        // Objects that are to go look like surplus ones for as long as their deletion fails.
+        let failing = plan.steps.iter().filter_map(|step| match step {
+            Step::Requests(rule) if rule.answer.is_some() && rule.matching.from_action.is_some() => {
+                rule.duration
+            }
+            _ => None,
+        });
+        match plan.screening {
+            Some(screening) => Pace {
+                recovery_period: Duration::from_millis(100),
+                hastens_restart: screening.shortcuts,
+                max_timeouts: 5,
+                period: Duration::from_millis(120),
+                quiet: screening.quiet.0,
+                quiet_as_expected: if screening.lingers { PAUSE } else { Duration::from_millis(250) },
+                quiet_and_wrong: Duration::from_secs(5) + failing.max().unwrap_or_default().0 * 2,
+            },
+            None => Pace {
+                recovery_period: Duration::from_millis(500),
+                hastens_restart: false,
+                max_timeouts: 1,
+                period: Duration::from_millis(400),
+                quiet: Duration::from_secs(5),
+                quiet_as_expected: Duration::from_millis(1500),
+                quiet_and_wrong: Duration::MAX,
+            },
+        }
+    }
+}
