@@ -15,7 +15,7 @@ use recoup_model::{
 
 use crate::{
     advice::advice,
-    learn::{Behaviour, Content, Race, Sample, Variation, Writes, samples},
+    learn::{Behaviour, Content, Race, RequestKind, Sample, Variation, Writes, samples},
     manifests::{Manifest, Workload, is_resource, without_group},
     services::{Candidates, candidates},
 };
@@ -204,6 +204,21 @@ impl Knowledge {
             .into_iter()
             .flat_map(|content| &content.generated)
             .filter(move |of| is_creation(of))
+    }
+
+    /// Whether a regular request belongs to the periodic reconciliation of a sample, whose code the exercise runs too.
+    pub(crate) fn is_resync(&self, seen: &Behaviour, kind: &RequestKind) -> bool {
+        let is_about_sample = |kind: &RequestKind| {
+            self.samples.iter().any(|sample| {
+                sample.is_custom
+                    && self.exercises(sample.resource())
+                    && seen.watches.contains_key(sample.resource())
+                    && format!("-{}-", kind.name).contains(&format!("-{}-", sample.object.name))
+            })
+        };
+        let is_unnamed_part =
+            kind.name.is_empty() && seen.regular_work().any(|(other, _)| is_about_sample(other));
+        !seen.is_of_election(kind) && (is_about_sample(kind) || is_unnamed_part)
     }
 
     /// The indices of the actions that get faults.

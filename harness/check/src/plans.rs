@@ -196,7 +196,11 @@ impl Trial {
         let mut all: BTreeMap<&RequestKind, Resumes> = BTreeMap::new();
         for seen in known.behaviours() {
             for (kind, rhythm) in &seen.regular {
-                if self.action().is_some() && seen.is_of_election(kind) {
+                let spares_resync =
+                    !self.is_long() && (self.action().is_some() || !self.kind.fails_request());
+                if (self.action().is_some() && seen.is_of_election(kind))
+                    || (spares_resync && known.is_resync(seen, kind))
+                {
                     continue;
                 }
                 let first = Resumes {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use recoup_model::{
-    faults::{ExerciseAction, Listings, Step},
+    faults::{ExerciseAction, Listings},
     plan::Plan,
 };
 
@@ -24,8 +24,6 @@ pub(crate) struct Pace {
     quiet: Duration,
     /// The same if they are as expected.
     quiet_as_expected: Duration,
-    /// The same if they are wrong in a way that no delay explains. The application may still mend that.
-    pub quiet_and_wrong: Duration,
 }
 
 impl Pace {
@@ -45,13 +43,6 @@ impl Pace {
     }
 
     pub fn of(plan: &Plan) -> Pace {
-        // Objects that are to go look like surplus ones for as long as their deletion fails.
-        let failing = plan.steps.iter().filter_map(|step| match step {
-            Step::Requests(rule) if rule.answer.is_some() && rule.matching.from_action.is_some() => {
-                rule.duration
-            }
-            _ => None,
-        });
         match plan.screening {
             Some(screening) => Pace {
                 recovery_period: Duration::from_millis(100),
@@ -60,7 +51,6 @@ impl Pace {
                 period: Duration::from_millis(120),
                 quiet: screening.quiet.0,
                 quiet_as_expected: if screening.lingers { PAUSE } else { Duration::from_millis(250) },
-                quiet_and_wrong: Duration::from_secs(5) + failing.max().unwrap_or_default().0 * 2,
             },
             None => Pace {
                 recovery_period: Duration::from_millis(500),
@@ -69,7 +59,6 @@ impl Pace {
                 period: Duration::from_millis(400),
                 quiet: Duration::from_secs(5),
                 quiet_as_expected: Duration::from_millis(1500),
-                quiet_and_wrong: Duration::MAX,
             },
         }
     }

@@ -97,7 +97,8 @@ pub(super) fn outages(known: &Knowledge) -> Vec<Trial> {
     };
     let mut long = outage("long-api-outage", LONG);
     // For a client that only watches, the sustained errors on watches and the loss of the leader cover a long outage.
-    let only_watches = known.behaviours().all(|seen| seen.regular_work().next().is_none());
+    let only_watches =
+        known.behaviours().all(|seen| seen.regular_work().all(|(kind, _)| known.is_resync(seen, kind)));
     long.class.take_if(|_| only_watches && simulated_outage(known, LONG).is_some());
     [with_simulation(known, long, LONG), with_simulation(known, outage("short-api-outage", SHORT), SHORT)]
         .concat()

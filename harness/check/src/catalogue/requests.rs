@@ -212,12 +212,17 @@ fn of_regular(subject: Subject<'_>, kind: &RequestKind, pause: Duration, mishap:
     };
     let rule = RequestsStep { within: Some(Span(pause * 2 + CRASH)), ..subject.rule(kind.matching()) };
     let trial = mishap.trial(subject, kind, rule, &kind.title(), &format!("`{}`", kind.title()));
+    let is_lease =
+        is_of_lock && subject.seen.election.as_ref().is_some_and(|election| election.lock.is_lease());
+    let is_resync = subject.known.is_resync(subject.seen, kind);
     let class = match mishap {
-        // A library for leader election treats all errors alike.
-        Mishap::Status(429) | Mishap::Delay if is_of_lock && kind.resource == "leases" => None,
-        Mishap::Status(_) if is_of_lock && kind.resource == "leases" => {
-            subject.class(&format!("regular {} error", kind.operation()))
+        Mishap::Status(COMMON_STATUS) | Mishap::LostAnswer if is_resync => {
+            subject.class(&format!("resync {} {}", kind.verb, trial.kind.title()))
         }
+        _ if is_resync => None,
+        // A library for leader election treats all errors alike.
+        Mishap::Status(429) | Mishap::Delay if is_lease => None,
+        Mishap::Status(_) if is_lease => subject.class(&format!("regular {} error", kind.operation())),
         Mishap::Status(code) => {
             subject.class(&format!("regular {} {}", kind.operation(), status_class(code)))
         }

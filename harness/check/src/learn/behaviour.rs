@@ -213,7 +213,9 @@ impl Behaviour {
     pub fn is_of_election(&self, kind: &RequestKind) -> bool {
         kind.resource == "leases"
             || self.election.as_ref().is_some_and(|election| {
-                election.lock.resource == kind.resource && election.lock.name == kind.name
+                // client-go's multi-lock keeps a ConfigMap or Endpoints object beside its Lease.
+                [election.lock.resource.as_str(), "configmaps", "endpoints"].contains(&kind.resource.as_str())
+                    && election.lock.name == kind.name
             })
     }
 
@@ -240,11 +242,18 @@ impl Behaviour {
             .collect()
     }
 
-    /// Notes the requests that two runs of the exercise have in common.
-    pub(super) fn note_exercised(&mut self, workload: &Workload, runs: [&Requests<'_>; 2]) {
+    /// Notes the requests that two runs of the exercise have in common. A name counts only if an `earlier` run has it
+    /// too, because one run may create an object with a generated name that the next run uses.
+    pub(super) fn note_exercised(
+        &mut self,
+        workload: &Workload,
+        runs: [&Requests<'_>; 2],
+        earlier: &Requests<'_>,
+    ) {
         let reactions = runs.map(|requests| self.reactions(workload, requests));
         let is_stable = |name: &str| {
-            reactions.iter().all(|run| run.iter().any(|(_, exchange)| exchange.request.name == name))
+            earlier.all().any(|exchange| exchange.request.name == name)
+                && reactions.iter().all(|run| run.iter().any(|(_, exchange)| exchange.request.name == name))
         };
         let [first, second] = reactions.each_ref().map(|run| {
             let mut numbered: Vec<ExercisedRequest> = Vec::new();

@@ -61,12 +61,24 @@ fn is_comparable(path: &str, all: &Fields) -> bool {
         || is_of_this_installation(path))
 }
 
+/// Whether the object is a job that has completed. Its children then stay as they were at that moment.
+fn has_finished(digest: &Digest) -> bool {
+    digest.goal().iter().any(|(path, value)| {
+        ["Succeeded", "Complete", "Completed", "Finished"]
+            .iter()
+            .any(|word| value == word || (value == "True" && path.contains(&format!("[{word}]"))))
+    })
+}
+
 impl Content {
     fn common_to(action: &ExerciseAction, runs: &[Listings<'_>]) -> Content {
         let mut content = Content::default();
         let (Some(last), Some(expected)) = (runs.last(), &action.expect) else { return content };
         let unique = last.created().filter(|(object, _)| !runs[0].now.contains_key(object));
         content.generated.extend(unique.map(|(object, _)| Collection::of(object)));
+        if action.object().and_then(|object| last.now.get(&object)).is_some_and(has_finished) {
+            return content;
+        }
         let is_child = |object: &ObjectRef| {
             expected.fields.contains_key(object) && action.object().as_ref() != Some(object)
         };

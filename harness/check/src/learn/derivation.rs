@@ -155,13 +155,16 @@ impl Knowledge {
     ) -> Result<Result<Ran, Unfit>, L::Error> {
         let children = owned_kinds(sample, kinds, lab).await;
         let mut ways = sample.ways();
+        // Listing the children from the first run on shows whether the operator is still making progress.
+        self.written.extend(children.iter().filter(|of| of.namespace.is_some()).cloned());
         let mut unfit: Option<Unfit> = None;
         let mut number: usize = 0;
         while let Some(actions) = ways.get(number).cloned() {
             number += 1;
             let ran = self.try_way(sample, &actions, number, lab).await?;
             if number == 1
-                && let Some(kind) = children.iter().find(|kind| !has_created(&ran, kind))
+                && let Some(kind) =
+                    children.iter().map(|of| without_group(&of.kind)).find(|kind| !has_created(&ran, kind))
             {
                 lab.say(&format!("a copy gets no {kind} of its own, so the original is exercised"));
                 // The deletion of the copy may have taken the original's children with it.
@@ -225,6 +228,7 @@ impl Knowledge {
     fn adopt(&mut self, actions: Vec<ExerciseAction>, ran: Ran) -> Ran {
         self.written.extend(self.written_in(&ran));
         self.exercise.extend(actions);
+        self.note_latency(&ran);
         ran
     }
 
@@ -248,20 +252,20 @@ impl Knowledge {
 }
 
 /// Returns those of `kinds` of which a custom resource owns an object.
-async fn owned_kinds<L: Lab>(sample: &Sample, kinds: &BTreeSet<String>, lab: &mut L) -> Vec<String> {
+async fn owned_kinds<L: Lab>(sample: &Sample, kinds: &BTreeSet<String>, lab: &mut L) -> Vec<Collection> {
     let is_sample = |owner: &Value| {
         owner["name"] == sample.object.name && is_resource(text(&owner["kind"]), sample.resource())
     };
-    let mut owned: Vec<String> = Vec::new();
+    let mut owned: Vec<Collection> = Vec::new();
     for kind in kinds.iter().filter(|_| sample.is_custom) {
         let of = Collection { namespace: sample.object.namespace.clone(), kind: kind.clone() };
-        let objects = lab.read(ApiAction::List { of }).await.unwrap_or_default().objects;
+        let objects = lab.read(ApiAction::List { of: of.clone() }).await.unwrap_or_default().objects;
         if objects.iter().flat_map(|object| items(&object["metadata"]["ownerReferences"])).any(is_sample) {
-            owned.push(without_group(kind).to_owned());
+            owned.push(of);
         }
     }
     // A StatefulSet may have created them, with the operator's owner reference.
-    owned.retain(|resource| resource != "persistentvolumeclaims");
+    owned.retain(|of| of.kind != "persistentvolumeclaims");
     owned
 }
 

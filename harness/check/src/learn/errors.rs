@@ -15,8 +15,8 @@ const RECONCILER_ERROR: &str = "Reconciler error";
 /// A back-off that doubles from 5 ms reaches this many attempts within 3 s.
 const MIN_ERRORS: usize = 10;
 const MIN_REJECTIONS: usize = 3;
-/// The EndpointSlice controller warns of each simulated pod, which says nothing about the application.
-const OF_SIMULATION: &str = "Node recoup-simulated Not Found";
+/// The scheduler and the EndpointSlice controller warn of each simulated pod, which says nothing about the application.
+const OF_SIMULATION: [&str; 2] = ["Node recoup-simulated Not Found", "recoup simulates this pod"];
 const MAX_LINES: usize = 6;
 const MAX_LINE_LENGTH: usize = 500;
 const ERROR_WORDS: [&str; 5] = ["error", "fail", "panic", "exception", "warning "];
@@ -78,7 +78,9 @@ pub(crate) fn last_errors(logs: &[LogLine]) -> Vec<String> {
     // The frames of a stack trace are indented, or are a single word.
     let messages = || {
         logs.iter().rev().map(|line| &line.text).filter(|text| {
-            !text.starts_with(char::is_whitespace) && text.contains(' ') && !text.contains(OF_SIMULATION)
+            !text.starts_with(char::is_whitespace)
+                && text.contains(' ')
+                && !OF_SIMULATION.iter().any(|words| text.contains(words))
         })
     };
     let is_error = |text: &String| ERROR_WORDS.iter().any(|word| text.to_lowercase().contains(word));

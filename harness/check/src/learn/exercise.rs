@@ -119,7 +119,9 @@ impl Knowledge {
         mut runs: Vec<Ran>,
         lab: &mut L,
     ) -> Result<Vec<Ran>, Stop<L::Error>> {
-        for number in runs.len() + 1..=2 {
+        let mut number = runs.len();
+        while runs.len() < 2 {
+            number += 1;
             let id = self.learning_id(&format!("objects-{number}"));
             let ran = lab.run(self.exercising(&id, self.exercise.clone())).await?;
             if let Some(why) = objection(&ran) {
@@ -128,7 +130,15 @@ impl Knowledge {
             if self.doubts.is_empty() && !self.only_admits && !self.has_reacted(&ran, &self.exercise) {
                 return Err(Stop::Problem(disagreement("it did not react to the exercise")));
             }
-            runs.push(ran);
+            self.note_latency(&ran);
+            let written = self.written_in(&ran);
+            if written.is_subset(&self.written) || number > MOST_CONTROLS {
+                runs.push(ran);
+            } else {
+                // The runs so far have not listed these objects, so nothing could be expected of them.
+                self.written.extend(written);
+                runs.clear();
+            }
         }
         self.expect_what_recurs([&runs[0], &runs[1]])
             .map_err(|why| Stop::Problem(disagreement(&why.to_string())))?;
@@ -146,7 +156,7 @@ impl Knowledge {
                 Control::Fails(why) => return Err(Stop::Problem(disagreement(&why))),
             }
             if let [first, second] = &held[..] {
-                self.note_pace([first, second]);
+                self.note_pace([first, second], &runs[0]);
                 runs.append(&mut held);
                 self.learn_content(&runs);
                 self.usual_writes = runs.iter().map(|ran| Writes::of(ran, self)).collect();
@@ -188,10 +198,10 @@ impl Knowledge {
     }
 
     /// Notes the requests and the times of two runs at the pace of the trials.
-    fn note_pace(&mut self, runs: [&Ran; 2]) {
+    fn note_pace(&mut self, runs: [&Ran; 2], earlier: &Ran) {
         let requests = runs.map(|ran| Requests::of([ran]));
         for (workload, seen) in &mut self.workloads {
-            seen.note_exercised(workload, requests.each_ref());
+            seen.note_exercised(workload, requests.each_ref(), &Requests::of([earlier]));
         }
         for ran in runs {
             for (_, stage) in ran.exercises().actions(1) {

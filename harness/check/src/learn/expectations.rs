@@ -44,6 +44,15 @@ pub(super) fn common(
             expected.created.insert(of, first);
         }
     }
+    // The numbers above cover only objects that are new.
+    let is_deleted = |object: &&ObjectRef| {
+        runs.iter().all(|run| run.before.contains_key(object) && !run.now.contains_key(object))
+    };
+    for object in
+        runs[0].first.keys().filter(is_deleted).filter(|object| action.object().as_ref() != Some(object))
+    {
+        expected.fields.insert(object.clone(), [(Expectation::EXISTS.to_owned(), false.into())].into());
+    }
     for object in runs[0].now.keys().filter(|object| runs[1].now.contains_key(object)) {
         let is_target = action.object().as_ref() == Some(object);
         // Any other target is an object that the application has created.
@@ -51,7 +60,9 @@ pub(super) fn common(
             || exercise.actions.iter().any(|other| other.created().as_ref() == Some(object));
         let is_acted_on = is_target && is_of_user;
         if !is_acted_on
-            && (object.kind == "pods" || is_helm_release(object) || varying.contains(&object.name.as_str()))
+            && (object.kind == "pods"
+                || is_helm_release(object)
+                || (varying.contains(&object.name.as_str()) && runs[0].before.contains_key(object)))
         {
             continue;
         }
@@ -182,7 +193,12 @@ fn follows_spec(digest: &Digest, path: &str, value: &Value) -> bool {
 pub(super) fn forget(expected: &mut Expectation, difference: &Difference) {
     match difference {
         Difference::NotDeleted { .. } => {}
-        Difference::Count { of, .. } => drop(expected.created.remove(of)),
+        Difference::Count { of, .. } => {
+            expected.created.remove(of);
+            expected.fields.retain(|object, fields| {
+                Collection::of(object) != *of || !fields.contains_key(Expectation::EXISTS)
+            });
+        }
         Difference::Field { object, path, .. } => {
             expected.fields.get_mut(object).map(|fields| fields.remove(path));
         }
@@ -196,6 +212,16 @@ pub(super) fn forget(expected: &mut Expectation, difference: &Difference) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_child_of_the_original_must_go_if_it_does_without_faults() {
+        let first = [(ObjectRef::namespaced("a", "services", "ui"), Digest::default())].into();
+        let run = Listings { first: &first, before: &first, now: &Default::default() };
+        let exercise = Exercise { actions: Vec::new(), within: Default::default(), records: Vec::new() };
+        let expected = common(&ExerciseAction::default(), &exercise, [run, run], &[]).unwrap();
+        assert!(expected.differences(run).is_empty());
+        assert_eq!(expected.differences(Listings { now: &first, ..run }).len(), 1);
+    }
 
     #[test]
     fn the_revisions_of_a_helm_release_are_not_expected() {

@@ -56,6 +56,9 @@ impl Knowledge {
     pub(crate) async fn learn<L: Lab>(&mut self, lab: &mut L) -> Result<(), Stop<L::Error>> {
         let mut runs = self.observe_at_rest(lab).await?;
         let idle_failure = errors::Failing::find(&runs, &lab.logs().await);
+        if idle_failure.is_some() {
+            self.forget_retries();
+        }
         if self.file.spec.exercise.is_none() {
             let derived = self.derive_exercise(&runs, lab).await?;
             runs.extend(derived);

@@ -14,7 +14,7 @@ use recoup_model::{
 };
 use serde_json::Value;
 
-use super::{Stop, usable};
+use super::{Stop, Writes, usable};
 use crate::{Knowledge, Lab, Ran};
 
 const ROUND: Span = Span::seconds(10);
@@ -25,6 +25,10 @@ const IDLE: Duration = Duration::from_secs(15);
 const STARTING: Duration = Duration::from_secs(45);
 /// Timestamps have whole seconds, so a shorter pause is no evidence.
 const MIN_PAUSE: Duration = Duration::from_secs(3);
+/// A longer silence within a reconciliation comes close to the time after which an action counts as finished.
+const SLOW_WRITE: Duration = Duration::from_secs(1);
+/// The pause that an application with such silences is allowed.
+pub(super) const SLOW_RECONCILE: Duration = Duration::from_secs(5);
 const MAX_PAUSE: Duration = Duration::from_secs(45);
 
 /// What the timestamps of the operands' pods say.
@@ -89,6 +93,19 @@ impl Knowledge {
             }
         }
         Ok(())
+    }
+
+    /// Allows longer pauses if the first writes of a creation are far apart, for example while keys are generated.
+    pub(super) fn note_latency(&mut self, ran: &Ran) {
+        let writes = Writes::of(ran, self);
+        for (action, (_, stage)) in ran.exercises().actions(1).enumerate() {
+            let first =
+                writes.in_action(action).iter().take(2).filter(|write| write.request.verb == "create");
+            let times: Vec<_> = [stage.began].into_iter().chain(first.map(|write| write.sent)).collect();
+            if times.windows(2).any(|pair| pair[1].since(pair[0]) > SLOW_WRITE) {
+                self.pause = self.pause.max(SLOW_RECONCILE);
+            }
+        }
     }
 
     /// A step that gives a fresh installation the time to reconcile its samples.

@@ -73,6 +73,13 @@ impl Knowledge {
         Ok(runs)
     }
 
+    /// The requests of a reconciliation that keeps failing look regular, but become ever rarer.
+    pub(super) fn forget_retries(&mut self) {
+        for (_, seen) in self.workloads.iter_mut().filter(|(_, seen)| !seen.watches.is_empty()) {
+            seen.regular.retain(|kind, _| kind.resource == "leases");
+        }
+    }
+
     fn note_behaviour(&mut self, runs: &[Ran]) {
         let requests = Requests::of(runs);
         for (workload, seen) in &mut self.workloads {

@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 use super::{
     Sample,
     fields::{self, FieldChange, Purpose},
+    progress::SLOW_RECONCILE,
     samples::{deleting, patching},
 };
 use crate::{
@@ -187,7 +188,7 @@ impl Knowledge {
         // Scaling and growing may take long, and are always tried by themselves.
         let first_surveyed = accepted.partition_point(|change| change.purpose < Purpose::Switch);
         let mut sets: Vec<Option<TrialSet>> = vec![None; first_surveyed];
-        if may_survey && self.pause.is_zero() && accepted.len() - first_surveyed > 1 {
+        if may_survey && self.pause <= SLOW_RECONCILE && accepted.len() - first_surveyed > 1 {
             sets.extend(self.survey(target, &accepted[first_surveyed..], lab).await?.into_iter().map(Some));
         }
         let mut sets = sets.into_iter();

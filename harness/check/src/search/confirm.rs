@@ -70,7 +70,9 @@ impl<L: Lab> Job<'_, L> {
         for harm in &harms {
             let draft = self.draft(trial, harm, &experiment);
             if !self.file_if_known(trial, harm, &draft) {
-                self.lab.say(&format!("  suspect: {}", harm.evidence()));
+                if findings.is_empty() {
+                    self.lab.say(&format!("  suspect: {}", draft.evidence));
+                }
                 findings.push(draft.name);
             }
         }
@@ -199,10 +201,9 @@ impl<L: Lab> Job<'_, L> {
             suspects.retain(|suspect| {
                 !self.file_if_known(trial, &suspect.harm, &self.draft(trial, &suspect.harm, &plan.id))
             });
-            for suspect in suspects
-                .extract_if(.., |suspect| suspect.absent >= CLEARED)
-                .filter(|suspect| !suspect.is_explained)
-            {
+            let cleared: Vec<Suspect> =
+                suspects.extract_if(.., |suspect| suspect.absent >= CLEARED).collect();
+            if let Some(suspect) = cleared.iter().find(|suspect| !suspect.is_explained) {
                 let draft = self.draft(trial, &suspect.harm, &plan.id);
                 confirmation = Confirmation::Flaky(format!(
                     "{} occurred in 1 of {} runs: {}",

@@ -6,7 +6,7 @@ use recoup_model::result::Finding;
 
 use super::{
     guidance::{NO_DEFAULT_ON_ERROR, severity, usual_fix},
-    naming::{LOST_WATCH, NamedHarm, STOPPED_REQUESTS},
+    naming::{LOST_WATCH, NamedHarm},
 };
 use crate::{Knowledge, trial::Trial};
 
@@ -132,9 +132,11 @@ impl Findings {
         trial.parts.iter().filter_map(|part| self.harms.get(part)).any(|harms| harms.contains_key(LOST_WATCH))
     }
 
-    /// True if the check fails already because a similar fault has stopped the application.
-    pub fn has_standstill_like(&self, trial: &Trial) -> bool {
-        let names = [LOST_WATCH, STOPPED_REQUESTS].map(|harm| name_of(harm, trial));
-        self.all.iter().any(|finding| !finding.accepted && names.contains(&finding.name))
+    /// True if the check fails already because of a similar fault, or of a part of this one.
+    pub fn has_failure_like(&self, trial: &Trial) -> bool {
+        let suffix = name_of("", trial);
+        let similar = self.all.iter().flat_map(Finding::names).filter(|name| name.ends_with(&suffix));
+        let of_parts = trial.parts.iter().filter_map(|part| self.harms.get(part)).flat_map(BTreeMap::values);
+        similar.chain(of_parts).any(|name| !self.accepted.contains(name))
     }
 }

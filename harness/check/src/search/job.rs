@@ -123,10 +123,8 @@ impl<'a, L: Lab> Job<'a, L> {
     async fn run_screening(&mut self, trial: &Trial, area: &str) -> Result<(Outcome, Ran), L::Error> {
         self.warm_up().await?;
         let mut trial = trial.clone();
-        let is_brief =
-            matches!(trial.kind, FaultKind::BrokenWatch | FaultKind::WatchError | FaultKind::FailedRequest);
-        if is_brief && self.board.borrow().findings.has_standstill_like(&trial) {
-            trial.patience = SHORT_PATIENCE;
+        if !trial.is_long() && self.board.borrow().findings.has_failure_like(&trial) {
+            trial.patience = SHORT_PATIENCE.max(trial.lasts * 2);
         }
         let plan = trial.screening(format!("{area}/{}", trial.name), self.board.borrow().known_for(&trial));
         self.run(plan).await

@@ -96,7 +96,12 @@ impl Check {
         let only = &self.limits.only;
         let is_selected = |resource: &str| {
             only.is_empty()
-                || only.iter().any(|word| word == selection::VARIATIONS || word.starts_with(resource))
+                || only.iter().any(|word| {
+                    word == selection::VARIATIONS
+                        || ["switch", "change", "unset"]
+                            .iter()
+                            .any(|sort| word.starts_with(&format!("{resource}-{sort}")))
+                })
         };
         let variations = known.variations(is_selected, lab).await?;
         self.note_what_is_left_out();

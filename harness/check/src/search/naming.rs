@@ -9,7 +9,7 @@ use recoup_model::{
 use crate::manifests::without_group;
 
 pub(super) const LOST_WATCH: &str = "lost-watch";
-pub(super) const STOPPED_REQUESTS: &str = "stopped-requests";
+const STOPPED_REQUESTS: &str = "stopped-requests";
 
 /// The harms of a trial that have one name.
 #[derive(Clone, Debug)]
@@ -49,7 +49,11 @@ fn standstill(kind: &HarmKind) -> Option<Standstill> {
 /// for pods that are down, if there are such.
 pub(super) fn named(harms: &[Harm]) -> Vec<NamedHarm> {
     let mut ordered = Vec::from_iter(harms);
-    ordered.sort_by_key(|harm| standstill(&harm.kind));
+    ordered.sort_by_key(|harm| {
+// A duplicate workload or custom resource comes first, because it explains the duplicate pods and PVCs.
+let is_core = matches!(&harm.kind, HarmKind::Objects { difference: Difference::Count { of, .. }, .. } if !of.kind.contains('.'));
+(standstill(&harm.kind), is_core && standstill(&harm.kind).is_none())
+});
     let cause = ordered.iter().map(|harm| &harm.kind).find(|kind| standstill(kind).is_some());
     let mut all: Vec<NamedHarm> = Vec::new();
     for harm in &ordered {

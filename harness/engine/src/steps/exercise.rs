@@ -89,17 +89,17 @@ fn has_progressed(before: &Listing, now: &Listing) -> bool {
 }
 
 /// Whether the workloads of a copy ask for fewer replicas than those of its original. Some operators add members one by one.
-fn lacks_replicas(action: &ExerciseAction, objects: &Listing) -> bool {
-    let replicas = |owner: &ObjectRef| -> Option<u64> {
+fn lacks_replicas(action: &ExerciseAction, listings: Listings<'_>) -> bool {
+    let replicas = |owner: &ObjectRef, objects: &Listing| -> Option<u64> {
         let uid = &objects.get(owner)?.uid;
         let children = objects.values().filter(|child| child.owners.contains(uid));
-        Some(children.filter_map(|child| child.fields.get(".spec.replicas")?.as_u64()).sum())
+        children.filter_map(|child| child.fields.get(".spec.replicas")?.as_u64()).reduce(u64::saturating_add)
     };
-    action
-        .copy
-        .as_ref()
-        .zip(action.created())
-        .is_some_and(|(source, copy)| replicas(&copy) < replicas(&source.of))
+    action.copy.as_ref().zip(action.created()).is_some_and(|(source, copy)| {
+        let found = replicas(&copy, listings.now);
+        // A copy without any workload may collide with its original, and then never gets one.
+        (found.is_some() || copy == source.of) && found < replicas(&source.of, listings.first)
+    })
 }
 
 impl Running<'_> {
@@ -208,7 +208,7 @@ impl Running<'_> {
                 last_progress = now;
             }
             if is_progress
-                || (is_learning && lacks_replicas(action, &objects))
+                || (is_learning && lacks_replicas(action, listings))
                 || action.is_under_way(listings)
                 || !differences.is_empty()
             {
@@ -220,13 +220,13 @@ impl Running<'_> {
             let is_calm = now.since(last_change) >= quiet && !is_at_work;
             let is_done = now.since(last_unfit) >= quiet && (is_calm || now.since(last_unfit) >= RESTLESS);
             let may_be_lateness = differences.iter().all(Difference::may_be_lateness);
-            let is_wrong = !may_be_lateness && now.since(last_change) >= self.pace.quiet_and_wrong;
+
             let is_late = now.since(last_progress).max(now.since(began) / self.pace.max_timeouts)
                 >= within.0 + excused
                 && !(may_be_lateness && judge.excuses_wait(began, now, within));
             // Every difference is reported as a harm, so the others get their time.
             let is_final = !differences.is_empty() && differences.iter().all(Difference::is_final);
-            let is_over = is_late || is_final || (is_at_rest && (is_done || is_wrong));
+            let is_over = is_late || is_final || (is_at_rest && is_done);
             if is_over && source == Source::List {
                 return Ok(objects);
             }

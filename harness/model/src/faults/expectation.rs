@@ -29,6 +29,7 @@ pub struct Expectation {
     /// The values of fields, as in `{shop/widget/b: {.status.size: 1}}`. An entry of a list is written with its name or
     /// type, as in `.status.conditions[Ready].status`. `(set)` stands for any value, and `(changed)` for another one than
     /// before the action. `(same)` stands for the value after the same action of the first `exercise` step.
+    /// `{(exists): false}` expects that the object is gone.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(with = "BTreeMap<String, Fields>")]
     pub fields: BTreeMap<ObjectRef, Fields>,
@@ -126,6 +127,9 @@ impl Expectation {
     /// The expected value of a field that must be as it was in the first exercise of the experiment.
     pub const SAME: &str = "(same)";
 
+    /// With the value `false`, this path expects that the object does not exist.
+    pub const EXISTS: &str = "(exists)";
+
     /// True if it says nothing.
     pub fn is_empty(&self) -> bool {
         *self == Expectation::default()
@@ -148,6 +152,15 @@ impl Expectation {
             }
         }
         for (object, fields) in &self.fields {
+            if fields.get(Expectation::EXISTS) == Some(&Value::Bool(false)) {
+                let found = vec![object.name.clone()];
+                all.extend(now.contains_key(object).then(|| Difference::Count {
+                    of: Collection::of(object),
+                    found,
+                    wanted: 0,
+                }));
+                continue;
+            }
             let Some(digest) = now.get(object) else {
                 all.push(Difference::Missing { object: object.clone() });
                 continue;

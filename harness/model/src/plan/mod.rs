@@ -198,7 +198,7 @@ pub struct Screening {
     /// The expected objects must last for some seconds, to show that they are no passing state.
     #[serde(default)]
     pub lingers: bool,
-    /// After a fault on a write, wait for a delayed requeue, which could create a duplicate.
+    /// After a failed write or late events, wait for a further reconciliation, which could create a duplicate.
     #[serde(default)]
     pub awaits_requeue: bool,
 }
