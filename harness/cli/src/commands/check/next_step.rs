@@ -70,7 +70,7 @@ pub(super) fn suggest(check: &CheckResult, mut arguments: Vec<String>) -> Option
             "Use more shards, or allow more time:"
         } else {
             line.replace("--shard", format!("1/{}", required.div_ceil(measured.max(1)) + 1));
-            "Split the trials into shards, and join their results with `recoup merge`. The first shard is:"
+            "Split the trials into shards, and merge their results. The first shard is:"
         }
     } else if has_learned && !unsettled.is_empty() {
         line.replace("--only", unsettled.join(","));
