@@ -23,6 +23,11 @@ pub(super) fn can_simulate(pod: &Pod) -> bool {
     node(pod).is_none_or(|node| node == NODE)
 }
 
+/// A DaemonSet would replace its pod again and again if that were not on the node that it was created for.
+fn needs_binding(pod: &Pod) -> bool {
+    node(pod).is_none() && pod.owner_references().iter().all(|owner| owner.kind != "DaemonSet")
+}
+
 /// Binds, starts or removes the pod, if one of these is due.
 pub(super) async fn advance(client: &kube::Client, pod: &Pod) -> Result<(), kube::Error> {
     let api: Api<Pod> = Api::namespaced(client.clone(), &pod.namespace().unwrap_or_default());
@@ -35,7 +40,7 @@ pub(super) async fn advance(client: &kube::Client, pod: &Pod) -> Result<(), kube
         api.delete(&name, &DeleteParams::default().grace_period(0).preconditions(same_pod)).await?;
     } else if is_gated || !is_pending || pod.metadata.deletion_timestamp.is_some() {
         return Ok(());
-    } else if node(pod).is_none() {
+    } else if needs_binding(pod) {
         let binding = json!({ "apiVersion": "v1", "kind": "Binding", "metadata": { "name": name }, "target": { "name": NODE } });
         let _: Value = api.create_subresource("binding", &name, &PostParams::default(), &binding).await?;
     } else {
@@ -93,6 +98,14 @@ fn started(pod: &Pod) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_pod_of_a_daemon_set_is_not_bound() {
+        let pod = |owner| {
+            serde_json::from_value(json!({ "metadata": { "ownerReferences": [{ "kind": owner }] } })).unwrap()
+        };
+        assert!(needs_binding(&pod("ReplicaSet")) && !needs_binding(&pod("DaemonSet")));
+    }
 
     #[test]
     fn the_pod_of_a_job_succeeds_and_any_other_is_ready() {

@@ -1,6 +1,9 @@
 //! The order of the work, and how several jobs share it.
 
-use recoup_model::{record::event::{Event, Stage}, result::{CheckResult, TrialOutcome, Verdict}};
+use recoup_model::{
+    record::event::{Event, Stage},
+    result::{CheckResult, TrialOutcome, Verdict},
+};
 
 use crate::{
     lab::RecordedLab,
@@ -41,7 +44,7 @@ fn three_jobs_find_what_one_does_and_run_nothing_twice() {
 fn a_further_job_warms_up_and_then_takes_the_longest_wait() {
     let (_, jobs) = with_three_jobs(RecordedLab::new(SINGLETON, &[]));
     assert_eq!(jobs[1][..2], ["learn/warm-up-1", "check/restart"], "a part of the longest fault");
-assert!(jobs[1..].concat().contains(&"check/simulated-restart-without-api".to_owned()), "{jobs:?}");
+    assert!(jobs[1..].concat().contains(&"check/simulated-restart-without-api".to_owned()), "{jobs:?}");
 }
 
 #[test]
@@ -92,9 +95,11 @@ fn no_warm_up_stands_for_a_control() {
 fn a_second_suspect_waits_until_every_kind_of_fault_is_tried() {
     let mut lab = RecordedLab::new(DUPLICATE, &[]);
     lab.copy("check/create-configmaps-1-1-403", "check/writes-failing");
-for record in lab.experiments.get_mut("check/writes-failing").unwrap() {
-if let Event::ObjectsListed { stage: Stage::After, objects } = &mut record.event { objects.retain(|object, _| object.name != "a"); }
-}
+    for record in lab.experiments.get_mut("check/writes-failing").unwrap() {
+        if let Event::ObjectsListed { stage: Stage::After, objects } = &mut record.event {
+            objects.retain(|object, _| object.name != "a");
+        }
+    }
     lab.check();
     let place = |id: &str| ids(&lab).iter().position(|other| other == id).unwrap();
     assert_eq!(place(&format!("repeat/{LOST}-1")), place(&format!("check/{LOST}")) + 1);

@@ -108,7 +108,8 @@ impl Findings {
         }
         match self.all.get_mut(index) {
             Some(known) => {
-                known.add_name(&finding.name); known.severity = known.severity.min(finding.severity);
+                known.add_name(&finding.name);
+                known.severity = known.severity.min(finding.severity);
                 known.also.extend(is_new_trial.then(|| trial.fault.clone()));
             }
             None => self.all.push(finding),

@@ -231,6 +231,12 @@ impl Reading {
             let changed = again.filter(|new| new.verdict != old.verdict);
             differences.extend(changed.map(|new| (old.id.as_str(), old.verdict, new.verdict)));
         }
+        let checks = self.recorded.check.iter().zip(&self.judged.check);
+        differences.extend(
+            checks
+                .map(|(old, new)| (old.application.as_str(), old.verdict(), new.verdict()))
+                .filter(|(_, old, new)| old != new),
+        );
         differences
     }
 }
