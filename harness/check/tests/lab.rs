@@ -142,7 +142,9 @@ impl Lab for RecordedLab {
     async fn read(&mut self, request: ApiAction) -> Option<ApiReport> {
         let mut report = ApiReport::default();
         match request {
-            ApiAction::List { of } if self.has_listed(&of) => report.objects.push(json!({})),
+            ApiAction::List { of } if self.has_listed(&of) => {
+                report.objects.push(json!({"metadata": {"name": "data-a-copy-1"}}))
+            }
             ApiAction::Get { object, .. } if object.kind.starts_with("leases") => {
                 report.found.now = Some(json!({"spec": {"leaseDurationSeconds": self.lease_seconds}}));
             }

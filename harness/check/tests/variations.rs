@@ -90,3 +90,12 @@ fn a_misspelt_trial_of_a_variation_is_a_problem() {
     let result = lab(&[LOST, "widgets-scale-size-lots"]).check();
     assert!(result.problem.unwrap().contains("widgets-scale-size-lots selects no trial"));
 }
+
+#[test]
+fn what_a_variation_leaves_of_a_copy_may_change() {
+    let mut lab = lab(&[LOST]);
+    lab.check();
+    assert!(
+        json!(lab.plan(&format!("check/{LOST}")).assertions).to_string().contains("configmaps/data-a-copy-1")
+    );
+}

@@ -114,7 +114,32 @@ impl Knowledge {
         has_changed
     }
 
-    pub(super) fn except(&mut self, objects: Vec<ObjectRef>) {
+    /// Lists the objects that are named after a copy and have outlived it, such as the PVC of a further replica. The next
+    /// copy takes them over, so the application may change them.
+    pub(crate) async fn leftovers<L: Lab>(&self, lab: &mut L) -> Vec<ObjectRef> {
+        let copies: Vec<ObjectRef> = self
+            .exercise
+            .iter()
+            .filter(|action| action.brought_back().is_none())
+            .filter_map(ExerciseAction::created)
+            .collect();
+        let mut found: Vec<ObjectRef> = Vec::new();
+        for of in self.untouched.iter().flat_map(|untouched| &untouched.of) {
+            let listed = lab.read(ApiAction::List { of: of.clone() }).await.unwrap_or_default().objects;
+            let names = listed.iter().filter_map(|object| object["metadata"]["name"].as_str());
+            let of_copies = names.filter(|name| {
+                copies.iter().any(|copy| copy.name.ends_with("-copy") && name.contains(&copy.name))
+            });
+            found.extend(of_copies.map(|name| ObjectRef {
+                namespace: of.namespace.clone(),
+                kind: of.kind.clone(),
+                name: name.to_owned(),
+            }));
+        }
+        found
+    }
+
+    pub(crate) fn except(&mut self, objects: Vec<ObjectRef>) {
         let Some(untouched) = &mut self.untouched else { return };
         for object in objects {
             if untouched.of.contains(&Collection::of(&object)) && !untouched.except.contains(&object) {

@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use recoup_model::result::{CheckTrial, TrialOutcome, TrialSet};
+use recoup_model::{
+    cluster::objects::ObjectRef,
+    result::{CheckTrial, TrialOutcome, TrialSet},
+};
 
 use super::{
     findings::Findings,
@@ -190,6 +193,13 @@ impl Board {
                 self.known.advice.push(advice.clone());
             }
         }
+    }
+
+    /// Lets these objects change in all exercises, and also those that may change in the main one.
+    pub fn except(&mut self, objects: Vec<ObjectRef>) {
+        self.known.except(objects);
+        let all = self.known.untouched.as_ref().map(|untouched| untouched.except.clone()).unwrap_or_default();
+        self.varied.values_mut().for_each(|varied| varied.except(all.clone()));
     }
 
     /// Stops comparing these fields, in all exercises.

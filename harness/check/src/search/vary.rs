@@ -36,6 +36,7 @@ impl<L: Lab> Job<'_, L> {
             self.warm_up().await?;
             learned = self.known.learn_variation(variation, is_needed, self.lab).await;
         }
+        let leftovers = self.known.leftovers(self.lab).await;
         match learned {
             Ok(Some((varied, reach))) => board.borrow_mut().add_variation(variation, varied, reach),
             Ok(None) => {
@@ -55,6 +56,7 @@ impl<L: Lab> Job<'_, L> {
             }
             Err(Stop::Lab(error)) => return Err(error),
         }
+        board.borrow_mut().except(leftovers);
         Ok(())
     }
 
