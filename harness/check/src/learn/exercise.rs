@@ -200,8 +200,9 @@ impl Knowledge {
     /// Notes the requests and the times of two runs at the pace of the trials.
     fn note_pace(&mut self, runs: [&Ran; 2], earlier: &Ran) {
         let requests = runs.map(|ran| Requests::of([ran]));
+        let earlier = Requests::of([earlier]);
         for (workload, seen) in &mut self.workloads {
-            seen.note_exercised(workload, requests.each_ref(), &Requests::of([earlier]));
+            seen.note_exercised(workload, requests.each_ref(), &earlier);
         }
         for ran in runs {
             for (_, stage) in ran.exercises().actions(1) {

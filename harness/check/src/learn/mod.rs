@@ -78,8 +78,9 @@ impl Knowledge {
             seen.election = election::find(workload, seen, &requests, lab).await;
         }
         self.except_what_varies(&runs, &requests);
-        if let Some(failure) = errors::Failing::find(&runs, &lab.logs().await)
-            && idle_failure.is_some_and(|earlier| failure.count != earlier.count)
+        if let Some(earlier) = idle_failure
+            && let Some(failure) = errors::Failing::find(&runs, &lab.logs().await)
+            && failure.count != earlier.count
         {
             self.doubt(format!("without any fault, {} keeps failing: {failure}", self.name()));
         }
