@@ -43,7 +43,7 @@ const PODS_STARTED: Span = Span::seconds(8);
 
 /// What one request gets.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Mishap {
+enum InjectedFault {
     Status(u16),
     Timeout,
     Delay,
@@ -55,24 +55,24 @@ enum Mishap {
     Failing,
 }
 
-impl Mishap {
-    fn all() -> impl Iterator<Item = Mishap> {
-        STATUSES.map(Mishap::Status).into_iter().chain([
-            Mishap::Timeout,
-            Mishap::Delay,
-            Mishap::LostAnswer,
-            Mishap::Crash,
-            Mishap::LateAnswer,
-            Mishap::Failing,
+impl InjectedFault {
+    fn all() -> impl Iterator<Item = InjectedFault> {
+        STATUSES.map(InjectedFault::Status).into_iter().chain([
+            InjectedFault::Timeout,
+            InjectedFault::Delay,
+            InjectedFault::LostAnswer,
+            InjectedFault::Crash,
+            InjectedFault::LateAnswer,
+            InjectedFault::Failing,
         ])
     }
 
     fn is_for_work(self) -> bool {
-        matches!(self, Mishap::LateAnswer | Mishap::Failing)
+        matches!(self, InjectedFault::LateAnswer | InjectedFault::Failing)
     }
 
     fn interrupts_write(self) -> bool {
-        matches!(self, Mishap::LostAnswer | Mishap::Crash)
+        matches!(self, InjectedFault::LostAnswer | InjectedFault::Crash)
     }
 
     /// The trial in which the request of a rule gets this. `name` and `words` stand for that request.
@@ -86,24 +86,24 @@ impl Mishap {
     ) -> Trial {
         let timeout = if request.is_write() { WRITE_TIMEOUT } else { READ_TIMEOUT };
         let (kind, word, fault) = match self {
-            Mishap::Status(code) => {
+            InjectedFault::Status(code) => {
                 rule.answer = Some(Answer::Status(code));
                 (FaultKind::FailedRequest, code.to_string(), format!("one {code} to {words}"))
             }
-            Mishap::Timeout => {
+            InjectedFault::Timeout => {
                 rule.answer = Some(Answer::Status(504));
                 rule.delay = Some(timeout);
                 (FaultKind::SlowRequest, "hanging".to_owned(), format!("a 504 after {timeout} to {words}"))
             }
-            Mishap::Delay => {
+            InjectedFault::Delay => {
                 rule.delay = Some(DELAY);
                 (FaultKind::SlowRequest, "slow".to_owned(), format!("a delay of {DELAY} of {words}"))
             }
-            Mishap::LostAnswer => {
+            InjectedFault::LostAnswer => {
                 rule.answer = Some(Answer::Missing(NoAnswer::Lost));
                 (FaultKind::LostAnswer, "lost".to_owned(), format!("a lost answer to {words}"))
             }
-            Mishap::LateAnswer => {
+            InjectedFault::LateAnswer => {
                 rule.answer = Some(Answer::Status(200));
                 rule.delay = Some(HANDLED);
                 (
@@ -112,7 +112,7 @@ impl Mishap {
                     format!("an answer to {words} that comes {HANDLED} after its event"),
                 )
             }
-            Mishap::Failing => {
+            InjectedFault::Failing => {
                 let time = time_until_quiet(subject.known);
                 rule.answer = Some(Answer::Status(COMMON_STATUS));
                 rule.duration = Some(time);
@@ -122,18 +122,18 @@ impl Mishap {
                     format!("{time} of {COMMON_STATUS} to {words}"),
                 )
             }
-            Mishap::Crash => {
+            InjectedFault::Crash => {
                 rule.kill = Some(Kill::AfterWrite);
                 (FaultKind::CrashAfterWrite, "crash".to_owned(), format!("a crash right after {words}"))
             }
         };
         let cause = match self {
-            Mishap::LostAnswer | Mishap::Crash if rule.matching.from_action.is_some() => {
+            InjectedFault::LostAnswer | InjectedFault::Crash if rule.matching.from_action.is_some() => {
                 "interrupted-write".to_owned()
             }
-            Mishap::LateAnswer => "late-answer".to_owned(),
-            Mishap::Failing => LASTING_ERRORS.to_owned(),
-            Mishap::Timeout => format!("hanging {} {}", request.verb, request.resource),
+            InjectedFault::LateAnswer => "late-answer".to_owned(),
+            InjectedFault::Failing => LASTING_ERRORS.to_owned(),
+            InjectedFault::Timeout => format!("hanging {} {}", request.verb, request.resource),
             _ => format!("failed {} {}", request.verb, request.resource),
         };
         let delay = rule.delay.or(rule.duration).unwrap_or_default().0;
@@ -141,7 +141,7 @@ impl Mishap {
             subject.trial(kind, &format!("{name} {word}"), &cause, &fault, vec![Step::Requests(rule)]);
         trial.lasts += delay;
         trial.choices = vec![word, format!("{} {}", request.resource, request.name)];
-        if self == Mishap::Crash {
+        if self == InjectedFault::Crash {
             trial.lasts = CRASH / 2;
             trial.downtime = Downtime::Restart;
         }
@@ -175,9 +175,9 @@ pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
     );
     regular.sort_by_key(|(kind, _)| (kind.resource == "leases", !kind.is_write()));
     let mut all = Vec::from_iter(failing_writes(subject));
-    for mishap in Mishap::all() {
-        all.extend(exercised.iter().filter_map(|request| of_exercised(subject, request, mishap)));
-        all.extend(regular.iter().filter_map(|(kind, pause)| of_regular(subject, kind, *pause, mishap)));
+    for fault in InjectedFault::all() {
+        all.extend(exercised.iter().filter_map(|request| of_exercised(subject, request, fault)));
+        all.extend(regular.iter().filter_map(|(kind, pause)| of_regular(subject, kind, *pause, fault)));
     }
     all
 }
@@ -191,43 +191,52 @@ pub(super) fn of_own_writes(subject: Subject<'_>) -> Vec<Trial> {
     writes.sort_by_key(|request| (request.kind.verb != "delete", !request.kind.subresource.is_empty()));
     let mut all = Vec::new();
     for request in writes {
-        let mut mishaps = vec![Mishap::Failing];
+        let mut faults = vec![InjectedFault::Failing];
         if request.kind.subresource.is_empty() {
-            mishaps.extend([Mishap::Status(COMMON_STATUS), Mishap::LostAnswer, Mishap::Crash]);
+            faults.extend([
+                InjectedFault::Status(COMMON_STATUS),
+                InjectedFault::LostAnswer,
+                InjectedFault::Crash,
+            ]);
         }
-        all.extend(mishaps.into_iter().filter_map(|mishap| of_exercised(subject, request, mishap)));
+        all.extend(faults.into_iter().filter_map(|fault| of_exercised(subject, request, fault)));
     }
     all
 }
 
-fn of_regular(subject: Subject<'_>, kind: &RequestKind, pause: Duration, mishap: Mishap) -> Option<Trial> {
-    if mishap.is_for_work() || (mishap.interrupts_write() && !kind.is_write()) {
+fn of_regular(
+    subject: Subject<'_>,
+    kind: &RequestKind,
+    pause: Duration,
+    fault: InjectedFault,
+) -> Option<Trial> {
+    if fault.is_for_work() || (fault.interrupts_write() && !kind.is_write()) {
         return None;
     }
     let is_of_lock = subject.seen.election.is_some() && subject.seen.is_of_election(kind);
-    let pruned = match mishap {
-        Mishap::Crash if !subject.workload.is_local => Some(Pruning::CrashAtRest),
-        Mishap::Timeout if is_of_lock => Some(Pruning::HangingRenewal),
+    let pruned = match fault {
+        InjectedFault::Crash if !subject.workload.is_local => Some(Pruning::CrashAtRest),
+        InjectedFault::Timeout if is_of_lock => Some(Pruning::HangingRenewal),
         _ => None,
     };
     let rule = RequestsStep { within: Some(Span(pause * 2 + CRASH)), ..subject.rule(kind.matching()) };
-    let trial = mishap.trial(subject, kind, rule, &kind.title(), &format!("`{}`", kind.title()));
+    let trial = fault.trial(subject, kind, rule, &kind.title(), &format!("`{}`", kind.title()));
     let is_lease =
         is_of_lock && subject.seen.election.as_ref().is_some_and(|election| election.lock.is_lease());
     let is_resync = subject.known.is_resync(subject.seen, kind);
-    let class = match mishap {
-        Mishap::Status(COMMON_STATUS) | Mishap::LostAnswer if is_resync => {
+    let class = match fault {
+        InjectedFault::Status(COMMON_STATUS) | InjectedFault::LostAnswer if is_resync => {
             subject.class(&format!("resync {} {}", kind.verb, trial.kind.title()))
         }
         _ if is_resync => None,
         // A library for leader election treats all errors alike.
-        Mishap::Status(429) | Mishap::Delay if is_lease => None,
-        Mishap::Status(_) if is_lease => subject.class(&format!("regular {} error", kind.operation())),
-        Mishap::Status(code) => {
+        InjectedFault::Status(429) | InjectedFault::Delay if is_lease => None,
+        InjectedFault::Status(_) if is_lease => subject.class(&format!("regular {} error", kind.operation())),
+        InjectedFault::Status(code) => {
             subject.class(&format!("regular {} {}", kind.operation(), status_class(code)))
         }
-        Mishap::Crash => subject.class("restart"),
-        Mishap::Timeout => subject.class("regular timeout"),
+        InjectedFault::Crash => subject.class("restart"),
+        InjectedFault::Timeout => subject.class("regular timeout"),
         _ => subject.class(&format!("regular {} {}", kind.operation(), trial.kind.title())),
     };
     Some(Trial {
@@ -244,18 +253,18 @@ fn rule_for(subject: Subject<'_>, request: &ExercisedRequest) -> RequestsStep {
     RequestsStep { nth: (request.nth > 1).then_some(request.nth), ..subject.rule(matching) }
 }
 
-fn of_exercised(subject: Subject<'_>, request: &ExercisedRequest, mishap: Mishap) -> Option<Trial> {
+fn of_exercised(subject: Subject<'_>, request: &ExercisedRequest, fault: InjectedFault) -> Option<Trial> {
     let ExercisedRequest { kind, action, nth } = request;
-    if (mishap.interrupts_write() || mishap.is_for_work()) && !kind.is_write() {
+    if (fault.interrupts_write() || fault.is_for_work()) && !kind.is_write() {
         return None;
     }
     let alike: Vec<&ExercisedRequest> =
         subject.seen.exercised.iter().filter(|other| other.kind == *kind).collect();
     let is_for_each =
-        kind.is_write() && (mishap.interrupts_write() || mishap == Mishap::Status(COMMON_STATUS));
+        kind.is_write() && (fault.interrupts_write() || fault == InjectedFault::Status(COMMON_STATUS));
     let most = if kind.verb == "create" { MOST_CREATIONS } else { MOST_CHANGES };
-    let is_wanted = match mishap {
-        Mishap::Failing => *nth == 1,
+    let is_wanted = match fault {
+        InjectedFault::Failing => *nth == 1,
         _ if is_for_each => *nth <= most,
         _ => alike[0] == request,
     };
@@ -267,12 +276,12 @@ fn of_exercised(subject: Subject<'_>, request: &ExercisedRequest, mishap: Mishap
         words += &format!(" in action {} of the exercise", action + 1);
     }
     let name = format!("{} {} {nth}", kind.title(), action + 1);
-    let mut trial = mishap.trial(subject, kind, rule_for(subject, request), &name, &words);
-    trial.class = class_of(subject, request, mishap, trial.kind);
+    let mut trial = fault.trial(subject, kind, rule_for(subject, request), &name, &words);
+    trial.class = class_of(subject, request, fault, trial.kind);
     if alike[0] != request || !kind.is_write() {
         trial.may_miss = Some(Miss::Sometimes("the client does not send that request every time"));
     }
-    if mishap == Mishap::Failing {
+    if fault == InjectedFault::Failing {
         trial.parts.push(subject.name(&format!("{name} {COMMON_STATUS}")));
     }
     if !is_wanted {
@@ -285,7 +294,7 @@ fn of_exercised(subject: Subject<'_>, request: &ExercisedRequest, mishap: Mishap
 fn class_of(
     subject: Subject<'_>,
     request: &ExercisedRequest,
-    fault: Mishap,
+    fault: InjectedFault,
     kind: FaultKind,
 ) -> Option<String> {
     let known = subject.known;
@@ -298,10 +307,10 @@ fn class_of(
     let action = if known.variation.is_none() { request.action } else { 0 };
     match fault {
         // The client library retries this status, whatever the request.
-        Mishap::Status(429) => subject.class("throttled"),
-        Mishap::Timeout => None,
-        Mishap::Delay if request.kind.is_write() => None,
-        Mishap::Delay | Mishap::LateAnswer => subject.class(&format!("delay {operation}")),
+        InjectedFault::Status(429) => subject.class("throttled"),
+        InjectedFault::Timeout => None,
+        InjectedFault::Delay if request.kind.is_write() => None,
+        InjectedFault::Delay | InjectedFault::LateAnswer => subject.class(&format!("delay {operation}")),
         _ => subject.class(&format!("{} {operation} {name} {action}", kind.title())),
     }
 }
@@ -337,5 +346,5 @@ fn failing_writes(subject: Subject<'_>) -> Option<Trial> {
 pub(super) fn crash_after_last_write(subject: Subject<'_>, action: usize) -> Option<Trial> {
     let is_first_of_kind =
         |request: &&ExercisedRequest| request.kind.is_write() && request.action == action && request.nth == 1;
-    of_exercised(subject, subject.seen.exercised.iter().rfind(is_first_of_kind)?, Mishap::Crash)
+    of_exercised(subject, subject.seen.exercised.iter().rfind(is_first_of_kind)?, InjectedFault::Crash)
 }
