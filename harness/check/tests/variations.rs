@@ -2,7 +2,9 @@
 
 use recoup_check::Ownership;
 use recoup_model::{
+    cluster::objects::ObjectRef,
     plan::from_suite::load,
+    record::event::Event,
     result::{TrialOutcome, Verdict},
 };
 use serde_json::json;
@@ -98,4 +100,19 @@ fn what_a_variation_leaves_of_a_copy_may_change() {
     assert!(
         json!(lab.plan(&format!("check/{LOST}")).assertions).to_string().contains("configmaps/data-a-copy-1")
     );
+}
+
+#[test]
+fn a_duplicate_that_first_appears_in_a_variation_is_reported() {
+    let mut lab = lab(&[LOST]);
+    let runs = lab.experiments.iter_mut().filter(|(id, _)| id.starts_with("learn/widgets-scale-size"));
+    for record in runs.flat_map(|(_, records)| records) {
+        let Event::ObjectsListed { objects, .. } = &mut record.event else { continue };
+        let child = objects.iter().find(|(object, _)| object.name == "a-copy-disk");
+        if let Some((object, digest)) = child {
+            objects.insert(ObjectRef { name: "duplicate".to_owned(), ..object.clone() }, digest.clone());
+        }
+    }
+    let result = lab.check();
+    assert!(result.doubts.iter().any(|reason| reason.contains("widgets/a-copy")), "{:?}", result.doubts);
 }

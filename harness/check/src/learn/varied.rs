@@ -11,7 +11,7 @@ impl Knowledge {
     /// What is known with the variation as the exercise. A problem only means that it gives no trials.
     /// Returns `None` after the first run if `is_needed` rejects the variation's writes.
     pub(crate) async fn learn_variation<L: Lab>(
-        &self,
+        &mut self,
         variation: &Variation,
         is_needed: impl Fn(&Reach) -> bool,
         lab: &mut L,
@@ -39,6 +39,8 @@ impl Knowledge {
         // If it has recorded all kinds, it shows what is different the first time.
         let earlier = if varied.written == self.written { vec![first] } else { Vec::new() };
         let learned = varied.learn_consequences(earlier, lab).await;
+        // A duplicate without a fault prevents a PASS, even if the variation turns out to be unusable.
+        self.doubts.clone_from(&varied.doubts);
         let runs = learned.inspect_err(|_| lab.reinstall("an exercise has failed"))?;
         varied.choose_untouched(lab).await;
         varied.except(self.untouched.iter().flat_map(|untouched| untouched.except.clone()).collect());
