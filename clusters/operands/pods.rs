@@ -11,21 +11,19 @@ use kube::{
 use recoup_model::hash::stable;
 use serde_json::{Value, json};
 
+use crate::kubernetes::objects::states::node_of;
+
 /// The `nodeName` of simulated pods.
 pub(super) const NODE: &str = "recoup-simulated";
 
-fn node(pod: &Pod) -> Option<&str> {
-    pod.spec.as_ref()?.node_name.as_deref()
-}
-
 /// False for a pod that is assigned to a real node.
 pub(super) fn can_simulate(pod: &Pod) -> bool {
-    node(pod).is_none_or(|node| node == NODE)
+    node_of(pod).is_none_or(|node| node == NODE)
 }
 
 /// A DaemonSet would replace its pod again and again if that were not on the node that it was created for.
 fn needs_binding(pod: &Pod) -> bool {
-    node(pod).is_none() && pod.owner_references().iter().all(|owner| owner.kind != "DaemonSet")
+    node_of(pod).is_none() && pod.owner_references().iter().all(|owner| owner.kind != "DaemonSet")
 }
 
 /// Binds, starts or removes the pod, if one of these is due.

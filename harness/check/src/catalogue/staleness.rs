@@ -338,8 +338,13 @@ fn view_of_former_state(subject: Subject<'_>, resource: &str, action: usize) -> 
     });
     let assertions: Vec<Assertion> =
         costly.map(|kind| Assertion::AtMost(usual_limit(known, "delete", kind, action))).collect();
-    let name =
-        if is_final { format!("old-view {resource}") } else { format!("old-view {resource} {}", action + 1) };
+    let has_earlier =
+        actions_on(known, resource).into_iter().any(|other| other < action && brings_back(known, other));
+    let name = if is_final && !has_earlier {
+        format!("old-view {resource}")
+    } else {
+        format!("old-view {resource} {}", action + 1)
+    };
     let class = format!("old-view {resource} {} {}", verb_of(&known.exercise[action]), assertions.len());
     let fault =
         format!("a restart with a stale cache of {resource}, from before {}", known.exercise[action].title());
