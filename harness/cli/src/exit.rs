@@ -22,16 +22,16 @@ pub const HELP: &str = "\
 Exit codes:
   0    every experiment that ran passed
   1    at least one experiment failed
-  2    wrong usage, or an invalid suite file
-  3    inconclusive: none failed, but at least one gave no verdict, or nothing could be run
+  2    invalid arguments, or an invalid suite file
+  3    inconclusive: no experiment failed, but at least one had no verdict, or none could run
   4    no usable cluster, Docker or kind, or the cluster is in use by another run
-  5    a cluster of that name exists, and recoup did not create it
-  6    unreadable record: damaged, cut off, or written by another version
+  5    a cluster with that name exists, but recoup did not create it
+  6    unreadable record: corrupt, truncated, or written by another version
   7    disk or other input/output error
-  8    some faults could not be undone; the message names the command that does it
+  8    some faults could not be undone; the message shows the command that undoes them
   130  interrupted; all faults were undone";
 
-/// How the command ended; see [`HELP`].
+/// The exit code of the command; see [`HELP`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Exit {
     Passed,
@@ -44,7 +44,7 @@ pub enum Exit {
     Io,
     Unhealed,
     Interrupted,
-    /// The code with which an observed command has failed.
+    /// The non-zero exit code of an observed command.
     Command(NonZeroU8),
 }
 
@@ -71,7 +71,7 @@ impl Exit {
         }
     }
 
-    /// The code of a command that has failed, as a shell reports it.
+    /// The exit code of a failed command, as a shell reports it: 128 + N after signal N.
     pub fn of_failed_command(status: ExitStatus) -> Exit {
         let code = status.code().or_else(|| Some(128 + status.signal()?));
         code.and_then(|code| NonZeroU8::new(u8::try_from(code).ok()?)).map_or(Exit::Failed, Exit::Command)
@@ -85,7 +85,7 @@ impl Exit {
         }
     }
 
-    /// The code of the first cause that has one.
+    /// The exit code of the first error in the chain that maps to one.
     pub fn of_error(error: &anyhow::Error) -> Exit {
         error.chain().find_map(|cause| find_code(unwrap(cause))).unwrap_or(Exit::Io)
     }
@@ -168,17 +168,19 @@ pub fn explain(error: &anyhow::Error) -> String {
     format!("error: {text}{help}")
 }
 
-/// What to do if the runner refuses its input; none for its other errors, whose sources say more.
+/// The suggested fix if the runner rejected its input. `None` for other errors, whose sources have their own
+/// advice.
 fn advice_on_refusal(error: &RunnerError) -> Option<String> {
     let help = match error {
         RunnerError::RealAndSimulated(_) => {
-            "leave out --disrupt for the simulation, or use --cluster auto for the real cluster; nothing was run"
+            "remove --disrupt to use the simulation, or pass --cluster auto to use the real cluster; \
+             nothing was run"
         }
         RunnerError::Driver { path: named, .. } => {
-            &format!("if you trust that program, add {}; nothing was run", driver::option(named))
+            &format!("if you trust that executable, add {}; nothing was run", driver::option(named))
         }
         RunnerError::HostAccess(_) => "if you trust that file, add --allow-host-access; nothing was run",
-        RunnerError::TwoClusters { .. } => "run them one profile at a time",
+        RunnerError::TwoClusters { .. } => "run the experiments of each profile separately",
         RunnerError::Operations(_) => {
             "a driver must print the names of its operations if it is called with `describe`"
         }
@@ -226,20 +228,24 @@ fn find_help(cause: &(dyn Error + 'static)) -> Option<String> {
             ClusterError::Command { .. }
             | ClusterError::Kubernetes { .. }
             | ClusterError::TimedOut { .. } => {
-                Some(format!("`{doctor}` checks whether this machine can run the cluster"))
+                Some(format!("`{doctor}` checks whether this host can run the cluster"))
             }
             _ => None,
         };
     }
     let help = match cause.downcast_ref::<ReadError>()? {
         ReadError::Version(..) => {
-            "use the version of recoup that wrote it; the reports in the same directory name it"
+            "use the version of recoup that wrote the record; the reports in the same directory show that \
+             version"
         }
         ReadError::Damaged { .. } => {
-            "the record was changed after it was written; junit.xml and results.json in its directory may be intact"
+            "the record was changed after it was written; junit.xml and results.json in its directory may \
+             be intact"
         }
         ReadError::Empty(_) => "the run was killed before its first event",
-        ReadError::File(..) => "give a run's directory, as in recoup-runs/20260131T120000Z-42, or its name",
+        ReadError::File(..) => {
+            "pass a run name or a run directory, for example recoup-runs/20260131T120000Z-42"
+        }
         ReadError::LongLine(..) | ReadError::Large(..) => "docs/reference/fields.md lists the limits",
         ReadError::Inconsistent(..) => "the beginning of the record is missing, or it was edited by hand",
     };

@@ -9,63 +9,82 @@ use super::options::{RunOptions, hidden};
 #[derive(Debug, clap::Args)]
 #[command(mut_args(hidden(["repeat", "retries", "fail_fast", "strict", "known_issues", "keep_failed", "app", "upgrade_to", "driver", "ingress_class", "cluster"])))]
 pub struct Args {
-    /// The application: the folder of a kubebuilder or operator-sdk project; or files or folders of manifests, a kustomization
-    /// or a chart, in the order of their installation; or one file of `kind: Application`. Naming a project, a chart or a
-    /// kustomization allows `helm` or `kubectl` to run.
+    /// An operator project, manifests, a chart, or an Application file.
+    ///
+    /// Pass the directory of a kubebuilder or operator-sdk project, or one file of `kind: Application`.
+    /// Alternatively, list manifest files, directories, kustomizations and Helm charts in installation order.
+    ///
+    /// Passing a project, a chart or a kustomization allows recoup to run `helm` or `kubectl` on this host.
     #[arg(value_name = "PATH", required = true)]
     pub paths: Vec<PathBuf>,
-    /// The operator as a command, which runs on this machine as with `make run`, and must use KUBECONFIG. It starts after the
-    /// first PATH, which has its CRDs; of a project, only config/crd and the samples are installed.
+    /// Run the operator on this host with this command, like `make run`.
+    ///
+    /// The command must use KUBECONFIG. It starts after recoup has applied the first PATH, which must contain
+    /// the CRDs. For a project, recoup installs only config/crd and the samples.
     #[arg(last = true, value_name = "COMMAND", conflicts_with_all = ["in_container", "adopt", "disrupt"])]
     pub command: Vec<String>,
-    /// Let the pods that the operator creates become ready without running them, so that they need no images and no memory.
+    /// Mark the operator's pods as Ready without running them.
+    ///
+    /// The pods that the operator creates then need no images and no memory.
     #[arg(long, conflicts_with_all = ["adopt", "disrupt"])]
     pub simulate_operands: bool,
-    /// Copy this image from this machine's Docker into the nodes; may be repeated.
+    /// Load a local Docker image into the nodes (repeatable).
     #[arg(long, value_name = "IMAGE")]
     pub load_image: Vec<String>,
-    /// Use the image NEW where the manifests have OLD, or else for the operator's container; may be repeated. It is loaded if
-    /// this machine's Docker has it.
+    /// Replace an image in the manifests (repeatable).
+    ///
+    /// Without OLD, NEW replaces the image of the operator's container. recoup loads NEW into the nodes if
+    /// the local Docker has it.
     #[arg(long, value_name = "[OLD=]NEW")]
     pub use_image: Vec<String>,
-    /// Install these manifests, this kustomization or this chart first, and do not check it; may be repeated.
+    /// Install a dependency first, without checking it (repeatable).
+    ///
+    /// PATH is a manifest file, a directory, a kustomization or a chart.
     #[arg(long, value_name = "PATH")]
     pub prerequisite: Vec<PathBuf>,
-    /// The namespace of a chart, and of manifests that name none [default: default].
+    /// The namespace for charts, and for manifests that specify none [default: default].
     #[arg(short, long, value_name = "NAME")]
     pub namespace: Option<String>,
-    /// A file of values for the chart; may be repeated.
+    /// A Helm values file (repeatable).
     #[arg(long, value_name = "FILE")]
     pub values: Vec<PathBuf>,
-    /// A single value for the chart; may be repeated.
+    /// A Helm value (repeatable).
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_and_value)]
     pub set: Vec<(String, String)>,
-    /// Run for this long: first the required trials, then the extended ones. A failure is confirmed even if that takes longer
-    /// [default: only the required trials, for at most 1h].
+    /// Run trials for this long, including the extended ones.
+    ///
+    /// A trial tests one fault. By default, recoup runs only the required trials, for at most 1h. With --for,
+    /// the extended trials follow the required ones. recoup confirms a failure even if that exceeds the
+    /// limit.
     #[arg(long = "for", value_name = "DURATION")]
     pub time: Option<Span>,
-    /// Run only the trial with this name, or the trials of this kind; may be repeated.
+    /// Run only the trials with this name or fault type (repeatable).
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub only: Vec<String>,
-    /// Learn what the application does, and print the names and kinds of its trials instead of running them.
+    /// Install the application and list its trials without running them.
     #[arg(long)]
     pub list: bool,
-    /// Show which objects, images and samples would be installed, and exit. Needs no Docker.
+    /// Show what would be installed, and exit. Needs no Docker.
     #[arg(long, conflicts_with_all = ["list", "in_container"])]
     pub dry_run: bool,
-    /// Run trials on this many kind clusters at once [default: what the machine has room for, up to 4; 1 with a COMMAND, --only,
-    /// --name, --kind-config, --adopt or --disrupt].
+    /// Run trials on N kind clusters in parallel.
+    ///
+    /// The default depends on the host's resources, and is at most 4. It is 1 with a COMMAND, --only, --name,
+    /// --kind-config, --adopt or --disrupt.
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=16))]
     pub jobs: Option<u8>,
-    /// Split the trials into N parts, and run part K.
+    /// Split the trials into N shards, and run shard K.
     #[arg(long, value_name = "K/N")]
     pub shard: Option<Shard>,
-    /// The folder for the derived Application file and for the suites of findings. No file is replaced [default: the run's
-    /// directory].
+    /// The directory for the generated Application file and the suites that reproduce findings.
+    ///
+    /// Defaults to the run directory. Existing files are never overwritten.
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,
-    /// Run in a container, for machines on which only containers reach the nodes, for example with Docker Desktop. It sees
-    /// only the current directory [default: recoup].
+    /// Run recoup in a container of this image [default: recoup].
+    ///
+    /// Use this if the host cannot reach the kind nodes directly, for example with Docker Desktop. Input
+    /// files must be in the current directory.
     #[arg(long, value_name = "IMAGE", num_args = 0..=1, require_equals = true, default_missing_value = "recoup")]
     pub in_container: Option<String>,
     #[command(flatten)]
@@ -73,6 +92,6 @@ pub struct Args {
 }
 
 fn key_and_value(text: &str) -> Result<(String, String), &'static str> {
-    let (key, value) = text.split_once('=').ok_or("write KEY=VALUE, as in image.tag=dev")?;
+    let (key, value) = text.split_once('=').ok_or("expected KEY=VALUE, for example image.tag=dev")?;
     Ok((key.to_owned(), value.to_owned()))
 }

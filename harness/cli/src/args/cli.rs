@@ -14,48 +14,45 @@ use super::{
 };
 use crate::exit;
 
-/// Test how a Kubernetes control plane survives failures.
+/// Chaos tests for the Kubernetes control plane and the applications that depend on it.
 ///
-/// recoup breaks one thing at a time, for example by killing the etcd leader, and measures how long the API, the
-/// controllers, the nodes and the workloads take to recover. By default it does this on a cluster that it creates with
-/// kind, which needs Docker. Without Docker, it simulates one.
-///
-/// An experiment is a YAML file with a fault and time limits. It passes if everything recovers in time. Many are built
-/// in. Each run is recorded in a directory below recoup-runs.
+/// recoup injects a fault, such as killing the etcd leader, and measures the
+/// recovery. It creates a kind cluster for this, or simulates one without Docker.
 ///
 /// Examples:
-///     recoup doctor                  # is everything installed?
-///     recoup list                    # which experiments are there?
-///     recoup plan etcd/leader-loss   # what would this one do?
-///     recoup run etcd/leader-loss    # do it
-///     recoup check deploy/           # what breaks my application?
+///     recoup run etcd/leader-loss   # test the control plane
+///     recoup check deploy/          # test your operator or application
 #[derive(Debug, Parser)]
 #[command(name = "recoup", version, verbatim_doc_comment, after_help = exit::HELP, arg_required_else_help = true)]
 #[command(help_template = help::template())]
 pub struct Cli {
     #[command(subcommand)]
     pub command: Command,
-    /// Write a log to this file: the duration of every experiment, step and action on a node, and messages of libraries.
+    /// Write a debug log, with the duration of every step, to this file.
     #[arg(long, value_name = "FILE", global = true)]
     pub log: Option<PathBuf>,
-    /// Print details: every step of an experiment, how predicted times add up, slower probes and metrics.
+    /// Print details, such as every step and all measurements.
     #[arg(short, long, global = true)]
     pub verbose: bool,
 }
 
-/// The subcommands; one file each.
+/// The subcommands. Each is implemented by a module of `commands`.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Run experiments on a cluster, and report which ones pass.
+    /// Inject faults into a cluster and check that it recovers.
     ///
-    /// Creates a kind cluster if there is none from an earlier run, and keeps it for the next one. Every fault is undone,
+    /// An experiment is a YAML file with faults and time limits. It passes if everything recovers in time.
+    /// Many experiments are built in. Each run is recorded in a directory below recoup-runs.
+    ///
+    /// recoup creates a kind cluster on the first run, and keeps it for later runs. Every fault is undone,
     /// even after Ctrl-C or if this process is killed.
     #[command(after_help = exit::HELP)]
     Run(Run),
-    /// Find out how an application fares when the control plane is in trouble. Needs only its manifests.
+    /// Find bugs in how an operator or application handles faults.
     ///
-    /// Installs the application on a kind cluster, learns which requests it sends, and tries the faults that are likeliest
-    /// to harm it. Each finding is repeated on a fresh installation, and comes with a suite file that `recoup run` fails.
+    /// recoup installs the application on a kind cluster, learns which API requests it sends, and injects the
+    /// control plane faults that are most likely to break it. recoup confirms each finding on a fresh
+    /// installation, and writes a suite file that reproduces it with `recoup run`.
     #[command(after_help = include_str!("check-help.txt"))]
     Check(Box<check::Args>),
     /// Search for bugs in Kubernetes with generated scenarios.
@@ -64,32 +61,45 @@ pub enum Command {
     /// and writes a bug report for it.
     #[command(after_help = include_str!("explore-help.txt"))]
     Explore(Box<super::explore::Args>),
-    /// Measure how an existing cluster answers, without breaking anything. Needs only a kubeconfig.
+    /// Measure a cluster's availability without injecting faults.
+    ///
+    /// This command needs only a kubeconfig.
     #[command(after_help = OBSERVE_HELP)]
     Observe(Observe),
-    /// Run experiments again and again, with objectives and Prometheus metrics. Stops injecting when it should.
+    /// Run experiments continuously, with SLOs and Prometheus metrics.
+    ///
+    /// Each round runs one experiment. recoup suspends fault injection while the cluster is unhealthy or a
+    /// guard fails.
     #[command(after_help = watch::HELP)]
     Watch(Box<watch::Args>),
-    /// Translate experiments of PowerfulSeal, Chaos Toolkit or krkn into a suite. Runs nothing.
+    /// Convert a PowerfulSeal, Chaos Toolkit or krkn file to a suite.
+    ///
+    /// This command does not run the experiments.
     #[command(after_help = IMPORT_HELP)]
     Import(Import),
-    /// Let a team find and fix a secret fault, and measure how long that takes.
+    /// Let a team diagnose and fix a secret fault against the clock.
     #[command(subcommand)]
     Gameday(gameday::Command),
-    /// Print a Kubernetes manifest with the permissions that `recoup observe` needs.
+    /// Print the RBAC manifest that `recoup observe` needs.
     Permissions(Permissions),
-    /// Test a product against the questions of its customers, and write a bundle that anybody can verify.
+    /// Run acceptance tests and write a verifiable report bundle.
+    ///
+    /// An acceptance file lists a customer's questions about a product, and the experiments that test each
+    /// question.
     #[command(after_help = exit::HELP)]
     Accept(Accept),
-    /// Check an acceptance bundle: its files, and its verdicts by judging its record again. Needs no cluster.
+    /// Verify an acceptance bundle.
+    ///
+    /// recoup checks the files against their checksums, and recomputes the verdicts from the record. No
+    /// cluster is needed.
     Verify {
         /// The directory of the bundle.
         dir: PathBuf,
     },
-    /// Save the image of recoup's own pods, for clusters that pull from a registry.
+    /// Export the image of recoup's own pods, for your registry.
     #[command(subcommand)]
     Image(Image),
-    /// Write an experiment of your own to begin with, and the schema for your editor.
+    /// Create an example experiment and the schema for your editor.
     Init {
         /// The directory for both files.
         #[arg(value_name = "DIR", default_value = ".")]
@@ -97,38 +107,44 @@ pub enum Command {
     },
     /// List the experiments.
     List(List),
-    /// Show what experiments would do: which faults, on which nodes, and with which time limits. Changes nothing.
-    Plan(Plan),
-    /// Check whether this machine can run kind clusters, and show how to install what is missing.
-    Doctor(Doctor),
-    /// Undo the faults that killed runs have left on their clusters.
+    /// Show the faults, targets and time limits of experiments.
     ///
-    /// On kind, faults on nodes are undone even while the Kubernetes API is down; objects need the API. Clusters that a
-    /// run is using are left alone.
+    /// This command changes nothing.
+    Plan(Plan),
+    /// Check that this host can run kind clusters.
+    ///
+    /// recoup shows how to install whatever is missing.
+    Doctor(Doctor),
+    /// Undo the faults that killed runs left behind.
+    ///
+    /// On kind, recoup can undo node faults even while the Kubernetes API is down. Restoring objects needs
+    /// the API. Clusters that another run is using are skipped.
     Heal(Heal),
-    /// Compute the results of a recorded run again, and show which ones change.
+    /// Recompute a run's verdicts and show which ones change.
     ///
     /// No cluster is needed: the record contains all measurements. Results change if this version of recoup judges
     /// differently than the version that made the record.
     #[command(after_help = exit::HELP)]
     Judge(Judge),
-    /// Print a recorded run as text, HTML, JUnit XML, JSON or Markdown.
+    /// Print a run's report as text, HTML, JUnit XML, JSON or Markdown.
     Report(Report),
-    /// Merge several recorded runs into one report, with a table of recovery times by Kubernetes version.
+    /// Merge runs into one report that compares Kubernetes versions.
     Merge(Merge),
-    /// Derive limits for recovery times from repeated experiments, so that `run --baseline` fails what has become slower.
+    /// Derive recovery time limits for `recoup run --baseline`.
+    ///
+    /// The limits come from repeated experiments. A later run fails if a recovery is slower than its limit.
     #[command(after_help = include_str!("baseline-help.txt"))]
     Baseline(Baseline),
-    /// Compare the recovery times of two recorded runs, and show which differences are statistically significant.
+    /// Find significant differences in the recovery times of two runs.
     #[command(after_help = "The exit code is 0 whatever the result, unless --fail-on-slower is set.")]
     Compare(Compare),
     /// Undo a run's faults if the run is killed. Started by `recoup run`.
     #[command(hide = true)]
     Reap(Reap),
-    /// Create, list and delete kind clusters without running experiments.
+    /// Create, list and delete kind clusters.
     #[command(subcommand)]
     Cluster(Cluster),
-    /// Print a script that completes recoup's commands in your shell.
+    /// Print a shell completion script.
     Completions {
         /// The shell.
         shell: Shell,
@@ -143,11 +159,14 @@ pub enum Command {
 
 #[derive(Debug, Args)]
 pub struct Selection {
-    /// Which experiments: a group or a single one, as in etcd, etcd/leader-loss or etcd/leader-loss/kill; or a suite file
-    /// or a directory of suite files [default: all built-in experiments; for `run`, the quick set].
+    /// Built-in experiments, suite files, or directories of suite files.
+    ///
+    /// Select built-in experiments by ID or prefix, for example etcd, etcd/leader-loss or
+    /// etcd/leader-loss/kill. By default, `recoup run` selects the quick set, and other commands select all
+    /// built-in experiments.
     #[arg(value_name = "SUITE")]
     pub suites: Vec<String>,
-    /// Only experiments of the quick set, which take a few minutes.
+    /// Select only the quick set, which takes a few minutes.
     #[arg(long)]
     pub smoke: bool,
 }
@@ -156,32 +175,38 @@ pub struct Selection {
 pub struct Run {
     #[command(flatten)]
     pub selection: Selection,
-    /// Run all built-in experiments, not only the quick set. With --disrupt, this is the default.
+    /// Run all built-in experiments, not only the quick set.
+    ///
+    /// This is the default with --disrupt.
     #[arg(long, conflicts_with_all = ["suites", "smoke"])]
     pub all: bool,
-    /// Run in a container, for machines on which only containers reach the nodes, for example with Docker Desktop. The image
-    /// is built from scripts/container/Dockerfile; in a checkout, recoup does this if it is missing [default: recoup].
+    /// Run recoup in a container of this image [default: recoup].
+    ///
+    /// Use this if the host cannot reach the kind nodes directly, for example with Docker Desktop. In a
+    /// checkout of recoup, a missing image is built from scripts/container/Dockerfile.
     #[arg(long, value_name = "IMAGE", num_args = 0..=1, require_equals = true, default_missing_value = "recoup")]
     pub in_container: Option<String>,
-    /// Also measure the connections between all nodes, as with the probe `mesh` in a suite.
+    /// Also probe the connections between all nodes, like `probes.mesh` in a suite.
     #[arg(long)]
     pub mesh: bool,
-    /// Run the programs that the suite files name as the `driver` of an operation. They run on this machine.
+    /// Allow suite files to run the `driver` executable of an operation on this host.
     #[arg(long)]
     pub allow_driver: bool,
-    /// Also fail recoveries that are slower than the limits in this file of `recoup baseline`. A slow one is tried up to five
-    /// times.
+    /// Also fail if a recovery is slower than its limit in this baseline file.
+    ///
+    /// `recoup baseline` writes the file. recoup runs a slow experiment up to five times to confirm the
+    /// regression.
     #[arg(long, value_name = "FILE", env = "RECOUP_BASELINE")]
     pub baseline: Option<PathBuf>,
-    /// Split the experiments into N parts that take equally long, and run part K.
+    /// Split the experiments into N shards of similar duration, and run shard K.
     #[arg(long, value_name = "K/N")]
     pub shard: Option<Shard>,
     #[command(flatten)]
     pub options: RunOptions,
 }
 
-const PLAN_CLUSTER: &str = "Predict recovery times from the settings of the existing kind cluster (`kind`) or of the \
-                            simulation (`sim`). `auto` uses the defaults of Kubernetes unless a cluster is named";
+const PLAN_CLUSTER: &str = "Predict recovery times from the settings of the existing kind cluster (`kind`) or of \
+    the simulation (`sim`). `auto` uses the Kubernetes defaults, unless another option selects a cluster";
 
 /// `recoup accept`.
 #[derive(Debug, Args)]
@@ -192,13 +217,18 @@ pub struct Accept {
     /// The directory of the bundle. It must be new or empty.
     #[arg(long, value_name = "DIR")]
     pub out: PathBuf,
-    /// Run the driver that the file names or, if it names none, those that its suites name.
+    /// Allow the acceptance file to run its driver executable on this host.
+    ///
+    /// If the file specifies no driver, the drivers of its suites are allowed instead.
     #[arg(long)]
     pub allow_driver: bool,
-    /// Keep addresses, names of servers, the context's name, and messages about the namespaces of others.
+    /// Do not redact names and addresses in the bundle.
+    ///
+    /// By default, recoup removes addresses, server names, the context name, and messages about other users'
+    /// namespaces.
     #[arg(long)]
     pub keep_names: bool,
-    /// Keep the lines of logs that the report shows for experiments that did not pass.
+    /// Include log excerpts of the experiments that did not pass.
     #[arg(long)]
     pub keep_logs: bool,
     #[command(flatten)]
@@ -208,40 +238,53 @@ pub struct Accept {
 /// `recoup baseline`.
 #[derive(Debug, Args)]
 pub struct Baseline {
-    /// Runs with at least five repetitions of each experiment in all: their directories, or their names in the --runs directory.
+    /// Run directories, or run names under --runs.
+    ///
+    /// Together, the runs must contain at least five repetitions of each experiment.
     #[arg(value_name = "RUN", required = true)]
     pub which: Vec<PathBuf>,
     #[command(flatten)]
     pub runs: Runs,
-    /// Write to this file instead of stdout. It is replaced only if it is a baseline file.
+    /// Write to this file instead of stdout.
+    ///
+    /// An existing file is overwritten only if it is a baseline file.
     #[arg(long, value_name = "FILE")]
     pub out: Option<PathBuf>,
 }
 
-const IMPORT_HELP: &str = "The exit code is 0 if everything is translated, 3 if parts are left out, and 2 if nothing is translated.";
+const IMPORT_HELP: &str = "\
+Exit codes:
+  0    Everything was translated.
+  2    Nothing was translated.
+  3    Some parts were skipped.";
 
 #[derive(Debug, Args)]
 pub struct Import {
-    /// A policy of PowerfulSeal, an experiment of Chaos Toolkit, or a scenario file of krkn.
+    /// A PowerfulSeal policy, a Chaos Toolkit experiment, or a krkn scenario.
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
     /// Write the suite to this new file instead of stdout.
     #[arg(long, value_name = "FILE")]
     pub out: Option<PathBuf>,
-    /// A value of Chaos Toolkit's `configuration`. The environment is not read. May be repeated.
+    /// Set a Chaos Toolkit `configuration` value (repeatable).
+    ///
+    /// recoup does not read these values from the environment.
     #[arg(long, value_name = "NAME=VALUE", value_parser = value)]
     pub set: Vec<(String, String)>,
 }
 
 fn value(text: &str) -> Result<(String, String), &'static str> {
-    let (name, value) = text.split_once('=').ok_or("write it as in service_url=http://shop.example.com")?;
+    let (name, value) =
+        text.split_once('=').ok_or("expected NAME=VALUE, for example service_url=http://shop.example.com")?;
     Ok((name.to_owned(), value.to_owned()))
 }
 
 /// `recoup image`.
 #[derive(Debug, Subcommand)]
 pub enum Image {
-    /// Write the image of recoup's own pods, for `docker load` and a registry that your nodes can pull from.
+    /// Write the image of recoup's own pods to an archive.
+    ///
+    /// Import the archive with `docker load`, and push the image to a registry that your nodes can pull from.
     Save {
         /// The archive to write.
         file: PathBuf,
@@ -254,59 +297,69 @@ const OBSERVE_HELP: &str = include_str!("observe-help.txt");
 /// `recoup observe`.
 #[derive(Debug, Args)]
 pub struct Observe {
-    /// Let `exec` streams run their commands in pods.
+    /// Allow `exec` streams to run their commands in pods.
     #[arg(long, env = "RECOUP_ALLOW_PROGRAMS", value_parser = clap::builder::BoolishValueParser::new())]
     pub allow_programs: bool,
     #[command(flatten)]
     pub runs: Runs,
-    /// The kubeconfig [default: the files in KUBECONFIG, ~/.kube/config, or the service account of this pod].
+    /// The kubeconfig file.
+    ///
+    /// Defaults to the files in KUBECONFIG, ~/.kube/config, or the service account of this pod.
     #[arg(long, value_name = "FILE")]
     pub kubeconfig: Option<PathBuf>,
-    /// The context [default: the kubeconfig's current context].
+    /// The kubeconfig context [default: the current context].
     #[arg(long, value_name = "NAME")]
     pub context: Option<String>,
-    /// The namespace in which small ConfigMaps are written, `recoup-observe-…` [default: the context's namespace].
+    /// The namespace for recoup's `recoup-observe-…` ConfigMaps [default: from the context].
     #[arg(long, value_name = "NAME")]
     pub namespace: Option<String>,
-    /// Write nothing; writes are then not measured.
+    /// Do not write to the cluster, and measure only reads.
     #[arg(long)]
     pub read_only: bool,
-    /// Also run a small workload of recoup's on the cluster until the end, and measure requests to it from every node and
-    /// how soon pods start. `image save` writes its image; push it to your registry.
+    /// Also run canary pods from this image during the observation.
+    ///
+    /// recoup then measures pod startup times, and requests to the pods from every node. Export the image
+    /// with `recoup image save`, and push it to your registry.
     #[arg(long, value_name = "IMAGE", conflicts_with = "read_only")]
     pub workload_image: Option<String>,
-    /// Also request this URL, for example an application behind the cluster's ingress. May be repeated.
+    /// Also probe this URL, such as an Ingress (repeatable).
     #[arg(long, value_name = "URL")]
     pub url: Vec<String>,
-    /// How long to observe without a command [default: until Ctrl-C].
+    /// How long to observe [default: until Ctrl-C].
     #[arg(long = "for", value_name = "DURATION", conflicts_with = "command")]
     pub duration: Option<Span>,
-    /// Time between two requests of a stream. Each stream is a row of the result.
+    /// The interval between two requests of a stream.
+    ///
+    /// A stream is a request that recoup repeats at a fixed rate. Each stream is a row of the result.
     #[arg(long, value_name = "DURATION", default_value = "200ms")]
     pub period: Span,
-    /// A request without an answer after this time has failed.
+    /// Count a request as failed if it has no response after this time.
     #[arg(long, value_name = "DURATION", default_value = "2s")]
     pub timeout: Span,
-    /// The longest outage allowed: for example 5s for the API, every --url and the workload, or api/write/lb/new=5s for one
-    /// stream. May be repeated.
+    /// Fail if an outage is longer than this budget (repeatable).
+    ///
+    /// For example, 5s applies to the API, every --url, the canary pods and your own streams.
+    /// api/write/lb/new=5s applies to one stream.
     #[arg(long, value_name = "[STREAM=]DURATION")]
     pub max_outage: Vec<String>,
-    /// A YAML file with more of these budgets: a list of entries like `{of: api/write/lb/new, max: 5s}`.
+    /// A YAML list of outage budgets, such as `{of: api/write/lb/new, max: 5s}`.
     #[arg(long, value_name = "FILE")]
     pub budgets: Option<PathBuf>,
-    /// A YAML file with streams of your own, written as under `streams` in a suite. May be repeated.
+    /// A YAML file with your own streams, in the format of a suite's `streams` (repeatable).
     #[arg(long, value_name = "FILE")]
     pub streams: Vec<PathBuf>,
     #[command(flatten)]
     pub state: super::options::StateOptions,
-    /// Measure only availability: do not watch pods, nodes and workloads, and check no rules about their state.
+    /// Measure only availability, and do not check the state of pods, nodes and workloads.
     #[arg(long, conflicts_with = "strict")]
     pub no_state: bool,
-    /// Serve the current figures as Prometheus metrics at this address, for example 127.0.0.1:9300.
+    /// Serve Prometheus metrics at this address, for example 127.0.0.1:9300.
     #[arg(long, value_name = "ADDRESS:PORT")]
     pub listen: Option<SocketAddr>,
-    /// A command to observe: observation begins 5 s before it and ends 5 s after it. After Ctrl-C or SIGTERM, the command has
-    /// 3 minutes to end.
+    /// Observe the cluster while this command runs.
+    ///
+    /// The observation starts 5 s before the command, and stops 5 s after it exits. After Ctrl-C or SIGTERM,
+    /// the command has 3 minutes to exit.
     #[arg(last = true, value_name = "COMMAND")]
     pub command: Vec<OsString>,
 }
@@ -317,8 +370,10 @@ pub struct Permissions {
     /// The namespace that recoup may read and write ConfigMaps in.
     #[arg(long, value_name = "NAME", default_value = "recoup-observe")]
     pub namespace: String,
-    /// Also allow watching nodes, pods, Services and workloads in all namespaces, and reading the control plane's Leases and
-    /// the API servers' addresses.
+    /// Also grant cluster-wide read access.
+    ///
+    /// This allows recoup to watch nodes, pods, Services and workloads in all namespaces, and to read the
+    /// control plane's Leases and the API servers' addresses.
     #[arg(long)]
     pub cluster: bool,
 }
@@ -349,7 +404,7 @@ pub struct List {
 
 #[derive(Debug, Args)]
 #[command(mut_arg("cluster", |option| option.env(None).help(PLAN_CLUSTER)), mut_arg("baseline", |option| option.env(None)))]
-#[command(after_help = "It takes the options of `run`, and shows what a run with them would do.")]
+#[command(after_help = "This command accepts the options of `run`, and shows what that run would do.")]
 pub struct Plan {
     #[command(flatten)]
     pub run: Run,
@@ -364,14 +419,16 @@ pub struct Doctor {
     pub creation: ClusterArgs,
     #[command(flatten)]
     pub kind_config: KindConfig,
-    /// Also show when the certificates of this existing kind cluster expire.
+    /// Also check certificate expiry on this existing kind cluster.
     #[arg(long, value_name = "NAME", conflicts_with = "name")]
     pub adopt: Option<String>,
-    /// Show only when certificates expire: that of the user in this kubeconfig, and those that its cluster serves.
-    /// Docker is not checked.
+    /// Check only certificate expiry, using this kubeconfig.
+    ///
+    /// recoup checks the user's client certificate and the cluster's serving certificates. Docker is not
+    /// checked.
     #[arg(long, value_name = "FILE", conflicts_with = "adopt")]
     pub kubeconfig: Option<PathBuf>,
-    /// The context in the kubeconfig, whose certificates are shown [default: its current context].
+    /// Check only certificate expiry, using this kubeconfig context.
     #[arg(long, value_name = "NAME", conflicts_with = "adopt")]
     pub context: Option<String>,
     /// The output format.
@@ -385,21 +442,23 @@ pub struct Heal {
     pub runs: Runs,
     #[command(flatten)]
     pub reached: KnownByKubeconfig,
-    /// Start new agents from this image on the nodes of the cluster of --context if a killed run has left none.
+    /// Start node agents from this image if the cluster of --context has none.
     #[arg(long, visible_alias = "agent-image", value_name = "IMAGE", requires = "context")]
     pub workload_image: Option<String>,
-    /// Let this program undo the vendor's operations that a killed run has left. It runs on this machine. May be repeated.
+    /// Allow this driver executable to undo vendor operations (repeatable).
+    ///
+    /// The driver runs on this host.
     #[arg(long, value_name = "FILE")]
     pub driver: Vec<PathBuf>,
 }
 
-/// A cluster that is known by its kubeconfig, with what killed runs have left on it.
+/// Selects a cluster to clean up by its kubeconfig context.
 #[derive(Debug, Args)]
 pub struct KnownByKubeconfig {
-    /// Also undo and remove what killed runs have left on the cluster of this kubeconfig context.
+    /// Also clean up the cluster of this kubeconfig context.
     #[arg(long, value_name = "NAME")]
     pub context: Option<String>,
-    /// The kubeconfig of --context [default: the files in KUBECONFIG, or ~/.kube/config].
+    /// The kubeconfig for --context [default: KUBECONFIG, or ~/.kube/config].
     #[arg(long, value_name = "FILE", requires = "context")]
     pub kubeconfig: Option<PathBuf>,
 }
@@ -412,25 +471,27 @@ impl KnownByKubeconfig {
 
 #[derive(Debug, Args)]
 pub struct Judge {
-    /// The run's directory, or its name in the --runs directory [default: the latest run there].
+    /// A run directory, or a run name under --runs [default: the latest run].
     #[arg(value_name = "RUN")]
     pub run: Option<PathBuf>,
     #[command(flatten)]
     pub runs: Runs,
-    /// Replace the run's reports by new ones. The record is not changed.
+    /// Regenerate the run's reports. The record is not changed.
     #[arg(long)]
     pub write: bool,
 }
 
 #[derive(Debug, Args)]
 pub struct Report {
-    /// The run's directory, or its name in the --runs directory [default: the latest run there].
+    /// A run directory, or a run name under --runs [default: the latest run].
     #[arg(value_name = "RUN")]
     pub run: Option<PathBuf>,
     #[command(flatten)]
     pub runs: Runs,
-    /// The output format: `text`; `html`, a self-contained page with timelines; `junit`, for test dashboards; `json`, for
-    /// other programs; or `markdown`, for a pull request. Anything else is a file, as with --out [default: text].
+    /// The format: text, html, junit, json or markdown [default: text].
+    ///
+    /// The HTML report is a self-contained page with timelines. Any other value is treated as a file name,
+    /// like --out.
     #[arg(short, long, value_name = "FORMAT")]
     pub output: Option<PathBuf>,
     /// The former spelling of --output; with it, --output is always a file.
@@ -443,7 +504,7 @@ pub struct Report {
 
 #[derive(Debug, Args)]
 pub struct Merge {
-    /// The runs: their directories, or their names in the --runs directory.
+    /// Run directories, or run names under --runs.
     #[arg(value_name = "RUN", required = true)]
     pub which: Vec<PathBuf>,
     #[command(flatten)]
@@ -451,21 +512,23 @@ pub struct Merge {
     /// The directory for the reports.
     #[arg(long, value_name = "DIR")]
     pub out: PathBuf,
-    /// The versions that must have runs, as in 1.35,1.36. If one has none, the result is inconclusive.
+    /// The versions that the runs must cover, for example 1.35,1.36.
+    ///
+    /// If a version has no run, the result is inconclusive.
     #[arg(long, value_name = "VERSIONS", value_delimiter = ',', value_parser = version)]
     pub kubernetes: Vec<String>,
 }
 
 fn version(text: &str) -> Result<String, &'static str> {
-    if is_version(text) { Ok(text.to_owned()) } else { Err("expected a version, as in 1.36") }
+    if is_version(text) { Ok(text.to_owned()) } else { Err("expected a version, for example 1.36") }
 }
 
 #[derive(Debug, Args)]
 pub struct Compare {
-    /// The earlier run: its directory, or its name in the --runs directory.
+    /// The earlier run: a directory, or a name under --runs.
     #[arg(value_name = "BEFORE")]
     pub before: PathBuf,
-    /// The later run: its directory, or its name in the --runs directory.
+    /// The later run: a directory, or a name under --runs.
     #[arg(value_name = "AFTER")]
     pub after: PathBuf,
     #[command(flatten)]
@@ -473,8 +536,10 @@ pub struct Compare {
     /// The output format.
     #[arg(short, long, alias = "format", value_name = "FORMAT", default_value = "text")]
     pub output: ComparisonFormat,
-    /// Exit with 1 if AFTER is significantly slower anywhere, or fails more often; with 3 if the runs could not have shown
-    /// that, for example because they have too few repetitions.
+    /// Exit with 1 if AFTER is significantly slower or fails more often.
+    ///
+    /// The exit code is 3 if the comparison could not have detected a regression, for example because the
+    /// runs have too few repetitions.
     #[arg(long)]
     pub fail_on_slower: bool,
 }
@@ -507,11 +572,13 @@ pub enum ReportFormat {
 
 #[derive(Debug, Subcommand)]
 pub enum Cluster {
-    /// Create a kind cluster, or find the one that recoup created before.
+    /// Create a kind cluster, or reuse the one that recoup created earlier.
     Up {
-        /// The layout: `single` has one control-plane node and one worker, `ha` three and two; `ha-short-lease` is `ha` with
-        /// shorter leader-election leases, and `ha-hardened` with settings that shorten outages. Or the path of a kind
-        /// configuration.
+        /// A built-in profile, such as single or ha, or a kind configuration file.
+        ///
+        /// `single` has one control plane node and one worker. `ha` has three control plane nodes and two
+        /// workers. `ha-short-lease` is `ha` with shorter leader election leases. `ha-hardened` is `ha` with
+        /// settings that shorten outages.
         #[arg(
             value_name = "PROFILE",
             required_unless_present = "kind_config",

@@ -10,21 +10,27 @@ use super::options::{RunOptions, hidden};
     "kubeconfig", "workload_image", "node_agent", "add_nodes", "allow_host_access", "cluster",
 ])))]
 pub struct Args {
-    /// How long to search, including the creation of the cluster. Shrinking the findings may take 10 more minutes.
+    /// How long to search, including cluster creation.
+    ///
+    /// Shrinking the findings may take 10 more minutes.
     #[arg(long = "for", value_name = "DURATION", default_value = "1h")]
     pub time: Span,
-    /// Stop after this number of scenarios, even if there is time left.
+    /// Stop after N scenarios, even if there is time left.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub scenarios: Option<u32>,
-    /// Start every scenario with a fault of this component: kubelet, containerd, node, kube-proxy, kube-scheduler,
-    /// kube-controller-manager, kube-apiserver or etcd. May be repeated [default: all].
+    /// Start every scenario with a fault in this component (repeatable).
+    ///
+    /// The components are kubelet, containerd, node, kube-proxy, kube-scheduler, kube-controller-manager,
+    /// kube-apiserver and etcd. By default, recoup uses all of them.
     #[arg(long, value_name = "COMPONENT", value_delimiter = ',', value_parser = component)]
     pub focus: Vec<String>,
-    /// Run scenarios on this number of clusters at once [default: one for every two CPU cores, up to 4; 1 with --app,
-    /// --name or --kind-config].
+    /// Run scenarios on N clusters in parallel.
+    ///
+    /// The default is one cluster for every two CPU cores, up to 4. It is 1 with --app, --name or
+    /// --kind-config.
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=16))]
     pub jobs: Option<u8>,
-    /// Run every Nth scenario, beginning with scenario K. Give all shards the same --seed.
+    /// Run every Nth scenario, starting with scenario K. Use the same --seed for all shards.
     #[arg(long, value_name = "K/N")]
     pub shard: Option<Shard>,
     #[command(flatten)]

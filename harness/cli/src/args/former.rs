@@ -22,27 +22,27 @@ pub fn translate(command: &mut Command) -> Result<(), CliError> {
     Ok(())
 }
 
-/// An option counts before a variable, and the current variable before the former one.
+/// A flag takes precedence over an environment variable, and `RECOUP_RETRIES` over `RECOUP_TRIES`.
 fn run_options(options: &mut RunOptions) -> Result<(), CliError> {
     let of_variable = env::var("RECOUP_RETRIES").ok().and_then(|text| text.parse().ok());
     if options.tries.is_some() && options.retries.is_some() && options.retries != of_variable {
         let message = "--tries and --retries set the same thing";
-        return Err(CliError::new(Exit::Usage, message, "leave out --tries, which is the former spelling"));
+        return Err(CliError::new(Exit::Usage, message, "remove --tries, which is the former spelling"));
     }
     let variable = env::var_os("RECOUP_TRIES").filter(|text| !text.is_empty());
     if let Some(text) = variable.filter(|_| options.tries.or(options.retries).is_none()) {
         let tries = text.to_str().and_then(|text| text.parse::<u32>().ok());
         options.tries = Some(tries.filter(|tries| TRIES.contains(&i64::from(*tries))).ok_or_else(|| {
             let message =
-                format!("RECOUP_TRIES is {text:?}, and must be from {} to {}", TRIES.start(), TRIES.end());
-            CliError::new(Exit::Usage, message, "it is the number of tries, including the first")
+                format!("RECOUP_TRIES is {text:?}, but must be from {} to {}", TRIES.start(), TRIES.end());
+            CliError::new(Exit::Usage, message, "set it to the number of attempts, including the first")
         })?);
     }
     options.retries = options.tries.map(|tries| tries - 1).or(options.retries);
     for name in ["RECOUP_WORKLOAD_BIN", "RECOUP_DELAY_BIN"] {
         if env::var_os(name).is_some() {
             tell(&format!(
-                "warning: {name} has no effect: that program is part of the node agent (RECOUP_NODE_BIN)"
+                "warning: {name} has no effect: that binary is part of the node agent (RECOUP_NODE_BIN)"
             ));
         }
     }

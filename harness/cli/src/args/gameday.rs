@@ -7,12 +7,16 @@ use super::options::{RunOptions, Runs, hidden};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Inject a secret fault, print its symptom, and measure until the team has fixed it.
+    /// Inject a secret fault, print its symptom, and time the team's repair.
     #[command(
-        after_help = "The exit code is 0 if the team has fixed the cluster, 1 if it has not, and otherwise as for `run`."
+        after_help = "The exit code is 0 if the team fixed the cluster, and 1 if it did not. The other \
+                      codes are those of `run`."
     )]
     Start(Box<Start>),
-    /// Note what the team has found. The first word may be `noticed` or `diagnosed`, whose times the debrief shows.
+    /// Record what the team found.
+    ///
+    /// If the note starts with `noticed` or `diagnosed`, the debrief shows how long the team needed for that
+    /// step.
     Note {
         /// The note.
         #[arg(value_name = "TEXT", required = true)]
@@ -22,19 +26,23 @@ pub enum Command {
     },
     /// Print the next hint.
     Hint(Runs),
-    /// End the game: undo the fault, and write the debrief.
+    /// Stop the game, undo the fault, and write the debrief.
     Stop(Runs),
-    /// List the built-in scenarios. Their names give them away.
+    /// List the built-in scenarios. This reveals their causes.
     List,
 }
 
 #[derive(Debug, Args)]
 #[command(mut_args(hidden(["repeat", "retries", "fail_fast", "strict", "known_issues", "app"])))]
 pub struct Start {
-    /// The scenarios to draw from by --seed: names of built-in ones, or suite files [default: all built-in ones].
+    /// Built-in scenarios or suite files to choose from [default: all built-in scenarios].
+    ///
+    /// recoup picks one scenario at random. The same --seed picks the same scenario.
     #[arg(value_name = "SCENARIO")]
     pub scenarios: Vec<String>,
-    /// The time after which recoup undoes the fault [default: the scenario's; 30m for built-in ones].
+    /// Undo the fault after this time.
+    ///
+    /// Defaults to the scenario's own limit, which is 30m for built-in scenarios.
     #[arg(long, value_name = "DURATION")]
     pub limit: Option<Span>,
     #[command(flatten)]

@@ -26,12 +26,12 @@ fn every_printed_remedy_is_a_valid_command() {
         let line = remedy.to_string();
         assert_eq!(shlex::split(&line).map(|words| words[1..].to_vec()), Some(remedy.arguments()), "{line}");
         if let Err(error) = parse(&line) {
-            panic!("`{line}` is printed as a remedy, and refused: {error}");
+            panic!("`{line}` is printed as a remedy, but does not parse: {error}");
         }
     }
-    assert!(parse("recoup cluster down --name recoup-ha").is_err(), "as it was printed once");
-    assert!(parse("recoup heal recoup-runs/1").is_err(), "as it was printed once");
-    assert!(parse("recoup run --version 1.36").is_err(), "as it was printed once");
+    assert!(parse("the name is positional").is_err(), "as it was printed once");
+    assert!(parse("the directory needs --runs").is_err(), "as it was printed once");
+    assert!(parse("the option is --kubernetes").is_err(), "as it was printed once");
 }
 
 /// The files under a directory whose names have this suffix, sorted. Build output is excluded.
@@ -142,7 +142,7 @@ fn every_variable_in_a_message_is_read_by_something() {
             names.insert(name.to_owned());
         }
     }
-    // Read by the tests of single crates and by scripts, which are left out here.
+    // These variables are read by crate tests and by scripts, which `sources` omits.
     read.extend(
         ["RECOUP_TEST_CLUSTER", "RECOUP_RELEASE_SAMPLES", "RECOUP_KERNEL_PACKAGE"].map(str::to_owned),
     );
@@ -212,7 +212,7 @@ fn every_command_in_the_documentation_parses() {
             }
             match parse(line).map_err(|error| (error.kind(), error)) {
                 Ok(_) => parsed += 1,
-                // Only the command's name, as in "`recoup compare` says whether".
+                // The text mentions only the command's name, for example "`recoup compare` says whether".
                 Err((
                     ErrorKind::MissingRequiredArgument | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand,
                     _,

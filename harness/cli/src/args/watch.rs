@@ -9,45 +9,52 @@ use super::{
     options::{RunOptions, hidden},
 };
 
-/// The end of its help.
+/// The text after the options in `recoup watch --help`.
 pub const HELP: &str = "\
-To pause it: kubectl annotate namespace kube-system recoup.dev/pause=REASON
-To resume:   kubectl annotate namespace kube-system recoup.dev/pause-
+To pause:  kubectl annotate namespace kube-system recoup.dev/pause=REASON
+To resume: kubectl annotate namespace kube-system recoup.dev/pause-
 
-The exit code is 1 if an objective is missed, an invariant is broken, or a round has failed that no objective without
-`within` allows for; 3 if a guard has stopped such a round, or an experiment or an objective never got a verdict;
-otherwise as for `run`.";
+Exit codes:
+  1    An objective was missed, an invariant was violated, or a round failed.
+  3    A guard stopped a round, or an experiment or objective never had a verdict.
+  The other codes are those of `run`.
+
+If an objective without `within` covers an experiment, the experiment's failed
+and stopped rounds count only against that objective.";
 
 #[derive(Debug, clap::Args)]
 #[command(mut_args(hidden(["repeat", "retries", "delete"])))]
 pub struct Args {
-    /// Which experiments, as for `run`. slo/pod-start, slo/pod-heal and slo/scale check service levels, and break nothing
-    /// but recoup's own pods.
+    /// Built-in experiments, suite files, or directories of suite files.
+    ///
+    /// slo/pod-start, slo/pod-heal and slo/scale check service levels, and disrupt only recoup's canary pods.
     #[arg(value_name = "SUITE", required = true)]
     pub suites: Vec<String>,
-    /// Begin no round after this time [default: until Ctrl-C or SIGTERM].
+    /// Stop starting rounds after this time [default: run until Ctrl-C].
     #[arg(long = "for", value_name = "DURATION")]
     pub duration: Option<Span>,
-    /// Stop after this number of rounds, or when no experiment can be set up.
+    /// Stop after N rounds, or when no experiment can start.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub rounds: Option<u64>,
-    /// The time between two rounds: a duration, or the bounds of a random one.
+    /// The pause between rounds, or the range of a random pause.
     #[arg(long, value_name = "MIN[..MAX]", default_value = "1m..5m")]
     pub interval: Interval,
-    /// Draw the experiment of each round, instead of taking them in order.
+    /// Pick each round's experiment at random instead of in order.
     #[arg(long)]
     pub random: bool,
-    /// Run only between these times of day, as in 09:00-17:00.
+    /// Run only between these times of day, for example 09:00-17:00.
     #[arg(long, value_name = "FROM-TO", requires = "time_zone")]
     pub hours: Option<Hours>,
-    /// Run only on these days, as in mon-thu,sat.
+    /// Run only on these days, for example mon-thu,sat.
     #[arg(long, value_name = "DAYS", requires = "time_zone")]
     pub days: Option<Days>,
-    /// The time zone of --hours and --days, as in Europe/Berlin or UTC.
+    /// The time zone of --hours and --days, for example Europe/Berlin or UTC.
     #[arg(long, value_name = "NAME")]
     pub time_zone: Option<String>,
-    /// The share of rounds that must pass in a rolling window, as in '99% over 24h'; or that must recover in time, as in
-    /// 'slo/pod-heal:pod replaced=99% within 30s over 24h'. May be repeated.
+    /// A service level objective, for example '99% over 24h' (repeatable).
+    ///
+    /// An objective is the share of rounds that must pass in a rolling window. With `within`, it is the share
+    /// that must recover in time, for example 'slo/pod-heal:pod replaced=99% within 30s over 24h'.
     #[arg(long, value_name = "[EXPERIMENT[:MILESTONE]=]OBJECTIVE")]
     pub objective: Vec<Objective>,
     /// Serve Prometheus metrics at this address, for example 127.0.0.1:9300.
@@ -56,25 +63,31 @@ pub struct Args {
     /// Post JSON to this URL when an experiment changes between pass and fail.
     #[arg(long, value_name = "URL", env = "RECOUP_WEBHOOK", hide_env_values = true)]
     pub webhook: Option<String>,
-    /// A YAML file with streams, written as under `streams` in a suite. No fault is injected while one of them fails.
+    /// Suspend fault injection while a stream in this file fails.
+    ///
+    /// The file has the format of a suite's `streams`.
     #[arg(long, value_name = "FILE")]
     pub guard: Option<PathBuf>,
-    /// A round is stopped, and its faults undone, when a stream of --guard has been out for this long.
+    /// Stop the round and undo its faults when a --guard stream has failed for this long.
     #[arg(long, value_name = "DURATION", default_value = "5s")]
     pub guard_outage: Span,
-    /// A PromQL query. While it has a result, as an alert that fires, no fault is injected. May be repeated.
+    /// Suspend fault injection while this PromQL query returns a result (repeatable).
     #[arg(long, value_name = "QUERY", requires = "prometheus")]
     pub stop_if: Vec<String>,
     /// The Prometheus server for --stop-if.
     #[arg(long, value_name = "URL", env = "RECOUP_PROMETHEUS", hide_env_values = true)]
     pub prometheus: Option<String>,
-    /// The most that the records of rounds may take up. Failed rounds are kept longest.
+    /// The disk space limit for records. Failed rounds are deleted last.
     #[arg(long, value_name = "SIZE", default_value = "500Mi")]
     pub max_size: Bytes,
-    /// Also keep the windows in this existing ConfigMap, so that replicas share them and a new pod has them.
+    /// Also store the objectives' history in this existing ConfigMap.
+    ///
+    /// Replicas then share the history, and it survives the replacement of a pod.
     #[arg(long, value_name = "NAMESPACE/NAME", value_parser = |text: &str| Namespaced::try_from(text.to_owned()))]
     pub state: Option<Namespaced>,
-    /// Run nothing: print manifests that run this command in the cluster of --disrupt, from this image of recoup.
+    /// Print manifests that run this command in the --disrupt cluster, and exit.
+    ///
+    /// IMAGE is a container image of recoup.
     #[arg(long, value_name = "IMAGE", requires = "disrupt", conflicts_with_all = ["duration", "rounds", "fail_fast", "state", "listen", "driver", "setup"])]
     pub manifests: Option<String>,
     #[command(flatten)]
