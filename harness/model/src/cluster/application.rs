@@ -1,4 +1,4 @@
-//! The user's application: what the set-up applies, and what streams and steps name.
+//! The user's application: the objects that the setup applies, and those that streams and steps refer to.
 
 use std::collections::BTreeSet;
 
@@ -6,40 +6,42 @@ use serde::{Deserialize, Serialize};
 
 use super::objects::{ObjectRef, PodSelector};
 
-/// What a plan says about its application. The cluster knows which pods that means.
+/// The objects, pod selectors and Helm releases that make up a plan's application. The cluster provider
+/// resolves them to pods.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Scope {
-    /// Objects. One from a manifest has a namespace even if its kind has none.
+    /// The application's objects. An object from a manifest has a namespace here even if it is
+    /// cluster-scoped.
     pub objects: BTreeSet<ObjectRef>,
-    /// Pods.
+    /// Selectors for the application's pods.
     pub pods: BTreeSet<PodSelector>,
     /// Helm releases, by namespace and name.
     pub releases: BTreeSet<(String, String)>,
 }
 
-/// The application at one moment.
+/// A snapshot of the application's state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ApplicationState {
-    /// Its parts, which are the same throughout an experiment.
+    /// The parts of the application. The set does not change during an experiment.
     pub parts: Vec<ApplicationPart>,
-    /// Their pods.
+    /// The pods of all parts.
     pub pods: Vec<ApplicationPod>,
 }
 
-/// Something that can be ready: a controller with its pods, a pod without a controller, or a custom resource with a
-/// `Ready` condition.
+/// An object whose readiness recoup tracks: a workload such as a Deployment, a pod without a controller, or a
+/// custom resource with a `Ready` condition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ApplicationPart {
     /// The object.
     pub object: ObjectRef,
-    /// The number of its ready pods; 1 or 0 for a condition.
+    /// The number of ready pods. For a custom resource, 1 if the `Ready` condition is true and 0 otherwise.
     pub ready: u32,
-    /// The number of pods that it asks for. It is read only if fewer are ready than at some time before.
+    /// The desired number of pods. recoup reads it only after the number of ready pods has dropped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wanted: Option<u32>,
-    /// What is wrong with the object itself.
+    /// A problem with the object itself, as opposed to its pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
 }
@@ -48,22 +50,23 @@ pub struct ApplicationPart {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ApplicationPod {
-    /// The part that it belongs to, which has the same namespace.
+    /// The part that owns the pod. Both are in the same namespace.
     pub of: ObjectRef,
-    /// Its name.
+    /// The pod's name.
     pub name: String,
-    /// Tells it from an earlier pod of that name.
+    /// The UID, which distinguishes the pod from an earlier pod with the same name.
     pub uid: String,
-    /// Its node; empty until it is scheduled.
+    /// The pod's node. Empty until the pod is scheduled.
     pub node: String,
-    /// Its state.
+    /// The pod's status.
     pub status: PodStatus,
-    /// The restarts of all its containers.
+    /// The total restart count of the pod's containers.
     pub restarts: u32,
-    /// How a container last ended, or why the pod has no node.
+    /// Why a container last terminated, or why the pod is not scheduled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detail: Option<String>,
-    /// It is not ready, and has a template that its StatefulSet has given up. A StatefulSet does not replace such a pod.
+    /// Whether the pod is not ready and uses an outdated revision of its StatefulSet. The StatefulSet
+    /// controller does not replace such a pod: <https://github.com/kubernetes/kubernetes/issues/67250>.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub outdated: bool,
 }
@@ -72,20 +75,20 @@ pub struct ApplicationPod {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum PodStatus {
-    /// It is ready.
+    /// The pod is ready.
     Ready,
-    /// It is being deleted.
+    /// The pod is being deleted.
     Terminating,
-    /// A container has ended, and its kubelet waits before it starts it again.
+    /// A container exited, and the kubelet is waiting before it restarts the container (`CrashLoopBackOff`).
     BackOff,
-    /// It has ended for good, for this reason.
+    /// The pod terminated for this reason and will not restart.
     Ended(String),
-    /// It is not ready for this reason, as in `ImagePullBackOff`.
+    /// The pod is not ready for this reason, for example `ImagePullBackOff`.
     NotReady(String),
 }
 
 impl PodStatus {
-    /// One word, as kubectl shows it.
+    /// The status as shown in the STATUS column of `kubectl get pods`, or `Ready`.
     pub fn word(&self) -> &str {
         match self {
             PodStatus::Ready => "Ready",
@@ -95,14 +98,14 @@ impl PodStatus {
         }
     }
 
-    /// True if the pod is meant to be ready, and is not.
+    /// Whether the pod should be ready but is not. False for terminating and terminated pods.
     pub fn is_unready(&self) -> bool {
         matches!(self, PodStatus::BackOff | PodStatus::NotReady(_))
     }
 }
 
 impl ApplicationPod {
-    /// Its namespace.
+    /// The pod's namespace.
     pub fn namespace(&self) -> &str {
         self.of.namespace.as_deref().unwrap_or_default()
     }
@@ -114,7 +117,8 @@ impl ApplicationPod {
 }
 
 impl ApplicationState {
-    /// Names a part that has fewer ready pods than in the earlier state, and than it asks for.
+    /// Describes the first part whose number of ready pods is below both its desired number and its number in
+    /// `earlier`.
     pub fn less_than(&self, earlier: &ApplicationState) -> Option<String> {
         earlier.parts.iter().find_map(|ApplicationPart { object, ready: before, .. }| {
             let now = self.parts.iter().find(|part| part.object == *object)?;
@@ -123,8 +127,10 @@ impl ApplicationState {
         })
     }
 
-    /// The parts whose nodes are worth a fault: neither DaemonSets, which are everywhere, nor the `clients` that measure
-    /// the application, unless it has no other ready pods.
+    /// The parts whose nodes a fault should target.
+    ///
+    /// DaemonSets run on every node, and `clients` only measure the application. Both are therefore excluded,
+    /// unless no other part has ready pods.
     pub fn main_parts(&self, clients: &ApplicationState) -> BTreeSet<ObjectRef> {
         let rank =
             |part: &ObjectRef| (part.kind.starts_with("DaemonSet"), clients.pods_of(part).next().is_some());

@@ -1,4 +1,4 @@
-//! The clients of the API that recoup can put behind its proxy.
+//! The API clients whose requests recoup can route through its proxy.
 
 use std::fmt;
 
@@ -11,43 +11,44 @@ use serde::{
 use super::objects::PodSelector;
 use crate::action::{Capability, Process};
 
-/// A client of the API: a name, or a selector of pods.
+/// A client of the Kubernetes API, specified by name or by a pod selector.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(untagged)]
 pub enum Client {
-    /// A component of Kubernetes, or a process on this machine.
+    /// A Kubernetes component, or a process on the host that runs recoup.
     Named(ClientName),
-    /// These pods, also those that start during the experiment.
+    /// The selected pods, including pods that start during the experiment.
     Pods(PodSelector),
 }
 
-/// A client that needs no selector.
+/// An API client that is specified by name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum ClientName {
-    /// The controller-managers.
+    /// All instances of kube-controller-manager.
     KubeControllerManager,
-    /// The schedulers.
+    /// All instances of kube-scheduler.
     KubeScheduler,
-    /// The kubelets.
+    /// All kubelets.
     Kubelet,
-    /// The kube-proxies.
+    /// All instances of kube-proxy.
     KubeProxy,
     /// The pods of the cluster's DNS (`k8s-app=kube-dns` in kube-system).
     Coredns,
-    /// The `process` of the set-up, or a test with the client or the kubeconfig that the library has given it.
+    /// The `process` from `setup`, or a test that uses the client or kubeconfig provided by the recoup
+    /// library.
     Local,
 }
 
 impl<'de> Deserialize<'de> for Client {
-    /// Goes by the form, so that an error is about the name or about the selector.
+    /// Chooses the variant by the value's type (string or map), so that errors are specific to that variant.
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Client, D::Error> {
         struct Either;
         impl<'de> Visitor<'de> for Either {
             type Value = Client;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a client, as in `kubelet` or `{namespace: db, labels: {app: pg}}`")
+                f.write_str("a client, for example `kubelet` or `{namespace: db, labels: {app: pg}}`")
             }
 
             fn visit_str<E: de::Error>(self, name: &str) -> Result<Client, E> {
@@ -63,10 +64,10 @@ impl<'de> Deserialize<'de> for Client {
 }
 
 impl Client {
-    /// A process on this machine.
+    /// A process on the host that runs recoup.
     pub const LOCAL: Client = Client::Named(ClientName::Local);
 
-    /// The component, if a node finds it by its program.
+    /// The client's process, if recoup finds it on a node by the name of its binary.
     pub fn process(&self) -> Option<Process> {
         match self {
             Client::Named(ClientName::KubeControllerManager) => Some(Process::KubeControllerManager),
@@ -77,7 +78,8 @@ impl Client {
         }
     }
 
-    /// The pods that go through the proxy for it. Any replica may hold a Lease later, so `holderOf` is left out.
+    /// The pods whose requests go through the proxy. Ignores `holderOf`, because any replica may acquire the
+    /// Lease later.
     pub fn pods(&self) -> Option<PodSelector> {
         match self {
             Client::Named(ClientName::Coredns) => Some(PodSelector {
@@ -96,7 +98,7 @@ impl Client {
         }
     }
 
-    /// The same without `holderOf`.
+    /// Returns the client without `holderOf`, so that it selects all replicas.
     pub fn all_replicas(&self) -> Client {
         match (self, self.pods()) {
             (Client::Pods(_), Some(pods)) => Client::Pods(pods),
@@ -104,12 +106,12 @@ impl Client {
         }
     }
 
-    /// What a cluster must allow for it.
+    /// The capabilities that a cluster needs to route this client through the proxy.
     pub fn needs(&self) -> Vec<Capability> {
         if *self == Client::LOCAL {
             return Vec::new();
         }
-        // With a replacement of kube-proxy, no packet has the address of the Service `kubernetes`.
+        // With a kube-proxy replacement, no packet carries the cluster IP of the `kubernetes` Service.
         let needs_kube_proxy = self.pods().is_some() || self.process() == Some(Process::KubeProxy);
         let always = [Capability::PacketFilter, Capability::Certificates];
         always.into_iter().chain(needs_kube_proxy.then_some(Capability::KubeProxy)).collect()

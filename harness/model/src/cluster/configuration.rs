@@ -10,7 +10,7 @@ use crate::{defaults::number, time::Span};
 
 /// The keys of [`Configuration::settings`].
 pub mod names {
-    /// Flags of components, without dashes.
+    /// The names of component flags, without the leading dashes.
     #[expect(missing_docs, reason = "the flags are documented by Kubernetes and etcd")]
     pub mod flags {
         pub const LEASE_DURATION: &str = "leader-elect-lease-duration";
@@ -23,13 +23,15 @@ pub mod names {
     }
     /// etcd's `--heartbeat-interval`.
     pub const ETCD_HEARTBEAT: &str = "etcdHeartbeatInterval";
-    /// etcd's `--election-timeout`: each member waits for a random time between this and twice this.
+    /// etcd's `--election-timeout`. Each member waits for a random time between one and two timeouts.
     pub const ETCD_ELECTION: &str = "etcdElectionTimeout";
     /// The controller-manager's `--node-monitor-grace-period`.
     pub const NODE_GRACE: &str = "nodeMonitorGracePeriod";
     /// The controller-manager's `--node-monitor-period`.
     pub const NODE_MONITOR: &str = "nodeMonitorPeriod";
-    /// How often a kubelet renews its node lease: a quarter of `nodeLeaseDurationSeconds`.
+    /// How often a kubelet renews its node Lease: a quarter of `nodeLeaseDurationSeconds`. See
+    /// `nodeLeaseRenewIntervalFraction` in
+    /// <https://github.com/kubernetes/kubernetes/blob/v1.36.2/pkg/kubelet/kubelet.go>.
     pub const NODE_LEASE_RENEWAL: &str = "nodeLeaseRenewal";
     /// The kubelet's `nodeStatusUpdateFrequency`.
     pub const NODE_STATUS: &str = "nodeStatusUpdateFrequency";
@@ -43,7 +45,7 @@ pub mod names {
     pub const TOLERATION: &str = "defaultToleration";
     /// kube-proxy's `minSyncPeriod`.
     pub const PROXY_SYNC: &str = "kubeProxyMinSyncPeriod";
-    /// All of them.
+    /// All keys.
     pub const ALL: [&str; 11] = [
         ETCD_HEARTBEAT,
         ETCD_ELECTION,
@@ -59,16 +61,17 @@ pub mod names {
     ];
 }
 
-/// A duration that is set.
+/// A configured duration and its source.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Setting {
-    /// Its value; the smallest if instances differ.
+    /// The value. If instances of the component differ, this is the smallest value.
     pub value: Span,
     /// The largest value, if instances differ.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub most: Option<Span>,
-    /// Where it was read, as in `--leader-elect-lease-duration of kube-scheduler`, or `default of Kubernetes 1.20`.
+    /// Where the value came from, for example `--leader-elect-lease-duration of kube-scheduler`, or
+    /// `default of Kubernetes 1.20`.
     pub source: String,
 }
 
@@ -99,7 +102,7 @@ impl Setting {
 /// A value other than a duration, with its source.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[expect(missing_docs, reason = "as in `Setting`")]
+#[expect(missing_docs, reason = "documented on `Setting`")]
 pub struct Sourced<T> {
     pub value: T,
     pub source: String,
@@ -112,10 +115,11 @@ impl<T> Sourced<T> {
     }
 }
 
-/// A number.
+/// A configured number and its source.
 pub type Count = Sourced<u32>;
 
-/// Whether a component releases its Lease on SIGTERM, so that nobody has to wait until it expires; none if this is not known.
+/// Whether a component releases its Lease on SIGTERM, so that candidates do not have to wait for it to
+/// expire. The value is `None` if this is unknown.
 pub type Release = Sourced<Option<bool>>;
 
 /// A component's leader election, with client-go's settings.
@@ -125,7 +129,7 @@ pub type Release = Sourced<Option<bool>>;
 pub struct Election {
     pub lease_duration: Setting,
     pub renew_deadline: Setting,
-    /// Time between two attempts, multiplied by 1 to 2.2.
+    /// The time between two attempts to acquire the Lease. Jitter multiplies it by 1 to 2.2.
     pub retry_period: Setting,
     pub release: Release,
 }
@@ -133,18 +137,18 @@ pub struct Election {
 /// The load balancer in front of the API servers, with the settings of its health checks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[expect(missing_docs, reason = "named as in HAProxy")]
+#[expect(missing_docs, reason = "named after the HAProxy settings")]
 pub struct Balancer {
     /// `haproxy` or `envoy`.
     pub program: String,
     /// Time from the end of a check to the start of the next.
     pub interval: Setting,
     pub timeout: Setting,
-    /// Failed checks in a row after which a server gets no new connections.
+    /// The number of consecutive failed checks after which an API server receives no new connections.
     pub fall: Count,
-    /// Successful checks in a row after which it gets them again.
+    /// The number of consecutive successful checks after which it receives new connections again.
     pub rise: Count,
-    /// Timeout of a connection to a server.
+    /// The timeout for connecting to an API server.
     pub connect: Setting,
 }
 
@@ -154,7 +158,7 @@ pub struct Balancer {
 pub struct Configuration {
     /// Kubernetes' minor version: 20 for 1.20.
     pub minor: u32,
-    /// Number of control planes, each with an etcd member.
+    /// Number of control plane nodes, each with an etcd member.
     #[serde(default = "number::<3>")]
     pub control_planes: u32,
     /// Leader elections, by Lease.
@@ -167,37 +171,41 @@ pub struct Configuration {
     /// The certificates on the nodes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub certificates: Vec<Certificate>,
-    /// The safeguards that every API server was read to lack.
+    /// The safeguards that are missing on every API server.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lacks: Vec<Safeguard>,
-    /// Sentences about settings that could not be read, differ between instances or will soon cause trouble, and about what
-    /// cannot be seen of the cluster.
+    /// Warnings about settings that could not be read, differ between instances or will soon cause problems,
+    /// and about parts of the cluster that recoup cannot observe.
     #[serde(rename = "doubts")]
     pub warnings: Vec<String>,
 }
 
-/// A certificate of a control plane or kubelet.
+/// A certificate of a control plane component or a kubelet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Certificate {
     /// The node.
     pub node: String,
-    /// The file that contains it: a certificate or a kubeconfig. If the node serves it, the port, as in `of port 6443`.
+    /// The certificate file or kubeconfig that contains the certificate. For a certificate that was read from
+    /// a TLS port, the port, for example `of port 6443`.
     pub file: String,
-    /// The day on which it expires, as in `2027-12-21`.
+    /// The expiry date, for example `2027-12-21`.
     pub expires: String,
-    /// Full days until then, from when it was read; negative if it has expired.
+    /// The number of full days that remained when recoup read the certificate. Negative if it had expired.
     pub days_left: i64,
 }
 
 impl Certificate {
-    /// True if it has expired or must be renewed soon. kubeadm's certificates are valid for a year, and kubelets renew their
-    /// own when 10 to 30 % of that is left.
+    /// Whether the certificate has expired or expires within 30 days.
+    ///
+    /// kubeadm's certificates are valid for a year. A kubelet rotates its own when 10 to 30 % of the lifetime
+    /// remains: see `jitteryDuration` in
+    /// <https://github.com/kubernetes/client-go/blob/v0.36.2/util/certificate/certificate_manager.go>.
     pub fn expires_soon(&self) -> bool {
         self.days_left < 30
     }
 
-    /// As in `12 days left, until 2027-12-21`.
+    /// Describes the remaining lifetime, for example `12 days left, until 2027-12-21`.
     pub fn time_left(&self) -> String {
         let Certificate { expires, days_left, .. } = self;
         match days_left {
@@ -225,25 +233,38 @@ impl fmt::Display for Certificate {
 }
 
 impl Configuration {
-    /// The defaults of a Kubernetes version on a cluster created by kubeadm and kind. They are used where nothing was read.
+    /// The defaults of a Kubernetes version on a cluster created by kubeadm and kind. recoup uses them for
+    /// settings that it has not read from a cluster.
     pub fn documented(minor: u32, control_planes: u32) -> Configuration {
         let default = |what: &str| format!("default of {what}");
         let version = format!("default of Kubernetes 1.{minor}");
         let seconds = Duration::from_secs;
         let settings = [
-            // etcd.io, "Time parameters".
+            // `TickMs` and `ElectionMs` in
+            // <https://github.com/etcd-io/etcd/blob/v3.6.8/server/embed/config.go>.
             (names::ETCD_HEARTBEAT, Duration::from_millis(100), default("etcd")),
             (names::ETCD_ELECTION, seconds(1), default("etcd")),
-            // Raised from 40 s by kubernetes/kubernetes#126287.
+            // Raised from 40 s by kubernetes/kubernetes#126287. See `NodeMonitorGracePeriod` in
+            // <https://github.com/kubernetes/kubernetes/blob/v1.36.2/pkg/controller/nodelifecycle/config/v1alpha1/defaults.go>.
             (names::NODE_GRACE, seconds(if minor >= 32 { 50 } else { 40 }), version.clone()),
+            // `NodeMonitorPeriod` in
+            // <https://github.com/kubernetes/cloud-provider/blob/v0.36.2/config/v1alpha1/defaults.go>.
             (names::NODE_MONITOR, seconds(5), version.clone()),
-            // nodeLeaseDurationSeconds 40, nodeLeaseRenewIntervalFraction 0.25.
+            // A quarter of `nodeLeaseDurationSeconds` (40). For this and the next two, see
+            // `SetDefaults_KubeletConfiguration` in
+            // <https://github.com/kubernetes/kubernetes/blob/v1.36.2/pkg/kubelet/apis/config/v1beta1/defaults.go>.
             (names::NODE_LEASE_RENEWAL, seconds(10), version.clone()),
             (names::NODE_STATUS, seconds(10), version.clone()),
             (names::FILE_CHECK, seconds(20), version.clone()),
+            // `RestartSec` in
+            // <https://github.com/kubernetes-sigs/kind/tree/v0.32.0/images/base/files/etc/systemd/system>.
             (names::KUBELET_RESTART, seconds(1), default("kind's kubelet.service")),
             (names::CONTAINERD_RESTART, seconds(1), default("kind's containerd.service")),
+            // `defaultNotReadyTolerationSeconds` in
+            // <https://github.com/kubernetes/kubernetes/blob/v1.36.2/plugin/pkg/admission/defaulttolerationseconds/admission.go>.
             (names::TOLERATION, seconds(300), version.clone()),
+            // `minSyncPeriod` in
+            // <https://github.com/kubernetes-sigs/kind/blob/v0.32.0/pkg/cluster/internal/kubeadm/config.go>.
             (names::PROXY_SYNC, seconds(1), default("kind's kube-proxy")),
         ];
         let settings = settings.map(|(name, value, source)| (name.to_owned(), Setting::new(value, source)));
@@ -260,21 +281,23 @@ impl Configuration {
         }
     }
 
-    /// The setting with that name, otherwise its default.
+    /// The setting `name`, or its default if it was not read from the cluster.
     pub fn setting(&self, name: &str) -> Setting {
         let documented = || Configuration::documented(self.minor, self.control_planes).settings.remove(name);
         let found = self.settings.get(name).cloned().or_else(documented);
         found.unwrap_or_else(|| Setting::new(Duration::ZERO, format!("there is no setting {name}")))
     }
 
-    /// The election of that Lease, otherwise its defaults.
+    /// The leader election settings for `lease`, or the defaults if they were not read from the cluster.
     pub fn election(&self, lease: &str) -> Election {
         self.elections.get(lease).cloned().unwrap_or_else(|| Election::documented(lease, self.minor))
     }
 }
 
 impl Election {
-    /// client-go's defaults, which both components use (component-base/config).
+    /// The defaults of kube-controller-manager and kube-scheduler. See
+    /// `RecommendedDefaultLeaderElectionConfiguration` in
+    /// <https://github.com/kubernetes/component-base/blob/v0.36.0/config/v1alpha1/defaults.go>.
     pub fn documented(lease: &str, minor: u32) -> Election {
         let source = format!("default of Kubernetes 1.{minor}");
         let setting = |seconds| Setting::new(Duration::from_secs(seconds), source.clone());
@@ -288,13 +311,17 @@ impl Election {
 }
 
 impl Release {
-    /// The default of that component in that version.
+    /// Whether the holder of `lease` releases it on SIGTERM by default in Kubernetes 1.`minor`.
     ///
-    /// The scheduler's `ReleaseOnCancel` came with kubernetes/kubernetes#100305 between 1.20 and 1.22; the
-    /// controller-manager has a feature gate for it, off at least up to 1.36.
+    /// - kube-scheduler sets `ReleaseOnCancel` since kubernetes/kubernetes#100305, between 1.20 and 1.22:
+    ///   <https://github.com/kubernetes/kubernetes/blob/v1.36.2/cmd/kube-scheduler/app/options/options.go>.
+    /// - kube-controller-manager needs the feature gate `ControllerManagerReleaseLeaderElectionLockOnExit`,
+    ///   which is off at least up to 1.36:
+    ///   <https://github.com/kubernetes/kubernetes/blob/v1.36.2/cmd/kube-controller-manager/app/controllermanager.go>.
     ///
-    /// Up to 1.36, the release fails in a few cases of a thousand, if a renewal is in progress (client-go retries it since March
-    /// 2026). The Lease then expires as after a kill, so nothing is promised for these versions.
+    /// Up to 1.36, a few releases in a thousand fail because a renewal is in progress (client-go retries
+    /// since March 2026). The Lease then expires as it does after SIGKILL, so the scheduler's value is
+    /// unknown for these versions.
     pub fn documented(lease: &str, minor: u32) -> Release {
         let value = match lease {
             "kube-scheduler" if minor >= 37 => Some(true),
@@ -307,7 +334,9 @@ impl Release {
 }
 
 impl Balancer {
-    /// HAProxy as configured by kind up to 0.31: health checks have HAProxy's own defaults.
+    /// HAProxy as configured by kind up to 0.31. Health checks use HAProxy's defaults. See
+    /// `DefaultConfigTemplate` in
+    /// <https://github.com/kubernetes-sigs/kind/blob/v0.31.0/pkg/cluster/internal/loadbalancer/config.go>.
     pub fn haproxy() -> Balancer {
         let source = "default of HAProxy";
         Balancer {
@@ -321,7 +350,8 @@ impl Balancer {
         }
     }
 
-    /// Envoy as configured by kind from 0.32 on.
+    /// Envoy as configured by kind 0.32 and later. For the health checks, see `ProxyCDSConfigTemplate` in
+    /// <https://github.com/kubernetes-sigs/kind/blob/v0.32.0/pkg/cluster/internal/loadbalancer/config.go>.
     pub fn envoy() -> Balancer {
         let source = "default of kind's Envoy";
         Balancer {

@@ -1,4 +1,5 @@
-//! Objects as an exercise compares them: without what differs from one run to the next, and without secrets.
+//! Digests: the form in which an exercise compares objects. A digest omits secrets, and fields that vary
+//! between runs.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -13,26 +14,27 @@ use super::{
     redaction::Redaction,
 };
 
-/// The most fields that are kept of an object's status, of its content, and of its annotations.
+/// The maximum number of fields in a digest, applied separately to the status, the content and the
+/// annotations.
 const MOST_FIELDS: usize = 200;
-/// Fields that count or explain attempts, and so differ after a fault that did no harm.
+/// Fields that count or explain attempts. They differ after a fault even if the application recovered.
 const INCIDENTAL: [&str; 5] = ["observedGeneration", "resourceVersion", "uid", "message", "reason"];
-/// The conditions that say the same.
+/// The conditions that report readiness.
 const READINESS: [&str; 2] = [".status.conditions[Ready].status", ".status.conditions[Available].status"];
 
-/// The objects of one kind: `NAMESPACE/KIND`, or `KIND` for a kind without namespaces.
+/// All objects of one kind: `NAMESPACE/KIND`, or `KIND` for a cluster-scoped kind.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(try_from = "String", into = "String")]
 #[schemars(with = "String")]
 pub struct Collection {
-    /// Their namespace.
+    /// The namespace, or `None` for a cluster-scoped kind.
     pub namespace: Option<String>,
-    /// Their kind, as kubectl takes it.
+    /// The kind, in any form that kubectl accepts.
     pub kind: String,
 }
 
 impl Collection {
-    /// The collection of an object.
+    /// The collection that contains `object`.
     pub fn of(object: &ObjectRef) -> Collection {
         Collection { namespace: object.namespace.clone(), kind: object.kind.clone() }
     }
@@ -44,7 +46,9 @@ impl TryFrom<String> for Collection {
     fn try_from(text: String) -> Result<Collection, String> {
         let (namespace, kind) = text.split_once('/').map_or((None, &*text), |(one, kind)| (Some(one), kind));
         if !is_name(kind) || !namespace.is_none_or(is_name) {
-            return Err(format!("{text:?}: write NAMESPACE/KIND, as in shop/configmaps, or KIND alone"));
+            return Err(format!(
+                "{text:?}: write NAMESPACE/KIND, for example shop/configmaps, or KIND alone"
+            ));
         }
         Ok(Collection { namespace: namespace.map(str::to_owned), kind: kind.to_owned() })
     }
@@ -66,19 +70,19 @@ impl fmt::Display for Collection {
 /// The objects of some collections at one moment.
 pub type Listing = BTreeMap<ObjectRef, Digest>;
 
-/// What is compared of an object.
+/// The parts of an object that an exercise compares.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Digest {
-    /// Tells it from an earlier object of that name.
+    /// The UID, which distinguishes the object from an earlier object with the same name.
     pub uid: String,
-    /// The uids of its owners.
+    /// The UIDs in the object's `ownerReferences`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub owners: Vec<String>,
-    /// It is being deleted.
+    /// Whether the object has a `deletionTimestamp`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_deleted: bool,
-    /// Its finalizers, labels and annotations, and everything outside of `metadata`, with most texts hidden.
+    /// The finalizers, labels, annotations and all fields outside `metadata`. Most strings are redacted.
     pub fields: Fields,
 }
 
@@ -89,7 +93,7 @@ impl Digest {
     /// The prefix of the paths of an object's annotations.
     pub const ANNOTATIONS: &str = ".metadata.annotations";
 
-    /// The digest of an object as the API has it.
+    /// Computes the digest of an object that the API server returned.
     pub fn of(object: &Value, redaction: Redaction<'_>) -> Digest {
         let metadata = &object["metadata"];
         let mut all = Vec::new();
@@ -124,8 +128,10 @@ impl Digest {
         }
     }
 
-    /// The fields that say whether it has reached its goal: its phase, and its conditions. Beside a condition that is
-    /// True, those that are not are left out, because they tell of trouble on the way.
+    /// The fields that show whether the object has reached its desired state: its phase and its conditions.
+    ///
+    /// If any condition is True, the other conditions are omitted, because they only record transient
+    /// problems.
     pub fn goal(&self) -> Fields {
         let holds_any = self.fields.iter().any(|(path, value)| is_condition(path) && value == "True");
         let mut goal = self.fields.clone();
@@ -133,12 +139,13 @@ impl Digest {
         goal
     }
 
-    /// True if it has a status.
+    /// Whether the object has a status.
     pub fn has_status(&self) -> bool {
         self.fields.keys().any(|path| path.starts_with(".status"))
     }
 
-    /// True if its status says that its controller has not finished: it is not ready, or in a phase such as Provisioning.
+    /// Whether the status shows that reconciliation is still in progress: the object is not ready, or is in a
+    /// phase such as Provisioning.
     pub fn is_under_way(&self) -> bool {
         let is_passing = |value: &Value| match value.as_str().map(str::to_lowercase) {
             Some(word) if word == "running" || word == "serving" => false,
@@ -159,7 +166,7 @@ fn flatten(value: &Value, path: &str, all: &mut Vec<(String, Value)>) {
             let lasting = fields.iter().filter(|(key, _)| !INCIDENTAL.contains(&key.as_str()));
             lasting.for_each(|(key, field)| flatten(field, &format!("{path}.{key}"), all));
         }
-        // The order of a list seldom means anything, and a fault may change it.
+        // Sort the list, because its order rarely matters and a fault may change it.
         Value::Array(items) if !items.is_empty() && items.iter().all(Value::is_string) => {
             let mut words: Vec<&str> = items.iter().filter_map(Value::as_str).collect();
             words.sort_unstable();
@@ -176,7 +183,7 @@ fn flatten(value: &Value, path: &str, all: &mut Vec<(String, Value)>) {
     }
 }
 
-/// True for a text that begins as RFC 3339 has it.
+/// Whether `text` starts with an RFC 3339 timestamp.
 fn is_time(text: &str) -> bool {
     let form = b"0000-00-00T00:00";
     let fits = |(have, want): (u8, &u8)| if *want == b'0' { have.is_ascii_digit() } else { have == *want };

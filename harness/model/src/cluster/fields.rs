@@ -1,4 +1,4 @@
-//! The fields of an object, and those that say whether it has reached its goal.
+//! The fields of an object, and which of them show that it has reached its desired state.
 
 use std::collections::BTreeMap;
 
@@ -6,13 +6,13 @@ use serde_json::Value;
 
 pub(super) const FINALIZERS: &str = ".metadata.finalizers";
 
-/// The values of an object by their paths, as in `.status.conditions[Ready].status`.
+/// The values of an object by their paths, for example `.status.conditions[Ready].status`.
 pub type Fields = BTreeMap<String, Value>;
 
-/// The fields in which controllers say, by convention, how far an object has come.
+/// The fields in which controllers conventionally report an object's progress.
 pub(super) const PHASES: [&str; 4] = [".status.phase", ".status.state", ".status.status", ".status.ready"];
 
-/// True if `.status.observedGeneration` is the object's generation.
+/// A synthetic field that is true if `.status.observedGeneration` equals `.metadata.generation`.
 pub(super) const IS_OBSERVED: &str = ".status.observedGeneration(current)";
 
 pub(super) fn is_condition(path: &str) -> bool {

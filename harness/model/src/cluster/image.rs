@@ -1,4 +1,4 @@
-//! The names of images, and the places in manifests that have them.
+//! Parses image references and finds them in manifests.
 
 use serde_json::{Map, Value};
 
@@ -31,33 +31,34 @@ fn tag(image: &str) -> &str {
     split(image).1.unwrap_or("latest")
 }
 
-/// True if a node that has the one has the other.
+/// Whether both references name the same image after the default registry and tag are applied.
 pub fn is_same(image: &str, other: &str) -> bool {
     repository(image) == repository(other)
         && tag(image) == tag(other)
         && image.contains('@') == other.contains('@')
 }
 
-/// True if the image has that name. A name without a tag stands for all tags.
+/// Whether `image` matches `name`. A name without a tag matches all tags.
 pub fn is_named(image: &str, name: &str) -> bool {
     repository(image) == repository(name) && split(name).1.is_none_or(|wanted| wanted == tag(image))
 }
 
-/// A container, or another part of a manifest with a field `image`.
+/// A container, or another part of a manifest that has an `image` field.
 pub struct ImageUse<'m> {
-    /// The image, as it is written.
+    /// The image reference as written in the manifest.
     pub image: String,
     fields: &'m mut Map<String, Value>,
     is_container: bool,
 }
 
 impl ImageUse<'_> {
-    /// The name of the container, if this is one.
+    /// The container's name, or `None` if this is not a container.
     pub fn container(&self) -> Option<&str> {
         self.fields.get("name")?.as_str().filter(|_| self.is_container)
     }
 
-    /// True if a kubelet pulls the image even if it has it.
+    /// Whether the effective `imagePullPolicy` is `Always`, which is the default for the tag `latest`. See
+    /// `Container` in <https://github.com/kubernetes/api/blob/v0.36.2/core/v1/types.go>.
     pub fn is_always_pulled(&self) -> bool {
         match self.fields.get("imagePullPolicy").and_then(Value::as_str) {
             Some(policy) => policy == "Always",

@@ -1,13 +1,13 @@
-//! Reads fields of objects that may be missing.
+//! Accessors for JSON fields that may be missing.
 
 use serde_json::Value;
 
-/// The entries of a list; none for anything else.
+/// The items of an array. Yields nothing for any other value.
 pub fn items(list: &Value) -> impl Iterator<Item = &Value> + Clone {
     list.as_array().into_iter().flatten()
 }
 
-/// A text; empty for anything else.
+/// The value as a string. Returns an empty string for any other type.
 pub fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }

@@ -1,4 +1,4 @@
-//! The object by which replicas elect their leader.
+//! Leader election locks.
 
 use std::fmt;
 
@@ -6,19 +6,20 @@ use super::{name::is_name, request::ApiRequest};
 
 const LEASES: &str = "leases";
 
-/// An object that only the leader writes: a Lease as `NAMESPACE/NAME`, or any other as `NAMESPACE/RESOURCE/NAME`.
+/// An object that only the leader writes. A Lease is written as `NAMESPACE/NAME`, and any other object as
+/// `NAMESPACE/RESOURCE/NAME`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Lock {
-    /// Its namespace.
+    /// The object's namespace.
     pub namespace: String,
-    /// Its resource, as in `configmaps`.
+    /// The object's resource, for example `configmaps`.
     pub resource: String,
-    /// Its name.
+    /// The object's name.
     pub name: String,
 }
 
 impl Lock {
-    /// Reads either form.
+    /// Parses `NAMESPACE/NAME` or `NAMESPACE/RESOURCE/NAME`.
     pub fn parse(text: &str) -> Option<Lock> {
         let parts = match text.split('/').collect::<Vec<_>>()[..] {
             [namespace, name] => [namespace, LEASES, name],
@@ -29,7 +30,7 @@ impl Lock {
         parts.into_iter().all(is_name).then_some(Lock { namespace, resource, name })
     }
 
-    /// The object that a request is about.
+    /// The object that `request` reads or writes.
     pub fn of(request: &ApiRequest) -> Lock {
         Lock {
             namespace: request.namespace.clone(),
@@ -43,12 +44,12 @@ impl Lock {
         self.resource == LEASES
     }
 
-    /// True if the request is about it.
+    /// Whether `request` reads or writes this lock.
     pub fn is_subject_of(&self, request: &ApiRequest) -> bool {
         self.name == request.name && self.resource == request.resource && self.namespace == request.namespace
     }
 
-    /// As in `the Lease shop/lock`.
+    /// The lock's name for messages, for example `the Lease shop/lock`.
     pub fn title(&self) -> String {
         format!("the {} {self}", if self.is_lease() { "Lease" } else { "lock" })
     }

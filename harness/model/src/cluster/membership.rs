@@ -1,5 +1,5 @@
-//! Compares etcd's member list with the control planes. Members that do not vote or belong to no node change how many
-//! members are a majority.
+//! Compares etcd's member list with the control plane nodes. Learners and members without a node change the
+//! size of the quorum.
 
 use std::{
     collections::BTreeMap,
@@ -14,26 +14,26 @@ use super::{
     topology::{Node, NodeRole},
 };
 
-/// A member as etcd lists it. It has no name and no client URLs until its first start.
+/// An entry of etcd's member list. A member has no name and no client URLs until it first starts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[expect(missing_docs, reason = "fields of etcd's API")]
 pub struct ListedMember {
-    /// Hexadecimal.
+    /// The member ID in hexadecimal.
     pub id: String,
-    /// With kubeadm the name of its node.
+    /// The member's name. kubeadm uses the name of the node.
     pub name: String,
     pub peer_urls: Vec<String>,
     pub client_urls: Vec<String>,
-    /// It has no vote.
+    /// Whether the member is a learner, which cannot vote.
     pub learner: bool,
-    /// It accepts connections; none if this was not tested.
+    /// Whether the member accepts connections, or `None` if this was not tested.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reachable: Option<bool>,
 }
 
 impl ListedMember {
-    /// The node that it runs on, found by name or address.
+    /// The node that the member runs on, found by name or address.
     fn node<'a>(&self, nodes: &[&'a Node]) -> Option<&'a Node> {
         let named = nodes.iter().find(|node| node.name == self.name);
         named.or_else(|| nodes.iter().find(|node| self.has_address(node))).copied()
@@ -49,7 +49,7 @@ impl ListedMember {
     }
 }
 
-/// The host of a URL, if it is an address.
+/// The host of a URL, if it is an IP address.
 fn address(url: &str) -> Option<IpAddr> {
     let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
     let authority = rest.split('/').next()?;
@@ -62,16 +62,16 @@ fn address(url: &str) -> Option<IpAddr> {
 pub struct Membership {
     /// The members; empty if the list could not be read.
     pub members: Vec<ListedMember>,
-    /// Why it could not be read.
+    /// Why the list could not be read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<Failure>,
 }
 
-/// The hash of each member, or why it has not given one, by node.
+/// The data hash of each member, or the error from requesting it, by node.
 pub type Hashes = BTreeMap<String, Result<DataHash, Failure>>;
 
-/// Differences between etcd's member list and the control planes, as sentences. There are none if every control plane has
-/// one voting member, and no other member exists.
+/// Describes each mismatch between etcd's member list and the control plane nodes. The result is empty if
+/// every control plane node has exactly one voting member and no other member exists.
 pub fn findings(membership: &Membership, nodes: &[Node]) -> Vec<String> {
     let Membership { members, failure } = membership;
     if let Some(failure) = failure {
@@ -83,38 +83,38 @@ pub fn findings(membership: &Membership, nodes: &[Node]) -> Vec<String> {
         let own = members.iter().filter(|member| member.node(&planes) == Some(*plane));
         let ids: Vec<&str> = own.map(|member| member.id.as_str()).collect();
         match ids.len() {
-            0 => found.push(format!("{} has no member in the list", plane.name)),
+            0 => found.push(format!("{} has no etcd member", plane.name)),
             1 => {}
-            n => found.push(format!("{} has {n} members in the list ({})", plane.name, ids.join(", "))),
+            n => found.push(format!("{} has {n} etcd members ({})", plane.name, ids.join(", "))),
         }
     }
     let voters = members.iter().filter(|member| !member.learner).count();
     if !found.is_empty() && voters != planes.len() {
         let majority = voters / 2 + 1;
         found.push(format!(
-            "with {voters} voting members for {} control planes, a majority is {majority}",
+            "etcd has {voters} voting members for {} control plane nodes, so a quorum needs {majority}",
             planes.len()
         ));
     }
     found
 }
 
-/// The problem of one member.
+/// Describes the problem with `member`, if it has one.
 fn finding(member: &ListedMember, planes: &[&Node]) -> Option<String> {
     let what = member.describe();
     if member.name.is_empty() || member.client_urls.is_empty() {
-        return Some(format!("{what} was added and never started"));
+        return Some(format!("{what} was added but never started"));
     }
     let Some(node) = member.node(planes) else {
-        return Some(format!("{what} belongs to no node of the cluster"));
+        return Some(format!("{what} does not belong to any node of the cluster"));
     };
     if member.learner {
-        return Some(format!("{what} is a learner and has no vote"));
+        return Some(format!("{what} is a learner and cannot vote"));
     }
     if let Some(other) = planes.iter().find(|other| !member.has_address(node) && member.has_address(other)) {
         return Some(format!("{what} is listed with the address of {}", other.name));
     }
-    (member.reachable == Some(false)).then(|| format!("{what} accepts no connections"))
+    (member.reachable == Some(false)).then(|| format!("{what} does not accept connections"))
 }
 
 #[cfg(test)]
@@ -172,29 +172,29 @@ mod tests {
         assert_eq!(
             started,
             [
-                "member without a name (d at https://172.18.0.9:2380) was added and never started",
-                "with 4 voting members for 3 control planes, a majority is 3",
+                "member without a name (d at https://172.18.0.9:2380) was added but never started",
+                "etcd has 4 voting members for 3 control plane nodes, so a quorum needs 3",
             ]
         );
         assert_eq!(
             found(|members| members[2].learner = true),
             [
-                "member cp3 (c at https://172.18.0.4:2380) is a learner and has no vote",
-                "with 2 voting members for 3 control planes, a majority is 2",
+                "member cp3 (c at https://172.18.0.4:2380) is a learner and cannot vote",
+                "etcd has 2 voting members for 3 control plane nodes, so a quorum needs 2",
             ]
         );
         type Change = fn(&mut Vec<ListedMember>);
         let cases: [(Change, &str); 5] = [
             (
                 |members| members.push(member("d", "gone", 9)),
-                "member gone (d at https://172.18.0.9:2380) belongs to no node of the cluster",
+                "member gone (d at https://172.18.0.9:2380) does not belong to any node of the cluster",
             ),
             (
                 |members| members[0].reachable = Some(false),
-                "member cp1 (a at https://172.18.0.2:2380) accepts no connections",
+                "member cp1 (a at https://172.18.0.2:2380) does not accept connections",
             ),
-            (|members| drop(members.remove(1)), "cp2 has no member in the list"),
-            (|members| members.push(member("d", "cp2", 3)), "cp2 has 2 members in the list (b, d)"),
+            (|members| drop(members.remove(1)), "cp2 has no etcd member"),
+            (|members| members.push(member("d", "cp2", 3)), "cp2 has 2 etcd members (b, d)"),
             (
                 |members| members[0].peer_urls = vec!["https://172.18.0.3:2380".into()],
                 "member cp1 (a at https://172.18.0.3:2380) is listed with the address of cp2",
@@ -203,7 +203,7 @@ mod tests {
         for (change, finding) in cases {
             assert_eq!(found(change)[0], finding);
         }
-        let failure = Some(Failure::new(FailureClass::Timeout, "no answer"));
+        let failure = Some(Failure::new(FailureClass::Timeout, "no response"));
         let found = findings(&Membership { members: Vec::new(), failure }, &nodes());
         assert!(found.len() == 1 && found[0].starts_with("etcd's member list cannot be read: "), "{found:?}");
     }
@@ -220,7 +220,7 @@ mod tests {
     fn faults_of_etcd_depend_on_a_majority_and_others_do_not() {
         let plans = builtin().unwrap_or_else(|e| panic!("{e}"));
         for plan in &plans {
-            // A zone includes a member.
+            // Every zone contains an etcd member.
             let areas = ["etcd/", "state/etcd/", "node/zone-", "certificates/expiry/etcd", "upgrade/"];
             let etcd = areas.iter().any(|area| plan.id.starts_with(area));
             assert_eq!(depends_on_majority(plan, &nodes()), etcd, "{}", plan.id);

@@ -14,13 +14,13 @@ pub const STARTED: &str = "started";
 /// How a series is evaluated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// A gauge: its largest value counts.
+    /// A gauge. recoup compares its maximum.
     Gauge,
-    /// A counter of events that do not happen in a healthy cluster: each event counts.
+    /// A counter of events that do not happen in a healthy cluster. recoup compares their number.
     Events,
-    /// A counter of events that always happen: their rate counts.
+    /// A counter of routine events. recoup compares their rate.
     Rate,
-    /// A histogram of times: its mean and 99th percentile count.
+    /// A histogram of durations. recoup compares its mean and 99th percentile.
     Histogram,
 }
 
@@ -28,9 +28,9 @@ pub enum Kind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Unit {
-    /// A number of things.
+    /// A count.
     Count,
-    /// A number of things per second.
+    /// A rate per second.
     PerSecond,
     /// Seconds.
     Seconds,
@@ -39,7 +39,7 @@ pub enum Unit {
 }
 
 impl Unit {
-    /// Formats a value for people: `4.21 ms`, `18 MiB`, `1.5/s`, `3`.
+    /// Formats a value for display, for example `4.21 ms`, `18 MiB`, `1.5/s`, `3`.
     pub fn write(self, value: f64) -> String {
         match self {
             Unit::Count => format!("{value:.0}"),
@@ -53,28 +53,30 @@ impl Unit {
 /// A Prometheus series.
 #[derive(Clone, Copy, Debug)]
 pub struct Source {
-    /// Its name, without a histogram's `_bucket`, `_sum` and `_count`.
+    /// The name of the metric family, without a histogram's `_bucket`, `_sum` and `_count`.
     pub family: &'static str,
-    /// Each of these labels must have one of the values; `5*` matches all that begin with `5`.
+    /// Label filters. Each label must have one of the listed values. `5*` matches any value that starts with
+    /// `5`.
     pub only: &'static [(&'static str, &'static [&'static str])],
 }
 
 /// A metric.
 #[derive(Clone, Copy, Debug)]
 pub struct Metric {
-    /// The component that reports it.
+    /// The component that exports the metric.
     pub component: StaticPod,
-    /// Its name in suites, records and reports.
+    /// The metric's name in suites, records and reports.
     pub name: &'static str,
-    /// What it measures, in a few words.
+    /// A short description of what the metric measures.
     pub description: &'static str,
-    /// How it is evaluated.
+    /// How recoup evaluates the metric.
     pub kind: Kind,
-    /// Its unit.
+    /// The unit of the values.
     pub unit: Unit,
-    /// A smaller increase is ignored. In the unit, for counters in events.
+    /// The smallest increase that recoup reports, in `unit`. For counters, it is a number of events.
     pub floor: f64,
-    /// Alternatives, of which the first one with any series is used; its series are added up.
+    /// Alternative sets of series. recoup uses the first set for which the component exports any series, and
+    /// sums the series in that set.
     pub sources: &'static [&'static [Source]],
 }
 
@@ -90,8 +92,9 @@ const READS: &[&str] = &["GET", "LIST"];
 
 const WRITES: &[&str] = &["POST", "PUT", "PATCH", "APPLY", "DELETE", "DELETECOLLECTION"];
 
-/// Requests that the API server ended early (priority and fairness, its own timeouts). The counter of all requests does not
-/// include them.
+/// Requests that the API server terminated because of API Priority and Fairness or its own timeouts.
+/// `apiserver_request_total` does not include them. See `request_terminations_total` in
+/// <https://github.com/kubernetes/apiserver/blob/v0.36.0/pkg/endpoints/metrics/metrics.go>.
 const ENDED_EARLY: &str = "apiserver_request_terminations_total";
 
 const REQUESTS: &str = "apiserver_request_total";
@@ -128,25 +131,26 @@ macro_rules! metrics {
 
 metrics! {
     Etcd {
-        "leaderChanges": Events Count, 1.0, "changes of the raft leader that the member has seen",
+        "leaderChanges": Events Count, 1.0, "raft leader changes seen by the member",
             [[all("etcd_server_leader_changes_seen_total")]];
         "proposalsFailed": Events Count, 1.0, "failed proposals",
             [[all("etcd_server_proposals_failed_total")]];
         "heartbeatsLate": Events Count, 1.0, "heartbeats that the leader could not send in time, mostly because of a slow disk",
             [[all("etcd_server_heartbeat_send_failures_total")]];
-        "slowApplies": Events Count, 5.0, "entries whose application took longer than 100 ms",
+        "slowApplies": Events Count, 5.0, "entries that took longer than 100 ms to apply",
             [[all("etcd_server_slow_apply_total")]];
-        "proposalsPending": Gauge Count, 5.0, "proposals waiting for a majority",
+        "proposalsPending": Gauge Count, 5.0, "proposals waiting for a quorum",
             [[all("etcd_server_proposals_pending")]];
         "walFsync": Histogram Seconds, 0.005, "syncs of the write-ahead log to disk",
             [[all("etcd_disk_wal_fsync_duration_seconds")]];
         "backendCommit": Histogram Seconds, 0.005, "commits of the database to disk",
             [[all("etcd_disk_backend_commit_duration_seconds")]];
-        // Members probe each other every 4 s and report a smoothed time every 30 s (rafthttp, probing_status.go), so it
-        // shows a slow network half a minute late.
+        // Members probe each other every 4 s and report a smoothed time every 30 s, so this metric shows a
+        // slow network up to 30 s late. See `statusMonitoringInterval` in
+        // <https://github.com/etcd-io/etcd/blob/v3.6.8/server/etcdserver/api/rafthttp/probing_status.go>.
         "peerRoundTrip": Histogram Seconds, 0.001, "round trips to the other members, smoothed, reported every 30 s",
             [[all("etcd_network_peer_round_trip_time_seconds")]];
-        "dbSize": Gauge Bytes, 16_777_216.0, "size of the database's file",
+        "dbSize": Gauge Bytes, 16_777_216.0, "size of the database file",
             [[all("etcd_mvcc_db_total_size_in_bytes")], [all("etcd_debugging_mvcc_db_total_size_in_bytes")]];
     }
     KubeApiserver {
@@ -156,13 +160,13 @@ metrics! {
             [[some(DURATION, &[("verb", WRITES)])]];
         "etcdRequest": Histogram Seconds, MS_10, "the API server's own requests to etcd",
             [[all("etcd_request_duration_seconds")]];
-        "throttled": Events Count, 1.0, "requests answered with 429",
+        "throttled": Events Count, 1.0, "requests rejected with HTTP 429",
             [[some(REQUESTS, TOO_MANY), some(ENDED_EARLY, TOO_MANY)]];
-        "errors": Events Count, 1.0, "requests answered with 5xx",
+        "errors": Events Count, 1.0, "requests that failed with HTTP 5xx",
             [[some(REQUESTS, FAILED), some(ENDED_EARLY, FAILED)]];
         "inflight": Gauge Count, 20.0, "requests in progress, without watches",
             [[all("apiserver_current_inflight_requests")]];
-        "leaseRenewals": Rate PerSecond, 5.0, "writes of Leases, by leader elections, nodes and API servers",
+        "leaseRenewals": Rate PerSecond, 5.0, "Lease updates by leader elections, nodes and API servers",
             [[some(REQUESTS, &[("resource", &["leases"]), ("verb", &["PUT", "PATCH", "APPLY"])])]];
     }
     KubeControllerManager {
@@ -170,9 +174,9 @@ metrics! {
             [[all("workqueue_depth")]];
         "queueDuration": Histogram Seconds, MS_10, "waiting time in the controllers' queues",
             [[all("workqueue_queue_duration_seconds")]];
-        "requestsThrottled": Events Count, 1.0, "own requests answered with 429",
+        "requestsThrottled": Events Count, 1.0, "the component's API requests rejected with HTTP 429",
             [[some(CLIENT, TOO_MANY)]];
-        "requestsFailed": Events Count, 1.0, "own requests answered with 5xx or not at all",
+        "requestsFailed": Events Count, 1.0, "the component's API requests that got HTTP 5xx or no response",
             [[some(CLIENT, CLIENT_FAILED)]];
         "leading": Gauge Count, 1.0, "1 while the instance holds the Lease",
             [[some(LEADING, &[("name", &["kube-controller-manager"])])]];
@@ -183,9 +187,9 @@ metrics! {
         "attemptDuration": Histogram Seconds, MS_10, "attempts to schedule a pod",
             // Renamed in 1.23.
             [[all("scheduler_scheduling_attempt_duration_seconds")], [all("scheduler_e2e_scheduling_duration_seconds")]];
-        "requestsThrottled": Events Count, 1.0, "own requests answered with 429",
+        "requestsThrottled": Events Count, 1.0, "the component's API requests rejected with HTTP 429",
             [[some(CLIENT, TOO_MANY)]];
-        "requestsFailed": Events Count, 1.0, "own requests answered with 5xx or not at all",
+        "requestsFailed": Events Count, 1.0, "the component's API requests that got HTTP 5xx or no response",
             [[some(CLIENT, CLIENT_FAILED)]];
         "leading": Gauge Count, 1.0, "1 while the instance holds the Lease",
             [[some(LEADING, &[("name", &["kube-scheduler"])])]];

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::json::text;
 pub use super::name::is_name;
 
-/// True for the manifest of a pod, or of a built-in controller of pods.
+/// Whether the manifest is a pod or a built-in workload, such as a Deployment or a Job.
 pub fn starts_pods(manifest: &Value) -> bool {
     let group = text(&manifest["apiVersion"]).split('/').next().unwrap_or_default();
     matches!(
@@ -20,15 +20,16 @@ pub fn starts_pods(manifest: &Value) -> bool {
     )
 }
 
-/// An object: `NAMESPACE/KIND/NAME`, or `KIND/NAME` if its kind has no namespaces.
+/// A reference to an object: `NAMESPACE/KIND/NAME`, or `KIND/NAME` for a cluster-scoped object.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct ObjectRef {
-    /// Its namespace.
+    /// The namespace, or `None` for a cluster-scoped object.
     pub namespace: Option<String>,
-    /// Its kind as kubectl takes it: `Deployment`, `deploy`, `widgets.example.com`.
+    /// The kind, in any form that kubectl accepts, for example `Deployment`, `deploy` or
+    /// `widgets.example.com`.
     pub kind: String,
-    /// Its name.
+    /// The object's name.
     pub name: String,
 }
 
@@ -38,13 +39,13 @@ impl ObjectRef {
         ObjectRef { namespace: Some(namespace.to_owned()), kind: kind.to_owned(), name: name.to_owned() }
     }
 
-    /// The command line with which kubectl applies a verb to it.
+    /// The kubectl command that applies `verb` to the object, for example `kubectl get -n shop deploy/web`.
     pub fn kubectl(&self, verb: &str) -> String {
         let namespace = self.namespace.as_ref().map(|name| format!(" -n {name}")).unwrap_or_default();
         format!("kubectl {verb}{namespace} {}/{}", self.kind, self.name)
     }
 
-    /// An object of a kind without namespaces.
+    /// A cluster-scoped object.
     pub fn global(kind: &str, name: &str) -> ObjectRef {
         ObjectRef { namespace: None, kind: kind.to_owned(), name: name.to_owned() }
     }
@@ -61,7 +62,7 @@ impl FromStr for ObjectRef {
             }
             [kind, name] if is_name(kind) && is_name(name) => Ok(ObjectRef::global(kind, name)),
             _ => Err(format!(
-                "{text:?} names no object: write NAMESPACE/KIND/NAME, as in shop/deployment/web, or KIND/NAME for a \
+                "{text:?} names no object: write NAMESPACE/KIND/NAME, for example shop/deployment/web, or KIND/NAME for a \
                  kind without namespaces"
             )),
         }
@@ -98,32 +99,36 @@ impl JsonSchema for ObjectRef {
 
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
         json_schema!({
-            "description": "An object: `NAMESPACE/KIND/NAME`, or `KIND/NAME` if its kind has no namespaces. The kind is written as for kubectl.",
+            "description": "An object: `NAMESPACE/KIND/NAME`, or `KIND/NAME` for a cluster-scoped object. The kind \
+             can have any form that kubectl accepts, for example `shop/deploy/web`.",
             "type": "string",
             "pattern": "^[^/]+/[^/]+(/[^/]+)?$"
         })
     }
 }
 
-/// Selects pods: all of a namespace, or those that also match every other field that is given.
+/// Selects the pods that match every field that is set. With only `namespace`, it selects all pods in the
+/// namespace.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct PodSelector {
-    /// Their namespace. It is needed unless `holderOf` is given.
+    /// The namespace of the pods. Required unless `holderOf` is set.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub namespace: String,
-    /// Their labels, as in `{app: web}`.
+    /// The labels that the pods must have, for example `{app: web}`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub labels: Option<BTreeMap<String, String>>,
-    /// A label selector as kubectl takes it, as in `app in (web, api), !canary`.
+    /// A label selector in kubectl syntax, for example `app in (web, api), !canary`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub selector: Option<String>,
-    /// The name of their Deployment.
+    /// The name of the Deployment that owns the pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deployment: Option<String>,
-    /// The one pod that holds a Lease: `NAMESPACE/NAME`, or the name of a `lease` stream. The holder's identity must
-    /// begin with the pod's host name, as with client-go. In a step `requests`, it is the pod that has last written the
-    /// lock, which may be any object, as in `db/endpoints/pg`.
+    /// Selects the pod that holds a Lease. Write the Lease as `NAMESPACE/NAME`, or use the name of a `lease`
+    /// stream. The Lease's `holderIdentity` must start with the pod's host name, as is usual with client-go.
+    ///
+    /// In a `requests` step, the lock can be any object, for example `db/endpoints/pg`. The holder is then
+    /// the pod that last wrote the lock.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub holder_of: Option<String>,
 }
@@ -139,17 +144,17 @@ impl PodSelector {
     pub fn check(&self, at: &str, refuse: &mut dyn FnMut(bool, &str, &str)) {
         let mut refuse =
             |condition, field: &str, message| refuse(condition, &format!("{at}{field}"), message);
-        let every = "is empty, which would select every pod of the namespace: leave it out to mean that";
+        let every = "must not be empty: to select every pod in the namespace, omit the field";
         refuse(self.labels.as_ref().is_some_and(BTreeMap::is_empty), ".labels", every);
         refuse(self.selector.as_ref().is_some_and(|text| text.trim().is_empty()), ".selector", every);
-        refuse(self.namespace.is_empty() && self.holder_of.is_none(), "", "`namespace` is needed");
+        refuse(self.namespace.is_empty() && self.holder_of.is_none(), "", "`namespace` is required");
         refuse(
             !self.namespace.is_empty() && !is_name(&self.namespace),
             ".namespace",
-            "is no namespace's name",
+            "is not a valid namespace name",
         );
         let named = self.deployment.as_deref().is_none_or(is_name);
-        refuse(!named, ".deployment", "must be a name alone; its namespace goes into `namespace`");
+        refuse(!named, ".deployment", "must be only the Deployment's name: put the namespace in `namespace`");
     }
 }
 

@@ -1,4 +1,4 @@
-//! The questions that probes ask a cluster, with their results and failures.
+//! The requests that probes send to a cluster, and their results and failures.
 //!
 //! An [`Observation`] is a single attempt from one observation point. It is never retried, and it says which instance
 //! responded.
@@ -21,7 +21,7 @@ use crate::{
 pub enum Endpoint {
     /// The load balancer, or the only API server if there is none.
     Lb,
-    /// The API server on that control-plane node, by the node's own address.
+    /// The API server on this control plane node, reached directly at the node's address.
     Node(String),
 }
 
@@ -40,8 +40,12 @@ impl fmt::Display for Endpoint {
 pub enum Conn {
     /// A new TLS connection with HTTP/1.1, closed after the response.
     New,
-    /// A kept HTTP/2 connection with client-go's health check: a ping after 30 s of silence, closed 15 s later. Quorum
-    /// reads, cached reads and writes through the load balancer have one each, possibly to different API servers.
+    /// A keep-alive HTTP/2 connection with client-go's health check: a ping after 30 s without data, with a
+    /// 15 s timeout. See `readIdleTimeoutSeconds` in
+    /// <https://github.com/kubernetes/apimachinery/blob/v0.36.2/pkg/util/net/http.go>.
+    ///
+    /// Through the load balancer, quorum reads, cached reads and writes each have their own connection,
+    /// possibly to different API servers.
     Reused,
 }
 
@@ -51,9 +55,10 @@ pub enum Conn {
 pub enum IngressConn {
     /// A new connection, closed after the response.
     New,
-    /// A kept HTTP/1.1 connection. If the controller closes it between two requests, the next one uses a new connection.
+    /// A keep-alive HTTP/1.1 connection. If the controller closes it between two requests, the next request
+    /// uses a new connection.
     KeepAlive,
-    /// A kept WebSocket, on which a ping is sent.
+    /// A long-lived WebSocket. Each attempt sends a ping.
     #[serde(alias = "reused")]
     WebSocket,
 }
@@ -62,13 +67,13 @@ pub enum IngressConn {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Freshness {
-    /// A quorum read: it needs etcd.
+    /// A quorum read, which requires etcd.
     Linearizable,
-    /// `resourceVersion=0`: the API server may answer from its watch cache.
+    /// `resourceVersion=0`: the API server may respond from its watch cache.
     Cache,
 }
 
-/// The route of a request to the workload.
+/// The route of a request to the canary pods.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Route {
@@ -97,7 +102,8 @@ impl HealthPort {
         }
     }
 
-    /// The port, on the node's loopback address.
+    /// The default healthz port, which recoup reaches on the node's loopback address. See
+    /// <https://github.com/kubernetes/kubernetes/blob/v1.36.2/pkg/cluster/ports/ports.go>.
     pub fn port(self) -> u16 {
         match self {
             HealthPort::Kubelet => 10248,
@@ -106,12 +112,12 @@ impl HealthPort {
     }
 }
 
-/// Number of slots of an [`Observation::ApiWrite`] stream. At ten attempts per second, the first write is overwritten after
-/// 6.8 minutes, at fifty after 82 s. The invariant counts overwritten writes separately, because nobody can tell whether
-/// they were lost.
+/// The number of slots of an [`Observation::ApiWrite`] stream. The first write is overwritten after 6.8
+/// minutes at 10 attempts per second, and after 82 s at 50. The invariant counts overwritten writes
+/// separately, because it cannot tell whether they were lost.
 pub const SLOTS: u64 = 4096;
 
-/// One question from one observation point.
+/// One request or check, sent from one observation point.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 #[expect(missing_docs, reason = "`member`, `node` and `from` are nodes, `via` is an API server")]
@@ -122,19 +128,21 @@ pub enum Observation {
     ApiWrite { via: Endpoint, conn: Conn },
     /// Reads the slot of the last acknowledged [`Observation::ApiWrite`] of any stream, by a quorum read.
     ApiReadBack { via: Endpoint },
-    /// Writes the attempt's number, and waits until a kept watch shows it.
+    /// Writes the attempt's number, and waits until a long-lived watch delivers it.
     ApiWatch { via: Endpoint },
-    /// Asks one etcd member for its status: leader and term.
+    /// Reads the status of one etcd member: its leader and raft term.
     EtcdStatus { member: String },
-    /// Asks one member for the hash of its data up to a revision; 0 is its latest.
+    /// Reads the hash of one etcd member's data up to `revision`. Revision 0 means the latest.
     EtcdHash { member: String, revision: i64 },
     /// A linearizable put through one member, below `/recoup/`; the key is the attempt's number.
     EtcdPut { member: String },
-    /// Reads a component's Lease in kube-system, as in `kube-scheduler`, through a different API server each time.
+    /// Reads a component's Lease in kube-system, for example `kube-scheduler`, through a different API server
+    /// each time.
     Lease { name: String },
-    /// The nodes with their Ready condition and taints: from a watch, or else from a different API server each time.
+    /// Reads the nodes with their Ready condition and taints. Uses a watch if available, and otherwise a
+    /// different API server each time.
     Nodes,
-    /// The workload's pods, from the same sources.
+    /// Reads the canary pods, in the same way as `Nodes`.
     Pods,
     /// Lists the running containers of the control plane's pods.
     ControlPlane,
@@ -145,13 +153,13 @@ pub enum Observation {
     /// Whether a kubelet renews its node Lease: the revision of the Lease's key. It is read from a different etcd member each
     /// time, because the API servers may be down.
     NodeLease { node: String },
-    /// An HTTP request to the workload, sent from a node's own network.
+    /// An HTTP request to the canary pods, sent from a node's own network.
     Workload { from: String, to: Route },
-    /// A request to the workload through the ingress controller, sent from a node's own network.
+    /// A request to the canary pods through the ingress controller, sent from a node's own network.
     Ingress { from: String, conn: IngressConn },
     /// An HTTP request from one node to another, between recoup's probers there.
     Mesh { from: String, to: String },
-    /// An HTTP request from a pod of the workload on one node to one on another, over the pod network.
+    /// An HTTP request between canary pods on two nodes, over the pod network.
     PodMesh { from: String, to: String },
     /// The selected series of a component's own `/metrics`.
     Metrics { component: StaticPod, node: String },
@@ -165,7 +173,8 @@ pub enum Observation {
 }
 
 impl Observation {
-    /// True if each attempt waits for the previous one to end, because they work on the same object.
+    /// Whether each attempt must wait for the previous attempt to finish, because both change the same
+    /// object.
     pub fn is_sequential(&self) -> bool {
         matches!(
             self,
@@ -228,20 +237,21 @@ impl Observation {
 /// A node in the API.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(missing_docs, reason = "named as in Kubernetes")]
+#[expect(missing_docs, reason = "named after the Kubernetes API")]
 pub struct NodeState {
     pub name: String,
     /// `True`, `False` or `Unknown`.
     pub ready: String,
-    /// Sorted, as in `node.kubernetes.io/unreachable:NoExecute`.
+    /// Sorted, for example `node.kubernetes.io/unreachable:NoExecute`.
     pub taints: Vec<String>,
-    /// The kubelet's, as in `v1.36.2`.
+    /// The kubelet's version, for example `v1.36.2`.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub version: String,
 }
 
 impl NodeState {
-    /// Closed for new pods by `kubectl cordon` or `kubectl drain`, or by an autoscaler that removes it.
+    /// Whether the node was made unschedulable by `kubectl cordon`, by `kubectl drain`, or by an autoscaler
+    /// that is removing it.
     pub fn is_cordoned(&self) -> bool {
         let keys =
             ["node.kubernetes.io/unschedulable", "ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupted"];
@@ -251,10 +261,10 @@ impl NodeState {
     }
 }
 
-/// One of the workload's pods in the API.
+/// A canary pod in the API.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[expect(missing_docs, reason = "named as in Kubernetes")]
+#[expect(missing_docs, reason = "named after the Kubernetes API")]
 pub struct PodState {
     pub name: String,
     pub node: Option<String>,
@@ -266,7 +276,7 @@ pub struct PodState {
 }
 
 impl PodState {
-    /// True if it is ready, and not being deleted.
+    /// True if the pod is ready and not being deleted.
     pub fn serves(&self) -> bool {
         self.ready && !self.deleting
     }
@@ -275,23 +285,23 @@ impl PodState {
 /// A container in the API.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[expect(missing_docs, reason = "named as in Kubernetes")]
+#[expect(missing_docs, reason = "named after the Kubernetes API")]
 pub struct ContainerState {
     pub node: String,
     pub pod: String,
-    /// As in `kube-scheduler`.
+    /// The container's name, for example `kube-scheduler`.
     pub name: String,
-    /// Changes with every restart; empty before the first start.
+    /// The container ID. It changes with every restart, and is empty before the first start.
     pub id: String,
 }
 
 impl ContainerState {
-    /// As in `container kube-scheduler on cp1`.
+    /// The container's name for messages, for example `container kube-scheduler on cp1`.
     pub fn title(&self) -> String {
         format!("container {} on {}", self.name, self.node)
     }
 
-    /// The end of its id, which is enough to distinguish one start from the next.
+    /// The last 8 characters of the container ID, which are enough to detect a restart.
     pub fn short_id(&self) -> &str {
         self.id.get(self.id.len().saturating_sub(8)..).unwrap_or(&self.id)
     }
@@ -308,30 +318,32 @@ pub enum Observed {
     Connected { after: Span },
     /// A response from an API server. `certificate` is the newest one that was seen at its address.
     Identified { certificate: String },
-    /// A write was acknowledged. `number` is that of the attempt.
+    /// A write was acknowledged. `number` is the attempt's number.
     Acknowledged {
         number: u64,
         /// The revision of the write, if the response has one.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         revision: Option<u64>,
     },
-    /// A slot of the write stream through `writer`, with the number in it; none if it is empty.
+    /// A slot of the stream that writes through `writer`. `number` is the stored value, or `None` if the slot
+    /// is empty.
     Slot { writer: Endpoint, slot: u64, number: Option<u64> },
     /// A member's hash.
     Hashed(DataHash),
     /// A Lease's key, with etcd's modification revision.
     Renewed { revision: u64 },
-    /// An etcd member's status: its own id and that of the leader that it follows (hexadecimal), raft term and applied index.
+    /// An etcd member's status: its ID and its leader's ID (both hexadecimal), the raft term and the applied
+    /// index.
     Member { id: String, leader: Option<String>, term: u64, applied: u64 },
     /// A Lease: `holderIdentity`, which begins with the node's name and `_`, and `renewTime`.
     Lease { holder: String, renewed: String },
     /// All nodes.
     Nodes(Vec<NodeState>),
-    /// All pods of the workload.
+    /// All canary pods.
     Pods(Vec<PodState>),
     /// Running containers.
     Containers(Vec<ContainerState>),
-    /// A response from a pod of the workload.
+    /// A response from a canary pod.
     Served { pod: String },
     /// A component's metrics by name, in millionths of the series' unit, so that equal readings are equal.
     Metrics { values: BTreeMap<String, i64> },
@@ -339,20 +351,21 @@ pub enum Observed {
     Scheduled { node: String },
 }
 
-/// The node of a lease holder: client-go's identity is the host's name, `_`, and a random id.
+/// The node of a Lease holder. Control plane components use the identity `HOSTNAME_UUID`: see
+/// <https://github.com/kubernetes/kubernetes/blob/v1.36.2/cmd/kube-scheduler/app/options/options.go>.
 pub fn holder_node(holder: &str) -> &str {
     holder.split('_').next().unwrap_or_default()
 }
 
-/// The kind of a failure.
+/// The category of a failed request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum FailureClass {
-    /// Nothing listens on the port.
+    /// Connection refused: nothing listens on the port.
     Refused,
     /// The connection was closed before the response.
     Reset,
-    /// No response in time.
+    /// The request timed out.
     Timeout,
     /// TLS failed.
     Tls,
@@ -360,20 +373,20 @@ pub enum FailureClass {
     Unavailable,
     /// Too many requests (429).
     Throttled,
-    /// The server refused the request (other 4xx).
+    /// The server rejected the request (other 4xx).
     Rejected,
-    /// The response could not be understood.
+    /// The response could not be parsed.
     Malformed,
-    /// The wrong party responded (stale route).
+    /// The wrong pod responded, because of a stale route.
     Misrouted,
-    /// The observer itself failed: the sample is missing and does not count against the cluster.
+    /// recoup itself failed to make the observation. The sample does not count against the cluster.
     Observer,
 }
 
 impl fmt::Display for FailureClass {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            FailureClass::Misrouted => f.write_str("answered by another pod"),
+            FailureClass::Misrouted => f.write_str("served by another pod"),
             class => f.write_str(&format!("{class:?}").to_lowercase()),
         }
     }
@@ -385,19 +398,19 @@ impl fmt::Display for FailureClass {
 pub enum FailureCause {
     /// The request was never written, because its connection was closing.
     Unsent,
-    /// The server has said that it did not process the request.
+    /// The server reported that it did not process the request.
     Unprocessed,
     /// A PodDisruptionBudget does not allow the eviction.
     DisruptionBudget,
-    /// The API server does not know a role of the user, as in its first moments.
+    /// The API server does not know one of the user's RBAC roles, which happens just after it starts.
     UnknownRole,
-    /// The namespace is being removed, or its ServiceAccount or the status of its quota is still missing.
+    /// The namespace is terminating, or its ServiceAccount or ResourceQuota status does not exist yet.
     NamespaceNotReady,
-    /// The API server serves the kind, and has no object of that name.
+    /// The API server serves the kind, but the object does not exist.
     NoSuchObject,
-    /// The object of that name has another UID.
+    /// The object was recreated: it has the same name but a different UID.
     Replaced,
-    /// The object is deleted, but a finalizer has kept it for as long as recoup waits.
+    /// The object is being deleted, and still had a finalizer when recoup's timeout expired.
     Terminating,
 }
 
@@ -406,20 +419,20 @@ pub enum FailureCause {
 #[error("{class}: {message}")]
 #[serde(from = "StoredFailure")]
 pub struct Failure {
-    /// Its kind.
+    /// The category of the failure.
     pub class: FailureClass,
-    /// For people; nothing is decided by it.
+    /// A human-readable description. No decision depends on it.
     pub message: String,
-    /// The HTTP status, if it is an answer. Records have it from format 11 on.
+    /// The HTTP status, if there was a response. Present in record format 11 and later.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<u16>,
-    /// Its cause, if that is one which recoup acts on.
+    /// The specific cause, if recoup handles that cause specially.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cause: Option<FailureCause>,
 }
 
 impl Failure {
-    /// A failure with its message cut to 200 characters.
+    /// A failure with its message truncated to 200 characters.
     pub fn new(class: FailureClass, message: impl fmt::Display) -> Failure {
         Failure::whole(class, message).shortened()
     }
@@ -429,7 +442,7 @@ impl Failure {
         Failure { class, message: message.to_string(), status: None, cause: None }
     }
 
-    /// An answer with another status than 2xx, and a text of any length.
+    /// A failure for a response whose status is not 2xx. The text is not truncated.
     pub fn answered(status: u16, text: impl fmt::Display) -> Failure {
         let class = match status {
             429 => FailureClass::Throttled,
@@ -440,19 +453,19 @@ impl Failure {
         Failure { class, message: format!("{status} {text}"), status: Some(status), cause: None }
     }
 
-    /// The same with its message cut to 200 characters, as samples have it.
+    /// Truncates the message to 200 characters, which is the limit for samples.
     pub fn shortened(self) -> Failure {
         Failure { message: figure::cut(self.message, 200), ..self }
     }
 
-    /// Its message without the status in front.
+    /// The message without the leading HTTP status.
     pub fn text(&self) -> &str {
         self.status
             .and_then(|status| self.message.strip_prefix(&format!("{status} ")))
             .unwrap_or(&self.message)
     }
 
-    /// Whether it has this cause.
+    /// Whether the failure has this cause.
     pub fn is(&self, cause: FailureCause) -> bool {
         self.cause == Some(cause)
     }
@@ -469,7 +482,8 @@ struct StoredFailure {
 }
 
 impl From<StoredFailure> for Failure {
-    /// Before format 11, only its words marked a blocked eviction, on which the verdict of a drain depends.
+    /// Records before format 11 identify a blocked eviction only by its message. The cause is restored here,
+    /// because the verdict of a drain depends on it.
     fn from(StoredFailure { class, message, mut status, mut cause }: StoredFailure) -> Failure {
         if status.is_none()
             && let Some((code, _)) = message.split_once(" a PodDisruptionBudget blocks")

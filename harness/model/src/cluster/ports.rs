@@ -1,4 +1,5 @@
-//! The ports of a control plane, as kubeadm sets it up.
+//! The default ports on a kubeadm control plane node. See
+//! <https://github.com/kubernetes/kubernetes/blob/v1.36.2/cmd/kubeadm/app/constants/constants.go>.
 
 /// The port of an API server.
 pub const API_PORT: u16 = 6443;

@@ -1,4 +1,5 @@
-//! Which texts of an object may reach a record. Any other is replaced by a hash whose key is never stored.
+//! Decides which string fields of an object may be recorded. All other strings are replaced by a keyed hash,
+//! and the key is never stored.
 
 use std::hash::{BuildHasher as _, RandomState};
 
@@ -7,30 +8,31 @@ use serde_json::Value;
 use super::fields::{FINALIZERS, Fields, is_goal};
 use crate::hash;
 
-/// Stands for a text that a restart may rightly change: a certificate with its key, or the name of a pod.
+/// The placeholder for a value that may legitimately change after a restart: a certificate, its key, or a pod
+/// name.
 pub const RENEWABLE: &str = "(renewable)";
 const HIDDEN: &str = "hidden:";
 const LONGEST_WORD: usize = 48;
-/// No text is kept of a field whose path has one of these words.
+/// A field is redacted if its path contains one of these words.
 const PRIVATE: [&str; 8] = ["env", "args", "command", "pass", "token", "secret", "key", "credential"];
-/// The beginning of PEM, as it is and in base64.
+/// The start of PEM data, in plain text and in base64.
 const PEM: [&str; 2] = ["-----BEGIN", "LS0tLS1CRUdJT"];
 
-/// How the texts of one object are recorded.
+/// The inputs for redacting the strings of one object.
 #[derive(Clone, Copy)]
 pub struct Redaction<'a> {
-    /// The key of the hashes. Digests can be compared only if they have the same.
+    /// The hash key. Two digests are comparable only if they use the same key.
     pub key: &'a RandomState,
     /// The names of the application's pods.
     pub pods: &'a [String],
-    /// What a suite expects of the object. The record has these values anyway.
+    /// The values that the suite expects. They are not redacted, because the record contains the suite.
     pub expected: &'a [&'a Fields],
 }
 
 impl Redaction<'_> {
-    /// What stands for the text of a field.
+    /// Returns the value to record for the field at `path`: `text`, a placeholder or a hash.
     pub(super) fn apply(self, path: &str, text: &str, is_secret: bool) -> String {
-        // Replays of recoup 0.3 expect a hash without a key, and `set` of a Secret.
+        // Replay suites from recoup 0.3 expect an unkeyed hash, or the word `set` for a Secret's value.
         let matches = |wanted: &String| {
             wanted == text
                 || *wanted == format!("hash:{:08x}", hash::stable(0, text) as u32)
@@ -53,7 +55,7 @@ impl Redaction<'_> {
     }
 }
 
-/// True for a single word in a field whose path suggests no secret.
+/// Whether `text` is a single word, and `path` does not suggest a secret.
 pub fn is_plain_word(path: &str, text: &str) -> bool {
     let is_word =
         text.len() <= LONGEST_WORD && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
@@ -64,12 +66,12 @@ pub fn is_plain_word(path: &str, text: &str) -> bool {
 /// True for finalizers, and for single words in a status or a label.
 fn is_public(path: &str, text: &str) -> bool {
     let is_shown = path.starts_with(".status") || path.starts_with(".metadata.labels");
-    // An expectation takes these for a field that is not set.
+    // Expectations treat these values as equal to an unset field.
     let is_unset = ["", "0", "false"].contains(&text);
     path == FINALIZERS || is_unset || (is_shown && is_plain_word(path, text))
 }
 
-/// True if the value stands for a text that the record does not have.
+/// Whether `value` is the placeholder or hash of a redacted string.
 pub fn is_hidden(value: &Value) -> bool {
     value.as_str().is_some_and(|text| text.starts_with(HIDDEN) || text == RENEWABLE)
 }

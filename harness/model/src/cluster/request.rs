@@ -1,4 +1,4 @@
-//! Requests to the API, in the terms of RBAC, and what selects them.
+//! API requests, described by their RBAC attributes, and the matchers that select them.
 
 use std::fmt;
 
@@ -11,7 +11,7 @@ use crate::similar::choices;
 pub const VERBS: [&str; 8] =
     ["get", "list", "watch", "create", "update", "patch", "delete", "deletecollection"];
 
-/// What a request is about. It has nothing of the request's headers, query or body.
+/// The attributes of an API request. The request's headers, query string and body are not stored.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ApiRequest {
@@ -20,24 +20,24 @@ pub struct ApiRequest {
     /// The API group; empty for the core group.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub group: String,
-    /// As in `pods`; or a path, as in `/version`.
+    /// The resource, for example `pods`, or a non-resource path, for example `/version`.
     pub resource: String,
-    /// As in `status`.
+    /// The subresource, for example `status`.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub subresource: String,
-    /// Empty for a request about all namespaces, or about an object without one.
+    /// The namespace. Empty for a request across all namespaces, or for a cluster-scoped object.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub namespace: String,
     /// The object's name, from the path or from a field selector. A `create` has none.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub name: String,
-    /// A hash of its selectors, which tells two watches of one resource apart.
+    /// A hash of the request's selectors, which distinguishes two watches of the same resource.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub selectors: Option<u32>,
-    /// It asks the server to end it after some time (`timeoutSeconds`).
+    /// Whether the request sets `timeoutSeconds`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_timeout: bool,
-    /// It is a dry run.
+    /// Whether the request is a dry run.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,
 }
@@ -48,26 +48,26 @@ impl ApiRequest {
         self.verb == "watch"
     }
 
-    /// True if it changes an object. Reviews and tokens are not stored.
+    /// Whether the request changes a stored object. Access reviews and token requests do not.
     pub fn is_write(&self) -> bool {
         let is_question = ["authentication.k8s.io", "authorization.k8s.io"].contains(&self.group.as_str())
             || ["token", "exec", "attach", "portforward", "proxy"].contains(&self.subresource.as_str());
         !["get", "list", "watch"].contains(&self.verb.as_str()) && !is_question && !self.dry_run
     }
 
-    /// True if it is about a Lease or an Event, which no user sees as the application's work.
+    /// Whether the request is for a Lease or an Event. Such requests do not count as the application's work.
     pub fn is_bookkeeping(&self) -> bool {
         ["events", "leases"].contains(&self.resource.as_str())
     }
 
-    /// The verb and the resource, as in `patch pods/status`.
+    /// The verb and the resource, for example `patch pods/status`.
     pub fn kind(&self) -> String {
         let slash = if self.subresource.is_empty() { "" } else { "/" };
         format!("{} {}{slash}{}", self.verb, self.resource, self.subresource)
     }
 }
 
-/// As in `patch endpoints db/pg`, or `watch pods in db`.
+/// Formats the request, for example `patch endpoints db/pg` or `watch pods in db`.
 impl fmt::Display for ApiRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.kind())?;
@@ -80,18 +80,18 @@ impl fmt::Display for ApiRequest {
     }
 }
 
-/// One word, or a list of which any may apply.
+/// A single value, or a list of values of which any may match.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(untagged, expecting = "expected a word, or a list of words")]
+#[serde(untagged, expecting = "expected a string or a list of strings")]
 pub enum AnyOf {
-    /// This one.
+    /// Matches this value.
     One(String),
-    /// Any of these.
+    /// Matches any of these values.
     List(Vec<String>),
 }
 
 impl AnyOf {
-    /// Its words.
+    /// The values that match.
     pub fn words(&self) -> &[String] {
         match self {
             AnyOf::One(word) => std::slice::from_ref(word),
@@ -100,27 +100,28 @@ impl AnyOf {
     }
 }
 
-/// Selects requests. Each field takes a word or a list, and a field that is left out matches everything.
+/// Selects API requests. Each field takes a string or a list of strings. An omitted field matches every
+/// request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RequestMatch {
-    /// `get`, `list`, `watch`, `create`, `update`, `patch`, `delete` or `deletecollection`, as in RBAC.
+    /// The RBAC verb: `get`, `list`, `watch`, `create`, `update`, `patch`, `delete` or `deletecollection`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verb: Option<AnyOf>,
-    /// The plural, as in `pods`, or with its group, as in `widgets.example.com`.
+    /// The plural resource name, optionally with its API group, for example `pods` or `widgets.example.com`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resource: Option<AnyOf>,
-    /// As in `status` or `binding`; `""` for the object itself.
+    /// The subresource, for example `status` or `binding`. Use `""` to match only the main resource.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subresource: Option<AnyOf>,
-    /// The namespace in the request's path. A request for all namespaces has none.
+    /// The namespace in the request's path. A request for all namespaces has no namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace: Option<AnyOf>,
-    /// The object's name in the request's path or field selector. A `create` has none.
+    /// The object's name in the request's path or field selector. A `create` request has no name there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<AnyOf>,
-    /// For a step `requests`: the rule begins with this action of the next `exercise`, counted from 1, and ends with that
-    /// exercise at the latest.
+    /// Only for a `requests` step: the number of the action, counted from 1, in the next `exercise` step that
+    /// activates the rule. The rule stops when that exercise finishes, if it has not stopped earlier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from_action: Option<u32>,
 }
@@ -137,17 +138,17 @@ impl RequestMatch {
         ]
     }
 
-    /// True if it selects every request.
+    /// Whether no field is set, so that every request matches.
     pub fn is_empty(&self) -> bool {
         *self == RequestMatch::default()
     }
 
-    /// True if it may select a request with this verb.
+    /// Whether a request with this verb can match.
     pub fn allows(&self, verb: &str) -> bool {
         self.verb.as_ref().is_none_or(|verbs| verbs.words().iter().any(|word| word == verb))
     }
 
-    /// True if it selects the request.
+    /// Whether `request` matches every field that is set.
     pub fn matches(&self, request: &ApiRequest) -> bool {
         let has = |field: &Option<AnyOf>, value: &str| {
             field.as_ref().is_none_or(|any| any.words().iter().any(|word| word == value))
@@ -167,9 +168,10 @@ impl RequestMatch {
             refuse(
                 any.words().is_empty(),
                 &at,
-                "is empty, which would match nothing: leave it out to match all",
+                "is empty, so no request would match: omit the field to match all requests",
             );
-            // A list does its job if one word can match, and released suites may have such a list.
+            // Accept a list if at least one value can match. Suites for earlier releases may contain such
+            // lists.
             let can_match = any.words().iter().any(|word| mistake_in(field, word).is_none());
             for word in any.words() {
                 if let Some(message) = mistake_in(field, word) {
@@ -180,7 +182,7 @@ impl RequestMatch {
     }
 }
 
-/// True for a word that is no verb, or that is not written like a resource.
+/// Whether `word` is an unknown verb or a malformed resource name.
 fn is_malformed(field: &str, word: &str) -> bool {
     match field {
         "verb" => !VERBS.contains(&word),
@@ -212,17 +214,17 @@ fn mistake_in(field: &str, word: &str) -> Option<String> {
     ];
     let lower = word.to_lowercase();
     match field {
-        _ if word == "*" => Some("has no wildcard: leave it out to match all".to_owned()),
+        _ if word == "*" => Some("does not support `*`: omit the field to match all requests".to_owned()),
         "verb" if is_malformed(field, word) => {
             Some(match METHODS.iter().find(|(method, _)| *method == lower) {
                 Some((_, verb)) => {
-                    format!("{word} is a method of HTTP, and its verb in Kubernetes is `{verb}`")
+                    format!("{word} is an HTTP method: use the Kubernetes verb `{verb}`")
                 }
                 None => format!("unknown verb {word:?}; {}", choices(word, &VERBS)),
             })
         }
         "resource" if is_malformed(field, word) => Some(
-            "must be a plural in lower case, as in `pods`; a subresource has a field of its own".to_owned(),
+            "must be a lower-case plural, for example `pods`; put a subresource in `subresource`".to_owned(),
         ),
         "resource" => {
             let singular = word.strip_suffix(".apps").unwrap_or(word);
@@ -235,7 +237,7 @@ fn mistake_in(field: &str, word: &str) -> Option<String> {
     }
 }
 
-/// As in `verb patch, resource endpoints`.
+/// Lists the fields that are set, for example `verb patch, resource endpoints`.
 impl fmt::Display for RequestMatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let given = self.fields().into_iter().filter_map(|(field, any)| {

@@ -1,4 +1,5 @@
-//! Settings that shorten outages, and that kubeadm does not make. docs/guides/incidents.md has their gains and costs.
+//! API server settings that shorten outages, but that kubeadm does not set. docs/guides/incidents.md
+//! describes their benefits and costs.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,20 +7,23 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Safeguard {
-    /// Each API server knows every etcd member.
+    /// `--etcd-servers` lists every etcd member. kubeadm lists only the local member: see
+    /// <https://github.com/kubernetes/kubernetes/blob/v1.36.2/cmd/kubeadm/app/phases/controlplane/manifests.go>.
     AllEtcdServers,
-    /// An API server that shuts down does not wait for its watches.
+    /// An API server does not wait for open watches when it shuts down. See the `shutdown-*` flags in
+    /// <https://github.com/kubernetes/apiserver/blob/v0.36.0/pkg/server/options/server_run_options.go>.
     PromptShutdown,
 }
 
 impl Safeguard {
-    /// All of them.
+    /// All safeguards.
     pub const ALL: [Safeguard; 2] = [Safeguard::AllEtcdServers, Safeguard::PromptShutdown];
 
-    /// True if an API server with these flags lacks it, in a cluster with that number of members.
+    /// Whether an API server lacks this safeguard. `flag` looks up the server's flags, and `members` is the
+    /// number of etcd members.
     pub fn is_lacking<'a>(self, flag: impl Fn(&str) -> Option<&'a str>, members: usize) -> bool {
         match self {
-            // Any other single address may be that of a load balancer.
+            // Only loopback addresses count, because any other single address may be a load balancer.
             Safeguard::AllEtcdServers => {
                 let is_local = |url: &str| {
                     ["//127.0.0.1:", "//localhost:", "//[::1]:"].iter().any(|host| url.contains(host))
@@ -34,19 +38,19 @@ impl Safeguard {
         }
     }
 
-    /// What to change.
+    /// The suggested configuration change.
     pub fn setting(self) -> &'static str {
         match self {
             Safeguard::AllEtcdServers => {
-                "list every etcd member in --etcd-servers of each API server, which has only its own"
+                "list every etcd member in --etcd-servers of each API server, not only the local member"
             }
             Safeguard::PromptShutdown => {
-                "give the API servers --shutdown-watch-termination-grace-period=2s and --shutdown-send-retry-after=true"
+                "start the API servers with --shutdown-watch-termination-grace-period=2s and --shutdown-send-retry-after=true"
             }
         }
     }
 
-    /// The experiment that shows its effect.
+    /// The experiment that shows the safeguard's effect.
     pub fn experiment(self) -> &'static str {
         match self {
             Safeguard::AllEtcdServers => "etcd/member-loss",

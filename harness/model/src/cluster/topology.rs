@@ -1,4 +1,4 @@
-//! Nodes, and the fingerprint of a cluster: figures are comparable only together with it.
+//! Nodes and cluster fingerprints. A fingerprint shows whether measurements from two clusters are comparable.
 
 use std::{fmt, net::IpAddr};
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::figure;
 
-/// The names of all cluster profiles: a file in clusters/profiles each.
+/// The names of the built-in cluster profiles. Each has a file in clusters/profiles.
 pub const PROFILES: &[&str] = &["single", "small", "ha", "ha-short-lease", "ha-hardened"];
 
 /// The provider of a cluster.
@@ -16,24 +16,25 @@ pub const PROFILES: &[&str] = &["single", "small", "ha", "ha-short-lease", "ha-h
 pub enum ProviderKind {
     /// A real cluster in Docker containers, created by kind.
     Kind,
-    /// A cluster that recoup only observes, with nothing but a kubeconfig.
+    /// An existing cluster, which recoup reaches through a kubeconfig.
     Existing,
     /// A simulation in virtual time, which proves nothing about a real cluster.
     Sim,
 }
 
 impl ProviderKind {
-    /// Its clusters are models, not evidence of a real cluster.
+    /// Whether the provider simulates its clusters.
     pub fn simulated(self) -> bool {
         self == ProviderKind::Sim
     }
 
-    /// It reaches a cluster only through its API, by a kubeconfig context that the user names.
+    /// Whether the provider reaches a cluster only through its API, using a kubeconfig context that the user
+    /// specifies.
     pub fn needs_context(self) -> bool {
         self == ProviderKind::Existing
     }
 
-    /// True if its nodes use the processors of the machine that runs recoup.
+    /// Whether the nodes share the CPUs of the host that runs recoup.
     pub fn shares_machine(self) -> bool {
         self == ProviderKind::Kind
     }
@@ -59,9 +60,9 @@ pub enum NodeRole {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Node {
-    /// The node's name, which is also that of its container.
+    /// The node's name. On kind, the node's container has the same name.
     pub name: String,
-    /// Its role.
+    /// The node's role.
     pub role: NodeRole,
     /// The value of `topology.kubernetes.io/zone`, if the profile sets one.
     pub zone: Option<String>,
@@ -70,27 +71,28 @@ pub struct Node {
 }
 
 impl Node {
-    /// True if its zone has that name in any case. A `*` at the end of the name stands for any text.
+    /// Whether the node's zone matches `name`, ignoring case. A trailing `*` matches any suffix.
     pub fn has_zone_like(&self, name: &str) -> bool {
         let name = name.to_lowercase();
         let zone = self.zone.as_deref().map(str::to_lowercase);
         zone.is_some_and(|zone| name.strip_suffix('*').map_or(zone == name, |begin| zone.starts_with(begin)))
     }
 
-    /// True if its zone is one of these.
+    /// Whether the node is in one of `zones`.
     pub fn is_in(&self, zones: &[String]) -> bool {
         self.zone.as_ref().is_some_and(|zone| zones.contains(zone))
     }
 }
 
-/// The worker whose node port `worker` requests with `routing: external`: the next one, or the first after the last.
+/// The worker after `worker`, wrapping around at the end. With `routing: external`, each worker sends its
+/// requests to the next worker's NodePort.
 pub fn next_worker<'a>(nodes: &'a [Node], worker: &str) -> Option<&'a Node> {
     let workers = || nodes.iter().filter(|node| node.role == NodeRole::Worker);
     let mut after = workers().chain(workers()).skip_while(|node| node.name != worker);
     after.nth(1)
 }
 
-/// The cluster, its versions and its machine.
+/// Identifies a cluster, the versions of its components, and its host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Fingerprint {
@@ -98,13 +100,13 @@ pub struct Fingerprint {
     pub provider: ProviderKind,
     /// The cluster's name.
     pub cluster: String,
-    /// The UID of its namespace kube-system, which identifies a cluster among others with the same name. Empty in older
+    /// The UID of the kube-system namespace, which distinguishes clusters with the same name. Empty in older
     /// records.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub instance: String,
-    /// The profile that recoup created it from; empty for other clusters.
+    /// The profile from which recoup created the cluster. Empty if recoup did not create it.
     pub profile: String,
-    /// The API server's version, as in `v1.33.1`.
+    /// The API server's version, for example `v1.33.1`.
     pub kubernetes: String,
     /// etcd's version.
     pub etcd: String,
@@ -116,33 +118,34 @@ pub struct Fingerprint {
     pub load_balancer: String,
     /// The node image.
     pub image: String,
-    /// Kernel release of the machine that runs the nodes.
+    /// Kernel release of the host that runs the nodes.
     pub kernel: String,
-    /// Logical processors that the nodes share.
+    /// The number of logical CPUs that the nodes share.
     pub cpus: u32,
-    /// All nodes, control planes first.
+    /// All nodes, control plane nodes first.
     pub nodes: Vec<Node>,
 }
 
 impl Fingerprint {
-    /// The cluster's origin, as in `kind, profile ha`.
+    /// The cluster's origin, for example `kind, profile ha`.
     pub fn origin(&self) -> String {
         match (self.provider, &*self.profile) {
-            (ProviderKind::Existing, _) => "known by its kubeconfig".to_owned(),
+            (ProviderKind::Existing, _) => "existing cluster".to_owned(),
             (ProviderKind::Sim, profile) => format!("simulated, profile {profile}"),
             (provider, "") => format!("{provider}, not created by recoup"),
             (provider, profile) => format!("{provider}, profile {profile}"),
         }
     }
 
-    /// As in `3 control planes, 2 workers`. A managed cluster does not show its control planes.
+    /// The node counts, for example `3 control plane nodes, 2 workers`. A managed cluster does not list its
+    /// control plane nodes.
     pub fn size(&self) -> String {
         let of = |role, name| figure::count(self.with_role(role).count(), name);
         let workers = of(NodeRole::Worker, "worker");
         if self.with_role(NodeRole::ControlPlane).next().is_none() {
-            return format!("{workers}, control planes not visible");
+            return format!("{workers}, control plane nodes not visible");
         }
-        format!("{}, {workers}", of(NodeRole::ControlPlane, "control plane"))
+        format!("{}, {workers}", of(NodeRole::ControlPlane, "control plane node"))
     }
 
     /// The nodes with one role, in order.

@@ -5,14 +5,15 @@ use serde::{Deserialize, Serialize};
 use super::{ObjectState, WatchTarget};
 use crate::{canary::NodeInspection, time::Span};
 
-/// An entry of the history. Its time is that of the line in the record.
+/// An entry of the history. The enclosing record line has the timestamp.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[expect(missing_docs, reason = "the variants explain their fields")]
 pub enum HistoryEntry {
-    /// The history has every object of the target, and receives every change from now on.
+    /// The history now contains every object of the target, and receives every later change.
     Synced(WatchTarget),
-    /// A gap begins, and lasts until the next `Synced`. The watch was last known to work this long `ago`.
+    /// The watch broke, so the history has a gap until the next `Synced`. `ago` is the time since the watch
+    /// was last known to work.
     Interrupted { target: WatchTarget, ago: Span, reason: String },
     /// An object was listed, created or changed.
     Changed(ObjectState),

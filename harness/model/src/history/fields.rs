@@ -1,5 +1,5 @@
-//! The fields that rules read of resources other than pods.
-#![expect(missing_docs, reason = "fields are named as in Kubernetes")]
+//! The fields that rules read from resources other than pods.
+#![expect(missing_docs, reason = "fields are named after the Kubernetes API")]
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -139,7 +139,9 @@ pub struct Controller {
     pub is_unobserved: bool,
     /// Whether the condition `ReplicaFailure` is true, for example because a quota rejects the pods.
     pub has_replica_failure: bool,
-    /// `maxSurge` and `maxUnavailable` of a Deployment's rolling update, in pods.
+    /// `maxSurge` and `maxUnavailable` of a Deployment's rolling update, in pods. They are rounded like
+    /// `ResolveFenceposts` in
+    /// <https://github.com/kubernetes/kubernetes/blob/v1.36.2/pkg/controller/deployment/util/deployment_util.go>.
     pub rollout_limits: Option<(u32, u32)>,
     /// Whether a StatefulSet has the policy OrderedReady, and updates one pod at a time.
     pub is_ordered: bool,
@@ -187,7 +189,7 @@ pub struct Job {
     pub is_indexed: bool,
     /// Whether `managedBy` names a controller other than the built-in one.
     pub is_external: bool,
-    /// Whether `kubectl create job --from` has created the Job.
+    /// Whether `kubectl create job --from` created the Job.
     pub is_manual: bool,
     pub succeeded: u32,
     pub failed: u32,
@@ -268,7 +270,8 @@ impl Quota {
             let count = |resource: &Resource| {
                 let plural = resource.names().2;
                 let qualified = format!("count/{plural}.{}", resource.group());
-                // Unlike `pods`, `count/pods` includes terminal pods.
+                // Unlike `pods`, `count/pods` includes terminal pods. See
+                // <https://github.com/kubernetes/kubernetes/blob/v1.36.2/pkg/quota/v1/evaluator/core/pods.go>.
                 let qualified =
                     list.get(qualified.trim_end_matches('.')).filter(|_| *resource != Resource::Pod);
                 Some((*resource, parse_quantity(list.get(plural).or(qualified)?.as_str()?)? / 1000))

@@ -19,7 +19,7 @@ use crate::{
 /// The fields of an object that rules read.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-#[expect(missing_docs, reason = "named as in Kubernetes")]
+#[expect(missing_docs, reason = "named after the Kubernetes API")]
 pub struct ObjectState {
     pub resource: Resource,
     /// Empty for a cluster-scoped object.

@@ -12,12 +12,13 @@ use crate::cluster::json::{items, text};
 /// The fields of a pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-#[expect(missing_docs, reason = "named as in Kubernetes")]
+#[expect(missing_docs, reason = "named after the Kubernetes API")]
 pub struct Pod {
     /// Empty until the pod is bound.
     pub node: String,
     pub phase: PodPhase,
-    /// `status.reason`, or else the reason of the condition `DisruptionTarget`, or else of a false `PodScheduled`.
+    /// The first that exists of `status.reason`, the reason of a true `DisruptionTarget` condition, and the
+    /// reason of a false `PodScheduled` condition.
     pub reason: String,
     pub ready: bool,
     pub ip: String,
@@ -30,16 +31,16 @@ pub struct Pod {
     pub requests: Amounts,
     /// The key and the `tolerationSeconds` of each toleration of the effect NoExecute. An empty key matches every taint.
     pub tolerations: Vec<(String, Option<u64>)>,
-    /// The labels that its node must have.
+    /// The labels that the pod's node must have.
     #[serde(default)]
     pub node_selector: Labels,
-    /// The names of its PVCs.
+    /// The names of the pod's PVCs.
     pub pvcs: Vec<String>,
 }
 
 /// The phase of a pod.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "named as in Kubernetes")]
+#[expect(missing_docs, reason = "named after the Kubernetes API")]
 pub enum PodPhase {
     #[default]
     Pending,
@@ -52,7 +53,7 @@ pub enum PodPhase {
 /// The spec and the status of a container.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-#[expect(missing_docs, reason = "named as in Kubernetes")]
+#[expect(missing_docs, reason = "named after the Kubernetes API")]
 pub struct Container {
     pub name: String,
     pub role: ContainerRole,
@@ -88,11 +89,11 @@ pub enum RunState {
     /// The kubelet has not reported a status.
     #[default]
     Unreported,
-    /// It is waiting for this reason.
+    /// The container is waiting for this reason.
     Waiting(String),
-    /// It is running.
+    /// The container is running.
     Running,
-    /// It has terminated with this exit code.
+    /// The container terminated with this exit code.
     Terminated(i64),
 }
 

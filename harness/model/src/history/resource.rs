@@ -8,7 +8,7 @@ macro_rules! resources {
     ($($kind:ident: $api_version:literal $plural:literal,)*) => {
         /// An API resource, named after its kind. `Canary` is the custom resource of the canaries.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-        #[expect(missing_docs, reason = "named as in Kubernetes")]
+        #[expect(missing_docs, reason = "named after the Kubernetes API")]
         pub enum Resource {
             #[default]
             $($kind,)*
