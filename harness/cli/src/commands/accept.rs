@@ -1,4 +1,4 @@
-//! `recoup accept`: answers a customer's questions with experiments, and writes a bundle that anybody can verify.
+//! `recoup accept`: runs the experiments of an acceptance file, and writes a bundle that anybody can verify.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -37,7 +37,7 @@ pub const QUESTIONS: &str = "acceptance.yaml";
 pub fn accept(args: &args::Accept) -> Result<Exit> {
     if fs::read_dir(&args.out).is_ok_and(|mut entries| entries.next().is_some()) {
         let message = format!("{} is not empty", args.out.display());
-        return Err(CliError::new(Exit::Usage, message, "name a new directory with --out").into());
+        return Err(CliError::new(Exit::Usage, message, "pass a new or empty directory to --out").into());
     }
     let (text, folder) = read_file(&args.file)?;
     let file = acceptance::load(&args.file, &text).map_err(|error| {
@@ -68,7 +68,7 @@ pub fn accept(args: &args::Accept) -> Result<Exit> {
         }
     }
     options.consent.named_drivers = args.allow_driver && file.spec.driver.is_none();
-    // A simulation that nobody asked for must not answer for a product.
+    // An acceptance report must never fall back to the simulation implicitly.
     if options.cluster == ClusterOption::Auto {
         options.cluster = ClusterOption::Kind;
     }
@@ -87,19 +87,20 @@ pub fn accept(args: &args::Accept) -> Result<Exit> {
     exit_of(&file.spec.answer(&results.experiments))
 }
 
-/// Passes only by the answer to a required question: no other answer could have failed the acceptance.
+/// The exit code of an acceptance run. A pass needs at least one tested required question, because only
+/// required questions can fail the run.
 fn exit_of(answers: &[Answered<'_>]) -> Result<Exit> {
     let verdict = acceptance::verdict(answers);
     if verdict != Verdict::Skipped {
         return Ok(Exit::of_verdict(verdict));
     }
-    let help = "provide what the questions that are NOT TESTABLE need, or give a question the level `must`";
+    let help = "meet the requirements of the NOT TESTABLE questions, or set a question's level to `must`";
     Err(CliError::new(Exit::Inconclusive, "no required question was tested", help).into())
 }
 
 /// Writes the files of a bundle beside its record, and returns its results.
 fn write_bundle(file: &AcceptanceFile, text: &str, out: &Path) -> Result<RunResult> {
-    // Judged again, as `verify` does it.
+    // Recompute the verdicts from the copied record, as `verify` does.
     let results = read_run(out, true)?.judged;
     let mut files = derive_files(file, &results)?;
     files.push((QUESTIONS, text.to_owned()));
@@ -134,7 +135,7 @@ fn read_file(name: &str) -> Result<(String, Option<PathBuf>)> {
         if error.is::<SuiteError>() {
             return error;
         }
-        let help = "give an acceptance file, or one of recoup's own: managed or self-managed";
+        let help = "pass an acceptance file, or the name of a built-in one: managed or self-managed";
         CliError::new(Exit::Usage, format!("{error:#}"), help).into()
     })?;
     Ok((text, Some(Path::new(name).parent().unwrap_or(Path::new("")).to_owned())))
@@ -158,13 +159,15 @@ fn known_plans(file: &AcceptanceFile, folder: Option<&Path>) -> Result<Vec<Plan>
     Ok(known)
 }
 
-/// The experiments that answer the questions, in the order of `known`.
+/// The experiments that the questions refer to, in the order of `known`.
 fn choose_plans(name: &str, file: &AcceptanceFile, known: &[Plan]) -> Result<Vec<Plan>, CliError> {
     let wanted: BTreeSet<&String> = file.spec.questions.iter().flat_map(|one| &one.experiments).collect();
     if let Some(unknown) = wanted.iter().find(|one| !known.iter().any(|plan| selects(one, &plan.id))) {
         let message = format!("{name}: there is no experiment {unknown:?}");
-        let help =
-            format!("`{}` lists the built-in ones; list your own suite files under `include`", Remedy::List);
+        let help = format!(
+            "`{}` lists the built-in experiments; list your own suite files under `include`",
+            Remedy::List
+        );
         return Err(CliError::new(Exit::Usage, message, help));
     }
     let chosen = known.iter().filter(|plan| wanted.iter().any(|one| selects(one, &plan.id)));
@@ -172,7 +175,7 @@ fn choose_plans(name: &str, file: &AcceptanceFile, known: &[Plan]) -> Result<Vec
 }
 
 /// Copies a record. With a redactor, names and addresses are replaced, and messages about other people's namespaces are
-/// left out.
+/// omitted.
 fn copy_record(from: &Path, to: &Path, mut redactor: Option<Redactor>, keep_logs: bool) -> Result<()> {
     let context = || format!("{} to {}", from.display(), to.display());
     let mut copy = || -> std::io::Result<()> {

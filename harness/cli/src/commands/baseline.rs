@@ -22,14 +22,14 @@ use crate::{
 pub fn baseline(args: &args::Baseline) -> Result<Exit> {
     let runs = read_distinct(&args.runs.dir, &args.which)?;
     let Derived { baseline, left_out } = derive(&runs).map_err(|error| {
-        CliError::new(Exit::Usage, error.to_string(), "name only runs of one kind of cluster")
+        CliError::new(Exit::Usage, error.to_string(), "pass only runs on the same type of cluster")
     })?;
-    left_out.iter().for_each(|what| tell(&format!("LEFT OUT  {what}")));
+    left_out.iter().for_each(|what| tell(&format!("OMITTED  {what}")));
     if baseline.experiments.is_empty() {
         let help = format!(
             "run experiments with milestones, and with --repeat {LEAST_TRIALS} or more; nothing was written"
         );
-        bail!(CliError::new(Exit::Usage, "no milestone has a limit", help));
+        bail!(CliError::new(Exit::Usage, "no limit could be derived for any milestone", help));
     }
     match &args.out {
         Some(out) => write(out, &baseline)?,
@@ -41,7 +41,7 @@ pub fn baseline(args: &args::Baseline) -> Result<Exit> {
     let mark = if runs.iter().any(simulated) { "SIMULATED: " } else { "" };
     let experiments = count(baseline.experiments.len(), "experiment");
     tell(&format!(
-        "{mark}{} in {experiments}; twice the median exceeds {tight} of them",
+        "{mark}{} in {experiments}; {tight} of them would detect a recovery that takes twice the median",
         count(all, "limit")
     ));
     Ok(if left_out.is_empty() { Exit::Passed } else { Exit::Inconclusive })
@@ -50,7 +50,7 @@ pub fn baseline(args: &args::Baseline) -> Result<Exit> {
 fn write(out: &Path, baseline: &Baseline) -> Result<()> {
     if out.exists() && read(out).is_err() {
         let message = format!("{} exists, and is not a baseline file", out.display());
-        bail!(CliError::new(Exit::Usage, message, "name another file; nothing was written"));
+        bail!(CliError::new(Exit::Usage, message, "pass another file to --out; nothing was written"));
     }
     let name = out.file_name().unwrap_or_default().to_string_lossy();
     let written = replace_file(out.parent().unwrap_or(Path::new("")), &name, &baseline.text())?;

@@ -26,7 +26,7 @@ pub fn cluster(args: &args::Cluster) -> Result<()> {
             args::Cluster::Down { name } => {
                 let _lock = lock(&*provider, name).await?;
                 provider.delete(name, &|message| tell(&message)).await?;
-                format!("{name} is deleted\n")
+                format!("deleted cluster {name}\n")
             }
         };
         advise(&text)
@@ -38,11 +38,11 @@ async fn up(provider: &dyn Provider, wanted: &ClusterRequest) -> Result<String> 
     let name = &wanted.name;
     let _lock = lock(provider, name).await?;
     let (cluster, created) = provider.obtain(wanted, &|message| tell(&message)).await?;
-    let how = if created { "was created" } else { "exists already" };
+    let how = if created { "was created" } else { "already exists" };
     let version = &cluster.fingerprint().kubernetes;
     let down = Remedy::cluster_down(name);
     let state = match wanted.profile.has_own_pod_network() {
-        true => "has joined all nodes, which are Ready only with your pod network",
+        true => "its nodes will become Ready when you install your pod network",
         false => "is healthy",
     };
     Ok(format!("{name} {how} and {state}: Kubernetes {version}; delete it with: {down}\n"))

@@ -43,7 +43,7 @@ pub fn compare(args: &args::Compare) -> Result<Exit> {
     Ok(if unseen.is_empty() { Exit::Passed } else { Exit::Inconclusive })
 }
 
-/// Why the later run could be worse without the comparison showing it.
+/// The reasons why the comparison might miss a regression in the later run.
 fn blind_spots(before: &RunResult, after: &RunResult, comparison: &Comparison) -> Vec<String> {
     let has_verdict = |one: &ExperimentResult| matches!(one.verdict, Verdict::Pass | Verdict::Fail);
     let of_runs = [
@@ -59,7 +59,7 @@ fn blind_spots(before: &RunResult, after: &RunResult, comparison: &Comparison) -
         let was_skipped = trials.iter().all(|trial| trial.verdict == Verdict::Skipped);
         let why = match pair {
             _ if was_skipped => None,
-            None => Some("the later run does not have it".to_owned()),
+            None => Some("the later run does not contain this experiment".to_owned()),
             Some(pair) => blind_spot(pair, &trials, comparison.tests),
         };
         found.extend(why.map(|why| format!("{id}: {why}")));
@@ -67,16 +67,17 @@ fn blind_spots(before: &RunResult, after: &RunResult, comparison: &Comparison) -
     found
 }
 
-/// The same for one experiment, with its trials in the earlier run.
+/// Why the comparison might miss a regression in one experiment. `before` has its repetitions in the earlier
+/// run.
 fn blind_spot(pair: &Pair, before: &[&ExperimentResult], tests: u32) -> Option<String> {
     let [old, new] = [pair.verdicts.before, pair.verdicts.after].map(|all| u64::from(all.pass + all.fail));
     if old == 0 || new == 0 {
-        return Some("one of the runs has no verdict on it".to_owned());
+        return Some("one of the runs has no verdict for this experiment".to_owned());
     }
-    // The largest possible difference: every trial passed before, and every one fails now.
+    // The largest possible difference: every repetition passed before, and every one fails now.
     let too_few = fisher((old, 0), (0, new)) * f64::from(tests) >= ALPHA;
     if too_few || pair.milestones.iter().any(|one| one.slower_is_worse && one.finding == Finding::TooFew) {
-        return Some("there are too few repetitions to show any difference (--repeat)".to_owned());
+        return Some("there are too few repetitions to detect a difference; increase --repeat".to_owned());
     }
     let mut measured = before.iter().flat_map(|trial| &trial.milestones);
     let left_out = measured.find(|one| {

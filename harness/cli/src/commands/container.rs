@@ -1,4 +1,5 @@
-//! `--in-container`: runs the same command in a container, for machines on which only containers can reach the nodes.
+//! `--in-container`: runs the same command in a container, for hosts that cannot reach the kind nodes
+//! directly.
 
 use std::{
     convert::Infallible,
@@ -27,7 +28,7 @@ pub fn replace_process(image: &str, runs: &Path) -> Result<Infallible> {
     let found = ask_docker(&["image", "ls", "--quiet", image])?;
     // Docker would try to pull a missing image, but only a name of the form `owner/name` can be in a registry.
     if found.as_deref() == Some("") && !image.contains('/') && !build(image)? {
-        let message = format!("there is no image {image} on this machine");
+        let message = format!("there is no image {image} on this host");
         let help = format!(
             "build it in a checkout of recoup, or with the URL of its repository instead of the dot: \
              docker build --tag {image} --file {DOCKERFILE} ."
@@ -67,7 +68,7 @@ pub fn replace_process(image: &str, runs: &Path) -> Result<Infallible> {
     Err(docker.exec()).context("docker")
 }
 
-/// True if this machine's Docker has the image.
+/// Whether the local Docker has the image.
 pub fn has_image(image: &str) -> bool {
     matches!(ask_docker(&["image", "inspect", "--format={{.Id}}", "--", image]), Ok(Some(_)))
 }
@@ -77,7 +78,7 @@ fn build(image: &str) -> Result<bool> {
     if !Path::new(DOCKERFILE).exists() {
         return Ok(false);
     }
-    tell(&format!("building the image {image}, which takes some minutes"));
+    tell(&format!("building the image {image}, which takes a few minutes"));
     let mut docker = Command::new("docker");
     docker.args(["build", "--tag", image, "--file", DOCKERFILE, "."]);
     // stdout is for the result of the run.

@@ -1,4 +1,4 @@
-//! `recoup doctor`: shows what this machine lacks for kind clusters, and how to fix it.
+//! `recoup doctor`: checks the host's prerequisites for kind clusters, and suggests fixes.
 
 use anyhow::Result;
 use recoup_clusters::{
@@ -27,7 +27,7 @@ pub fn doctor(args: &args::Doctor) -> Result<Exit> {
                 name: "certificates".into(),
                 ok: false,
                 required: true,
-                found: "none could be read, so nothing was checked".into(),
+                found: "no certificate could be read, so nothing was checked".into(),
                 remedy: String::new(),
             }),
             Ok(certificates) => checks.extend(check_certificates(&certificates)),
@@ -61,10 +61,10 @@ pub fn doctor(args: &args::Doctor) -> Result<Exit> {
     text += &if by_kubeconfig {
         String::new()
     } else if has_kind {
-        "\nThis machine can run kind clusters.\n".to_owned()
+        "\nThis host can run kind clusters.\n".to_owned()
     } else {
         let simulate = Remedy::Run(RunOn::Simulation);
-        format!("\nThis machine cannot run kind clusters yet. To run the simulation instead: {simulate}\n")
+        format!("\nThis host cannot run kind clusters yet. To run the simulation instead: {simulate}\n")
     };
     advise(&text)?;
     Ok(exit)

@@ -1,4 +1,4 @@
-//! `recoup heal`: undoes what killed runs have left on clusters.
+//! `recoup heal`: undoes the faults that killed runs left on clusters.
 
 use std::env;
 
@@ -57,17 +57,17 @@ pub fn heal(args: &args::Heal) -> Result<Exit> {
         }
         all_checked &= report.unchecked.is_empty();
         text.extend(report.unchecked.iter().map(|why| format!("not checked: {why}\n")));
-        text.extend(report.in_use.iter().map(|why| format!("left alone: {why}\n")));
+        text.extend(report.in_use.iter().map(|why| format!("skipped: {why}\n")));
         // The undo logs are the same for every provider.
         unreadable = report.unreadable;
     }
     for undo_log in &unreadable {
         let clusters: Vec<&str> = undo_log.affected_clusters.iter().map(|(_, cluster)| &**cluster).collect();
         let what = if clusters.is_empty() {
-            "ignored, because it lists nothing to undo".to_owned()
+            "ignored an unreadable undo log that lists nothing to undo".to_owned()
         } else {
             left += 1;
-            format!("it may list undos for {}", clusters.join(", "))
+            format!("an unreadable undo log may list faults on {}", clusters.join(", "))
         };
         text += &format!("{what}: {}\n", undo_log.why);
     }
@@ -79,18 +79,18 @@ pub fn heal(args: &args::Heal) -> Result<Exit> {
     if left == 0 {
         return Ok(Exit::Passed);
     }
-    let message = format!("{left} things could not be undone");
+    let message = format!("{} could not be undone", recoup_model::figure::count(left, "change"));
     let again = Remedy::Heal(Some(runs.clone()));
     let help = again_with(&drivers.refused())
         .unwrap_or_else(|| format!("fix the problems above, then run `{again}` again"));
     Err(CliError::new(Exit::Unhealed, message, help).into())
 }
 
-/// How to heal again with the drivers that this process has refused to run; none if there are none.
+/// Suggests a command that allows the drivers which this process denied. `None` if no driver was denied.
 fn again_with(refused: &[String]) -> Option<String> {
     let given = env::args_os().map(|word| quoted(&word.to_string_lossy()));
     let words = given.skip_while(|word| word != "heal").skip(1);
     let words: Vec<String> = words.chain(refused.iter().map(|path| driver::option(path))).collect();
     let again = format!("{} {}", Remedy::Heal(None), words.join(" "));
-    (!refused.is_empty()).then(|| format!("if you trust the programs above, run `{again}`"))
+    (!refused.is_empty()).then(|| format!("if you trust the drivers above, run `{again}`"))
 }

@@ -25,21 +25,23 @@ pub fn import(args: &args::Import) -> Result<Exit> {
     if translation.experiments == 0 {
         bail!(CliError::new(
             Exit::Usage,
-            format!("{file}: no experiment for {} is translated", translation.tool),
+            format!("{file}: no {} experiment could be translated", translation.tool),
             help
         ));
     }
     match &args.out {
-        Some(out) => user_file::create(out, &translation.suite, "name a new file; nothing was written")?,
+        Some(out) => {
+            user_file::create(out, &translation.suite, "pass a new file to --out; nothing was written")?
+        }
         None => print(&translation.suite)?,
     }
     let translated =
         format!("{} of {} translated", count(translation.experiments, "experiment"), translation.tool);
     Ok(if translation.untranslated.is_empty() {
-        tell(&format!("{translated}; comments say where the meaning differs"));
+        tell(&format!("{translated}; comments in the suite explain differences in behaviour"));
         Exit::Passed
     } else {
-        tell(&format!("{translated}, and {} left out", count(translation.untranslated.len(), "part")));
+        tell(&format!("{translated}, and {} skipped", count(translation.untranslated.len(), "part")));
         Exit::Inconclusive
     })
 }

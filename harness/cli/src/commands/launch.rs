@@ -1,4 +1,4 @@
-//! From the options of a command to its runner.
+//! Creates a runner from command-line options.
 
 use std::sync::Arc;
 
@@ -19,9 +19,9 @@ use crate::{
     output::terminal::say,
 };
 
-/// What the command line asks of the runner.
+/// Converts command-line options to runner options.
 pub fn options(args: &args::RunOptions) -> Result<Options> {
-    // With --repeat, the next trial follows anyway.
+    // With --repeat, the next repetition serves as the retry.
     let default_tries = if args.repeat.is_some_and(|times| times > 1) { 1 } else { TRIES };
     let kubeconfig = KubeconfigOptions { file: args.kubeconfig.clone(), context: args.disrupt.clone() };
     let existing = Existing {
@@ -68,7 +68,7 @@ pub fn options(args: &args::RunOptions) -> Result<Options> {
     })
 }
 
-/// Prepares the plans, and says which provider is used. Changes nothing.
+/// Prepares the plans, and prints which cluster provider was selected. Does not touch a cluster.
 pub fn prepare(
     args: &args::RunOptions,
     options: Options,
@@ -79,7 +79,7 @@ pub fn prepare(
     Ok((runner, plans))
 }
 
-/// Like [`prepare`], for an activity that the simulation cannot serve, such as "a check".
+/// Like [`prepare`], but rejects the simulation. `activity`, such as "a check", appears in the error.
 pub fn prepare_real(
     activity: &str,
     args: &args::RunOptions,
@@ -90,7 +90,8 @@ pub fn prepare_real(
     let selected = runner.selected();
     if selected.kind.simulated() {
         let message = format!("{activity} needs a real cluster, but {}", selected.why);
-        let help = format!("`{}` shows what is missing; or name a cluster with --disrupt", Remedy::Doctor);
+        let help =
+            format!("`{}` shows what is missing; or use an existing cluster with --disrupt", Remedy::Doctor);
         return Err(CliError::new(Exit::NoCluster, message, help).into());
     }
     say(&selected.to_string());
@@ -117,7 +118,7 @@ pub fn refuse_real_options(
         return Ok(());
     }
     let message = "--adopt, --image and --kubernetes need a real cluster";
-    Err(CliError::new(Exit::Usage, message, format!("leave them out, or use `{instead}`")))
+    Err(CliError::new(Exit::Usage, message, format!("remove these options, or use `{instead}`")))
 }
 
 /// Completes the record of a job other than the first, and cleans up. The reports of the first job include its results.
@@ -126,7 +127,7 @@ pub async fn finish_further_job(run: Run) -> Result<()> {
     Ok(())
 }
 
-/// Names a cluster that the run has created, if it is kept.
+/// Tells the user how to delete a cluster that the run created and kept.
 pub fn name_kept(name: &str, what: Discarded) {
     if what == Discarded::Complete {
         say(&format!(

@@ -43,7 +43,7 @@ pub fn list(args: &args::List) -> Result<()> {
         let incidents =
             known.iter().filter(|plan| is_unsafe(plan) && plan.hypothesis == variants[0].hypothesis);
         for plan in incidents.filter(|plan| variants.iter().all(|listed| listed.id != plan.id)) {
-            text += &format!("    To see it fail, name {}.\n", plan.id);
+            text += &format!("    To reproduce the incident, run {}.\n", plan.id);
         }
     }
     print(&text)

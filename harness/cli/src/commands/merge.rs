@@ -1,4 +1,4 @@
-//! `recoup merge`: makes one report of several runs, and a table of their versions.
+//! `recoup merge`: merges several runs into one report, with a table by Kubernetes version.
 
 use anyhow::{Context, Result};
 use recoup_model::{

@@ -1,4 +1,4 @@
-//! The subcommands, and the way from `main` to them.
+//! The entry point, and the implementations of the subcommands.
 
 mod accept;
 mod baseline;
@@ -56,7 +56,7 @@ use crate::{
 pub fn main() -> ExitCode {
     let mut cli = match Cli::try_parse() {
         Ok(cli) => cli,
-        // The message repeats arguments.
+        // clap's message quotes the user's arguments, so it must pass through the output filter.
         Err(error) if error.use_stderr() => {
             output::tell(error.render().to_string().trim_end());
             return Exit::Usage.into();
@@ -125,7 +125,8 @@ fn init_diagnostics(log: Option<&Path>) -> Result<Option<WorkerGuard>> {
     let filter = wanted.unwrap_or(usual);
     let lines = tracing_subscriber::fmt::layer().with_ansi(false).with_writer(Diagnostics::default);
     let log = log.map(|path| {
-        let file = File::create(path).with_context(|| format!("the log {}", path.display()))?;
+        let file =
+            File::create(path).with_context(|| format!("cannot create the log file {}", path.display()))?;
         anyhow::Ok(tracing_appender::non_blocking(output::Filtered(file)))
     });
     let (log, guard) = log.transpose()?.unzip();

@@ -47,7 +47,7 @@ use crate::{
 
 pub fn plan(args::Plan { run, output }: &args::Plan) -> Result<()> {
     let args = &run.options;
-    // Without a name, it shows all experiments, unless it is to show a shard of a run.
+    // Without a selection, show all experiments. A shard must split the same selection as `run`.
     let options = launch::options(args)?;
     let plans = options.dry_run(choose(run, run.shard.is_some())?.0)?;
     let of_run = options.settings_for(&plans);
@@ -105,11 +105,11 @@ pub fn plan(args::Plan { run, output }: &args::Plan) -> Result<()> {
     let durations = describe::durations(&described);
     let end = if is_named { "Settings were read, nothing was changed" } else { "No cluster was used" };
     if args.disrupt.is_some() {
-        text += "With --node-agent, a run can also carry out experiments that need access to the nodes.\n";
+        text += "With --node-agent, a run can also include experiments that need access to the nodes.\n";
     }
     text += &format!("{experiments}, {durations} without setup and health checks. {end}.\n");
     if !is_verbose() && described.iter().any(|plan| !plan.predictions.is_empty()) {
-        text += "--verbose shows which budgets are predicted, and how they add up.\n";
+        text += "--verbose shows which budgets are predicted, and how they are calculated.\n";
     }
     advise(&text)
 }
@@ -122,10 +122,10 @@ fn describe_source(heading: &str, source: &Source) -> String {
 /// The settings that times are predicted from.
 #[derive(Clone)]
 pub struct Source {
-    /// Where they come from.
+    /// A description of where the settings come from.
     origin: String,
     pub settings: Configuration,
-    /// The cluster that they were read from, if any.
+    /// The cluster that the settings were read from, if any.
     cluster: Option<Arc<dyn Cluster>>,
 }
 
@@ -139,7 +139,8 @@ fn names_cluster(args: &args::RunOptions) -> bool {
 fn use_defaults(profile: &Profile) -> Source {
     let minor = profile.minor().unwrap_or(DEFAULT_MINOR);
     let origin = format!(
-        "documented defaults of Kubernetes 1.{minor} and profile {}; a run reads the cluster's own, as `{}` does",
+        "documented defaults of Kubernetes 1.{minor} and profile {}; a run reads the cluster's actual \
+         settings, as `{}` does",
         profile.name,
         Remedy::PlanOfKind
     );
@@ -178,7 +179,7 @@ pub async fn read_cluster(
             Err(ClusterError::NoSuchCluster(_)) => return Err(no_such_cluster(&wanted).into()),
             found => drop(found?),
         }
-        // Refuses the clusters that a run would refuse.
+        // Reject the same clusters as a run would.
         provider.usable(&wanted).await?;
         // Adopt the cluster so that it is never replaced, and do not create it if it disappears now.
         wanted.adopt = true;
@@ -197,7 +198,7 @@ fn no_such_cluster(wanted: &ClusterRequest) -> CliError {
     let profile = &wanted.profile.name;
     let named = (*name != format!("recoup-{profile}")).then(|| name.clone());
     let up = Remedy::ClusterUp { profile: profile.clone(), name: named };
-    let message = format!("there is no kind cluster {name:?} to read settings of");
+    let message = format!("there is no kind cluster {name:?} to read settings from");
     let help =
         format!("`{up}` creates it; if no cluster is named, times are predicted from documented defaults");
     CliError::new(Exit::NoCluster, message, help)
@@ -220,7 +221,7 @@ impl Block {
     }
 }
 
-/// The variants of an experiment. What is the same in all of them is said once, except for their steps.
+/// Formats the variants of an experiment. Rows that all variants share are printed once, except for steps.
 fn lay_out(variants: &[Block]) -> String {
     let section = |title: &str, rows: Vec<&Row>| {
         let rows = rows.iter().map(|(head, body)| format!("  {head:<11} {}\n", body.replace('\n', " ")));
@@ -271,11 +272,11 @@ fn describe_plan(
         count(number, name)
     };
     let name = cluster.map(|found| format!("{}, ", found.fingerprint().cluster)).unwrap_or_default();
-    let planes = count_nodes(NodeRole::ControlPlane, "control plane");
+    let planes = count_nodes(NodeRole::ControlPlane, "control plane node");
     let workers = count_nodes(NodeRole::Worker, "worker");
     line("cluster", format!("{name}profile {}: {planes}, {workers}", profile.name));
     let needs = requirements(plan);
-    let nodes = [(needs.control_planes, "control plane"), (needs.workers, "worker")];
+    let nodes = [(needs.control_planes, "control plane node"), (needs.workers, "worker")];
     let nodes = nodes.into_iter().filter(|(number, _)| *number > 0);
     let nodes = nodes.map(|(number, role)| format!("at least {}", count(number, role)));
     let needed: Vec<String> = nodes.chain(needs.capabilities.iter().map(ToString::to_string)).collect();
@@ -301,7 +302,7 @@ fn describe_plan(
     if let Some(app) = &plan.app {
         line("application", format!("{}, installed once for all experiments", app.name));
     }
-    plan.setup.iter().for_each(|step| line("set-up", step.describe()));
+    plan.setup.iter().for_each(|step| line("setup", step.describe()));
     for (name, stream) in &plan.declared {
         let what = stream.kind().map(Kind::describe).unwrap_or_default();
         line("stream", format!("{name}: every {}, {what}", stream.rate().period));
@@ -309,18 +310,21 @@ fn describe_plan(
     let (least, most) = describe::duration(plan);
     line("duration", format!("{} to {}", describe::about(least), describe::about(most)));
     if verbose {
-        line("baseline", format!("{} of undisturbed probing", plan.baseline));
+        line("baseline", format!("{} of probing before the first fault", plan.baseline));
     }
     for (number, step) in (1..).zip(&plan.steps) {
         line(&format!("step {number}"), describe::step(step));
     }
     if plan.until_reached {
-        line("steps", "end once the milestones were reached, but last for at least half as long".to_owned());
+        line(
+            "steps",
+            "stop early once all milestones are reached, but not before half of their duration".to_owned(),
+        );
     }
     if verbose {
         line(
             "recovery",
-            format!("good for {} counts as stable; observed for up to {}", plan.stable, plan.observed()),
+            format!("stable after {} without failures; observed for up to {}", plan.stable, plan.observed()),
         );
     }
     for (pod, args) in &plan.flags {

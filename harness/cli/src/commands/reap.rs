@@ -7,7 +7,8 @@ use recoup_clusters::{driver::Drivers, existing::KubeconfigOptions};
 
 use crate::{args, exit::Exit};
 
-/// The command that starts this program as a run's reaper. `kubeconfig` locates the run's cluster, if it uses one.
+/// The command that starts this binary as a run's reaper. `kubeconfig` locates the run's cluster, if it uses
+/// one.
 pub fn command(dir: &Path, kubeconfig: &KubeconfigOptions, drivers: &Drivers) -> Command {
     let mut command = Command::new(std::env::current_exe().unwrap_or_default());
     command.arg("reap").arg(dir);

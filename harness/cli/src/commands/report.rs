@@ -13,7 +13,7 @@ use crate::{
     output::{print, results_text, tell},
 };
 
-/// Succeeds if the report was written, whatever it says.
+/// Succeeds if the report was written, regardless of the run's verdict.
 pub fn report(args: &args::Report) -> Result<()> {
     let (format, file) = destination(args)?;
     let run = &read(&find_run_or_latest(&args.runs.dir, args.run.as_deref())?, false)?.recorded;
@@ -26,7 +26,7 @@ pub fn report(args: &args::Report) -> Result<()> {
     };
     let Some(file) = file else { return print(&text) };
     std::fs::write(file, text).with_context(|| file.display().to_string())?;
-    // A mistyped format is a file's name.
+    // A mistyped format is treated as a file name, so tell the user where the report went.
     tell(&format!("written: {}", file.display()));
     Ok(())
 }
@@ -40,7 +40,8 @@ fn destination(args: &args::Report) -> Result<(ReportFormat, Option<&Path>), Cli
         (format, _) => (format.unwrap_or(ReportFormat::Text), output),
     };
     if let (Some(file), Some(_)) = (file, &args.out) {
-        let message = format!("--output {} is not a format, and --out names a file already", file.display());
+        let message =
+            format!("--output {} is not a format, and --out already specifies a file", file.display());
         return Err(CliError::new(
             Exit::Usage,
             message,

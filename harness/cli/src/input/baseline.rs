@@ -15,10 +15,10 @@ pub fn read(file: &Path) -> Result<Baseline> {
     Ok(Baseline::parse(&file.display().to_string(), &user_file::read(file)?)?)
 }
 
-/// Gives the plans the limits of a baseline file, and names those that it does not cover.
+/// Adds the limits of a baseline file to the plans, and warns about plans that the file does not cover.
 ///
 /// # Errors
-/// If the file is wrong, or covers none of them.
+/// If the file is invalid, or covers none of the plans.
 pub fn apply(file: &Path, plans: &mut [Plan]) -> Result<()> {
     let name = file.display().to_string();
     let help = "docs/guides/regressions.md describes baseline files; nothing was run";

@@ -1,4 +1,4 @@
-//! What a user names: experiments, files and recorded runs.
+//! Reads the user's input: experiments, files and recorded runs.
 
 pub mod baseline;
 #[cfg(feature = "command")]

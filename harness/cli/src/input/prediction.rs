@@ -17,13 +17,13 @@ pub fn predict_from_defaults(plan: &Plan) -> Result<ResolvedPlan> {
     Ok(ResolvedPlan::predicted(plan.clone(), &settings))
 }
 
-/// The settings with an experiment's own flags, as a run would read them.
+/// Applies an experiment's component flags to `settings`, which gives the values that a run would read.
 pub fn with_flags(settings: &Configuration, flags: &Flags) -> Configuration {
     use names::flags;
     let mut config = settings.clone();
     let all = flags.iter().flat_map(|(pod, args)| args.iter().map(move |(flag, text)| (*pod, flag, text)));
     for (pod, flag, text) in all {
-        // etcd's flags are numbers of milliseconds.
+        // etcd's timing flags are plain numbers of milliseconds: <https://etcd.io/docs/v3.5/tuning>.
         let millis = || text.parse().ok().map(Span::millis);
         let Some(span) = text.parse::<Span>().ok().or_else(millis) else { continue };
         let setting = Setting::new(span.0, format!("--{flag} of {}, by the experiment", pod.process()));

@@ -22,13 +22,13 @@ use crate::{
 pub fn find_run(runs: &Path, run: &Path) -> Result<PathBuf> {
     let found = [run.to_owned(), runs.join(run)].into_iter().find(|path| path.exists());
     found.ok_or_else(|| {
-        let message = format!("there is no run {} here, nor in {}", run.display(), runs.display());
-        CliError::new(Exit::Usage, message, "give a run's directory, or its name in the --runs directory")
-            .into()
+        let message =
+            format!("there is no run {} in the current directory or in {}", run.display(), runs.display());
+        CliError::new(Exit::Usage, message, "pass a run directory, or a run name under --runs").into()
     })
 }
 
-/// Finds a run that is named, or else the one that began last.
+/// Finds `run`, or the most recently started run if `run` is `None`.
 pub fn find_run_or_latest(runs: &Path, run: Option<&Path>) -> Result<PathBuf> {
     if let Some(run) = run {
         return find_run(runs, run);
@@ -40,10 +40,11 @@ pub fn find_run_or_latest(runs: &Path, run: Option<&Path>) -> Result<PathBuf> {
     let found = entries.with_context(|| runs.display().to_string())?.into_iter().filter_map(|entry| {
         let dir = entry.path();
         let name = entry.file_name().into_string().ok()?;
-        // A run's name begins with its start, as in 20260131T120000Z. Unlike the times of files, that survives copying.
+        // A run's name begins with its start time, for example 20260131T120000Z. Unlike file times, the name
+        // survives copying.
         let began = name.get(..16).filter(|began| began.get(8..9) == Some("T") && began.ends_with('Z'));
         let record = [EVENTS, "events.jsonl"].iter().find_map(|name| dir.join(name).metadata().ok());
-        // A run without a record counts, too: an older one must not answer for it.
+        // Include runs without a record, so that an older run is never reported in their place.
         let is_run = record.is_some() || began.is_some() && dir.is_dir();
         is_run.then(|| (began.map(str::to_owned), record.and_then(|record| record.modified().ok()), dir))
     });
@@ -52,7 +53,7 @@ pub fn find_run_or_latest(runs: &Path, run: Option<&Path>) -> Result<PathBuf> {
         CliError::new(
             Exit::Usage,
             message,
-            "name a run's directory, or the directory of all runs with --runs",
+            "pass a run directory, or use --runs to select the directory that contains your runs",
         )
     })?;
     tell(&format!("the latest run is {}", latest.display()));
@@ -74,7 +75,8 @@ pub fn read_distinct(dir: &Path, named: &[PathBuf]) -> Result<Vec<RunResult>> {
     let mut paths = Vec::new();
     for path in named {
         let run = read(&find_run(dir, path)?, false)?.recorded;
-        // By content: a copy has another path, and shards that start together with one seed have the same name.
+        // Compare by content: a copy has another path, and shards that start together with one seed have the
+        // same name.
         if let Some((_, first)) = runs.iter().zip(&paths).find(|(known, _)| **known == run) {
             tell(&format!("warning: {} is the same run as {first}, and counts once", path.display()));
         } else {

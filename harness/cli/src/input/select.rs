@@ -30,11 +30,14 @@ use crate::{
     output::terminal::terminal,
 };
 
-/// The named experiments in their order, each once; all built-in ones if none is named. An experiment of a file takes
-/// the place of a built-in one with the same id. An unsafe variant is selected only by its whole id.
+/// Returns the selected experiments in order, without duplicates, or all built-in experiments if `suites` is
+/// empty.
+///
+/// An experiment from a file replaces the built-in one with the same ID. An unsafe variant is selected only
+/// by its full ID.
 ///
 /// # Errors
-/// All problems of all suite files at once.
+/// Reports the problems of all suite files together.
 pub fn select(suites: &[String], smoke: bool) -> Result<Vec<Plan>> {
     let (incidents, known): (Vec<Plan>, Vec<Plan>) = with_unsafe()?.into_iter().partition(is_unsafe);
     let mut plans: Vec<Plan> = Vec::new();
@@ -50,14 +53,15 @@ pub fn select(suites: &[String], smoke: bool) -> Result<Vec<Plan>> {
             if !own.is_empty() && wanted.ends_with('/') {
                 let name = wanted.trim_end_matches('/');
                 terminal().say(&format!(
-                    "note: {wanted} is your directory; the built-in experiments are named {name}"
+                    "note: {wanted} selects your directory; to select the built-in experiments, pass {name}"
                 ));
                 files.extend(own);
                 continue;
             }
             if !own.is_empty() {
-                terminal()
-                    .say(&format!("note: {wanted} names built-in experiments; your directory is {wanted}/"));
+                terminal().say(&format!(
+                    "note: {wanted} selects built-in experiments; to select your directory, pass {wanted}/"
+                ));
             }
             plans.extend(matching.into_iter().cloned());
         } else if path.exists() {
@@ -79,7 +83,7 @@ pub fn select(suites: &[String], smoke: bool) -> Result<Vec<Plan>> {
         if !replaced.is_empty() {
             let file = file.display();
             let ids = replaced.join(", ");
-            terminal().say(&format!("note: {file} takes the place of the built-in {ids}"));
+            terminal().say(&format!("note: {file} replaces the built-in {ids}"));
         }
     }
     if suites.is_empty() {
@@ -91,7 +95,7 @@ pub fn select(suites: &[String], smoke: bool) -> Result<Vec<Plan>> {
         plans.retain(|plan| plan.smoke);
     }
     if plans.is_empty() {
-        let help = format!("leave --smoke out, or see `{}`", Remedy::List);
+        let help = format!("remove --smoke, or see `{}`", Remedy::List);
         return Err(CliError::new(Exit::Usage, "none of the experiments is in the quick set", help).into());
     }
     for plan in &plans {
@@ -102,7 +106,7 @@ pub fn select(suites: &[String], smoke: bool) -> Result<Vec<Plan>> {
     Ok(plans)
 }
 
-/// The files that a word of the command line selects; none if it names built-in experiments.
+/// The suite files that an argument selects. Empty if the argument selects built-in experiments.
 pub fn files_named(wanted: &str) -> Result<Vec<PathBuf>> {
     let is_built_in = !looks_like_path(wanted) && with_unsafe()?.iter().any(|plan| selects(wanted, &plan.id));
     let path = Path::new(wanted);
@@ -113,7 +117,7 @@ pub fn files_named(wanted: &str) -> Result<Vec<PathBuf>> {
     }
 }
 
-/// `etcd` is an area even if there is a directory of that name; `./etcd` is the directory.
+/// `etcd` selects built-in experiments even if a directory has that name. `./etcd` selects the directory.
 fn looks_like_path(wanted: &str) -> bool {
     wanted.starts_with(['.', '/']) || has_extension(Path::new(wanted), &["yaml", "yml", "json"])
 }
@@ -135,7 +139,7 @@ fn unknown(wanted: &str, known: &[Plan]) -> CliError {
     CliError::new(Exit::Usage, format!("{wanted:?} is neither an experiment nor a suite file"), help)
 }
 
-/// At most three ids, or beginnings of ids, that may have been meant.
+/// Suggests up to three IDs or ID prefixes for a mistyped argument.
 fn similar_ids<'a>(wanted: &str, known: &'a [Plan]) -> Vec<&'a str> {
     let ids = known.iter().map(|plan| plan.id.as_str());
     let containing: Vec<&str> = ids.clone().filter(|id| id.contains(wanted)).take(3).collect();
@@ -156,7 +160,7 @@ pub fn require_suite_files(path: &Path) -> Result<Vec<PathBuf>> {
     if found.is_empty() {
         let message =
             format!("{}: the directory has no suite file (*.yaml with `kind: Experiment`)", path.display());
-        return Err(CliError::new(Exit::Usage, message, "name another directory").into());
+        return Err(CliError::new(Exit::Usage, message, "pass another directory").into());
     }
     Ok(found)
 }
@@ -171,21 +175,21 @@ fn find_suite_files(path: &Path) -> Result<Vec<PathBuf>> {
     Ok(found)
 }
 
-/// Adds the suite files below a directory, unless a link has led to it before.
+/// Adds the suite files below `dir`. Skips directories that were already visited through a symbolic link.
 fn search(dir: &Path, searched: &mut BTreeSet<PathBuf>, found: &mut Vec<PathBuf>) -> Result<()> {
     if !searched.insert(identity(dir)) {
         return Ok(());
     }
     let entries = fs::read_dir(dir).and_then(|entries| entries.collect::<Result<Vec<_>, _>>());
     let mut entries = entries.with_context(|| dir.display().to_string())?;
-    // Editors, macOS and mounted ConfigMaps keep copies under such names.
+    // Skip hidden entries, in which editors, macOS and mounted ConfigMaps keep copies.
     entries.retain(|entry| !entry.file_name().as_encoded_bytes().starts_with(b"."));
     entries.sort_by_key(fs::DirEntry::file_name);
     for entry in entries.iter().map(fs::DirEntry::path) {
         if entry.is_dir() {
             search(&entry, searched, found)?;
         } else if has_extension(&entry, &["yaml", "yml"]) {
-            // Nobody may ever write to a pipe that was not named. A broken link is reported when it is read.
+            // Reading a FIFO could block forever. A broken link is reported when it is read.
             if entry.exists() && !entry.is_file() {
                 let message = format!("{}: this is not a regular file", entry.display());
                 return Err(CliError::new(Exit::Usage, message, "move it out of the directory").into());
@@ -200,12 +204,12 @@ fn search(dir: &Path, searched: &mut BTreeSet<PathBuf>, found: &mut Vec<PathBuf>
     Ok(())
 }
 
-/// The same path for all names of a file.
+/// The canonical path, or `path` itself if it cannot be resolved.
 fn identity(path: &Path) -> PathBuf {
     path.canonicalize().unwrap_or_else(|_| path.to_owned())
 }
 
-/// Loads all files, each once, before it reports their problems.
+/// Loads each file once, and reports the problems of all files together.
 pub fn load_files(files: &[PathBuf]) -> Result<Vec<Plan>> {
     Ok(load_by_file(files)?.into_iter().flat_map(|(_, plans)| plans).collect())
 }

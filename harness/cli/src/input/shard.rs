@@ -19,11 +19,11 @@ use crate::{
 };
 
 // Measured on kind with two cores.
-/// The workload, the health checks and the snapshots around an experiment.
+/// The time for canary pods, health checks and snapshots before and after an experiment.
 const PREPARATION: Duration = Duration::from_secs(10);
-/// Changing the flags of a static pod on three control planes, and back.
+/// The time to change and restore the flags of a static pod on three control plane nodes.
 const FLAGS: Duration = Duration::from_secs(200);
-/// The same for etcd, which takes the API servers with it.
+/// The time to change and restore etcd's flags, which also disrupts the API servers.
 const ETCD_FLAGS: Duration = Duration::from_secs(420);
 
 /// The experiments of one shard, in their order. The split depends only on the experiments and the version of recoup.
@@ -31,7 +31,11 @@ pub fn take(shard: Shard, mut plans: Vec<Plan>) -> Result<Vec<Plan>> {
     let all = count(plans.len(), "experiment");
     if plans.len() < shard.of as usize {
         let message = format!("{all} cannot be split into {} shards", shard.of);
-        bail!(CliError::new(Exit::Usage, message, "use fewer shards, or more experiments, as with --all"));
+        bail!(CliError::new(
+            Exit::Usage,
+            message,
+            "use fewer shards, or select more experiments, for example with --all"
+        ));
     }
     let expected =
         plans.iter().map(|plan| Ok((plan.id.clone(), expected_duration(&predict_from_defaults(plan)?))));

@@ -1,7 +1,9 @@
-//! Tells suite files from the other YAML files in a directory: manifests, kind configurations, Helm charts.
+//! Distinguishes suite files from the other YAML files in a directory: manifests, kind configurations, Helm
+//! charts.
 //!
-//! It looks at lines, because neither a chart's templates nor a suite with a mistake need be valid YAML. A suite has
-//! three marks: its `apiVersion`, its `kind` and the fields of its `spec`. One is enough, so that no typo hides it.
+//! The detection is line-based, because chart templates and mistyped suites may not be valid YAML. A suite
+//! has three markers: its `apiVersion`, its `kind` and the fields of its `spec`. One marker is enough, so
+//! that a typo cannot hide a suite.
 
 use std::{fs::File, io::Read, path::Path};
 
@@ -11,7 +13,7 @@ use recoup_model::{
     suite::yaml::{decode, write},
 };
 
-/// recoup's kinds of files that are no suites.
+/// The kinds of recoup files that are not suites.
 const OTHER_KINDS: [&str; 4] = ["Acceptance", "Application", "Baseline", "Control"];
 
 /// Whether a file is meant as a suite. True if it cannot be read, so that loading it reports why.
@@ -19,7 +21,7 @@ pub fn is_suite(path: &Path) -> bool {
     beginning(path).is_none_or(|text| has_suite(&text))
 }
 
-/// The same for a file in JSON. Schemas and results have a suite's words too, but at other depths.
+/// Whether a JSON file is meant as a suite. Schemas and results contain the same keys, but at other depths.
 pub fn is_json_suite(path: &Path) -> bool {
     beginning(path).is_some_and(|text| has_json_suite(&text))
 }
@@ -45,7 +47,7 @@ fn has_suite(text: &str) -> bool {
     })
 }
 
-/// Whether the lines of one document have a mark of a suite.
+/// Whether the lines of one document have a marker of a suite.
 fn has_marks(lines: &[&str]) -> bool {
     let is_flow = lines
         .first()
@@ -63,7 +65,9 @@ fn has_marks(lines: &[&str]) -> bool {
         |wanted: &str| top.iter().find(|(key, _)| key.eq_ignore_ascii_case(wanted)).map_or("", |one| one.1);
     let group = value("apiVersion").split('/').next().unwrap_or_default();
     let kind = value("kind");
-    // The groups of custom resources are domains, and some have a kind `Experiment` too.
+    // Some CRDs also have the kind `Experiment`. Their group must contain a dot: see
+    // `validateCustomResourceDefinitionSpec` in
+    // <https://github.com/kubernetes/apiextensions-apiserver/blob/v0.36.0/pkg/apis/apiextensions/validation/validation.go>.
     let is_foreign = group.contains('.');
     let is_like =
         |given: &str, known: &str| given.len() + 2 >= known.len() && !similar(given, [known]).is_empty();

@@ -23,17 +23,18 @@ pub fn create(path: &Path, text: &str, help: &str) -> Result<()> {
     let name = || path.display().to_string();
     let mut file = File::create_new(path).map_err(|error| match error.kind() {
         ErrorKind::AlreadyExists => {
-            CliError::new(Exit::Usage, format!("{} exists already", name()), help).into()
+            CliError::new(Exit::Usage, format!("{} already exists", name()), help).into()
         }
         _ => anyhow::Error::new(error).context(name()),
     })?;
     file.write_all(text.as_bytes()).with_context(name)
 }
 
-/// The text of a regular file or a pipe, in any of YAML's encodings. No more than the limit of its size is read.
+/// Reads a regular file or a pipe in any YAML encoding. Stops reading at the size limit.
 ///
 /// # Errors
-/// The system's error if it cannot be read, and a [`SuiteError`] if it is something else, too large, or no text.
+/// An I/O error if the file cannot be read. A [`SuiteError`] if it is a directory or device, too large, or
+/// not text.
 pub fn read(path: &Path) -> Result<String> {
     let name = path.display().to_string();
     let kind = fs::metadata(path).with_context(|| name.clone())?.file_type();
@@ -47,12 +48,12 @@ pub fn read(path: &Path) -> Result<String> {
     Ok(decode(&name, &bytes)?)
 }
 
-/// The application of a file.
+/// Loads an Application file.
 pub fn application(path: &Path) -> Result<ApplicationFile> {
     Ok(ApplicationFile::load(&path.display().to_string(), &read(path)?)?)
 }
 
-/// The known issues of some files.
+/// Loads and concatenates files of `kind: KnownIssues`.
 pub fn known_issues(paths: &[PathBuf]) -> Result<Vec<KnownIssue>> {
     let mut all: Vec<KnownIssue> = Vec::new();
     for path in paths {

@@ -16,7 +16,7 @@ pub struct Status {
     pub experiment: Option<(usize, usize, String)>,
     /// The phase, and its duration so far.
     pub phase: Option<(String, Duration)>,
-    /// Important streams that get no answer, and since when.
+    /// The important streams that are failing, and for how long.
     pub outages: Vec<(String, Duration)>,
 }
 
@@ -60,7 +60,7 @@ impl Bars {
             text += &format!("{phase} {}", figure::duration(Duration::from_secs(length.as_secs())));
         }
         for (name, length) in &status.outages {
-            text += &format!(" | no answer: {name} {}", figure::duration(*length));
+            text += &format!(" | failing: {name} {}", figure::duration(*length));
         }
         self.phase.set_message(printable(&text));
         self.phase.tick();

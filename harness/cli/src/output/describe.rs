@@ -23,21 +23,21 @@ pub fn step(step: &Step) -> String {
 fn when(when: &When) -> String {
     match when {
         When::Fails(p) => format!("first failed attempt of any {}", p.0),
-        When::Succeeds(p) => format!("first good answer again, in the slowest of {}", p.0),
+        When::Succeeds(p) => format!("first successful response after the outage, in the slowest of {}", p.0),
         When::Stable(p) => format!("stable again, in the slowest of {}", p.0),
         When::LastWrongAnswer(p) => format!("last response of another Service's pod in any {}", p.0),
-        When::NewHolder(lease) => format!("another holder of the lease {lease}"),
-        When::NewLeader => "a majority of the members follows a new leader".into(),
-        When::NoLeader => "no member that answers knows a leader".into(),
+        When::NewHolder(lease) => format!("a new holder acquires the Lease {lease}"),
+        When::NewLeader => "a majority of the etcd members follows a new leader".into(),
+        When::NoLeader => "no reachable etcd member reports a leader".into(),
         When::NotReady => "the API shows the node as not ready".into(),
         When::Ready => "the API shows the node as ready again".into(),
         When::Tainted => "the node is tainted NoExecute".into(),
         When::Evicted => "the node's pods are marked for deletion".into(),
-        When::Replaced => "as many pods are ready as before, elsewhere".into(),
-        When::StaleGone => "the replaced pods no longer answer on their node".into(),
-        When::CaughtUp => "the member is back and has caught up".into(),
-        When::Gone => "the evicted or deleted pods have ended".into(),
-        When::Deleted => "the API granted the deletion".into(),
+        When::Replaced => "as many pods are ready as before, on other nodes".into(),
+        When::StaleGone => "the replaced pods no longer respond on their node".into(),
+        When::CaughtUp => "the etcd member rejoined and caught up".into(),
+        When::Gone => "the evicted or deleted pods terminated".into(),
+        When::Deleted => "the API server accepted the deletion".into(),
     }
 }
 
@@ -69,25 +69,30 @@ pub fn assertion(assertion: &Assertion) -> String {
         Assertion::Gap(g) if g.together => {
             format!("all of {} never fail at once for longer than {}", g.of.0, g.max)
         }
-        Assertion::Gap(g) if g.max.0.is_zero() => format!("not one attempt of {} fails", g.of.0),
+        Assertion::Gap(g) if g.max.0.is_zero() => format!("no attempt of {} fails", g.of.0),
         Assertion::Gap(g) => format!("no outage of {} is longer than {}", g.of.0, g.max),
         Assertion::Fails(s) => {
-            format!("{} to its undo, {} of {} fail", after_fault(s.after), percent(s.share), s.of.0)
-        }
-        Assertion::Succeeds(s) => {
             format!(
-                "{} to its undo or else the end, {} of {} succeed",
+                "{} until it is undone, {} of the attempts of {} fail",
                 after_fault(s.after),
                 percent(s.share),
                 s.of.0
             )
         }
-        Assertion::SameLeader(_) => "the same raft leader throughout".into(),
+        Assertion::Succeeds(s) => {
+            format!(
+                "{} until it is undone or the experiment finishes, {} of the attempts of {} succeed",
+                after_fault(s.after),
+                percent(s.share),
+                s.of.0
+            )
+        }
+        Assertion::SameLeader(_) => "the etcd leader does not change".into(),
         Assertion::NoLostWrites(_) => {
             "every acknowledged write can be read at the end, through every API server and member".into()
         }
         Assertion::OldHolderStaysOut(lease) => format!("the old holder of {lease} never holds it again"),
-        Assertion::OldProcessGone(_) => "the processes that were hit are gone at the end".into(),
+        Assertion::OldProcessGone(_) => "the targeted processes have exited by the end".into(),
         Assertion::NoReplacementDuringFault(_) => "no pod is replaced while the fault lasts".into(),
         Assertion::Slowdown(s) => {
             let part = match s.during {
@@ -102,41 +107,50 @@ pub fn assertion(assertion: &Assertion) -> String {
         }
         Assertion::MetricMoves(m) => {
             let on = match m.on {
-                Side::Target => "of a node that is hit",
-                Side::Others => "of a node that is not hit",
-                Side::Any => "of any node",
+                Side::Target => "on a targeted node",
+                Side::Others => "on a node that is not targeted",
+                Side::Any => "on any node",
             };
             format!("{} {on}: {} grows at least {}", m.component.process(), m.metric, m.at_least)
         }
-        Assertion::SameHolder(lease) => format!("the same holder of {lease} throughout"),
+        Assertion::SameHolder(lease) => format!("the holder of the Lease {lease} does not change"),
         Assertion::HoldsUpTo(h) => {
-            format!("up to {} a change converges within {} and no lease is lost", h.rate, h.convergence)
+            format!(
+                "at request rates up to {}, a change converges within {} and no Lease is lost",
+                h.rate, h.convergence
+            )
         }
         Assertion::ComesBack(c) => format!("each killed process runs again within {}", c.within),
         Assertion::Mesh(mesh) => match mesh.expect {
             MeshChange::OnlyZones => "only the nodes of the two zones cannot reach each other".to_owned(),
             MeshChange::OnlyTarget => {
-                "only connections of nodes that are hit fail or become slower".to_owned()
+                "only the connections of targeted nodes fail or become slower".to_owned()
             }
             MeshChange::Unchanged => "no connection between nodes fails or becomes slower".to_owned(),
         },
-        Assertion::Balance(of) => format!("{} reaches the pods that the Service's settings name", of.0),
+        Assertion::Balance(of) => {
+            format!("{} reaches the pods that the Service's routing settings select", of.0)
+        }
         Assertion::NoRetries(_) => "the ingress controller does not retry slow requests".to_owned(),
         Assertion::WatchesReturn(w) if w.matching.is_empty() => {
-            format!("lost watches return within {}", w.within)
+            format!("disconnected watches are re-established within {}", w.within)
         }
-        Assertion::WatchesReturn(w) => format!("lost watches ({}) return within {}", w.matching, w.within),
+        Assertion::WatchesReturn(w) => {
+            format!("disconnected watches ({}) are re-established within {}", w.matching, w.within)
+        }
         Assertion::Resumes(resumes) => format!("`{}` resumes within {}", resumes.title(), resumes.within),
         Assertion::AtMost(most) => {
-            format!("at most {} of `{}` are carried out", most.count, most.matching.title())
+            format!("the API server executes at most {} of `{}`", most.count, most.matching.title())
         }
         Assertion::NoPanic(_) => "no client panics".to_owned(),
         Assertion::Unchanged(unchanged) => {
             let kinds: Vec<String> = unchanged.of.iter().map(ToString::to_string).collect();
-            format!("the objects of {} stay as they are", kinds.join(", "))
+            format!("the objects of {} do not change", kinds.join(", "))
         }
         Assertion::NoRetryStorm(storm) => format!("no failed request is retried faster than {}", storm.max),
-        Assertion::NoWritesWithoutLease(lease) => format!("a replica that has lost {lease} writes no more"),
+        Assertion::NoWritesWithoutLease(lease) => {
+            format!("a replica stops writing after it loses the Lease {lease}")
+        }
         Assertion::Drained(d) => {
             format!(
                 "{} reaches no pod that has been unready or terminating for more than {}",
@@ -144,7 +158,7 @@ pub fn assertion(assertion: &Assertion) -> String {
             )
         }
         Assertion::Growth(g) => {
-            format!("a new Service answers, or a changed Ingress takes effect, within {}", g.within)
+            format!("a new Service responds, or a changed Ingress takes effect, within {}", g.within)
         }
     }
 }
@@ -166,12 +180,13 @@ pub fn duration(plan: &ResolvedPlan) -> (Duration, Duration) {
     (least, plan.baseline.0 + over.max(begins) + plan.observed().0)
 }
 
-/// A procedure has no duration: it lasts at most as long as the time limits of its phases.
+/// Whether the step is a multi-phase procedure. A procedure has no fixed duration, only a timeout for each
+/// phase.
 pub fn is_procedure(step: &Step) -> bool {
     step.duration().is_none() && !step.fault().shortest_duration().0.is_zero()
 }
 
-/// The sum of these experiments' durations, as in `95 s to 4 min`.
+/// The sum of these experiments' durations, for example `95 s to 4 min`.
 pub fn durations(plans: &[ResolvedPlan]) -> String {
     let (least, most): (Vec<Duration>, Vec<Duration>) = plans.iter().map(duration).unzip();
     format!("{} to {}", about(least.iter().sum()), about(most.iter().sum()))
@@ -205,7 +220,7 @@ mod tests {
             (2, "etcd on a raft follower"),
         ] {
             let described = step(&plan.for_control_planes(control_planes).steps[0]);
-            assert!(described.contains(hit), "{control_planes} control planes: {described}");
+            assert!(described.contains(hit), "{control_planes} control plane nodes: {described}");
         }
     }
 

@@ -32,13 +32,14 @@ use tokio::{net::TcpListener, time::sleep};
 
 /// The pause after a failed `accept`.
 const PAUSE: Duration = Duration::from_secs(1);
-/// In seconds, from a request to the start of a pod. They are few, because a cluster has dozens of streams.
+/// Histogram buckets in seconds, from an API request to a pod startup. There are few buckets, because a
+/// cluster has dozens of streams.
 const RESPONSE_BUCKETS: [f64; 7] = [0.01, 0.1, 1.0, 2.5, 5.0, 10.0, 30.0];
-/// So many failed attempts of a stream are remembered: 17 minutes of an `http` stream.
+/// The number of failed attempts to remember per stream: 17 minutes of an `http` stream.
 const REMEMBERED: usize = 10_000;
 const OUTCOMES: [&str; 3] = ["answered", "failed", "lost by recoup"];
 
-/// Creates metrics, and has them all.
+/// A registry that creates and holds metrics.
 #[derive(Clone, Default)]
 pub struct Metrics(Registry);
 
@@ -67,7 +68,7 @@ impl Metrics {
     }
 }
 
-/// Whether a stream is out.
+/// The outage state of a stream.
 #[derive(Default)]
 struct Outage {
     detector: OutageDetector,
@@ -83,7 +84,7 @@ pub struct StreamMetrics {
     requests: CounterVec,
     responses: HistogramVec,
     outages: GaugeVec,
-    /// By the streams' numbers.
+    /// The name and outage state of each stream, indexed by stream number.
     streams: Mutex<Vec<(String, Outage)>>,
 }
 
@@ -98,13 +99,13 @@ impl StreamMetrics {
             )?,
             responses: all.histogram(
                 "recoup_response_seconds",
-                "Time until an answer.",
+                "Response time of successful requests.",
                 &["stream"],
                 &RESPONSE_BUCKETS,
             )?,
             outages: all.gauge(
                 "recoup_outage_seconds",
-                "Time since the outage began; 0 without one.",
+                "Duration of the current outage; 0 if there is no outage.",
                 &["stream"],
             )?,
             streams: Mutex::default(),
@@ -116,7 +117,7 @@ impl StreamMetrics {
         self.streams.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Names the streams that run from now on.
+    /// Replaces the set of running streams.
     pub fn begin(&self, streams: &[Stream]) {
         let answering = |stream: &Stream| Outage { period: stream.rate.period.0, ..Outage::default() };
         let mut running = self.streams();
@@ -160,7 +161,7 @@ impl StreamMetrics {
         self.requests.with_label_values(&[name.as_str(), outcome]).inc();
     }
 
-    /// Each stream that is out, and for how long.
+    /// The streams that are failing, each with the duration of its outage.
     pub fn outages(&self) -> Vec<(String, Duration)> {
         self.streams()
             .iter()
@@ -168,7 +169,7 @@ impl StreamMetrics {
             .collect()
     }
 
-    /// Each stream, and for how much of the last `window` it has failed: a period for each failed attempt.
+    /// How long each stream failed within the last `window`. Each failed attempt counts as one period.
     pub fn failed_within(&self, window: Duration) -> Vec<(String, Duration)> {
         let failed = |outage: &Outage| {
             let now = outage.detector.last_answered().max(outage.failed.front().copied()).unwrap_or_default();
@@ -177,7 +178,7 @@ impl StreamMetrics {
         self.streams().iter().map(|(name, outage)| (name.clone(), failed(outage))).collect()
     }
 
-    /// All metrics, as Prometheus reads them.
+    /// All metrics in the Prometheus text format.
     pub fn text(&self) -> String {
         for (name, outage) in &*self.streams() {
             let seconds = outage.failing_since.map_or(0.0, |since| since.elapsed().as_secs_f64());
@@ -205,7 +206,7 @@ impl StreamMetrics {
     }
 }
 
-/// Opens the address of `--listen`, if there is one.
+/// Binds the `--listen` address, if one was given.
 pub async fn listen(address: Option<SocketAddr>) -> Result<Option<TcpListener>> {
     let Some(address) = address else { return Ok(None) };
     TcpListener::bind(address).await.map(Some).with_context(|| format!("--listen {address}"))

@@ -1,4 +1,4 @@
-//! What recoup shows: results, messages, progress and metrics.
+//! recoup's output: results, messages, progress and metrics.
 
 pub mod bars;
 #[cfg(feature = "command")]

@@ -18,7 +18,7 @@ use recoup_model::{
 
 use crate::output::{bars::Status, describe::join_lines};
 
-/// A stream has recovered once it answers for this long. Shorter recoveries are part of the outage.
+/// A stream has recovered once it succeeds for this long. Shorter recoveries are part of the outage.
 const BACK: Duration = Duration::from_secs(1);
 /// The maximum number of consecutive outages to describe. Some streams fail every few seconds.
 const DESCRIBED: u32 = 3;
@@ -29,7 +29,7 @@ const APART: Duration = Duration::from_secs(60);
 pub struct Narrator {
     total: usize,
     number: usize,
-    /// The number of trials of each experiment.
+    /// The number of repetitions of each experiment.
     trials: HashMap<String, u32>,
     plan: Option<Box<ResolvedPlan>>,
     phase: Option<(Phase, Offset)>,
@@ -40,9 +40,9 @@ pub struct Narrator {
     states: BTreeMap<String, String>,
     members: HashMap<String, String>,
     deletion_refused: bool,
-    /// The steps whose rule has hit something.
+    /// The steps whose proxy rule has matched a request or connection.
     hit: HashSet<u32>,
-    /// Streams that have answered, if the plan only observes.
+    /// The streams that have responded. Tracked only for plans without faults.
     answering: HashSet<String>,
 }
 
@@ -101,8 +101,8 @@ impl Narrator {
                 let name = phase_name(*phase);
                 match (self.only_observes(), phase) {
                     (false, _) => lines.push(format!("phase: {name}")),
-                    (true, Phase::Baseline) => lines.push("observation begins".to_owned()),
-                    (true, _) => lines.push("observation is over".to_owned()),
+                    (true, Phase::Baseline) => lines.push("observation started".to_owned()),
+                    (true, _) => lines.push("observation finished".to_owned()),
                 }
                 return lines;
             }
@@ -112,17 +112,17 @@ impl Narrator {
                 format!("evidence: {check}: {}{details}", if *effective { "yes" } else { "NO" })
             }
             Event::ProcessBack { node, seen, process, .. } => {
-                format!("a new process ({}) runs on {node} since {seen}", process.id.pid)
+                format!("a new process ({}) has been running on {node} since {seen}", process.id.pid)
             }
             Event::Undone { node, action, .. } => format!("undone: {}", action.name_on(node)),
             Event::RuleHit(hit) if self.hit.insert(hit.step) => {
                 let what =
                     hit.request.as_ref().map_or_else(|| "a connection".to_owned(), |one| format!("`{one}`"));
-                format!("step {}: the first hit is {what} of {}", hit.step, hit.by.title())
+                format!("step {}: the first match was {what} from {}", hit.step, hit.by.title())
             }
-            Event::RelayLost { node } => format!("the relay on {node} has ended"),
-            Event::LoadStarted { step, .. } => format!("step {step}: the load begins"),
-            Event::LoadEnded { step, .. } => format!("step {step}: the load is over"),
+            Event::RelayLost { node } => format!("the relay on {node} exited"),
+            Event::LoadStarted { step, .. } => format!("step {step}: the load started"),
+            Event::LoadEnded { step, .. } => format!("step {step}: the load stopped"),
             Event::DeletionAnswered { pods, refused, .. } => {
                 return self.describe_deletion(pods, refused.as_ref());
             }
@@ -134,7 +134,7 @@ impl Narrator {
                 format!("the watch through {through} was closed ({failure})")
             }
             Event::Watched { through, news: WatchEvent::Expired } => {
-                format!("the watch through {through} needs a new list: its revision has expired")
+                format!("the watch through {through} must relist: its resourceVersion expired")
             }
             Event::Acted { failure: Some(failure), .. } => {
                 format!("the components' writes could not be read from the audit logs: {failure}")
@@ -163,12 +163,12 @@ impl Narrator {
         self.plan.as_ref().is_some_and(|plan| plan.steps.is_empty())
     }
 
-    /// The current experiment with its place in the run, as in `[2/3] etcd/quorum-loss`.
+    /// The current experiment with its place in the run, for example `[2/3] etcd/quorum-loss`.
     pub fn title(&self, id: &str, trial: u32) -> String {
         format!("[{}/{}] {id}{}", self.number, self.total, self.trial(id, trial))
     }
 
-    /// As in `, repetition 3 of 20`, if there are several.
+    /// A suffix such as `, repetition 3 of 20`. Empty if the experiment runs only once.
     fn trial(&self, id: &str, trial: u32) -> String {
         match self.trials.get(id) {
             Some(trials) if *trials > 1 => format!(", repetition {trial} of {trials}"),
@@ -182,9 +182,9 @@ impl Narrator {
         let line = match plan.earlier.len() {
             0 => format!("{title}: {}", join_lines(&plan.hypothesis)),
             earlier if plan.suspects() > 0 => {
-                format!("{title}: try {}, because it was slower than its baseline", earlier + 1)
+                format!("{title}: attempt {}, because it was slower than its baseline", earlier + 1)
             }
-            earlier => format!("{title}: try {}, after an inconclusive one", earlier + 1),
+            earlier => format!("{title}: attempt {}, after an inconclusive one", earlier + 1),
         };
         let total = self.total;
         let number = self.number;
@@ -203,9 +203,11 @@ impl Narrator {
     fn describe_deletion(&mut self, pods: &[String], refused: Option<&Failure>) -> Vec<String> {
         let pods = pods.join(", ");
         match refused {
-            None => vec![format!("the API agreed to delete {pods}")],
+            None => vec![format!("the API server accepted the deletion of {pods}")],
             Some(_) if std::mem::replace(&mut self.deletion_refused, true) => Vec::new(),
-            Some(failure) => vec![format!("the API does not delete {pods} yet: {failure}")],
+            Some(failure) => {
+                vec![format!("the API server has not accepted the deletion of {pods} yet: {failure}")]
+            }
         }
     }
 
@@ -230,9 +232,9 @@ impl Narrator {
                 *count = if sample.sent.since(*last) > APART { 1 } else { *count + 1 };
                 *last = sample.sent;
                 if *count <= DESCRIBED {
-                    lines.push(format!("{name} does not answer ({failure})"));
+                    lines.push(format!("{name} is failing ({failure})"));
                 } else if *count == DESCRIBED + 1 {
-                    lines.push(format!("{name} fails again and again; the report has all of its outages"));
+                    lines.push(format!("{name} fails repeatedly; the report has all of its outages"));
                 }
             }
             (_, Some(Edge::Ended(out)))
@@ -243,7 +245,10 @@ impl Narrator {
             (None, None)
                 if only_observes && detector.open().is_none() && self.answering.insert(name.clone()) =>
             {
-                lines.push(format!("{name} answers in {}", figure::duration(sample.done.since(sample.sent))));
+                lines.push(format!(
+                    "{name} responded in {}",
+                    figure::duration(sample.done.since(sample.sent))
+                ));
             }
             _ => {}
         }
@@ -258,7 +263,7 @@ impl Narrator {
                 self.members.insert(id.clone(), node.to_owned());
                 let Some(leader) = leader else { return Vec::new() };
                 let leader = self.members.get(leader).unwrap_or(leader).clone();
-                // Until every member has answered, a leader's node may be unknown.
+                // Until every member has responded, a leader's node may be unknown.
                 if !self.members.values().any(|node| *node == leader) {
                     return Vec::new();
                 }
@@ -330,13 +335,14 @@ fn describe_outage(name: &str, out: &OpenOutage) -> String {
     match out.back {
         Some(back) => {
             let gap = figure::duration(back.since(out.from));
-            format!("{name} answers again after {gap} ({failed})")
+            format!("{name} recovered after {gap} ({failed})")
         }
-        None => format!("{name} has not answered since {} ({failed})", out.from),
+        None => format!("{name} has been failing since {} ({failed})", out.from),
     }
 }
 
-/// True for the streams that users notice: the load balancer, the Service and their own. The report has the others.
+/// Whether users would notice an outage of this stream: the load balancer, the Service, or a user-defined
+/// stream. The other streams appear only in the report.
 fn is_important(stream: &str) -> bool {
     let of_lb = stream.starts_with("api/") && stream.contains("/lb/reused");
     let of_workload = stream.starts_with("workload/service/") || stream.starts_with("url/");

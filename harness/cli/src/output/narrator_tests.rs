@@ -65,9 +65,9 @@ fn an_outage_prints_two_lines_and_a_brief_recovery_does_not_end_it() {
     assert_eq!(
         scenario.lines,
         [
-            "api/write/lb/reused answers in 10 ms",
-            "api/write/lb/reused does not answer (refused: nobody listens)",
-            "api/write/lb/reused answers again after 2.01 s (17 failed attempts)",
+            "api/write/lb/reused responded in 10 ms",
+            "api/write/lb/reused is failing (refused: nobody listens)",
+            "api/write/lb/reused recovered after 2.01 s (17 failed attempts)",
         ]
     );
     assert!(scenario.narrator.status().outages.is_empty());
@@ -80,7 +80,7 @@ fn a_stream_that_keeps_failing_is_described_three_times() {
         scenario.sample(millis, 0, None, millis % 3000 == 0);
     }
     let last = scenario.lines.last().unwrap();
-    assert!(scenario.lines.len() == 8 && last.contains("fails again and again"), "{:?}", scenario.lines);
+    assert!(scenario.lines.len() == 8 && last.contains("fails repeatedly"), "{:?}", scenario.lines);
 }
 
 #[test]
@@ -89,7 +89,7 @@ fn an_outage_that_never_ends_is_reported_at_the_end() {
     scenario.sample(1000, 0, None, true);
     scenario.add(9000, Event::PhaseStarted { phase: Phase::Cleanup });
     assert!(
-        scenario.lines[1].starts_with("api/write/lb/reused has not answered since +1.0 s"),
+        scenario.lines[1].starts_with("api/write/lb/reused has been failing since +1.0 s"),
         "{:?}",
         scenario.lines
     );

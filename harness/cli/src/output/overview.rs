@@ -15,11 +15,11 @@ pub struct Overview {
     ids: HashSet<String>,
     /// An experiment is between its start and its result.
     running: bool,
-    /// The experiment only observes, and its progress is what the user came for.
+    /// The experiment has no faults, so all its progress is shown.
     observing: bool,
-    /// The last verdict that was printed for this trial.
+    /// The last verdict that was printed for this repetition.
     verdict: Option<Verdict>,
-    /// The last experiment could not begin, so that those which are skipped now have its cause.
+    /// The last experiment could not start, so the following ones are skipped for the same reason.
     stopped: bool,
     /// Messages, reasons and names of clusters that were printed.
     said: HashSet<String>,
@@ -30,7 +30,7 @@ impl Overview {
         Overview { has_bars, ..Overview::default() }
     }
 
-    /// The lines for an event, given all that the narrator has for it.
+    /// Selects the lines to print for an event. `all` has the narrator's lines for it.
     pub fn select(&mut self, event: &Event, narrator: &Narrator, all: Vec<String>) -> Vec<String> {
         match event {
             Event::ExperimentStarted { plan } => {
@@ -66,7 +66,7 @@ impl Overview {
                 let is_warning = message.get(..7).is_some_and(|word| word.eq_ignore_ascii_case("warning"));
                 let is_preparation = message.split_once(": ").is_some_and(|(id, _)| self.ids.contains(id));
                 let is_wanted = is_warning
-                    || message.starts_with("set-up: ")
+                    || message.starts_with("setup: ")
                     || message.starts_with("application: ")
                     || !self.running && !is_preparation;
                 if is_wanted && self.said.insert(message.clone()) { all } else { Vec::new() }

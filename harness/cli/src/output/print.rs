@@ -14,17 +14,18 @@ use tokio::sync::oneshot;
 
 static VERBOSE: AtomicBool = AtomicBool::new(false);
 
-/// Takes over `--verbose`, which applies to all output of the process.
+/// Sets `--verbose` for all output of the process.
 pub fn set_verbose(verbose: bool) {
     VERBOSE.store(verbose, Relaxed);
 }
 
-/// True if details are wanted.
+/// Whether `--verbose` is set.
 pub fn is_verbose() -> bool {
     VERBOSE.load(Relaxed)
 }
 
-/// A message whose remedies work as recoup was started. Who uses cargo in its checkout may have no `recoup` in the PATH.
+/// Rewrites suggested commands to `cargo recoup` if recoup was started by cargo in its checkout, where
+/// `recoup` may not be in the PATH.
 pub fn with_program(message: &str) -> String {
     match std::env::var("CARGO_PKG_NAME").as_deref() {
         Ok("recoup" | "recoup-tests") => through_cargo(message),
@@ -37,7 +38,7 @@ pub fn advise(text: &str) -> Result<()> {
     print(&with_program(text))
 }
 
-/// The results of a run as text, with details if they are wanted.
+/// Formats the results of a run, with details if `--verbose` is set.
 pub fn results_text(run: &RunResult) -> String {
     with_program(&if is_verbose() { recoup_report::terminal(run) } else { recoup_report::brief(run) })
 }
@@ -71,7 +72,7 @@ impl<W: Write> Write for Filtered<W> {
     }
 }
 
-/// Prints on a separate thread, so that a slow reader cannot block the exit. `interrupted` ends the wait.
+/// Prints on a separate thread, so that a slow reader cannot block the exit. `interrupted` cancels the wait.
 pub async fn print_until(text: String, interrupted: impl Future<Output = ()>) -> Result<()> {
     let (done, printed) = oneshot::channel();
     // The receiver is gone after an interrupt.

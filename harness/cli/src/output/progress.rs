@@ -21,7 +21,7 @@ pub fn listener() -> Listener {
     let overview = (!is_verbose()).then(|| Overview::new(io::stderr().is_terminal()));
     let state = Mutex::new((Narrator::default(), overview, Instant::now()));
     Arc::new(move |record| {
-        // Held while lines are queued, so that those of two records keep their order.
+        // Hold the lock while queuing lines, so that the lines of two records stay in order.
         let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
         let (narrator, overview, drawn) = &mut *state;
         let mut lines = narrator.describe(record);

@@ -28,7 +28,7 @@ const END_LIMIT: Duration = Duration::from_secs(2);
 /// The terminal of this process.
 pub struct Terminal {
     jobs: Sender<Job>,
-    /// The number of jobs sent, and the number done.
+    /// The number of messages queued so far. `done` is the number written.
     sent: AtomicUsize,
     done: AtomicUsize,
     /// The number of lines dropped since the last queued line.
@@ -57,7 +57,7 @@ pub fn terminal() -> &'static Terminal {
             terminal().done.fetch_add(1, Relaxed);
         };
         let writing = move || write_all(&jobs, Bars::new().as_ref(), &mut io::stderr(), is_done);
-        // Without a thread, the queue is closed, and `say` writes by itself.
+        // If the thread cannot be spawned, the queue is closed, and `say` writes directly.
         thread::Builder::new().name("terminal".into()).spawn(writing).ok();
         new
     });
@@ -96,7 +96,7 @@ impl Terminal {
         let left_out = self.left_out.swap(0, Relaxed);
         if left_out > 0 {
             let lines = count(left_out, "line");
-            self.send(Job::Line(format!("… {lines} left out, because the terminal was too slow")));
+            self.send(Job::Line(format!("… {lines} omitted, because the terminal was too slow")));
         }
     }
 
@@ -166,7 +166,7 @@ mod tests {
         drop(terminal);
         let mut text = Vec::new();
         write_all(&jobs, None, &mut text, || {});
-        let expected = "4094\n4095\n… 12 lines left out, because the terminal was too slow\nlast\n";
+        let expected = "4094\n4095\n… 12 lines omitted, because the terminal was too slow\nlast\n";
         assert_eq!(String::from_utf8(text).unwrap(), expected);
     }
 }

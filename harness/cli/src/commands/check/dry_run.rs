@@ -2,12 +2,12 @@
 
 use recoup_model::{cluster::json::text, suite::ApplicationFile, trials::repetition::group};
 
-/// The number of objects of one kind whose names are shown.
+/// Object names are listed only if a kind has at most this number of objects.
 const NAMED: usize = 4;
 
-/// The steps of the set-up, with the objects that each of them creates.
+/// The steps of the setup, with the objects that each of them creates.
 pub(super) fn describe(file: &ApplicationFile) -> String {
-    let mut out = format!("A check of {} would use this set-up:\n", file.metadata.name);
+    let mut out = format!("A check of {} would use this setup:\n", file.metadata.name);
     for (index, step) in file.spec.setup.iter().enumerate() {
         out += &format!("{}. {}\n", index + 1, step.describe());
         let manifests = step.applied().map(|apply| apply.manifests()).unwrap_or_default();

@@ -11,28 +11,28 @@ use recoup_model::{
 use super::input::{Source, usage};
 use crate::exit::CliError;
 
-/// The container of a scaffold's operator.
+/// The name of the operator's container in a kubebuilder scaffold.
 const MANAGER: &str = "manager";
 /// A sidecar of older scaffolds.
 const RBAC_PROXY: &str = "kube-rbac-proxy";
-/// The image of a scaffold, which no registry has.
+/// The placeholder image of a kubebuilder scaffold, which exists in no registry.
 const PLACEHOLDER: &str = "controller";
 
-/// An image that the manifests name.
+/// An image that the manifests reference.
 struct Used {
     image: String,
     is_manager: bool,
-    /// It belongs to a regular container of the application that may be the operator.
+    /// The image belongs to a regular container of the application that may be the operator.
     is_candidate: bool,
     is_container: bool,
     is_in_chart: bool,
     is_always_pulled: bool,
 }
 
-/// The images of a set-up whose manifests have been read, and what is to be done about them.
+/// The images in a setup's manifests, and their replacements.
 pub(super) struct Images {
     used: Vec<Used>,
-    /// Those that the set-up loads already.
+    /// The images that the setup already loads.
     loaded: Vec<String>,
     replacements: Vec<ReplaceImage>,
 }
@@ -78,7 +78,7 @@ impl Images {
         images
     }
 
-    /// Takes an option `--use-image`.
+    /// Applies one `--use-image` option.
     pub fn replace(&mut self, option: &str) -> Result<(), CliError> {
         let manager = self.used.iter().find(|used| used.is_manager);
         let (name, with) = match (option.split_once('='), manager) {
@@ -93,12 +93,12 @@ impl Images {
         }
         let matching: Vec<&Used> = self.used.iter().filter(|used| is_named(&used.image, name)).collect();
         if matching.is_empty() {
-            return Err(self.refusal(option, &format!("no manifest has the image {name}")));
+            return Err(self.refusal(option, &format!("no manifest uses the image {name}")));
         }
         if matching.iter().any(|used| used.is_in_chart) {
             let message =
                 format!("--use-image {option}: Helm installs {name}, and recoup does not change a chart");
-            return Err(usage(&message, "name the image with --set or --values, and add --load-image"));
+            return Err(usage(&message, "set the image with --set or --values, and add --load-image"));
         }
         self.replacements.push(ReplaceImage { name: name.to_owned(), with: with.to_owned() });
         Ok(())
@@ -114,7 +114,8 @@ impl Images {
         )
     }
 
-    /// Lets a loaded image stand in for other tags of its name, unless one of these is loaded too.
+    /// Replaces other tags of a loaded image's repository with the loaded tag, unless one of them is also
+    /// loaded.
     pub fn use_loaded_tags(&mut self) {
         for image in &self.loaded {
             let name = repository(image);
@@ -157,7 +158,7 @@ impl Images {
         };
         if !has_manager {
             let help = format!(
-                "name your build of it, for example --use-image {}=controller:latest",
+                "specify your build of the operator, for example --use-image {}=controller:latest",
                 repository(image)
             );
             return Err(usage("recoup cannot tell which container is the operator", &help));
@@ -187,7 +188,7 @@ impl Images {
         ))
     }
 
-    /// A line for each image, which says where it comes from. `steps` are those of [`Images::steps`].
+    /// Describes the origin of each image in one line. `steps` is the result of [`Images::steps`].
     pub fn describe(&self, steps: &[SetupStep]) -> BTreeSet<String> {
         let describe = |used: &Used| {
             let image = self.replacement(used).unwrap_or(&used.image);
@@ -203,14 +204,15 @@ impl Images {
         self.used.iter().map(describe).collect()
     }
 
-    /// The loaded images that a chart has the kubelets pull nonetheless.
+    /// The loaded images that the kubelet would pull anyway, because of a chart's image pull policy.
     pub fn pulled_by_charts(&self) -> impl Iterator<Item = &str> {
         let is_pulled =
             |used: &&Used| used.is_in_chart && used.is_always_pulled && self.is_loaded(&used.image);
         self.used.iter().filter(is_pulled).map(|used| used.image.as_str())
     }
 
-    /// The steps that the set-up lacks. New images, and the operator of a project, are loaded if Docker has them.
+    /// The steps to add to the setup. Replacement images and a project's operator image are loaded if the
+    /// local Docker has them.
     pub fn steps(&self, source: Source, is_in_docker: impl Fn(&str) -> bool) -> Vec<SetupStep> {
         let mut steps: Vec<SetupStep> =
             self.replacements.iter().cloned().map(SetupStep::ReplaceImage).collect();

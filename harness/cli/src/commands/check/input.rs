@@ -1,4 +1,4 @@
-//! From the paths on the command line to an Application file.
+//! Builds an Application file from the paths on the command line.
 
 use std::path::{Path, PathBuf};
 
@@ -20,7 +20,7 @@ use crate::{
 const GENERIC: [&str; 10] =
     ["deploy", "deployment", "manifests", "k8s", "kubernetes", "chart", "helm", "config", "base", "default"];
 
-/// What the paths name.
+/// The type of input that the paths refer to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Source {
     ApplicationFile,
@@ -28,16 +28,16 @@ pub(super) enum Source {
     Manifests,
 }
 
-/// The application of the command line.
+/// The application that the command line describes.
 #[derive(Debug)]
 pub(super) struct Input {
     pub file: ApplicationFile,
     pub source: Source,
-    /// The last step of the set-up applies the project's `config/samples`.
+    /// The last step of the setup applies the project's `config/samples`.
     pub has_own_samples: bool,
     /// The command line names a project, a chart, a kustomization or a command.
     pub names_programs: bool,
-    /// What was chosen or left out, in sentences.
+    /// Messages that tell the user which paths were selected or skipped.
     pub notes: Vec<String>,
 }
 
@@ -66,7 +66,8 @@ pub(super) fn read(args: &Args) -> Result<Input> {
     setup.extend(args.prerequisite.iter().map(|path| json!({ "prerequisite": apply(&whole(path)) })));
     setup.extend(applies(&paths, args)?.iter().map(|apply| json!({ "apply": apply })));
     if !args.command.is_empty() {
-        // A scaffold's webhook server does not start without its certificate.
+        // controller-runtime's webhook server does not start without a certificate, so kubebuilder disables
+        // webhooks for local runs: <https://book.kubebuilder.io/cronjob-tutorial/running>.
         let env = if source == Source::Project { json!({ "ENABLE_WEBHOOKS": "false" }) } else { json!({}) };
         let after_first = setup.len() + 1 - paths.len();
         setup.insert(after_first, json!({ "process": { "command": args.command, "env": env } }));
@@ -85,14 +86,14 @@ pub(super) fn read(args: &Args) -> Result<Input> {
 fn of_file(path: &Path, args: &Args) -> Result<Input> {
     let has_more = args.paths.len() > 1 || args.namespace.is_some() || !args.prerequisite.is_empty();
     if has_more || has_values(args) || args.simulate_operands || !args.command.is_empty() {
-        let message = format!("{} is an Application file, which has its own set-up", path.display());
-        return Err(usage(&message, "name it alone, and add the rest to its `setup`").into());
+        let message = format!("{} is an Application file, which has its own setup", path.display());
+        return Err(usage(&message, "pass only this file, and add everything else to its `setup`").into());
     }
     let mut file = user_file::application(path)?;
     file.spec.setup.splice(..0, args.load_image.iter().cloned().map(SetupStep::LoadImage));
     let unknown = file.spec.accepted.iter().filter(|name| !name.contains("-after-"));
     let warning = |name| {
-        format!("warning: `{name}` under `accepted` is no name of a finding, such as outage-after-restart")
+        format!("warning: `{name}` under `accepted` is not a finding name, such as outage-after-restart")
     };
     let notes = unknown.map(warning).collect();
     Ok(Input { file, source: Source::ApplicationFile, has_own_samples: false, names_programs: false, notes })
@@ -110,25 +111,26 @@ fn require(path: &Path) -> Result<(), CliError> {
     let Err(error) = path.metadata() else { return Ok(()) };
     let name = path.display().to_string();
     let not_local =
-        format!("{name} is no file, and the suite of a finding must be able to name the same manifests");
+        format!("{name} is not a local file; recoup needs local manifests to reproduce a finding");
     Err(match name.split_once("://") {
-        Some(("oci", _)) => usage(&not_local, &format!("run `helm pull {name}`, and name the archive")),
-        Some(_) => usage(&not_local, "download it, and name the file"),
-        None if name == "-" => usage(&not_local, "write the manifests into a file, and name that"),
+        Some(("oci", _)) => usage(&not_local, &format!("run `helm pull {name}`, and pass the archive")),
+        Some(_) => usage(&not_local, "download the manifests, and pass the file"),
+        None if name == "-" => usage(&not_local, "write the manifests to a file, and pass that file"),
         None => usage(
             &format!("{name}: {error}"),
-            "name a project, manifests, a kustomization, a chart's folder or archive, or an Application file",
+            "pass a project, manifests, a kustomization, a chart directory or archive, or an Application file",
         ),
     })
 }
 
-/// The main file of a chart, a kustomization or a project stands for its folder.
+/// Maps the main file of a chart, a kustomization or a project to its directory. Other paths are unchanged.
 pub(super) fn whole(path: &Path) -> PathBuf {
     let is_main = KUSTOMIZATIONS.iter().chain(&["Chart.yaml", "PROJECT"]).any(|name| path.ends_with(name));
     if is_main && path.is_file() { path.with_file_name(".").components().collect() } else { path.to_owned() }
 }
 
-/// True for a file of recoup's, even with a wrong `apiVersion` or `kind`. It then gets the message for that.
+/// Whether `path` is a recoup file. A wrong version or `kind` still matches, so that loading the file reports
+/// the mistake.
 fn is_application(path: &Path) -> bool {
     let is_ours = |rest: &str| {
         let version = rest.trim_start_matches(['"', '\'', ':', ' ']);
@@ -143,7 +145,7 @@ fn describe_project(name: &str, paths: &[PathBuf]) -> String {
         [] => "it has no config/samples".to_owned(),
         samples => format!("its samples are in {}", samples.join(" and ")),
     };
-    format!("{name} is an operator's project: {} installs it, and {samples}", shown[0])
+    format!("{name} is an operator project: recoup installs it from {}, and {samples}", shown[0])
 }
 
 fn unread_subfolders(paths: &[PathBuf]) -> Vec<String> {
@@ -153,7 +155,8 @@ fn unread_subfolders(paths: &[PathBuf]) -> Vec<String> {
         .filter(|folder| !paths.iter().any(|path| path.starts_with(folder)))
         .map(|folder| {
             format!(
-                "warning: the subfolder {} is not read; name it if it is a part of the application",
+                "warning: the subfolder {} is not read; pass it as another PATH if it is part of the \
+                 application",
                 folder.display()
             )
         })
@@ -164,7 +167,7 @@ fn is_chart(path: &Path) -> bool {
     path.join("Chart.yaml").is_file() || path.extension().is_some_and(|end| end == "tgz")
 }
 
-/// A path as a suite has it.
+/// Formats a path for a suite file: relative paths start with `./`.
 pub(super) fn written(path: &Path) -> String {
     let relative: PathBuf = Path::new(".").join(path).components().collect();
     relative.display().to_string()
@@ -180,17 +183,17 @@ fn apply(path: &Path) -> Value {
     }
 }
 
-/// What installs the paths, with the namespace and the values of the command line.
+/// The `apply` steps that install `paths`, with the namespace and Helm values from the command line.
 fn applies(paths: &[PathBuf], args: &Args) -> Result<Vec<Value>, CliError> {
     if has_values(args) && !paths.iter().any(|path| is_chart(path)) {
         let option = if args.values.is_empty() { "--set" } else { "--values" };
         return Err(usage(
-            &format!("{option} is for a chart, and no path is one"),
-            "name a folder with a Chart.yaml",
+            &format!("{option} is for a chart, but no PATH is a chart"),
+            "pass a directory that contains a Chart.yaml",
         ));
     }
     let mut all = Vec::new();
-    // A release creates its namespace, and manifests may not.
+    // A Helm release creates its namespace, but plain manifests might not.
     if let Some(name) = &args.namespace
         && name != "default"
         && !is_chart(&paths[0])

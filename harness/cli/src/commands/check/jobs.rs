@@ -1,4 +1,4 @@
-//! The clusters of a check: how many there are, and how each one's run begins and ends.
+//! The parallel jobs of a check. Each job has its own cluster and run.
 
 use std::{
     pin::{Pin, pin},
@@ -22,25 +22,26 @@ use crate::{
     output::terminal::say,
 };
 
-/// With more jobs, the longest trial and the learning decide how long a check takes.
+/// More jobs save little time, because the learning phase and the longest trial then dominate.
 const MOST_BY_DEFAULT: usize = 4;
-const WITHOUT_TRIALS: &str = "this job gets no trials";
+const WITHOUT_TRIALS: &str = "this job cannot run trials";
 
-/// The labs of a check.
+/// The test environments of a check, one for each job.
 pub(super) struct Jobs {
-    /// It learns, and its directory is the run's.
+    /// The job that learns the application's behaviour. Its directory is the run directory.
     pub first: RunningLab,
     further: Vec<RunningLab>,
 }
 
-/// Refuses several jobs where there can be only one cluster.
+/// Rejects `--jobs` above 1 if the check must use one existing cluster.
 pub(super) fn validate(args: &Args) -> Result<(), CliError> {
     if args.jobs > Some(1) && (args.options.adopt.is_some() || args.options.disrupt.is_some()) {
-        let message = "--jobs creates further clusters, and --adopt and --disrupt name the only one to use";
+        let message =
+            "--jobs creates additional clusters, so it cannot be combined with --adopt or --disrupt";
         return Err(CliError::new(
             Exit::Usage,
             message,
-            "leave --jobs out, or give each of your clusters a --shard",
+            "remove --jobs, or run one --shard on each of your clusters",
         ));
     }
     Ok(())
@@ -58,7 +59,7 @@ impl Jobs {
         let settings = &runner.options().settings;
         let wanted = settings.wanted(profile)?;
         let mut setup = runner.options().app.iter().flat_map(|app| &app.spec.setup);
-        // A process or a kind configuration may claim ports of this machine.
+        // A local process or a kind configuration may bind host ports.
         let is_one_cluster = setup.any(|step| step.process().is_some())
             || settings.name.is_some()
             || settings.kind_config.is_some();
@@ -80,7 +81,7 @@ impl Jobs {
             });
         }
         say(&format!(
-            "{count} jobs, each with a cluster and an installation of its own; --jobs sets their number"
+            "running {count} jobs, each with its own cluster and installation; use --jobs to change this"
         ));
         let first = start(&runner.for_job(Job::First, Some(wanted.name.clone())), 1)?;
         let mut further = Vec::new();
@@ -117,7 +118,7 @@ impl Jobs {
         check.search(&mut self.first, ready.collect()).await
     }
 
-    /// Ends the further jobs. Returns the run of the first, and the first error of the others.
+    /// Finishes the additional jobs. Returns the first job's run, and the first error of any other job.
     pub async fn finish(self) -> (Run, Result<()>) {
         let finishing = self.further.into_iter().map(|lab| launch::finish_further_job(lab.run));
         let (ended, ()) = join(join_all(finishing), self.first.run.uninstall()).await;
@@ -130,7 +131,8 @@ pub(super) fn is_interruption(error: &anyhow::Error) -> bool {
     matches!(error.downcast_ref(), Some(EngineError::Interrupted))
 }
 
-/// None if that fails: the check can do without a further job.
+/// Installs the application for an additional job. Returns `None` on failure, because the check can continue
+/// without that job.
 async fn install<'l>(lab: &'l mut RunningLab, plan: Plan, turn: &Mutex<()>) -> Option<&'l mut RunningLab> {
     let installing = async {
         // Clusters that start together on a small host come close to kubeadm's timeouts.

@@ -1,4 +1,4 @@
-//! Runs the plans of a check with the one runner, and writes its files.
+//! The test environment of a check: runs its plans on a cluster, and writes its files.
 
 use std::{
     fs,
@@ -29,16 +29,16 @@ const PAUSE: Duration = Duration::from_millis(250);
 
 pub(super) struct RunningLab {
     pub run: Run,
-    /// The folder of the files.
+    /// The directory for the Application file and the suites of findings.
     pub out: PathBuf,
-    /// That is the run's directory, which is often published, as the action does.
+    /// Redact Helm values and secrets. Set if `out` is the run directory, which CI jobs often publish.
     hides_values: bool,
-    /// With the application.
+    /// The runner options, including the application.
     options: Options,
     /// The options that a replay needs.
     flags: String,
     narration: Narration,
-    /// That of the last experiment.
+    /// The cluster of the most recent experiment.
     cluster: Option<Arc<dyn Cluster>>,
     will_install: bool,
 }
@@ -57,7 +57,7 @@ impl RunningLab {
         }
     }
 
-    /// Gets the cluster of a plan, and creates it if there is none.
+    /// Connects to the plan's cluster, and creates the cluster if it does not exist.
     pub async fn connect(&mut self, plan: Plan) -> Result<()> {
         let plan = prepare(self.options.clone(), plan).await?;
         self.cluster = Some(self.run.cluster(&plan).await?);
@@ -75,7 +75,8 @@ impl Lab for RunningLab {
 
     async fn run(&mut self, mut plan: Plan) -> Result<Ran> {
         let mut options = self.options.clone();
-        // Without a fault, a stream of the application that fails would have it installed again. Candidates may fail.
+        // Plans without a fault keep their streams. They test candidate streams, which may fail, and a
+        // failing application stream would trigger a reinstallation.
         if let Some(app) = &mut options.app
             && plan.steps.iter().any(Step::is_fault)
         {
@@ -151,7 +152,7 @@ impl Lab for RunningLab {
             .find(|path| !path.exists() || is_same(path))
             .context("--out has too many files")?;
         if !path.exists() {
-            user_file::create(&path, text, "name another folder with --out")?;
+            user_file::create(&path, text, "pass another directory to --out")?;
         }
         Ok(path.display().to_string())
     }
@@ -193,7 +194,7 @@ fn replay_flags(args: &Args, options: &Options) -> String {
         .collect()
 }
 
-/// A path as a file in that folder names it. It begins with a dot, as that of a chart must.
+/// Makes `path` relative to `folder`. The result starts with a dot, which a local chart path requires.
 fn seen_from(folder: &Path, path: &Path) -> String {
     let (Ok(from), Ok(to)) = (folder.canonicalize(), path.canonicalize()) else {
         return path.display().to_string();

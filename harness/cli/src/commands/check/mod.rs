@@ -44,7 +44,7 @@ use crate::{
     },
 };
 
-/// A longer time is a mistake in its unit.
+/// The maximum of `--for`. A longer duration probably has the wrong unit.
 const LONGEST: Duration = Duration::from_hours(7 * 24);
 
 pub fn check(args: &Args) -> Result<Exit> {
@@ -63,7 +63,8 @@ pub fn check(args: &Args) -> Result<Exit> {
         CliError::new(
             Exit::Usage,
             error.to_string(),
-            "name the manifests of its pods too, or list them under `pods` in an Application file",
+            "also pass the manifests of the application's pods, or list the pods under `pods` in an \
+             Application file",
         )
     })?;
     if args.dry_run {
@@ -100,20 +101,17 @@ pub fn check(args: &Args) -> Result<Exit> {
 
 fn validate(args: &Args) -> Result<(), CliError> {
     if args.options.app.is_some() || args.options.keep_failed {
-        let help = "name the application as the PATH, and use --keep-failed with the suite of a finding";
-        return Err(usage("check has neither --app nor --keep-failed", help));
+        let help = "pass the application as PATH, and use --keep-failed when you run a finding's suite file";
+        return Err(usage("check does not support --app or --keep-failed", help));
     }
     if args.time.is_some_and(|time| time.0.is_zero() || time.0 > LONGEST) {
-        return Err(usage(
-            "--for must be longer than 0 s, and at most a week",
-            "write for example --for 20m",
-        ));
+        return Err(usage("--for must be longer than 0 s, and at most a week", "for example, use --for 20m"));
     }
     for word in &args.only {
         if let Some(known) = misspelled_type(word) {
             return Err(usage(
                 &format!("--only {word} selects no trial"),
-                &format!("write for example --only {known}; --list shows all names"),
+                &format!("did you mean --only {known}? --list shows all trials"),
             ));
         }
     }
@@ -124,8 +122,8 @@ fn first_plan(file: &ApplicationFile) -> Plan {
     Plan { id: file.metadata.name.clone(), profile: "single".to_owned(), ..Plan::default() }
 }
 
-/// The application with its manifests and its images. They are read once for all trials, because a chart may render
-/// differently each time.
+/// Loads the application with its manifests and images. All trials share the result, because a chart may
+/// render differently each time.
 fn application(args: &Args, options: &mut Options) -> Result<ApplicationFile> {
     let Input { mut file, source, has_own_samples, names_programs, notes } = input::read(args)?;
     notes.iter().for_each(|note| tell(note));
@@ -138,7 +136,8 @@ fn application(args: &Args, options: &mut Options) -> Result<ApplicationFile> {
     if source != Source::ApplicationFile {
         input::drop_duplicate_namespace(setup);
     }
-    // Another cluster may have webhooks of its own, and gets only the objects that the user has chosen.
+    // An existing cluster may have its own admission webhooks, and must receive only the objects that the
+    // user chose.
     if !options.settings.adopt {
         if source == Source::Project && args.paths.len() == 1 {
             let own = setup.pop_if(|_| has_own_samples);
@@ -170,7 +169,8 @@ fn application(args: &Args, options: &mut Options) -> Result<ApplicationFile> {
     images.reject_variables()?;
     for image in images.pulled_by_charts() {
         tell(&format!(
-            "warning: the chart has {image} pulled although it is loaded; set its pull policy with --set"
+            "warning: {image} is loaded into the nodes, but the chart always pulls it; change its \
+             imagePullPolicy with --set"
         ));
     }
     let steps = images.steps(source, container::has_image);
@@ -179,7 +179,8 @@ fn application(args: &Args, options: &mut Options) -> Result<ApplicationFile> {
     Ok(file)
 }
 
-/// A check learns from the manifests, so Helm's errors count unless the file names the pods itself.
+/// Fails if Helm cannot render a chart. A check finds the application's pods in the manifests, so rendering
+/// is optional only if the Application file lists `pods`.
 fn require_charts(file: &mut ApplicationFile, options: &Options) -> Result<(), RunnerError> {
     let kubernetes = options.settings.version.clone().unwrap_or_else(|| format!("1.{DEFAULT_MINOR}"));
     let programs = if options.consent.programs { Programs::Allowed } else { Programs::Refused };
@@ -231,7 +232,7 @@ async fn run(
     Ok(Exit::Passed)
 }
 
-/// A line for each trial: its kind and its name as `--only` takes them, and its fault.
+/// Formats one line for each trial: its type and name, as accepted by `--only`, and its fault.
 fn table(trials: &[CheckTrial]) -> String {
     let line = |trial: &CheckTrial| {
         let set = if trial.set == TrialSet::Extended { " (extended)" } else { "" };

@@ -6,7 +6,8 @@ use recoup_model::{
 };
 
 const SIMULATE: &str = "--simulate-operands";
-/// The words with which a kubelet or the scheduler says that a pod cannot start here.
+/// Text in kubelet and scheduler events which shows that a pod cannot start. The image errors are defined in
+/// <https://github.com/kubernetes/kubernetes/blob/master/pkg/kubelet/images/types.go>.
 const CANNOT_START: [&str; 4] = ["ErrImage", "ImagePullBackOff", "Failed to pull", "FailedScheduling"];
 
 /// The arguments of this check.
@@ -21,7 +22,7 @@ impl CommandLine {
         self.options.iter().any(|word| word.split('=').next() == Some(option))
     }
 
-    /// Removes an option that takes a value, and adds it with this one.
+    /// Sets `option` to `value`, and removes any earlier occurrences.
     fn replace(&mut self, option: &str, value: String) {
         while let Some(index) = self.options.iter().position(|word| word == option) {
             self.options.drain(index..self.options.len().min(index + 2));
@@ -79,7 +80,7 @@ pub(super) fn suggest(check: &CheckResult, mut arguments: Vec<String>) -> Option
         return None;
     } else if line.has(SIMULATE) && !check.last_errors.is_empty() {
         line.options.retain(|word| word != SIMULATE);
-        "If the operator connects to its pods, they must really run:"
+        "If the operator connects to its pods, run the check with real pods:"
     } else if cannot_start && is_own_cluster {
         line.options.push(SIMULATE.to_owned());
         "Some pods cannot start. Load their images with --load-image, or simulate the pods:"

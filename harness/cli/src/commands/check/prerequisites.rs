@@ -1,4 +1,4 @@
-//! Finds what an application needs, and a new cluster does not have.
+//! Detects missing dependencies and conflicting controllers before a cluster is created.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,8 @@ use recoup_model::{
 use super::input::usage;
 use crate::exit::CliError;
 
-/// Refuses a controller in the manifests beside a process, because it would mend what a fault does to that process.
+/// Rejects a controller in the manifests if the operator runs as a local process. The second controller would
+/// repair the effects of faults on that process.
 pub(super) fn refuse_second_controller(setup: &[SetupStep]) -> Result<(), CliError> {
     let Some(process) = setup.iter().find_map(SetupStep::process) else { return Ok(()) };
     let own = setup.iter().filter(|step| matches!(step, SetupStep::Apply(_))).filter_map(SetupStep::applied);
@@ -22,21 +23,22 @@ pub(super) fn refuse_second_controller(setup: &[SetupStep]) -> Result<(), CliErr
             && spec["template"]["spec"]["serviceAccountName"].is_string()
         {
             let message = format!(
-                "the {} {} may be the same operator as `{}`, and would hide its mistakes",
+                "the {} {} may be the same operator as `{}`, and would hide its bugs",
                 text(&manifest["kind"]),
                 text(&manifest["metadata"]["name"]),
                 process.line()
             );
             return Err(usage(
                 &message,
-                "name only the CRDs and the samples; name other controllers with --prerequisite",
+                "pass only the CRDs and the samples; install other controllers with --prerequisite",
             ));
         }
     }
     Ok(())
 }
 
-/// Refuses custom resources without a CRD, up to the first step that starts pods. Those may create CRDs themselves.
+/// Rejects custom resources without a CRD. Stops at the first step that starts pods, because pods may create
+/// CRDs.
 pub(super) fn require(setup: &[SetupStep]) -> Result<(), CliError> {
     let mut groups = BTreeSet::new();
     for apply in setup.iter().take_while(|step| step.process().is_none()).filter_map(SetupStep::applied) {
@@ -52,10 +54,11 @@ pub(super) fn require(setup: &[SetupStep]) -> Result<(), CliError> {
         }
         if !missing.is_empty() {
             let message = format!(
-                "the manifests need kinds whose CRDs they do not have: {}",
+                "the manifests use custom resources whose CRDs are missing: {}",
                 Vec::from_iter(missing).join(", ")
             );
-            let help = "download what installs them, and name it with --prerequisite; or name a cluster that has them with --name";
+            let help =
+                "install the CRDs with --prerequisite PATH, or use --name to select a cluster that has them";
             return Err(usage(&message, help));
         }
         if manifests.is_empty() || manifests.iter().any(|manifest| starts_pods(manifest)) {

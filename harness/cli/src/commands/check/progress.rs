@@ -1,4 +1,4 @@
-//! What a job of a check says on stderr.
+//! The progress messages of a check, on stderr.
 
 use std::{
     sync::{
@@ -14,10 +14,10 @@ use recoup_model::{figure, record::event::Event, time::Offset};
 
 use crate::output::{bars::Status, describe::join_lines, is_verbose, progress, terminal::terminal};
 
-/// The voice of one job.
+/// Prints the progress of one job.
 #[derive(Clone, Copy)]
 pub(super) struct Narration {
-    /// From 1; none if it is the only one.
+    /// The job's number, starting at 1. `None` if the check has only one job.
     job: Option<usize>,
     began: Instant,
 }
@@ -38,7 +38,7 @@ impl Narration {
         terminal().say(&format!("{time:>9}  {job}{text}"));
     }
 
-    /// A line for a trial that begins, and at a terminal a bar.
+    /// Announces a trial, and updates the progress bar if stderr is a terminal.
     pub fn show(self, progress: Progress<'_>) {
         let Progress { trial, done, trials, fault, findings, left } = progress;
         let left = format!("about {} min left", left.as_secs() / 60 + 1);
@@ -47,8 +47,8 @@ impl Narration {
         terminal().show(Status { experiment: Some((done + 1, trials, state)), ..Status::default() });
     }
 
-    /// Without `--verbose`, it tells only of the cluster and of the first job's first installation. The check itself says
-    /// what each trial does and what came of it.
+    /// Without `--verbose`, the listener reports only cluster creation and the first job's first
+    /// installation. The check itself reports each trial and its result.
     pub fn listener(self) -> Listener {
         if is_verbose() {
             return progress::listener();

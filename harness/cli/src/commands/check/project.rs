@@ -28,7 +28,7 @@ pub(super) fn is_kustomization(folder: &Path) -> bool {
     KUSTOMIZATIONS.iter().any(|name| folder.join(name).is_file())
 }
 
-/// The paths in a folder, by name.
+/// The entries of a directory, sorted by name.
 pub(super) fn entries(folder: &Path) -> Vec<PathBuf> {
     let mut paths: Vec<PathBuf> =
         fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path()).collect();
@@ -49,7 +49,8 @@ pub(super) fn built_image(root: &Path) -> Option<String> {
 }
 
 impl Project {
-    /// None if the folder is no project. `wanted` is its kustomization to install.
+    /// Returns `None` if `root` is not a project. `wanted` is the kustomization to install, relative to
+    /// `root`.
     pub fn find(root: &Path, wanted: &str) -> Result<Option<Project>, CliError> {
         let installation = root.join(wanted);
         let is_project =
@@ -60,12 +61,13 @@ impl Project {
         if !is_kustomization(&installation) {
             let others = entries(&root.join("config")).into_iter().filter(|folder| is_kustomization(folder));
             let others: Vec<String> = others.map(|folder| folder.display().to_string()).collect();
-            let mut help = "name what installs the operator, and then its samples".to_owned();
+            let mut help =
+                "pass the path that installs the operator, followed by the path of its samples".to_owned();
             if !others.is_empty() {
                 help += &format!("; there are kustomizations in {}", others.join(", "));
             }
             let message =
-                format!("{} is an operator's project, but {wanted} is no kustomization", root.display());
+                format!("{} is an operator project, but {wanted} is not a kustomization", root.display());
             return Err(CliError::new(Exit::Usage, message, help));
         }
         let samples = Some(root.join(SAMPLES)).filter(|folder| has_manifests(folder));

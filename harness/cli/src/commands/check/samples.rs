@@ -60,7 +60,7 @@ fn validate<'m>(
     Ok(())
 }
 
-/// Fails if the API server would reject a manifest of the set-up. Charts are not checked, because Helm tolerates more.
+/// Fails if the API server would reject a manifest of the setup. Charts are not checked, because Helm tolerates more.
 pub(super) fn require_valid(setup: &[SetupStep]) -> Result<(), CliError> {
     let schemas = schemas_of(setup);
     for apply in setup.iter().filter_map(SetupStep::applied).filter(|apply| apply.helm.is_none()) {
@@ -72,7 +72,7 @@ pub(super) fn require_valid(setup: &[SetupStep]) -> Result<(), CliError> {
         let sources: Vec<String> =
             files.map(|(path, _)| path.display().to_string()).chain(apply.kustomize.clone()).collect();
         let location =
-            if sources.is_empty() { "`objects` in the set-up".to_owned() } else { sources.join(" and ") };
+            if sources.is_empty() { "`objects` in the setup".to_owned() } else { sources.join(" and ") };
         return Err(usage(
             &format!("{location}: {rejection}"),
             "correct or remove the manifest; no cluster was created",
@@ -81,7 +81,7 @@ pub(super) fn require_valid(setup: &[SetupStep]) -> Result<(), CliError> {
     Ok(())
 }
 
-/// The readable manifest files at a path, down to a depth of folders.
+/// Reads the manifest files at `path`, up to `depth` directory levels deep. Unreadable files are skipped.
 fn read_files(path: &Path, depth: u32) -> Vec<SampleFile> {
     if path.is_dir() && depth > 0 {
         return entries(path).iter().flat_map(|entry| read_files(entry, depth - 1)).collect();
@@ -144,8 +144,10 @@ pub(super) fn select(
         }
     }
     if chosen.is_empty() {
-        messages
-            .push("warning: the project has no valid sample; name one after the project's path".to_owned());
+        messages.push(
+            "warning: the project has no valid sample; pass a sample manifest after the project's path"
+                .to_owned(),
+        );
         return (own, messages);
     }
     let apply = Apply::of_files(chosen.iter().map(|(path, _)| written(path)).collect());

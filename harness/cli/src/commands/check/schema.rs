@@ -24,7 +24,8 @@ pub(super) enum SchemaError {
 /// The CRDs of an installation.
 pub(super) struct Schemas {
     definitions: Vec<Value>,
-    /// A mutating webhook may add or correct a field before the API server validates it.
+    /// A mutating webhook may add or correct a field before the API server validates it. See `createHandler`
+    /// in <https://github.com/kubernetes/apiserver/blob/v0.36.0/pkg/endpoints/handlers/create.go>.
     has_mutating_webhook: bool,
 }
 
@@ -73,7 +74,9 @@ impl Schemas {
     fn validate_value(&self, value: &Value, schema: &Value, field: &str) -> Result<(), SchemaError> {
         let expected = text(&schema["type"]);
         let has_type = match value {
-            // The API server drops a null, or replaces it with the default.
+            // The API server prunes a non-nullable null, or replaces it with the default. See
+            // `PruneNonNullableNullsWithoutDefaults` in
+            // <https://github.com/kubernetes/apiextensions-apiserver/blob/v0.36.0/pkg/apiserver/schema/defaulting/prunenulls.go>.
             Value::Null => return Ok(()),
             _ if expected.is_empty() => return Ok(()),
             Value::Bool(_) => expected == "boolean",

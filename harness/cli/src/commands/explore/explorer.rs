@@ -19,10 +19,11 @@ use tokio::sync::Mutex;
 use super::{files::FindingFiles, progress::Progress};
 use crate::exit::{CliError, Exit};
 
-/// A job stops if this number of scenarios in a row cannot start. A new cluster has not helped then.
+/// A job stops after this number of consecutive scenarios fail to start. By then, it has replaced its cluster
+/// once.
 const FAILED_STARTS: u32 = 3;
 
-/// What the jobs of a search share.
+/// The state that the jobs of a search share.
 pub(super) struct Explorer {
     pub search: RefCell<Search>,
     pub options: Options,
@@ -52,14 +53,14 @@ fn summarize(outcome: &Result<()>) -> Option<String> {
 }
 
 impl Explorer {
-    /// Searches with one job for each run, and records the result however the search ends.
+    /// Searches with one job for each run, and records the result even if the search fails.
     pub async fn run(&self, runs: &mut [Run]) -> Result<()> {
         self.record(None);
         let has_several_jobs = runs.len() > 1;
         let jobs = runs.iter_mut().map(|run| async move {
             let outcome = self.run_job(run).await;
             if let Some(error) = summarize(&outcome).filter(|_| has_several_jobs) {
-                self.progress.say(&format!("one job has stopped: {error}"));
+                self.progress.say(&format!("a job stopped: {error}"));
             }
             outcome
         });

@@ -23,7 +23,7 @@ const REPORT: &str = "bug-report.md";
 pub(super) struct FindingFiles {
     run_dir: PathBuf,
     pub suite: SuiteSettings,
-    /// The version of the cluster.
+    /// The Kubernetes version of the cluster.
     pub kubernetes: OnceCell<String>,
     /// The options of a replay, each after a space.
     flags: String,

@@ -80,7 +80,7 @@ pub fn explore(args: &Args) -> Result<Exit> {
     Ok(Exit::of_verdict(ended??.1.verdict()))
 }
 
-/// Starts a run for each job. The directories of the further runs are within that of the first.
+/// Starts a run for each job. The additional jobs record in subdirectories of the first job's directory.
 async fn start_jobs(
     runner: &Runner,
     args: &Args,
@@ -90,7 +90,7 @@ async fn start_jobs(
 ) -> Result<Vec<Run>> {
     let Options { settings, app, .. } = runner.options();
     let cluster = settings.wanted(profile)?;
-    // Other jobs would slow down the application, and a kind configuration may claim ports of the host.
+    // Other jobs would slow down the application, and a kind configuration may bind host ports.
     let needs_one_cluster = app.is_some() || settings.name.is_some() || settings.kind_config.is_some();
     let jobs = match args.jobs {
         Some(jobs) => usize::from(jobs),
@@ -112,13 +112,15 @@ fn validate(args: &Args) -> Result<(), CliError> {
     let options = &args.options;
     if options.adopt.is_some() || options.disrupt.is_some() {
         return usage(
-            "explore runs only on clusters that recoup creates, because it deletes a cluster that a scenario has broken",
-            "remove --adopt and --disrupt; use --image or --kind-config to test your own build or configuration",
+            "explore runs only on clusters that recoup creates, because it deletes a cluster that a \
+             scenario has broken",
+            "remove --adopt and --disrupt; use --image or --kind-config to test your own build or \
+             configuration",
         );
     }
     if options.keep_failed || options.fail_fast {
         return usage(
-            "explore has neither --keep-failed nor --fail-fast",
+            "explore does not support --keep-failed or --fail-fast",
             "use them when you replay a finding",
         );
     }

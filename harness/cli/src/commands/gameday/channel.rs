@@ -1,4 +1,4 @@
-//! How other commands reach the game: a socket in the directory of all runs.
+//! The Unix socket in the runs directory through which other commands control a running game.
 
 use std::{
     fs,
@@ -28,7 +28,7 @@ const LIMIT: Duration = Duration::from_secs(5);
 /// The longest request, in bytes.
 const SIZE: u64 = 16 << 10;
 
-/// What the team or the facilitator asks for.
+/// A request from the team or the facilitator.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Request {
     Note(String),
@@ -36,13 +36,14 @@ pub enum Request {
     Stop,
 }
 
-/// A line for the one who asked, or why nothing was done.
+/// The line to print, or why the game rejected the request.
 pub type Answer = Result<String, String>;
 
-/// Sends a request to the game, and prints its answer.
+/// Sends a request to the game, and prints the response.
 pub fn ask(runs: &Path, request: &Request) -> Result<()> {
     let Ok(mut game) = net::UnixStream::connect(runs.join(SOCKET)) else {
-        let help = format!("start one with `{}`, or name its directory with --runs", Remedy::GameStart);
+        let help =
+            format!("start a game with `{}`, or pass the game's directory to --runs", Remedy::GameStart);
         bail!(CliError::new(Exit::Usage, format!("no game is running in {}", runs.display()), help));
     };
     let mut answer = Vec::new();
@@ -53,33 +54,33 @@ pub fn ask(runs: &Path, request: &Request) -> Result<()> {
         game.read_to_end(&mut answer)?;
         io::Result::Ok(serde_json::from_slice::<Answer>(&answer)?)
     };
-    match exchange().context("the game does not answer")? {
+    match exchange().context("the game did not respond")? {
         Ok(line) => print(&format!("{line}\n")),
-        Err(why) => bail!(CliError::new(Exit::Usage, why, "nothing was noted")),
+        Err(why) => bail!(CliError::new(Exit::Usage, why, "nothing was recorded")),
     }
 }
 
-/// The game's end of the channel. The socket is removed when it is dropped.
+/// The game's side of the socket. Dropping the server removes the socket file.
 pub struct Server {
     listener: UnixListener,
     path: PathBuf,
 }
 
 impl Server {
-    /// Call this within a runtime.
+    /// Binds the socket. Must be called within a Tokio runtime.
     pub fn open(runs: &Path) -> Result<Server> {
         let path = runs.join(SOCKET);
         if net::UnixStream::connect(&path).is_ok() {
-            let help = format!("end it with `{}`, or use another directory with --runs", Remedy::GameStop);
+            let help = format!("stop it with `{}`, or use another directory with --runs", Remedy::GameStop);
             bail!(CliError::new(Exit::Usage, format!("a game is running in {}", runs.display()), help));
         }
-        // That of a game that was killed.
+        // Remove the stale socket of a game that was killed.
         fs::remove_file(&path).ok();
         let listener = fs::create_dir_all(runs).and_then(|()| UnixListener::bind(&path));
         Ok(Server { listener: listener.with_context(|| path.display().to_string())?, path })
     }
 
-    /// Answers requests for ever.
+    /// Responds to requests until the future is dropped.
     pub async fn serve(&self, mut answer: impl FnMut(Request) -> Answer) {
         loop {
             let Ok((mut client, _)) = self.listener.accept().await else {
@@ -92,7 +93,7 @@ impl Server {
                 let request = serde_json::from_slice(&request).map_err(|_| "the note is too long".to_owned());
                 client.write_all(&serde_json::to_vec(&request.and_then(&mut answer))?).await
             };
-            // The client reports that it got no answer.
+            // The client reports a missing response itself.
             timeout(LIMIT, exchange).await.ok();
         }
     }

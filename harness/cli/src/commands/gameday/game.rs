@@ -1,4 +1,5 @@
-//! The game, from the draw to the debrief. Until it is over, nothing is printed that names the scenario.
+//! Runs a game, from choosing the scenario to the debrief. No output reveals the scenario until the game is
+//! over.
 
 use std::{
     fs::{self, OpenOptions},
@@ -52,12 +53,13 @@ pub fn start(args: &Start) -> Result<Exit> {
     let (runner, mut plans) = launch::prepare_real("a game day", &args.options, options, plans)?;
     let seed = runner.options().settings.seed;
     scenarios::shuffle(&mut plans, seed);
-    // The run's seed is part of its name, which the cluster's lock shows.
+    // Derive another seed, because the run's name contains its seed, and players can read the name in the
+    // cluster lock.
     let runner = runner.with_seed(mixed(seed) % 1_000_000);
     runner.block_on(say, async |signals| play(&runner, &plans, &signals, seed).await)?
 }
 
-/// What the record tells the game.
+/// The state of the game, derived from recorded events.
 #[derive(Default)]
 struct Progress {
     is_connected: AtomicBool,
@@ -71,7 +73,7 @@ fn listener(progress: Arc<Progress>) -> Listener {
     Arc::new(move |record| {
         let end = |why: &str| {
             if !progress.is_over.swap(true, Relaxed) {
-                terminal().say(&format!("{why}; recoup undoes what is left, and writes the debrief"));
+                terminal().say(&format!("{why}; undoing the remaining faults and writing the debrief"));
             }
         };
         match &record.event {
@@ -81,15 +83,15 @@ fn listener(progress: Arc<Progress>) -> Listener {
                 terminal().say(message)
             }
             Event::ClusterReady { .. } if !progress.is_connected.swap(true, Relaxed) => {
-                terminal().say("the cluster is ready; recoup measures it undisturbed");
+                terminal().say("the cluster is ready; measuring the baseline");
             }
             Event::Injected { .. } | Event::DeletionAnswered { .. } => {
                 progress.fault.store(record.at.0, Relaxed)
             }
             Event::Remarked { kind: RemarkKind::Mended, .. } => {
-                end("MENDED: the users are served, and the cluster is healthy")
+                end("REPAIRED: requests succeed again, and the cluster is healthy")
             }
-            Event::Remarked { kind: RemarkKind::Stopped, .. } => end("the game is stopped"),
+            Event::Remarked { kind: RemarkKind::Stopped, .. } => end("the game was stopped"),
             Event::Undone { .. } | Event::PhaseStarted { phase: Phase::Recovery } => end("the game is over"),
             _ => {}
         }
@@ -135,7 +137,7 @@ async fn play(runner: &Runner, plans: &[Prepared], signals: &Signals, seed: u64)
     terminal().finish();
     for result in run.iter().flat_map(|run| &run.experiments) {
         let mut text = result.debrief.as_ref().map_or_else(
-            || format!("{}  there was no game\n", result.verdict),
+            || format!("{}  the game did not start\n", result.verdict),
             |debrief| debrief_text(result.verdict, debrief),
         );
         text.extend(result.reasons.iter().map(|reason| format!("  {reason}\n")));
@@ -150,7 +152,7 @@ async fn play(runner: &Runner, plans: &[Prepared], signals: &Signals, seed: u64)
     Ok(Exit::of_verdict(verdict))
 }
 
-/// The first scenario that its cluster has everything for, and that cluster's name.
+/// Returns the first scenario whose requirements its cluster meets, and the name of that cluster.
 async fn draw<'a>(run: &mut Run, plans: &'a [Prepared]) -> Result<(&'a Prepared, String)> {
     let mut lacking = std::collections::BTreeSet::new();
     for plan in plans {
@@ -162,7 +164,7 @@ async fn draw<'a>(run: &mut Run, plans: &'a [Prepared]) -> Result<(&'a Prepared,
         lacking.extend(lacks);
     }
     let message = format!("no scenario can run on this cluster: {}", Vec::from_iter(lacking).join("; "));
-    bail!(CliError::new(Exit::Inconclusive, message, "provide that, or use a practice cluster"))
+    bail!(CliError::new(Exit::Inconclusive, message, "meet these requirements, or use a practice cluster"))
 }
 
 /// Writes a file that only its owner can read, and returns its full path.
@@ -173,7 +175,7 @@ fn write_private(path: &Path, text: &str) -> Result<PathBuf> {
         .with_context(|| path.display().to_string())
 }
 
-/// What the team is told.
+/// The briefing that the team sees at the start of the game.
 fn brief(plan: &Plan, scenario: &GameDay, access: &str) -> String {
     let limit = plan.steps.iter().filter_map(Step::duration).max().unwrap_or_default();
     let note = |word: &str| Remedy::GameNote(word.to_owned());
@@ -190,7 +192,7 @@ fn brief(plan: &Plan, scenario: &GameDay, access: &str) -> String {
         .fold("THE GAME BEGINS".to_owned(), |text, (name, value)| format!("{text}\n  {name:<11} {value}"))
 }
 
-/// Answers the other commands.
+/// Handles the `note`, `hint` and `stop` commands.
 struct Referee {
     recorder: Recorder,
     remote: RemoteControl,
@@ -214,7 +216,7 @@ impl Referee {
             Request::Stop => (RemarkKind::Stopped, String::new()),
             Request::Hint => {
                 let Some(hint) = scenario.hints.get(self.hints) else {
-                    return Ok(format!("{time}  there is no further hint"));
+                    return Ok(format!("{time}  there are no more hints"));
                 };
                 self.hints += 1;
                 (RemarkKind::Hint, hint.clone())
@@ -230,7 +232,7 @@ impl Referee {
     }
 }
 
-/// The kind of a note by its first word, and its other words.
+/// Splits a note into its type, which its first word determines, and the remaining text.
 fn kind_of(note: &str) -> (RemarkKind, String) {
     let note = note.trim();
     let (first, rest) = note.split_once([' ', ':', ',']).unwrap_or((note, ""));

@@ -1,5 +1,5 @@
-//! `recoup gameday`: a team finds and mends a secret fault. The game is an ordinary experiment, which the engine ends when
-//! the cluster is mended.
+//! `recoup gameday`: a team diagnoses and repairs a secret fault. The game is an experiment that the engine
+//! stops when the cluster is repaired.
 
 mod channel;
 mod game;

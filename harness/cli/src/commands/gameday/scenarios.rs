@@ -1,4 +1,4 @@
-//! The scenarios of a game day, and the draw.
+//! Selects and shuffles the scenarios of a game day.
 
 use std::{ops::Deref, path::Path};
 
@@ -17,7 +17,7 @@ use crate::{
     output::print,
 };
 
-/// The shortest game: recoup needs the window of stability to see a repair.
+/// The minimum time limit. recoup detects a repair only after the cluster has been stable for a while.
 const SHORTEST: Span = Span::seconds(30);
 const LONGEST: Span = Span::seconds(8 * 3600);
 
@@ -32,7 +32,7 @@ pub fn list() -> Result<()> {
     print(&lines.collect::<String>())
 }
 
-/// The named scenarios, or all built-in ones, with that time limit.
+/// Loads the named scenarios, or all built-in ones. `limit` replaces the duration of their faults.
 pub fn select(named: &[String], limit: Option<Span>) -> Result<Vec<Plan>> {
     let known = scenarios()?;
     let mut plans = if named.is_empty() { known.clone() } else { Vec::new() };
@@ -42,8 +42,10 @@ pub fn select(named: &[String], limit: Option<Span>) -> Result<Vec<Plan>> {
         } else if Path::new(wanted).exists() {
             plans.extend(load_files(&require_suite_files(Path::new(wanted))?)?);
         } else {
-            let help =
-                format!("the built-in ones are: {}", known.iter().map(name).collect::<Vec<_>>().join(", "));
+            let help = format!(
+                "the built-in scenarios are: {}",
+                known.iter().map(name).collect::<Vec<_>>().join(", ")
+            );
             bail!(CliError::new(
                 Exit::Usage,
                 format!("{wanted:?} is neither a scenario nor a suite file"),
@@ -52,17 +54,17 @@ pub fn select(named: &[String], limit: Option<Span>) -> Result<Vec<Plan>> {
         }
     }
     if let Some(plan) = plans.iter().find(|plan| plan.gameday.is_none()) {
-        let message = format!("{} is no scenario", plan.id);
+        let message = format!("{} is not a game day scenario", plan.id);
         bail!(CliError::new(
             Exit::Usage,
             message,
-            "give its variant the field `gameday`: see docs/guides/gameday.md"
+            "add the field `gameday` to its variant: see docs/guides/gameday.md"
         ));
     }
     let Some(limit) = limit else { return Ok(plans) };
     if !(SHORTEST..=LONGEST).contains(&limit) {
         let message = format!("--limit {} is out of range", limit.written());
-        bail!(CliError::new(Exit::Usage, message, "give a time from 30s to 8h"));
+        bail!(CliError::new(Exit::Usage, message, "use a duration from 30s to 8h"));
     }
     for step in plans
         .iter_mut()

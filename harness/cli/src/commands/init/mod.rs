@@ -13,7 +13,7 @@ pub fn init(dir: &Path) -> Result<()> {
     fs::create_dir_all(dir).with_context(|| dir.display().to_string())?;
     let suite = dir.join("frozen.yaml");
     let schema = dir.join("schema.json");
-    let create = |path: &Path, text: &str| user_file::create(path, text, "name another directory");
+    let create = |path: &Path, text: &str| user_file::create(path, text, "choose another directory");
     let starter = format!("# yaml-language-server: $schema=schema.json\n{STARTER}");
     create(&suite, &starter)?;
     create(&schema, recoup_suites::SCHEMA)?;

@@ -37,9 +37,9 @@ use crate::{
 
 /// The experiment's name in record and reports.
 const ID: &str = "observe";
-/// The streams of every budget that names none: API requests to the address in the kubeconfig.
+/// The streams that a budget without a stream name always covers: API requests to the kubeconfig's address.
 const THROUGH_KUBECONFIG: &str = "api/*/lb/*";
-/// Its further streams, which exist if the command line asks for them.
+/// The optional streams that such a budget also covers, if `--url` or `--workload-image` enables them.
 const ON_REQUEST: [&str; 2] = ["url/*", "workload/service/*"];
 
 /// Observes until the duration has elapsed, the command has exited, or a signal (such as Ctrl-C) arrives.
@@ -52,7 +52,7 @@ pub fn observe(args: &args::Observe) -> Result<Exit> {
         return Err(CliError::new(Exit::Usage, message, help).into());
     }
     if let Some(length) = args.duration.filter(|length| *length < args.period) {
-        let message = format!("--for {} ends before every stream has sent a request", length.written());
+        let message = format!("--for {} is too short for every stream to send a request", length.written());
         let help = format!("observe for at least one --period, which is {}", args.period);
         return Err(CliError::new(Exit::Usage, message, help).into());
     }
@@ -70,11 +70,14 @@ pub fn observe(args: &args::Observe) -> Result<Exit> {
     let is_web =
         |url: &&String| ["http://", "https://"].iter().any(|web| url.to_lowercase().starts_with(web));
     if let Some(number) = args.url.iter().position(|url| !is_web(&url)) {
-        // Without its scheme, the password in it cannot be told from the rest.
+        // Do not print the URL: without a scheme, a password in it cannot be recognized and redacted.
         let message = format!("--url number {} does not begin with http:// or https://", number + 1);
-        return Err(
-            CliError::new(Exit::Usage, message, "write it as in https://shop.example.com/healthz").into()
-        );
+        return Err(CliError::new(
+            Exit::Usage,
+            message,
+            "use a full URL, for example https://shop.example.com/healthz",
+        )
+        .into());
     }
     if let Some(program) = args.command.first() {
         observed_command::check_exists(program)?;
@@ -101,7 +104,7 @@ async fn observe_until_over(args: &args::Observe, declared: Streams, budgets: &[
         workload_image: args.workload_image.clone(),
         rate,
     };
-    let signals = Signals::receive().context("signals cannot be received")?;
+    let signals = Signals::receive().context("cannot install signal handlers")?;
     let interrupted = CancellationToken::new();
     let first = signals.next();
     let heard = interrupted.clone();
@@ -166,7 +169,7 @@ async fn observe_until_over(args: &args::Observe, declared: Streams, budgets: &[
         }));
     }
     print(&text)?;
-    // An exceeded budget counts, whatever else happened.
+    // An exceeded budget takes precedence over every other exit code.
     Ok(fell_short.filter(|_| run.verdict() != Verdict::Fail).unwrap_or(Exit::of_verdict(run.verdict())))
 }
 
@@ -179,12 +182,12 @@ async fn clean_up(cluster: &Observed, signals: &Signals) {
     left.iter().for_each(|left| terminal().say(left));
 }
 
-/// An experiment that breaks nothing.
+/// Builds the plan of an observation: an experiment without faults.
 fn plan(streams: Vec<Stream>, declared: Streams, budgets: &[Budget]) -> ResolvedPlan {
     let hypothesis = if budgets.is_empty() {
-        "No budget was given (--max-outage, --budgets): the figures are for information."
+        "No budget was set (--max-outage, --budgets), so the measurements are for information only."
     } else {
-        "The cluster keeps answering within the budgets."
+        "No outage exceeds its budget."
     };
     let gaps = budgets.iter().flat_map(|budget| match budget {
         Budget::Of(gap) => vec![gap.clone()],
@@ -210,7 +213,7 @@ fn matches_any(pattern: &Pattern, streams: &[Stream]) -> bool {
     streams.iter().any(|stream| pattern.fits(&stream.name, &[], &[]))
 }
 
-/// The first budget that applies to no stream.
+/// Returns an error for the first budget that matches no stream.
 fn unmatched_budget(plan: &ResolvedPlan) -> Option<CliError> {
     let names: Vec<&str> = plan.streams.iter().map(|stream| stream.name.as_str()).collect();
     let unmatched = plan.assertions.iter().find_map(|assertion| match assertion {
@@ -218,31 +221,34 @@ fn unmatched_budget(plan: &ResolvedPlan) -> Option<CliError> {
         _ => None,
     });
     let message = format!("the budget for {} applies to none of the streams", unmatched?.0);
-    let help = format!("lines with NOT TESTABLE name missing streams; the others are: {}", names.join(", "));
+    let help = format!(
+        "the NOT TESTABLE lines explain missing streams; the available streams are: {}",
+        names.join(", ")
+    );
     Some(CliError::new(Exit::Usage, message, help))
 }
 
 /// The error if a URL has no stream, because its server rejects the request.
 fn unmeasured_url(plan: &ResolvedPlan, urls: &[String]) -> Option<CliError> {
     let measured = plan.streams.iter().filter(|stream| matches!(stream.observation, Observation::Url { .. }));
-    let help = "the line with NOT TESTABLE says why; give a URL that answers with a success or a redirect";
+    let help = "see the NOT TESTABLE line above; the URL must respond with a success or a redirect";
     (measured.count() < urls.len()).then(|| CliError::new(Exit::Usage, "a --url cannot be measured", help))
 }
 
 /// The longest outage allowed.
 #[derive(Debug, PartialEq)]
 enum Budget {
-    /// For the API and for everything else that the command line asks to request.
+    /// Applies to the API and to all other requests that the command line enables.
     Bare(Span),
-    /// For the streams that it names.
+    /// Applies to the streams that match a pattern.
     Of(Gap),
 }
 
-/// `5s`, or `STREAM=5s`.
+/// Parses `5s` or `STREAM=5s`.
 fn budget(text: &str) -> Result<Budget> {
     let (of, max) = text.split_once('=').map_or((None, text), |(of, max)| (Some(of), max));
     let max = max.parse().map_err(|error| {
-        let help = "write a duration (5s), or one for some streams (api/write/lb/new=5s)";
+        let help = "use DURATION or STREAM=DURATION, for example 5s or api/write/lb/new=5s";
         CliError::new(Exit::Usage, format!("--max-outage {text}: {error}"), help)
     })?;
     Ok(of.map_or(Budget::Bare(max), |of| Budget::Of(Gap::at_most(of, max))))
@@ -254,7 +260,7 @@ fn read_budgets(file: &Path) -> Result<impl Iterator<Item = Budget> + use<>> {
     let text = user_file::read(file)?;
     let budgets: Option<Vec<Gap>> = yaml::parse(&name, &text)?;
     let budgets = budgets.filter(|budgets| !budgets.is_empty()).ok_or_else(|| {
-        let help = "write a list of entries like `- {of: api/write/lb/new, max: 5s}`, or leave out --budgets";
+        let help = "write a list of entries like `- {of: api/write/lb/new, max: 5s}`, or remove --budgets";
         CliError::new(Exit::Usage, format!("{name} contains no budget, so nothing could fail"), help)
     })?;
     Ok(budgets.into_iter().map(Budget::Of))
@@ -271,9 +277,7 @@ async fn until(
     }
     let length = args.duration.map_or(Duration::MAX, |span| span.0);
     match (interrupted.run_until_cancelled(sleep(length)).await, args.duration) {
-        (None, Some(wanted)) => {
-            Err(Shortfall::interrupted(&format!("before the {wanted} of --for were over")))
-        }
+        (None, Some(wanted)) => Err(Shortfall::interrupted(&format!("before --for {wanted} elapsed"))),
         _ => Ok(()),
     }
 }

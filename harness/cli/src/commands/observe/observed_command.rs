@@ -37,26 +37,26 @@ const LONGEST_LINE: usize = 500;
 /// remove its objects.
 const GRACE: Duration = Duration::from_secs(180);
 
-/// Observation before and after a command.
+/// How long the cluster is observed before and after the command.
 const MARGIN: Duration = Duration::from_secs(5);
 
-/// An observation did not cover what it was asked to.
+/// Why an observation is incomplete: it was interrupted, or the observed command failed.
 #[derive(Debug)]
 pub struct Shortfall {
     /// The exit code, unless a budget was exceeded.
     pub exit: Exit,
-    /// Why, for the reports.
+    /// The explanation for the reports.
     pub reason: String,
 }
 
 impl Shortfall {
-    /// A signal has arrived at that time, as in `before the command began`.
+    /// The observation was interrupted by a signal. `when` is a phrase such as `before the command began`.
     pub fn interrupted(when: &str) -> Shortfall {
         Shortfall { exit: Exit::Interrupted, reason: format!("the observation was interrupted {when}") }
     }
 }
 
-/// Refuses a program that cannot be started, before anything is done to the cluster.
+/// Rejects a command that cannot be started, before anything is created on the cluster.
 pub fn check_exists(program: &OsStr) -> Result<(), CliError> {
     let text = program.to_string_lossy();
     let path = Path::new(program);
@@ -68,11 +68,11 @@ pub fn check_exists(program: &OsStr) -> Result<(), CliError> {
         return Ok(());
     }
     let (problem, help) = if is_path && path.exists() {
-        ("is not executable", "name a program, or make the file executable with `chmod +x`")
+        ("is not executable", "pass an executable, or make the file executable with `chmod +x`")
     } else {
-        ("does not exist", "name a program in the PATH or by its path; for a line of the shell, use `sh -c`")
+        ("does not exist", "pass an executable in the PATH, or a path; use `sh -c` for a shell command line")
     };
-    // A whole command line in quotes, or a variable before the program, must not be repeated.
+    // Print only the first word: a quoted command line or a variable assignment may contain secrets.
     let first = text.split([' ', '=']).next().unwrap_or_default();
     let more = if first.len() < text.len() { "…" } else { "" };
     Err(CliError::new(Exit::Usage, format!("the command `{first}{more}` {problem}"), help))
@@ -81,7 +81,7 @@ pub fn check_exists(program: &OsStr) -> Result<(), CliError> {
 /// Runs the command, and records what it prints.
 ///
 /// # Errors
-/// If it fails, cannot be run, or is interrupted.
+/// If the command fails, cannot be started, or is interrupted.
 pub async fn run(
     program: &OsStr,
     arguments: &[OsString],
@@ -93,13 +93,13 @@ pub async fn run(
     if interrupted.run_until_cancelled(sleep(MARGIN)).await.is_none() {
         return Err(Shortfall::interrupted("before the command began"));
     }
-    recorder.progress(format!("begins: {line}"));
+    recorder.progress(format!("starting: {line}"));
     let began = Instant::now();
     let mut last = String::new();
     let secrets = secrets_in(arguments);
     let stop = async {
         interrupted.cancelled().await;
-        recorder.progress(format!("interrupted: the command has {} to end", Span(GRACE)));
+        recorder.progress(format!("interrupted: the command has {} to exit", Span(GRACE)));
     };
     let status = execute(program, arguments, stop, |printed| {
         // Shortened last, so that no secret is cut in two.
@@ -109,7 +109,7 @@ pub async fn run(
     });
     let status = status.await;
     if let Ok(status) = status {
-        recorder.note(format!("`{line}` ended after {}: {status}{last}", figure::duration(began.elapsed())));
+        recorder.note(format!("`{line}` exited after {}: {status}{last}", figure::duration(began.elapsed())));
     }
     let ended = match status {
         Err(error) => {
@@ -127,14 +127,15 @@ pub async fn run(
     ended
 }
 
-/// What a command may repeat of its arguments, as in a trace of the shell or a complaint about an option.
+/// The parts of the arguments to redact. A command may echo them, for example in a shell trace or a usage
+/// error.
 fn secrets_in(arguments: &[OsString]) -> Secrets {
     let mut all = BTreeSet::new();
     for argument in arguments.iter().map(|argument| argument.to_string_lossy()) {
         let words = argument.split(|c: char| c.is_whitespace() || "'\";".contains(c));
         for word in argument.lines().map(str::trim).chain(words) {
             let value = word.split_once('=').map(|(_, value)| value);
-            // As in `-pVALUE`.
+            // For example, `-pVALUE`.
             let attached = word.strip_prefix('-').filter(|rest| !rest.starts_with('-'));
             let parts =
                 word.split(['=', ':', '@', '/', ',', '&', '?', '#']).filter(|part| part.len() >= SHORT);
@@ -146,8 +147,9 @@ fn secrets_in(arguments: &[OsString]) -> Secrets {
     Secrets::new(all)
 }
 
-/// Runs a program to completion. `print` receives the non-empty lines of its stdout and stderr. After `stop`, the
-/// program has time to clean up before it is killed. If this future is dropped, the program keeps running.
+/// Runs a command to completion. `print` receives the non-empty lines of its stdout and stderr. After `stop`,
+/// the
+/// command has time to clean up before it is killed. If this future is dropped, the command keeps running.
 async fn execute(
     program: &OsStr,
     arguments: &[OsString],
@@ -157,7 +159,8 @@ async fn execute(
     let (reader, writer) = io::pipe()?;
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
-    // At a terminal, Ctrl-C reaches all processes of the command, and the command can ask for a password there.
+    // At a terminal, Ctrl-C reaches all processes of the command, and the command can prompt for a password
+    // there.
     let at_terminal = io::stdin().is_terminal();
     if !at_terminal {
         command.process_group(0);
@@ -177,7 +180,7 @@ async fn execute(
     };
     let mut overdue = pin!(async {
         stop.await;
-        // Signal the whole group: a shell runs its trap only after its foreground child has exited.
+        // Signal the process group: a shell runs its trap only after its foreground child has exited.
         if let Some(group) = pid.filter(|_| !at_terminal) {
             kill_process_group(group, Signal::TERM).ok();
         }
@@ -201,7 +204,7 @@ async fn execute(
             }
         }
     };
-    // The rest of the output. The pipe stays open if the command has left a process behind.
+    // Read the remaining output with a timeout, because a background process may keep the pipe open.
     let rest = async {
         while let Ok(Some(line)) = lines.next_segment().await {
             print_line(line);

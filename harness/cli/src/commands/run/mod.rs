@@ -50,8 +50,8 @@ pub fn run(args: &args::Run) -> Result<Exit> {
     Ok(Exit::of_verdict(results.verdict()))
 }
 
-/// The experiments that the arguments select, with a note if that is the quick set. If none is named and `narrows` is
-/// false, they are all built-in ones.
+/// Returns the selected experiments, and a note if the selection defaulted to the quick set. If the arguments
+/// select nothing and `narrows` is false, all built-in experiments are selected.
 pub fn choose(args: &args::Run, narrows: bool) -> Result<(Vec<Plan>, Option<String>)> {
     let args::Selection { suites, smoke } = &args.selection;
     let mut plans = args.options.kind_config.apply(select(suites, *smoke)?);
@@ -69,7 +69,8 @@ pub fn choose(args: &args::Run, narrows: bool) -> Result<(Vec<Plan>, Option<Stri
         let quick: Vec<_> = predicted.iter().filter(|plan| plan.smoke).cloned().collect();
         plans.retain(|plan| plan.smoke);
         quick_set = Some(format!(
-            "the quick set has {}, and takes {} on a real cluster that is ready; --all runs all {}, and takes {}",
+            "the quick set has {}, and takes {} on a real cluster, excluding cluster creation; --all runs \
+             all {}, and takes {}",
             count(quick.len(), "experiment"),
             durations(&quick),
             predicted.len(),
@@ -108,8 +109,8 @@ pub fn run_plans(runner: &Runner, plans: &[Prepared], shard: Option<Shard>) -> R
     ended?
 }
 
-/// Refuses to pass if something that the command line names was skipped entirely: an experiment, a group, or an
-/// experiment of a file.
+/// Returns an error if an explicitly selected experiment or group was skipped entirely, so that the run
+/// cannot pass without testing it.
 fn check_named_ones_ran(named: &[String], results: &RunResult) -> Result<(), CliError> {
     let all = &results.experiments;
     let ran: BTreeSet<&str> =
@@ -126,20 +127,24 @@ fn check_named_ones_ran(named: &[String], results: &RunResult) -> Result<(), Cli
     if untested.is_empty() {
         return Ok(());
     }
-    let message = format!("asked for, but skipped: {}", Vec::from_iter(untested).join(", "));
-    Err(CliError::new(Exit::Inconclusive, message, "provide what the reasons above name, or leave these out"))
+    let message = format!("selected, but skipped: {}", Vec::from_iter(untested).join(", "));
+    Err(CliError::new(
+        Exit::Inconclusive,
+        message,
+        "meet the requirements listed above, or do not select these experiments",
+    ))
 }
 
-/// Writes the reports of a run whose experiments have ended with `ran`, cleans up, and prints the results.
+/// Writes the reports, cleans up, and prints the results. `ran` is the result of running the experiments.
 pub async fn finish_and_show(run: Run, ran: Result<()>, signals: &Signals) -> Result<(PathBuf, RunResult)> {
     let dir = run.dir().to_owned();
-    // At once, because cleaning up a broken cluster takes its time.
+    // Print the error immediately, because cleaning up a broken cluster is slow.
     let cause =
         ran.as_ref().err().filter(|error| matches!(error.downcast_ref(), Some(EngineError::Cluster(_))));
     if let Some(cause) = cause {
         terminal().say(&hide_in_urls(&explain(cause)));
     }
-    // As the record has it.
+    // Redact the error in the same way as the record, so that the two texts match.
     let cause = cause.map(|cause| hide_in_urls(&cause.to_string()).to_string());
     let mut finished = run.finish().await;
     terminal().finish();
@@ -156,7 +161,7 @@ pub async fn finish_and_show(run: Run, ran: Result<()>, signals: &Signals) -> Re
     Ok((dir, results))
 }
 
-/// The results for the terminal, which has shown the cause that ended the run.
+/// Replaces `cause` in the reasons with a reference to the error, which was already printed.
 fn without_cause(mut results: RunResult, cause: Option<&str>) -> RunResult {
     if let Some(cause) = cause.and_then(|cause| cause.lines().next()) {
         let reasons = results.experiments.iter_mut().flat_map(|experiment| &mut experiment.reasons);

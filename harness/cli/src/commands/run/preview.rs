@@ -40,7 +40,7 @@ fn simulate(plan: &Prepared) -> Result<String> {
     let summary = summarize(&result);
     ensure!(verdict != Verdict::Inconclusive, summary);
     Ok(format!(
-        "while kind creates the cluster, the first experiment on a simulated one (this proves nothing about \
+        "while kind creates the cluster, here is a simulation of the first experiment (this proves nothing about \
          Kubernetes):\nsimulated {id}: {verdict}. {summary}"
     ))
 }

@@ -1,4 +1,5 @@
-//! What the files of a bundle claim, apart from the wording and layout of the version of recoup that wrote them.
+//! Compares the verdicts and measurements in a bundle's files, ignoring wording and layout, which differ
+//! between versions of recoup.
 
 use std::{collections::BTreeSet, path::Path};
 
@@ -11,16 +12,16 @@ use recoup_model::{
 /// How a file relates to the record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Agreement {
-    /// All its verdicts and figures follow from the record.
+    /// All verdicts and measurements in the file follow from the record.
     Agrees,
-    /// It has some that this version does not derive, which the other one may have.
+    /// The file has verdicts or measurements that this version does not derive, but another version might.
     Unknown,
-    /// No version derives this from the record.
+    /// No version of recoup derives this file from the record.
     Contradicts,
 }
 
-/// Compares claimed results with those in the record, and with those that it gives now. Also returns the results from
-/// which the other files must follow.
+/// Compares the bundle's `results.json` with the recorded results and with the recomputed results. Returns
+/// the better agreement, and the results that the other files must match.
 pub fn results(claimed: &RunResult, reading: &Reading) -> (Agreement, RunResult) {
     // A fraction that is read from JSON may differ in its last bit from the one that was written.
     let as_read = |run: &RunResult| {
@@ -36,7 +37,7 @@ pub fn results(claimed: &RunResult, reading: &Reading) -> (Agreement, RunResult)
 }
 
 fn compare_run(claimed: &RunResult, known: &RunResult) -> Agreement {
-    // Statistics are computed when a record is read, and so by this version.
+    // Ignore statistics here, because this version computes them when it reads the record.
     let head = |run: &RunResult| RunResult {
         format: 0,
         experiments: Vec::new(),
@@ -54,7 +55,7 @@ fn compare_run(claimed: &RunResult, known: &RunResult) -> Agreement {
 }
 
 fn compare_experiment(claimed: &ExperimentResult, known: &ExperimentResult) -> Agreement {
-    // Versions differ in the details that they leave to the record.
+    // Versions differ in which details they omit from `results.json`.
     let mut known = known.clone();
     known.grounds.retain(|_| !claimed.grounds.is_empty());
     known.metrics.retain(|metric| metric.moved || claimed.metrics.contains(metric));
@@ -82,7 +83,7 @@ fn compare_experiment(claimed: &ExperimentResult, known: &ExperimentResult) -> A
     }
 }
 
-/// Compares a file of another version with what this version derives.
+/// Compares a file that another version wrote with the file that this version derives.
 pub fn file(name: &str, claimed: &str, derived: &str) -> Agreement {
     let (contradicts, texts) = match Path::new(name).extension().and_then(|extension| extension.to_str()) {
         Some("md") => (
@@ -106,14 +107,14 @@ pub fn file(name: &str, claimed: &str, derived: &str) -> Agreement {
                 Agreement::Contradicts
             };
         }
-        // It repeats fields of the acceptance file, and has no wording of its own.
+        // `PRODUCT.yaml` only copies fields of the acceptance file, so it must be identical.
         _ => return Agreement::Contradicts,
     };
     let same_subjects = subjects(claimed) == subjects(derived);
     let [claimed, derived] = texts.each_ref().map(|text| facts(text));
     let alarms =
         |facts: &[&str]| ALARMS.into_iter().filter(|alarm| facts.contains(alarm)).collect::<BTreeSet<_>>();
-    // A later version may say more, but what the earlier one said stands in it in the same order.
+    // A later version may report more facts, but the earlier version's facts must appear in the same order.
     let mut rest = derived.iter();
     let is_derived = claimed.iter().all(|fact| rest.any(|known| known == fact));
     if contradicts || alarms(&claimed) != alarms(&derived) {
@@ -125,7 +126,7 @@ pub fn file(name: &str, claimed: &str, derived: &str) -> Agreement {
     }
 }
 
-/// Words that somebody may want to remove.
+/// Words that somebody who tampers with a bundle would remove.
 const ALARMS: [&str; 3] = ["FAIL", "INCONCLUSIVE", "SIMULATED"];
 
 /// The numbers and verdicts in a text, in order.
@@ -135,7 +136,7 @@ fn facts(text: &str) -> Vec<&str> {
     words.filter(|word| word.starts_with(|c: char| c.is_ascii_digit()) || is_verdict(word)).collect()
 }
 
-/// What a Markdown text is about: its title, and the first cell of each row.
+/// The title of a Markdown text, and the first cell of each table row.
 fn subjects(text: &str) -> Vec<&str> {
     text.lines()
         .filter(|line| line.starts_with("# ") || line.starts_with("| "))
@@ -143,7 +144,7 @@ fn subjects(text: &str) -> Vec<&str> {
         .collect()
 }
 
-/// The answers in the cells of a table, in order.
+/// The [`Answer`] to each acceptance question in a table, in order.
 fn answers(text: &str, open: &str, close: &str) -> Vec<Answer> {
     let all = [Answer::Yes, Answer::No, Answer::Unclear, Answer::NotTestable];
     let cells = all.map(|answer| (format!("{answer}{close}"), answer));

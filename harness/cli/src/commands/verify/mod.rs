@@ -24,18 +24,18 @@ use crate::{
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// The most entries in a bundle's directory; recoup writes nine.
+/// The maximum number of entries in a bundle's directory. recoup writes nine.
 const MOST_FILES: usize = 1000;
-/// The most bytes in all of them together. A run of all experiments takes about 20 MiB.
+/// The maximum total size of a bundle. A run of all experiments takes about 20 MiB.
 const MOST_BYTES: u64 = 1 << 30;
 
-/// What is wrong with a bundle, and what cannot be told.
+/// The problems found in a bundle, and the parts that cannot be verified.
 #[derive(Default)]
 struct Findings {
-    /// By the name of the file.
+    /// The problems, keyed by file name.
     changed: BTreeMap<String, Vec<String>>,
     open: Vec<String>,
-    /// Files of another version whose verdicts and figures are right.
+    /// Files that another version wrote, whose verdicts and measurements are correct.
     worded_differently: Vec<&'static str>,
 }
 
@@ -49,9 +49,9 @@ impl Findings {
             Agreement::Agrees if name == RESULTS => {}
             Agreement::Agrees => self.worded_differently.push(name),
             Agreement::Unknown => {
-                self.open.push(format!("{name} has verdicts or figures that cannot be checked"))
+                self.open.push(format!("{name} has verdicts or measurements that cannot be checked"))
             }
-            Agreement::Contradicts => self.change(name, "does not follow from the record"),
+            Agreement::Contradicts => self.change(name, "does not match the record"),
         }
     }
 
@@ -64,7 +64,7 @@ impl Findings {
 pub fn verify(dir: &Path) -> Result<Exit> {
     let mut found = Findings::default();
     check_entries(dir, &mut found)?;
-    // Reading what is not a regular file may leave the bundle, or never end.
+    // A symbolic link could lead outside the bundle, and reading a pipe or device could block forever.
     if !found.changed.is_empty() {
         return found.print().map(|()| Exit::Failed);
     }
@@ -74,7 +74,7 @@ pub fn verify(dir: &Path) -> Result<Exit> {
         return found.print().map(|()| Exit::Failed);
     }
     let intact = found.changed.is_empty();
-    // By its name: in a directory, the reader would prefer an uncompressed record.
+    // Pass the file itself. Given a directory, the reader would prefer an uncompressed record.
     let reading = read_run(&dir.join(EVENTS), true)?;
     let maker = &reading.judged.recoup;
     let file = read_questions(dir, &reading.judged)?;
@@ -86,7 +86,7 @@ pub fn verify(dir: &Path) -> Result<Exit> {
         let mut text = "all files match their checksums and the record\n".to_owned();
         if !found.worded_differently.is_empty() {
             text += &format!(
-                "recoup {maker} made this bundle, and this is {VERSION}: in {}, verdicts and figures were compared, \
+                "recoup {maker} made this bundle, and this is {VERSION}: in {}, verdicts and measurements were compared, \
                  and the wording was not\n",
                 found.worded_differently.join(", ")
             );
@@ -103,7 +103,8 @@ pub fn verify(dir: &Path) -> Result<Exit> {
     let is_changed = !intact || !found.changed.is_empty() && !is_later(maker);
     if maker != VERSION && !is_changed {
         found.open.push(format!(
-            "this is recoup {VERSION}, which may judge and write differently: use recoup {maker}, which made this bundle"
+            "this is recoup {VERSION}, whose verdicts and reports may differ: use recoup {maker}, which \
+             made this bundle"
         ));
     }
     found.print()?;
@@ -116,13 +117,13 @@ fn is_later(version: &str) -> bool {
     numbers(version) > numbers(VERSION)
 }
 
-/// Finds links, pipes and devices, and refuses a bundle that is too large. Opens no file.
+/// Finds links, pipes and devices, and rejects a bundle that is too large. Opens no file.
 fn check_entries(dir: &Path, found: &mut Findings) -> Result<()> {
     let place = || dir.display().to_string();
     let mut bytes = 0_u64;
     for (number, entry) in fs::read_dir(dir).with_context(place)?.enumerate() {
         let entry = entry.with_context(place)?;
-        // Of the entry itself, not of what it links to.
+        // `DirEntry::metadata` does not follow symbolic links.
         let metadata = entry.metadata().with_context(place)?;
         let name = entry.file_name().to_string_lossy().into_owned();
         let is_read = [SUMS, EVENTS, QUESTIONS].contains(&name.as_str());
@@ -133,7 +134,7 @@ fn check_entries(dir: &Path, found: &mut Findings) -> Result<()> {
         if number >= MOST_FILES || bytes > MOST_BYTES {
             let message =
                 format!("{}: a bundle has at most {MOST_FILES} files and {} GiB", place(), MOST_BYTES >> 30);
-            return Err(CliError::new(Exit::Record, message, "name the directory that `accept` wrote").into());
+            return Err(CliError::new(Exit::Record, message, "pass the directory that `accept` wrote").into());
         }
     }
     Ok(())
@@ -153,7 +154,7 @@ fn compare_checksums(dir: &Path, found: &mut Findings) -> Result<()> {
     for (number, line) in (1..).zip(text.lines()) {
         let is_new = line.split_once("  ").is_some_and(|(sum, name)| written.insert(name, sum).is_none());
         if !is_new || number > MOST_FILES {
-            found.change(SUMS, &format!("was changed: line {number} is not the checksum of another file"));
+            found.change(SUMS, &format!("was changed: line {number} is malformed or repeats a file name"));
             return Ok(());
         }
     }
@@ -182,8 +183,8 @@ fn read_questions(dir: &Path, judged: &RunResult) -> Result<AcceptanceFile> {
     })
 }
 
-/// Compares the files that have correct checksums with what is derived from the record: byte by byte, and if another
-/// version made them, by what they claim.
+/// Compares each file that has a correct checksum with the file derived from the record. Files of this
+/// version must be identical. For other versions, only verdicts and measurements are compared.
 fn compare_files(dir: &Path, file: &AcceptanceFile, reading: &Reading, found: &mut Findings) -> Result<()> {
     let read = |name: &str| {
         let path = dir.join(name);
@@ -231,7 +232,7 @@ fn compare_files(dir: &Path, file: &AcceptanceFile, reading: &Reading, found: &m
     Ok(())
 }
 
-/// Claimed verdicts that the record does not support.
+/// Describes the verdicts in `results.json` that the record does not support.
 fn compare_verdicts(claimed: &RunResult, judged: &RunResult) -> Vec<String> {
     let pairs = claimed.experiments.iter().zip(&judged.experiments);
     let differ = pairs.filter(|(one, other)| (&one.id, one.verdict) != (&other.id, other.verdict));

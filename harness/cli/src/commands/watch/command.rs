@@ -1,4 +1,4 @@
-//! The loop of a watch.
+//! The main loop of `recoup watch`.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -28,15 +28,16 @@ use crate::{
     output::{metrics, print, terminal::terminal},
 };
 
-/// Time between two looks at whether a suspension is over, or another replica has run a round.
+/// How often to poll whether a suspension is over, or another replica has run a round.
 const LOOK_PERIOD: Duration = Duration::from_secs(10);
-/// With `--rounds`, how often in a row each experiment may fail to begin.
+/// With `--rounds`, the number of consecutive times that each experiment may fail to start.
 const SET_UP_TRIES: u64 = 3;
 
 pub fn watch(args: &Args) -> Result<Exit> {
     let mut options = launch::options(&args.options.without_repeats()?)?;
     options.settings.shared = Some(SharedSetup::default());
-    // For the servers of metrics, webhook and Prometheus, whose time is real even if the cluster's is not.
+    // The metrics server, the webhook and Prometheus queries need real time, even if the cluster is
+    // simulated.
     let side = runtime::real_time()?;
     let guards = Guards::new(args, side.handle().clone())?;
     let webhook = args
@@ -99,30 +100,33 @@ pub fn watch(args: &Args) -> Result<Exit> {
     ended
 }
 
-/// Refuses what cannot be repeated, and adds the guard's streams to every plan.
+/// Rejects experiments that cannot be repeated, and adds the `--guard` streams to every plan.
 fn check(args: &Args, plans: &mut [Plan], guards: &Guards) -> Result<()> {
     let refuse = |message: String, help: &str| Err(CliError::new(Exit::Usage, message, help).into());
     if args.options.delete {
         return refuse(
-            "every round uses the same cluster, so there is no --delete".to_owned(),
+            "watch does not support --delete, because every round uses the same cluster".to_owned(),
             "delete the cluster afterwards",
         );
     }
     for plan in plans {
         if plan.gameday.is_some() {
-            return refuse(format!("{} cannot be repeated without people", plan.id), "leave it out");
+            return refuse(
+                format!("{} is a game day, which cannot run unattended", plan.id),
+                "remove it from the selection",
+            );
         }
         if plan.lacks_release() {
             return refuse(
                 format!("{} upgrades the cluster, which cannot be repeated", plan.id),
-                "leave it out",
+                "remove it from the selection",
             );
         }
         for (name, stream) in &guards.streams {
             if stream.fails_at_first {
                 return refuse(
                     format!("the stream {name} of --guard has `failsAtFirst`"),
-                    "a guard must work all the time",
+                    "remove `failsAtFirst`: a guard stream must succeed from the start",
                 );
             }
             if plan.declared.insert(name.clone(), stream.clone()).is_some_and(|other| other != *stream) {
@@ -138,20 +142,20 @@ fn check(args: &Args, plans: &mut [Plan], guards: &Guards) -> Result<()> {
 
 fn check_objectives(args: &Args, plans: &[Plan]) -> Result<(), CliError> {
     args.objective.iter().try_for_each(|objective| {
-        let message = format!("no round would count for --objective '{objective}'");
+        let message = format!("--objective '{objective}' applies to none of the rounds");
         objective.check(plans).map_err(|help| CliError::new(Exit::Usage, message, help))
     })
 }
 
 impl Watch<'_> {
-    /// True if it would wait in vain for its number of rounds, because no experiment can be set up.
+    /// Whether `--rounds` cannot be reached, because no experiment can start.
     fn is_stuck(&self) -> bool {
         self.args
             .rounds
             .is_some_and(|rounds| self.tally.unready >= rounds.min(SET_UP_TRIES) * self.plans.len() as u64)
     }
 
-    /// The time that is left; none if the watch is over.
+    /// The remaining time, or `None` if the watch is over.
     fn time_left(&self) -> Option<Duration> {
         let has_failed = self.plans.iter().any(|plan| self.tally.of(&plan.id, Ending::Fail) > 0);
         let is_over = self.settings.cancel.is_cancelled()
@@ -178,7 +182,7 @@ impl Watch<'_> {
         }
         let is_healed = self.clean_up(&*self.runner.provider()).await?;
         if self.own_clusters.is_none() && self.used.is_empty() && !self.store.is_shared() {
-            // Its rounds may be those of another cluster.
+            // The watch never connected, so the stored rounds may belong to another cluster.
             self.state = State::default();
         }
         let objectives =
@@ -186,7 +190,7 @@ impl Watch<'_> {
         let (mut text, mut verdict) =
             self.tally.conclude(&self.plans, &objectives.collect::<Vec<_>>(), self.seconds());
         if self.is_stuck() {
-            text += "the watch ends before --rounds is reached, because no experiment can begin\n";
+            text += "the watch stopped before reaching --rounds, because no experiment can start\n";
             verdict = verdict.max(Verdict::Inconclusive);
         }
         terminal().finish();
@@ -198,12 +202,12 @@ impl Watch<'_> {
                 .disrupt
                 .clone()
                 .map_or(Remedy::Heal(Some(self.settings.runs.clone())), Remedy::HealContext);
-            bail!(CliError::new(Exit::Unhealed, "some faults are not undone", format!("run `{heal}`")));
+            bail!(CliError::new(Exit::Unhealed, "some faults could not be undone", format!("run `{heal}`")));
         }
         Ok(Exit::of_verdict(verdict))
     }
 
-    /// Runs the next round if it is due and allowed. Returns the time until the next look.
+    /// Runs the next round if it is due and allowed. Returns the time until the next poll.
     async fn look(&mut self, provider: &dyn Provider) -> Result<Duration> {
         // The interval may have been longer before a restart, or the clock set back.
         self.state.next = self.state.next.min(self.seconds() + self.args.interval.max.0.as_secs());
@@ -229,18 +233,19 @@ impl Watch<'_> {
         Ok(LOOK_PERIOD)
     }
 
-    /// Reads the shared state and, if a round is due, asks the guards that need no lock. One that does not answer objects.
+    /// Reads the shared state and, if a round is due, evaluates the guards that need no lock. A guard that
+    /// does not respond suspends the watch.
     async fn ask(&mut self, provider: &dyn Provider) -> Result<Option<Suspension>> {
         let is_due = self.state.next <= self.seconds();
         let mut paused = None;
         if !self.kind.simulated() && (is_due || self.store.is_shared()) {
             match provider.objects(&self.settings.wanted(&self.next_plan().profile)?.name).await {
                 Ok(api) => {
-                    // The round reads it again with the lock, and reports a failure.
+                    // The round reads the state again under the lock, and reports any error.
                     self.store.refresh(&mut self.state, &*api).await.ok();
                     paused = guard::pause(&*api).await.unwrap_or_else(Some);
                 }
-                // The round creates it, or says that it is missing.
+                // The round creates the cluster, or reports that it is missing.
                 Err(ClusterError::NoSuchCluster(_)) => {}
                 Err(error) => paused = Some(Reason::Unreachable.because(error)),
             }
@@ -251,7 +256,7 @@ impl Watch<'_> {
         }
     }
 
-    /// Undoes what earlier rounds have left in this directory's undo logs. Returns why something is still left.
+    /// Undoes the faults that earlier rounds left in the undo logs. Returns a suspension if a fault remains.
     async fn heal(&self, provider: &dyn Provider) -> Result<Option<Suspension>> {
         let runs = &self.settings.runs;
         let found = undo_log::find(runs)?.unhealed;
@@ -274,7 +279,8 @@ impl Watch<'_> {
         Ok(None)
     }
 
-    /// Undoes what is left, and removes recoup's objects from clusters that it did not create. False if a fault is left.
+    /// Undoes remaining faults, and removes recoup's objects from clusters that recoup did not create.
+    /// Returns false if a fault remains.
     async fn clean_up(&self, provider: &dyn Provider) -> Result<bool> {
         let removing = async {
             if self.heal(provider).await?.is_some() {
@@ -287,7 +293,7 @@ impl Watch<'_> {
                     continue;
                 };
                 if has_app && !self.args.options.keep_failed {
-                    say(&format!("cluster {cluster}: removing the application's set-up"));
+                    say(&format!("cluster {cluster}: removing the application's setup"));
                     if let Err(error) =
                         heal::heal_cluster(runs, provider, cluster, Some(&*lock), true, &[]).await
                     {
@@ -295,7 +301,7 @@ impl Watch<'_> {
                         return Ok(false);
                     }
                 } else if has_app {
-                    // Its notes are among recoup's objects.
+                    // Keep recoup's objects, because they record how to uninstall the application.
                     continue;
                 }
                 if !adopt {

@@ -1,4 +1,4 @@
-//! What the rounds of a watch share, and how each is counted.
+//! The state that the rounds of a watch share, and the accounting for each round.
 
 use std::{collections::BTreeSet, path::Path};
 
@@ -42,9 +42,10 @@ pub struct Watch<'a> {
     pub status: Status,
     pub store: Store,
     pub state: State,
-    /// The clusters that it has connected to.
+    /// The clusters that the watch has connected to.
     pub used: BTreeSet<String>,
-    /// The provider and the names of its clusters, if recoup creates them. Any other is known only once it answers.
+    /// The provider and the cluster names, if recoup creates the clusters. An existing cluster is identified
+    /// only after connecting to it.
     pub own_clusters: Option<String>,
     pub webhook: Option<Webhook>,
     pub tally: Tally,
@@ -66,7 +67,7 @@ impl Watch<'_> {
         self.now().as_second().unsigned_abs()
     }
 
-    /// The random numbers of the current turn.
+    /// The random number generator for the current round.
     fn draws(&self) -> SplitMix64 {
         SplitMix64(mixed(self.settings.seed) ^ self.state.turn)
     }
@@ -76,7 +77,7 @@ impl Watch<'_> {
         self.prepared[(number % self.plans.len() as u64) as usize].clone()
     }
 
-    /// Counts a round, says how it ended, and sets the time of the next.
+    /// Counts a round, prints its result, and schedules the next round.
     pub async fn count(
         &mut self,
         ending: Ending,
@@ -87,7 +88,8 @@ impl Watch<'_> {
         let now = self.seconds();
         let interval = self.args.interval;
         self.state.next = now + self.draws().between(interval.min.0, interval.max.0).as_secs();
-        // Also if it did not begin: one experiment that never can must not keep the others from running.
+        // Advance even if the round did not start, so that an experiment that can never start does not block
+        // the others.
         self.state.turn += 1;
         if ending != Ending::Unstarted {
             let has_changed = self.state.count(ending, result, &self.args.objective, now);
@@ -101,12 +103,15 @@ impl Watch<'_> {
         self.metrics.show(&self.state, &self.plans, &self.args.objective, now);
         self.store.save(&self.state)?;
         if let Err(error) = self.store.share(&self.state, cluster).await {
-            say(&format!("warning: the state is not shared until the next round: {error}"));
+            say(&format!(
+                "warning: cannot update the --state ConfigMap; retrying after the next round: {error}"
+            ));
         }
         Ok(())
     }
 
-    /// Prints a round. If it is a change on a cluster, tells the webhook.
+    /// Prints the result of a round. If the experiment changed between pass and fail, `changed` is the
+    /// cluster's name, and the webhook is notified.
     fn announce(&self, ending: Ending, result: &ExperimentResult, dir: &Path, changed: Option<&String>) {
         let simulated = if result.simulated { " (SIMULATED)" } else { "" };
         let line =

@@ -16,7 +16,7 @@ use crate::{
     input::{select::files_named, user_file},
 };
 
-/// The manifests as one text, for `kubectl apply`. Reads the cluster's kinds, and changes nothing.
+/// Renders the manifests for `kubectl apply`. Reads the cluster's API discovery, and changes nothing.
 pub async fn manifests(args: &Args, runner: &Runner, image: &str, plans: &[Plan]) -> Result<String> {
     plans.iter().try_for_each(check_self_contained)?;
     let options = &args.options;
@@ -53,7 +53,7 @@ pub async fn manifests(args: &Args, runner: &Runner, image: &str, plans: &[Plan]
     Ok(WatchDeployment { image, words, files, secrets, rights, max_size: args.max_size.0 }.manifests())
 }
 
-/// Refuses a plan that names files of this machine, which the pod would not have.
+/// Rejects a plan that refers to local files, which the pod would not have.
 fn check_self_contained(plan: &Plan) -> Result<()> {
     let mut copy = plan.clone();
     let mut applies = copy.applies_mut();
@@ -64,8 +64,8 @@ fn check_self_contained(plan: &Plan) -> Result<()> {
         .values()
         .any(|stream| stream.request().iter().flat_map(|http| &http.tls).any(|tls| tls.ca.is_some()));
     if renders || has_ca || is_kind_config(&plan.profile) {
-        let message = format!("{} names other files, which its pod would not have", plan.id);
-        let help = "write manifests under `objects`, use a built-in `profile`, and leave out `tls.ca`";
+        let message = format!("{} refers to local files, which would not exist in the pod", plan.id);
+        let help = "inline the manifests under `objects`, use a built-in `profile`, and remove `tls.ca`";
         bail!(CliError::new(Exit::Usage, message, help));
     }
     Ok(())
@@ -94,7 +94,8 @@ fn arguments(args: &Args) -> Vec<String> {
     let objectives = args.objective.iter().map(|one| ("--objective", Some(one.to_string())));
     let queries = args.stop_if.iter().map(|query| ("--stop-if", Some(query.clone())));
     let values = given.into_iter().chain(objectives).chain(queries);
-    // The kubelet expands `$(NAME)`, and makes one `$` of two.
+    // The kubelet expands `$(NAME)` in arguments, and reduces `$$` to `$`. See `Container.Args` in
+    // <https://github.com/kubernetes/api/blob/v0.36.0/core/v1/types.go>.
     let values = values.filter_map(|(name, value)| Some(format!("{name}={}", value?.replace('$', "$$"))));
     let switches = [
         ("--random", args.random),

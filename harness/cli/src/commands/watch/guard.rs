@@ -1,4 +1,4 @@
-//! The reasons to inject nothing.
+//! Guards: the conditions that suspend fault injection.
 
 use std::fmt;
 
@@ -25,7 +25,7 @@ use crate::{
 /// The annotation of the namespace kube-system that pauses every watch. Its value is the reason.
 const PAUSE: &str = "recoup.dev/pause";
 
-/// Short outages add up within so many times `--guard-outage`.
+/// Short outages are summed over a window of this multiple of `--guard-outage`.
 const WINDOW: u32 = 4;
 
 /// Why a watch is suspended.
@@ -61,24 +61,24 @@ impl Reason {
     }
 }
 
-/// A reason, and a sentence for people.
+/// The reason for a suspension, with a message for the user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Suspension {
     pub reason: Reason,
     pub why: String,
 }
 
-/// The answer of a guard: whether it objects, or why that is not known.
+/// The result of a guard: `Ok(Some(_))` if it suspends the watch, and `Err` if it could not be evaluated.
 pub type Objection = Result<Option<Suspension>, Suspension>;
 
-/// What the user has named as reasons to stop.
+/// The guards that the user configured.
 pub struct Guards {
     allowed: Allowed,
     pub streams: Streams,
     outage: Span,
-    /// Each query, with the URL that asks it.
+    /// Each PromQL query, with its client and request URL.
     queries: Vec<(String, Client, Url)>,
-    /// Runs in real time, also beside the simulation.
+    /// A real-time runtime, even if the cluster is simulated.
     runtime: Handle,
 }
 
@@ -104,19 +104,21 @@ impl Guards {
             .then(|| Reason::Hours.because(format!("rounds run only {}", self.allowed)))
     }
 
-    /// Objects if one of the guard's streams has been out for too long, at once or in parts.
+    /// Returns a suspension if a guard stream has failed for too long, continuously or in total within the
+    /// window.
     pub fn outage(&self, running: &StreamMetrics) -> Option<Suspension> {
         let is_guard = |stream: &str| self.streams.contains_key(stream.split('/').next().unwrap_or_default());
         let most = self.outage;
         let window = Span(self.outage.0.saturating_mul(WINDOW));
         let at_once = running.outages().into_iter().find(|(name, out)| is_guard(name) && *out >= most.0);
         if let Some((name, _)) = at_once {
-            return Some(Reason::Stream.because(format!("the stream {name} has been out for {most}")));
+            return Some(Reason::Stream.because(format!("the stream {name} has been failing for {most}")));
         }
         let mut in_parts = running.failed_within(window.0).into_iter();
         let (name, _) = in_parts.find(|(name, out)| is_guard(name) && *out > most.0)?;
         Some(
-            Reason::Stream.because(format!("the stream {name} has been out for {most} of the last {window}")),
+            Reason::Stream
+                .because(format!("the stream {name} has been failing for {most} of the last {window}")),
         )
     }
 
@@ -126,11 +128,11 @@ impl Guards {
             let asked = self.runtime.spawn(has_result(client.clone(), url.clone())).await;
             match asked.unwrap_or_else(|error| Err(error.to_string())) {
                 Ok(true) => {
-                    return Ok(Some(Reason::Query.because(format!("the query {query:?} has a result"))));
+                    return Ok(Some(Reason::Query.because(format!("the query {query:?} returned a result"))));
                 }
                 Ok(false) => {}
                 Err(why) => {
-                    unknown = Some(Reason::Query.because(format!("the query {query:?} got no answer: {why}")))
+                    unknown = Some(Reason::Query.because(format!("the query {query:?} failed: {why}")))
                 }
             }
         }
@@ -150,11 +152,12 @@ async fn has_result(client: Client, url: Url) -> Result<bool, String> {
     }
 }
 
-/// Objects if somebody has set a pause on the cluster.
+/// Returns a suspension if the namespace kube-system has the pause annotation.
 pub async fn pause(api: &dyn Objects) -> Objection {
     let read = ApiAction::Get { object: ObjectRef::global("namespace", "kube-system"), part: Part::Whole };
     let unread = |failure| {
-        Reason::Unreachable.because(format!("the API does not say whether a pause is set: {failure}"))
+        Reason::Unreachable
+            .because(format!("cannot read the pause annotation of the namespace kube-system: {failure}"))
     };
     let found = api.request(&read).await.map_err(unread)?.found.now.unwrap_or_default();
     let why = found["metadata"]["annotations"][PAUSE].as_str();
@@ -174,7 +177,7 @@ mod tests {
     use super::*;
     use crate::output::metrics::Metrics;
 
-    /// The attempt at which the guard objects, if one in `every` fails for a minute.
+    /// The attempt at which the guard trips, if one in `every` attempts fails for a minute.
     fn trips(every: u64, class: FailureClass) -> Option<u64> {
         let mut streams = Streams::new();
         streams::load("f", "shop: {http: {url: 'http://shop.example'}}", &mut streams).unwrap();

@@ -9,20 +9,24 @@ use crate::exit::{CliError, Exit};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The URL of an option. Errors do not repeat it, because it may be a secret.
+/// Parses the URL of an option. The error omits the URL, which may be a secret.
 pub fn url(option: &str, text: &str) -> Result<Url, CliError> {
     let url = Url::parse(text.trim()).ok().filter(|url| ["http", "https"].contains(&url.scheme()));
     url.ok_or_else(|| {
-        CliError::new(Exit::Usage, format!("{option} is no URL"), "begin it with http:// or https://")
+        CliError::new(
+            Exit::Usage,
+            format!("{option} is not a valid URL"),
+            "start the URL with http:// or https://",
+        )
     })
 }
 
-/// A client for that URL.
+/// Creates an HTTP client for `url`.
 pub fn client(url: &Url) -> Result<Client> {
     rustls::crypto::ring::default_provider().install_default().ok();
     // After a redirect, a POST would arrive as a GET, and count as delivered.
     let builder = Client::builder().timeout(TIMEOUT).redirect(Policy::none());
-    // An image may have no authorities.
+    // A container image may have no CA certificates, and plain HTTP needs none.
     Ok(if url.scheme() == "http" { builder.tls_certs_only([]) } else { builder }.build()?)
 }
 

@@ -13,7 +13,7 @@ use recoup_model::{
 use super::{guard::Reason, state::State};
 use crate::output::metrics::{Metrics, StreamMetrics};
 
-/// In seconds, from an election to the eviction of pods.
+/// Histogram buckets in seconds, which cover everything from a leader election to pod eviction.
 const BUCKETS: [f64; 14] = [0.5, 1.0, 2.0, 3.0, 5.0, 10.0, 15.0, 20.0, 30.0, 45.0, 60.0, 120.0, 300.0, 600.0];
 
 #[derive(Clone)]
@@ -36,8 +36,11 @@ impl WatchMetrics {
         let all = Metrics::default();
         let experiment = &["experiment"];
         let objective = &["objective"];
-        let lost =
-            all.counter("recoup_webhook_failures_total", "Messages to the webhook that were given up.", &[])?;
+        let lost = all.counter(
+            "recoup_webhook_failures_total",
+            "Webhook messages that could not be delivered.",
+            &[],
+        )?;
         let metrics = WatchMetrics {
             lost_messages: lost.with_label_values::<&str>(&[]),
             rounds: all.counter(
@@ -47,19 +50,23 @@ impl WatchMetrics {
             )?,
             milestones: all.histogram(
                 "recoup_milestone_seconds",
-                "Time to a milestone, or the longest outage of a gap.",
+                "Time to reach a milestone, or the longest outage measured by a gap assertion.",
                 &["experiment", "milestone"],
                 &BUCKETS,
             )?,
-            failing: all.gauge("recoup_failing", "1 from a failure to the next pass.", experiment)?,
+            failing: all.gauge(
+                "recoup_failing",
+                "1 if the experiment failed and has not passed since.",
+                experiment,
+            )?,
             passed: all.gauge(
                 "recoup_last_success_timestamp_seconds",
-                "When it last passed; 0 if never.",
+                "Unix time at which the experiment last passed; 0 if it never passed.",
                 experiment,
             )?,
             suspended: all.gauge(
                 "recoup_suspended",
-                "1 while nothing is injected for this reason.",
+                "1 while fault injection is suspended for this reason.",
                 &["reason"],
             )?,
             target: all.gauge(
@@ -69,12 +76,12 @@ impl WatchMetrics {
             )?,
             counted: all.gauge(
                 "recoup_objective_rounds",
-                "Rounds in the window.",
+                "Rounds in the objective's rolling window.",
                 &["objective", "outcome"],
             )?,
             budget: all.gauge(
                 "recoup_error_budget_remaining_ratio",
-                "1 without bad rounds, below 0 if missed.",
+                "Remaining error budget: 1 without bad rounds, negative if the objective is missed.",
                 objective,
             )?,
             streams: Arc::new(StreamMetrics::new(all)?),

@@ -1,5 +1,5 @@
-//! `recoup watch`: runs experiments again and again. Each round is an ordinary run of one experiment, with its own
-//! directory, lock and reaper, so that nothing grows with the number of rounds.
+//! `recoup watch`: runs experiments continuously. Each round is a separate run of one experiment, with its
+//! own directory, lock and reaper, so that resource usage does not grow with the number of rounds.
 
 mod command;
 mod context;

@@ -1,4 +1,4 @@
-//! Keeps the records of rounds within a size.
+//! Deletes the records of old rounds to stay within `--max-size`.
 
 use std::{
     fs, io,
@@ -9,16 +9,17 @@ use anyhow::{Context, Result};
 use recoup_engine::undo_log;
 use recoup_model::objective::Ending;
 
-/// A file in the directory of each round, with how it ended. Directories without it are never deleted.
+/// The marker file that holds a round's result. Directories without this file are never deleted.
 const MARK: &str = "round";
 
-/// Marks a directory as that of a round. One without an ending is under way, or its process was killed.
+/// Marks a directory as a round. `ending` is `None` while the round runs, and stays so if the process is
+/// killed.
 pub fn mark(dir: &Path, ending: Option<Ending>) -> Result<()> {
     let file = dir.join(MARK);
     fs::write(&file, ending.map_or("unfinished", Ending::label)).with_context(|| file.display().to_string())
 }
 
-/// The order of deletion.
+/// The retention priority of a round. Rounds with lower values are deleted first.
 fn worth(mark: &str) -> u8 {
     let is = |ending: Ending| ending.label() == mark;
     match () {
@@ -38,8 +39,8 @@ fn size(dir: &Path) -> io::Result<u64> {
     each.sum()
 }
 
-/// Deletes rounds until the others fit: the oldest of those that are worth least. The latest round stays, and so does
-/// every one with something left to undo.
+/// Deletes rounds, by lowest priority and then by age, until the rest fit into `limit` bytes. Keeps the
+/// latest round, and every round with faults to undo.
 pub fn rotate(runs: &Path, limit: u64, latest: &Path) -> Result<()> {
     let name = || runs.display().to_string();
     let dirs = fs::read_dir(runs).with_context(name)?.flatten().map(|entry| entry.path());
@@ -55,9 +56,9 @@ pub fn rotate(runs: &Path, limit: u64, latest: &Path) -> Result<()> {
         found.unhealed.iter().any(|(other, _)| other == dir)
             || found.unreadable.iter().any(|one| one.path.starts_with(dir))
     };
-    // A run's name begins with its start.
+    // A run's name begins with its start time.
     rounds.sort_by(|a, b| (a.0, &a.2).cmp(&(b.0, &b.2)));
-    // The reaper of the latest round may still have its undo log, which then is not found.
+    // The latest round's reaper may still lock its undo log, which `undo_log::find` then omits.
     for (_, size, dir) in rounds.iter().filter(|(.., dir)| dir != latest && !is_needed(dir)) {
         if total > limit {
             fs::remove_dir_all(dir).with_context(|| dir.display().to_string())?;

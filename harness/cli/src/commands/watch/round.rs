@@ -30,12 +30,12 @@ use crate::{
     output::{is_verbose, progress, terminal::say},
 };
 
-/// Time between two looks at the guards during a round.
+/// How often the local guards are evaluated during a round.
 const GUARD_PERIOD: Duration = Duration::from_secs(1);
-/// The same for those that ask a server.
+/// How often the guards that query a server are evaluated during a round.
 const ASK_PERIOD: Duration = Duration::from_secs(3);
 
-/// Why an error keeps a round from running; itself if waiting cannot help.
+/// Converts an error to a suspension. Returns the error itself if waiting cannot resolve it.
 fn suspension_of(error: EngineError, is_unhealed: bool) -> Result<Suspension, EngineError> {
     Ok(match &error {
         EngineError::Cluster(ClusterError::InUse { .. }) => Reason::InUse.because(error),
@@ -55,7 +55,7 @@ fn suspension_of(error: EngineError, is_unhealed: bool) -> Result<Suspension, En
 }
 
 impl Watch<'_> {
-    /// Tries the round that is due. Returns why nothing may be injected now, if that is so.
+    /// Runs the round that is due. Returns a suspension if fault injection is not allowed now.
     pub(super) async fn round(&mut self) -> Result<Option<Suspension>> {
         let plan = self.next_plan();
         let began = Arc::new(AtomicBool::new(false));
@@ -96,12 +96,12 @@ impl Watch<'_> {
                 stopped = Some(self.unready(&result));
             }
             rotation::mark(&dir, Some(ending))?;
-            // Before the cluster's lock is released.
+            // Update the shared state before the cluster's lock is released.
             self.count(ending, &result, &dir, &*cluster).await?;
         }
         let error = match finished.keeping_objects().tear_down(say, name_kept).await {
             Ok(_) => error,
-            // A failed clean-up says less than what went wrong before it.
+            // The earlier error is more informative than a failed cleanup.
             Err(RunnerError::Engine(late @ (EngineError::Cluster(_) | EngineError::Interrupted))) => {
                 error.or(Some(late))
             }
@@ -112,7 +112,7 @@ impl Watch<'_> {
         if run.is_none()
             && undo_log::find(&self.settings.runs)?.unhealed.iter().all(|(other, _)| *other != dir)
         {
-            // It has only looked at the cluster.
+            // The round only inspected the cluster, so its record is not needed.
             fs::remove_dir_all(&dir).with_context(|| dir.display().to_string())?;
         } else {
             rotation::rotate(&self.settings.runs, self.args.max_size.0, &dir)?;
@@ -139,7 +139,7 @@ impl Watch<'_> {
                 }
                 Event::PhaseStarted { phase: Phase::Cleanup } => streams.begin(&[]),
                 Event::ClusterReady { .. } => is_connected.store(true, Relaxed),
-                // A cluster is created, or what a killed round has left is undone.
+                // Messages about creating a cluster, or about undoing the faults of a killed round.
                 Event::ClusterProgress { message } | Event::Note { message }
                     if !is_connected.load(Relaxed) && !is_verbose() =>
                 {
@@ -153,8 +153,8 @@ impl Watch<'_> {
         })
     }
 
-    /// Locks and heals the cluster, and returns it if the round may begin. Without a suspension, another replica has just
-    /// run this round.
+    /// Locks and heals the cluster, and returns it if the round may start. `Ok(Err(None))` means that another
+    /// replica has just run this round.
     async fn admit(
         &mut self,
         run: &mut Run,
@@ -169,7 +169,8 @@ impl Watch<'_> {
             )));
         }
         let found = cluster.fingerprint();
-        // Contexts of different clusters may have one name. recoup's own cluster stays the same if it is created again.
+        // Different clusters may have the same context name. A cluster that recoup created keeps its identity
+        // when it is recreated.
         let identity = if found.instance.is_empty() { &found.cluster } else { &found.instance };
         self.state.attend(self.own_clusters.as_ref().unwrap_or(identity));
         if self.state.turn != turn {
@@ -184,7 +185,7 @@ impl Watch<'_> {
         Ok(Ok(cluster))
     }
 
-    /// Runs the experiment, and aborts it as soon as a guard objects.
+    /// Runs the experiment, and aborts it as soon as a guard trips.
     async fn run_guarded(
         &self,
         run: &mut Run,
@@ -200,7 +201,7 @@ impl Watch<'_> {
             objection = self.own_objection() => objection,
             objection = self.asked_objection(cluster) => objection,
         };
-        recorder.note(format!("the round is stopped, because {}", objection.why));
+        recorder.note(format!("the round was stopped, because {}", objection.why));
         remote.abort.cancel();
         (running.await.map(drop), Some(objection))
     }
@@ -216,7 +217,8 @@ impl Watch<'_> {
         }
     }
 
-    /// A server that does not answer is no objection here: the fault itself may have taken it away.
+    /// Waits until the pause annotation or a query stops the round. Failed requests are ignored, because the
+    /// fault itself may make the server unavailable.
     async fn asked_objection(&self, cluster: &dyn Cluster) -> Suspension {
         let pause = async {
             loop {
@@ -251,7 +253,7 @@ impl Watch<'_> {
             .keys()
             .any(|name| [' ', '/'].iter().any(|end| why.contains(&format!("the stream {name}{end}"))));
         (if is_guard { Reason::Stream } else { Reason::Unready })
-            .because(format!("{} cannot begin: {why}", result.id))
+            .because(format!("{} cannot start: {why}", result.id))
     }
 }
 

@@ -1,4 +1,4 @@
-//! What a watch remembers across restarts: in a file, and for replicas in a ConfigMap.
+//! The persistent state of a watch. It is stored in a file and, for replicas, in a ConfigMap.
 
 use std::{
     collections::BTreeMap,
@@ -27,20 +27,20 @@ const FORMAT: u32 = 2;
 const FILE: &str = "watch.json";
 const LOCK: &str = "watch.lock";
 
-/// Times are Unix seconds.
+/// The persistent state. Times are Unix seconds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct State {
     format: u32,
-    /// The number of rounds that were tried. Of two states, the one with more is the later one.
+    /// The number of attempted rounds. The state with the higher number is the newer one.
     pub turn: u64,
     /// When the next round is due.
     pub next: u64,
-    /// By the experiment's id.
+    /// The latest verdicts, keyed by experiment ID.
     pub experiments: BTreeMap<String, Latest>,
-    /// By the objective's text.
+    /// The rolling windows, keyed by the objective's text.
     windows: BTreeMap<String, Window>,
-    /// The cluster that `experiments` and `windows` are about. Format 1 does not say.
+    /// The cluster that `experiments` and `windows` belong to. `None` in format 1.
     #[serde(default)]
     cluster: Option<String>,
     /// The other clusters that were watched with this state.
@@ -59,14 +59,15 @@ struct History {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Latest {
-    /// It has failed, and not passed afterwards.
+    /// The experiment failed, and has not passed since.
     pub failing: bool,
-    /// When it last passed; 0 if it never has.
+    /// When the experiment last passed; 0 if it never passed.
     pub passed: u64,
 }
 
 impl State {
-    /// From now on, only the rounds on this cluster count. Those of an unknown cluster are taken to be its own.
+    /// Switches to the history of `cluster`. Rounds that were stored without a cluster are attributed to this
+    /// one.
     pub fn attend(&mut self, cluster: &str) {
         let Some(former) = self.cluster.replace(cluster.to_owned()).filter(|former| former != cluster) else {
             return;
@@ -107,7 +108,7 @@ impl State {
     fn read(text: &str) -> Result<State> {
         let state: State = serde_json::from_str(text)?;
         if state.format > FORMAT {
-            bail!("a later version of recoup has written it");
+            bail!("the state was written by a newer version of recoup");
         }
         Ok(state)
     }
@@ -117,7 +118,7 @@ impl State {
     }
 }
 
-/// The places of the state. Only one process has that of a directory.
+/// Reads and writes the state. A file lock ensures that only one process uses a runs directory.
 pub struct Store {
     runs: PathBuf,
     config_map: Option<ObjectRef>,
@@ -133,8 +134,8 @@ impl Store {
             Ok(()) => {}
             Err(TryLockError::Error(error)) => return Err(error).with_context(name),
             Err(TryLockError::WouldBlock) => {
-                let message = format!("another watch records in {}", name());
-                bail!(CliError::new(Exit::Usage, message, "give each its own directory with --runs"));
+                let message = format!("another watch is recording in {}", name());
+                bail!(CliError::new(Exit::Usage, message, "use a separate --runs directory for each watch"));
             }
         }
         let file = runs.join(FILE);
@@ -144,7 +145,7 @@ impl Store {
                 CliError::new(
                     Exit::Record,
                     format!("{}: {error}", file.display()),
-                    "move it away to begin with empty windows",
+                    "move the file away to start with an empty history",
                 )
             })?,
         };
@@ -157,7 +158,7 @@ impl Store {
         self.config_map.is_some()
     }
 
-    /// Takes over the state in the ConfigMap if that is a later one.
+    /// Replaces `state` with the state in the ConfigMap, if that is newer.
     pub async fn refresh(&self, state: &mut State, api: &dyn Objects) -> Result<()> {
         let Some(object) = &self.config_map else { return Ok(()) };
         let read = api.request(&ApiAction::Get { object: object.clone(), part: Part::Whole }).await;
@@ -171,13 +172,13 @@ impl Store {
         Ok(())
     }
 
-    /// Replaces the file, so that a crash leaves the old one or the new one.
+    /// Replaces the state file atomically.
     pub fn save(&self, state: &State) -> Result<()> {
         recoup_report::replace_file(&self.runs, FILE, &state.text())?;
         Ok(())
     }
 
-    /// Writes the ConfigMap. Call this with the cluster's lock, so that no other replica does.
+    /// Writes the state to the ConfigMap. The caller must hold the cluster's lock, to exclude other replicas.
     pub async fn share(&self, state: &State, api: &dyn Objects) -> Result<()> {
         let Some(object) = self.config_map.clone() else { return Ok(()) };
         let patch = json!({ "data": { FILE: state.text() } });

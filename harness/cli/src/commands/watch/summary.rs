@@ -1,4 +1,4 @@
-//! What a watch says: when it is suspended and resumes, and at its end.
+//! The status messages and the final summary of a watch.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,7 +24,7 @@ pub fn say(text: &str) {
     terminal().say(&format!("{}  {}", Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ"), hide_in_urls(text)));
 }
 
-/// Whether the watch is suspended. Clones share it.
+/// Whether the watch is suspended. Clones share the same status.
 #[derive(Clone)]
 pub struct Status {
     metrics: WatchMetrics,
@@ -36,11 +36,11 @@ impl Status {
         Status { metrics, said: Arc::default() }
     }
 
-    /// Says what has changed.
+    /// Sets the suspension, and prints a message if it changed.
     pub fn set(&self, now: Option<Suspension>) {
         self.metrics.suspend(now.as_ref().map(|one| one.reason));
         let before = &mut self.said.lock().unwrap_or_else(PoisonError::into_inner).0;
-        // Times and ports differ from one look to the next.
+        // Ignore digits, because times and ports differ between polls.
         let words = |one: &Suspension| one.why.replace(|c: char| c.is_ascii_digit(), "");
         match (&*before, &now) {
             (before, Some(now)) if before.as_ref().map(words) != Some(words(now)) => {
@@ -66,11 +66,12 @@ impl Status {
 /// The rounds of this process.
 #[derive(Default)]
 pub struct Tally {
-    /// By experiment and ending.
+    /// The number of rounds, keyed by experiment ID and result.
     rounds: BTreeMap<(String, Ending), u64>,
-    /// The experiments that have broken an invariant.
+    /// The experiments that violated an invariant.
     broken: BTreeSet<String>,
-    /// By the objective's text: how it stood after the last round, or when it was missed for good.
+    /// The status of each objective after the last round, or when it was definitively missed. Keyed by the
+    /// objective's text.
     standings: BTreeMap<String, Standing>,
     /// How often an experiment could not begin since the last round.
     pub unready: u64,
@@ -83,14 +84,14 @@ impl Tally {
         self.unready = 0;
     }
 
-    /// Notes how an objective stands after a round.
+    /// Records the status of an objective after a round.
     pub fn follow(&mut self, objective: &Objective, standing: Standing, now: u64) {
         if self.missed(objective, now).is_none() {
             self.standings.insert(objective.to_string(), standing);
         }
     }
 
-    /// The first window that is over and has missed the objective.
+    /// The first completed window that missed the objective.
     fn missed(&self, objective: &Objective, now: u64) -> Option<Standing> {
         self.standings.get(&objective.to_string()).copied().filter(|one| one.is_missed_for_good(now))
     }
@@ -130,7 +131,9 @@ impl Tally {
                 if counts.is_empty() { "no round".to_owned() } else { counts.join(", ") }
             );
             if self.broken.contains(id) {
-                text += &format!("{id}: an invariant was broken, which no objective allows for\n");
+                text += &format!(
+                    "{id}: an invariant was violated, which fails the watch regardless of objectives\n"
+                );
                 worst = worst.max(Verdict::Fail);
             }
             let may_fail = objectives.iter().any(|(objective, _)| objective.allows_failures_of(id));

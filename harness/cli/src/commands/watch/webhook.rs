@@ -1,4 +1,4 @@
-//! Tells a URL when an experiment changes between pass and fail.
+//! Notifies a webhook when an experiment changes between pass and fail.
 
 use std::time::Duration;
 
@@ -16,28 +16,28 @@ use super::http;
 use crate::output::terminal::terminal;
 
 const TRIES: u32 = 6;
-/// It doubles with each try.
+/// The initial backoff, which doubles after each attempt.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
-/// Messages that may wait for earlier ones.
+/// The maximum number of queued messages.
 const QUEUE: usize = 100;
-/// How long the end of the watch waits for them.
+/// How long to wait for queued messages when the watch exits.
 const LAST_LIMIT: Duration = Duration::from_secs(20);
 
-/// Sends messages in order, beside the rounds.
+/// Sends messages in order, in a background task.
 pub struct Webhook {
     queue: mpsc::Sender<Value>,
     sending: JoinHandle<()>,
 }
 
 impl Webhook {
-    /// `lost` is called for each message that is given up.
+    /// Starts the background task. `lost` is called for each message that could not be delivered.
     pub fn start(url: Url, runtime: &Handle, lost: impl Fn() + Send + 'static) -> Result<Webhook> {
         let client = http::client(&url)?;
         let (queue, mut messages) = mpsc::channel(QUEUE);
         let sending = runtime.spawn(async move {
             while let Some(message) = messages.recv().await {
                 if let Err(why) = deliver(&client, &url, &message, FIRST_PAUSE).await {
-                    terminal().say(&format!("warning: a message to the webhook is lost: {why}"));
+                    terminal().say(&format!("warning: a webhook message was not delivered: {why}"));
                     lost();
                 }
             }
@@ -47,11 +47,11 @@ impl Webhook {
 
     pub fn send(&self, message: Value) {
         if self.queue.try_send(message).is_err() {
-            terminal().say("warning: a message to the webhook is lost: too many are waiting");
+            terminal().say("warning: a webhook message was not delivered: the queue is full");
         }
     }
 
-    /// Waits for the messages that are left. Call this in the runtime that it was started in.
+    /// Waits for the queued messages. Must be called in the runtime that was passed to [`Webhook::start`].
     pub async fn finish(self) {
         drop(self.queue);
         if timeout(LAST_LIMIT, self.sending).await.is_err() {
